@@ -4,9 +4,6 @@
  *     0          8     9          17
  *     │ main, BE │ '_' │ sub, BE  │ 't' only if a tombstone
  */
-import { createHash } from "node:crypto";
-import { Role, User } from "@quorate/api/messages";
-import { TABLE_KEY_BYTES_MAX, type Table } from "./storage.ts";
 
 /** A record's place among all changes. Hot code keeps one and refills it. */
 export interface Revision {
@@ -62,38 +59,4 @@ function readBigEndian64(from: Uint8Array, at: number): number {
   const high = (from[at]! << 24) | (from[at + 1]! << 16) | (from[at + 2]! << 8) | from[at + 3]!;
   const low = (from[at + 4]! << 24) | (from[at + 5]! << 16) | (from[at + 6]! << 8) | from[at + 7]!;
   return (high >>> 0) * 0x1_0000_0000 + (low >>> 0);
-}
-
-/**
- * Keys for rows of the tables authUsers and authRoles whose name is longer than a table's key may be. Our own services
- * refuse such names, but etcd's accept them, and the log of a cluster with members of both kinds must be applied. The
- * database keeps such a row under a stand-in; a bbolt file, in which databases travel, has it under the name itself,
- * unless that is longer than bbolt's keys may be.
- *
- *     stand-in   0xff  SHA-256 of the name      33 bytes; no name begins so, because names are UTF-8
- *
- * Nothing is lost: the row's value, etcd's record of a user or role, states the name as well.
- */
-const MARK = 0xff;
-const STAND_IN_BYTES = 33;
-
-/** The key of a user's or role's row: its name if that is short enough, otherwise a stand-in. */
-export function rowKeyOfName(name: Uint8Array): Uint8Array {
-  if (name.length <= TABLE_KEY_BYTES_MAX) return name;
-  return Buffer.concat([Buffer.of(MARK), createHash("sha256").update(name).digest()]);
-}
-
-/** Whether a row's key is a stand-in for its name. */
-export function isStandIn(table: Table, key: Uint8Array): boolean {
-  return isNamed(table) && key.length === STAND_IN_BYTES && key[0] === MARK;
-}
-
-/** Whether the rows of the table are users or roles. */
-export function isNamed(table: Table): boolean {
-  return table === "authUsers" || table === "authRoles";
-}
-
-/** The name in a record of authUsers or authRoles, borrowed from it. Throws what decoding throws. */
-export function nameInRecord(table: Table, record: Uint8Array): Uint8Array {
-  return (table === "authUsers" ? User : Role).decode(record).name;
 }

@@ -1,10 +1,10 @@
 /** Records and small tables: readable at once, durable a little later. See backend.ts. */
 export { Backend, type BackendOptions } from "./backend.ts";
 export { BboltStorage } from "./bbolt-storage.ts";
-export { rowKeyOfName } from "./history-key.ts";
 export { codeRangeLimit, freeBytes, largestDatabaseBytes } from "./lmdb-space.ts";
 export { LmdbStorage, type LmdbStorageOptions } from "./lmdb-storage.ts";
 export { MemoryImage, type MemorySnapshotTask, MemoryStorage, type MemoryStorageOptions } from "./memory-storage.ts";
+export { rowKeyOfName } from "./name-key.ts";
 export { SnapshotKeyError, type SnapshotStatus, statusOfSnapshot } from "./snapshot-status.ts";
 export {
   type DatabaseCut,

@@ -25,17 +25,8 @@ import {
 import { MalformedMessage } from "@quorate/protobuf";
 import { throwIfBroken } from "@quorate/world";
 import { RecordCorruptError, RecordView } from "../store/key-value.ts";
-import {
-  HISTORY_KEY_BYTES,
-  isHistoryKey,
-  isNamed,
-  isStandIn,
-  nameInRecord,
-  type Revision,
-  readHistoryKey,
-  rowKeyOfName,
-  writeHistoryKey,
-} from "./history-key.ts";
+import { HISTORY_KEY_BYTES, isHistoryKey, type Revision, readHistoryKey, writeHistoryKey } from "./history-key.ts";
+import { isNamed, isStandIn, nameInRecord, rowKeyOfName } from "./name-key.ts";
 import { SUB_MAX } from "./record-frame.ts";
 import {
   type DatabaseCut,
@@ -137,7 +128,7 @@ class DatabaseWriter implements RecordVisitor {
   }
 
   /**
-   * Writes a small table. Rows with stand-ins for long names (history-key.ts) are written under their names, in the
+   * Writes a small table. Rows with stand-ins for long names (name-key.ts) are written under their names, in the
    * order of those. Where a name is too long for the file as well, its row is written under the stand-in, which sorts
    * after all names.
    */

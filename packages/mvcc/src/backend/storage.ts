@@ -28,7 +28,7 @@ export type Table = (typeof TABLES)[number];
 
 /**
  * The longest key a small table takes. LMDB's own bound is a little under 2 KiB with 4 KiB pages. The only keys whose
- * length a client chooses are user and role names; for longer ones see history-key.ts.
+ * length a client chooses are user and role names; for longer ones see name-key.ts.
  */
 export const TABLE_KEY_BYTES_MAX = 1024;
 
