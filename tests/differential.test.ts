@@ -2,26 +2,27 @@
  * The same random requests go to etcd and to Quorate, and every answer must be the same, field by field. duel.ts in
  * differential/ says how, differences.ts there where etcds before 3.7 answer otherwise than 3.7.
  *
- * DIFFERENTIAL_SEED chooses the seed, DIFFERENTIAL_OPS the number of steps, ETCD the etcd; default: the one on PATH.
+ * DIFFERENTIAL_SEED chooses the seed, or several (1,2,3), DIFFERENTIAL_OPS the number of steps, ETCD the etcd; default: the one on
+ * PATH.
  */
 import test, { describe } from "node:test";
 import { AuthDuel } from "./differential/auth-duel.ts";
 import { Duel } from "./differential/duel.ts";
 import { without } from "./harness/programs.ts";
 
-const SEEDS =
-  process.env.DIFFERENTIAL_SEED === undefined ? [1, 2] : process.env.DIFFERENTIAL_SEED.split(",").map(Number);
+const SEEDS = process.env.DIFFERENTIAL_SEED?.split(",").map(Number);
 const STEPS = Number(process.env.DIFFERENTIAL_OPS ?? 1500);
 
 describe("Quorate answers as etcd does", { skip: without("etcd") }, () => {
-  for (const seed of SEEDS) {
+  // As JSON the requests of seed 2 are sent by json-api-beside-etcd.test.ts.
+  for (const seed of SEEDS ?? [1]) {
     test(`to the random requests of seed ${seed}`, () => Duel.fight({ seed, steps: STEPS }));
   }
 
-  for (const seed of SEEDS) {
+  for (const seed of SEEDS ?? [1, 2]) {
     test(`to users with and without permission, seed ${seed}`, () => AuthDuel.fight({ seed, steps: STEPS / 2 }));
   }
 
   test("after Quorate was killed and started again, over and over", () =>
-    Duel.fight({ seed: SEEDS[0]! + 100, steps: STEPS / 2, restartEvery: Math.ceil(STEPS / 8) }));
+    Duel.fight({ seed: (SEEDS?.[0] ?? 1) + 100, steps: STEPS / 2, restartEvery: Math.ceil(STEPS / 8) }));
 });

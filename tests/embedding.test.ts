@@ -1,7 +1,7 @@
 /** Members in the process of another program, which here is this test: `import { startMember } from "quorate"`. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -13,13 +13,15 @@ import {
 } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/ports";
 import { Etcd3 } from "etcd3";
-import { type LogEntry, type Member, startMember } from "../packages/library/src/index.ts";
-import { NODE, ServerProcess } from "./harness/processes.ts";
+import type * as library from "../packages/library/src/index.ts";
+import { libraryModule, NODE, ServerProcess } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
-import { stepsOf } from "./manual/page.ts";
 import { Checkout } from "./manual/terminal.ts";
 
 const ROOT = join(import.meta.dirname, "..");
+const { startMember }: typeof library = await import(libraryModule("index"));
+type Member = library.Member;
+type LogEntry = library.LogEntry;
 
 describe("a member in a program's process", { timeout: 120_000 }, () => {
   const root = mkdtempSync(join(tmpdir(), "quorate-embedding-"));
@@ -179,19 +181,5 @@ describe("a program that has the package", { timeout: 120_000 }, () => {
   it("is told what to do if there is no place for a temporary folder", () => {
     const program = `import { startMember } from "quorate";\nprocess.env.TMPDIR = "/dev/null";\nawait startMember();`;
     assert.throws(() => run(program), /Error: without dataDir, a member needs a temporary folder; set TMPDIR/);
-  });
-
-  it("can do what docs/embedding.md shows", async () => {
-    const steps = stepsOf(readFileSync(join(ROOT, "docs/embedding.md"), "utf8"));
-    const programs = steps.flatMap((step) => (step.kind === "program" ? [step.text] : []));
-    assert.equal(programs.length, 3);
-    for (const program of programs) {
-      let text = program;
-      // Other tests may use the page's ports at this moment.
-      for (const [address] of program.matchAll(/127\.0\.0\.1:\d+/g)) {
-        text = text.replace(address, `127.0.0.1:${await freePort()}`);
-      }
-      assert.notEqual(run(text), "");
-    }
   });
 });

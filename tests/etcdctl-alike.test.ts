@@ -1,31 +1,44 @@
 /**
- * Every command of etcdctl, run against an etcd and against Quorate: exit code, output and complaints must be the same,
- * but for ids, addresses, sizes and durations (alike/terminal.ts). The commands are those of alike/typed-lines.ts.
+ * Every command of etcdctl, typed three times: by etcdctl at an etcd, by etcdctl at a Quorate, and by `quorate ctl` in its place at
+ * another Quorate. Exit code, output and complaints must be the same, but for ids, addresses, sizes and durations (alike/terminal.ts).
+ * The commands are those of alike/typed-lines.ts.
  *
- * ETCD and ETCDCTL name the programs; default: those on PATH.
+ * ETCD and ETCDCTL name the programs; default: those on PATH. `quorate ctl` joins in if they are of the version that it is like.
  */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { differencesIn, Terminal } from "./alike/terminal.ts";
 import { PARTS } from "./alike/typed-lines.ts";
-import { ServerProcess } from "./harness/processes.ts";
+import { NODE, ServerProcess } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 
-describe("etcdctl says the same of Quorate as of etcd", {
+const ROOT = join(import.meta.dirname, "..");
+/** As it is installed: compiled, it starts in a third of the time. */
+const QUORATE = join(ROOT, "dist/quorate.js");
+const hasOwnCtl = without("etcd 3.7", "etcdctl 3.7") === false;
+
+describe(`etcdctl${hasOwnCtl ? ", and quorate ctl in its place," : ""} says the same of Quorate as etcdctl of etcd`, {
   skip: without("etcd", "etcdctl"),
 }, () => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-alike-"));
-  let servers: ServerProcess[] = [];
-  let terminals: Terminal[] = [];
+  const servers: ServerProcess[] = [];
+  const terminals: Record<string, Terminal> = {};
 
   before(async () => {
-    servers = await Promise.all([ServerProcess.etcd(), ServerProcess.quorate()]);
-    terminals = servers.map(
-      (server, i) => new Terminal([pathOf("etcdctl")], server.endpoint, join(directory, String(i))),
-    );
+    const open = async (name: string, program: readonly string[], starting: Promise<ServerProcess>): Promise<void> => {
+      const server = await starting;
+      servers.push(server);
+      terminals[name] = new Terminal(program, server.endpoint, join(directory, String(servers.length)));
+    };
+    await open("of etcdctl at etcd", [pathOf("etcdctl")], ServerProcess.etcd());
+    await open("of etcdctl at Quorate", [pathOf("etcdctl")], ServerProcess.quorate());
+    if (!hasOwnCtl) return;
+    execFileSync(process.execPath, [join(ROOT, "build/build.js"), "--to-run"]);
+    await open("of quorate ctl", [NODE, QUORATE, "ctl"], ServerProcess.quorate());
   });
   after(async () => {
     await Promise.all(servers.map((server) => server.dispose()));
@@ -35,7 +48,7 @@ describe("etcdctl says the same of Quorate as of etcd", {
   for (const { name, lines } of PARTS) {
     test(name, async () => {
       const known = lines.filter((line) => typeof line === "string" || !line.since || !without(`etcd ${line.since}`));
-      assert.equal(await differencesIn(known, { "of etcd": terminals[0]!, "of Quorate": terminals[1]! }), "");
+      assert.equal(await differencesIn(known, terminals), "");
     });
   }
 });

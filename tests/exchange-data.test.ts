@@ -331,6 +331,8 @@ describe("a member that changes programs", { skip: without("etcd") }, () => {
           try {
             await calls.put(`${name}/${i}`, "value");
             acknowledged.push(`${name}/${i}`);
+            // Without a pause, three members would do nothing else all the while.
+            await sleep(10);
           } catch {
             await sleep(20); // While another leader is elected.
           }
@@ -542,7 +544,7 @@ describe("what cannot be carried over", { skip: without("etcd") }, () => {
     const parent = newDirectory();
     const target = join(parent, "ours");
     let killed = 0;
-    for (let delayMs = 60; !existsSync(target); delayMs *= 1.4) {
+    for (let delayMs = 100; !existsSync(target); delayMs *= 1.5) {
       const child = spawn(NODE, [MAIN, "utl", "import-etcd", source, `--data-dir=${target}`]);
       const ended = new Promise((resolve) => child.once("exit", resolve));
       await Promise.race([ended, sleep(delayMs)]);

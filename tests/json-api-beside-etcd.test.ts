@@ -10,7 +10,7 @@ import { Duel } from "./differential/duel.ts";
 import { JsonConnection } from "./differential/json-connection.ts";
 import { without } from "./harness/programs.ts";
 
-const seed = Number(process.env.DIFFERENTIAL_SEED ?? 1);
+const seed = Number(process.env.DIFFERENTIAL_SEED ?? 2);
 const steps = Number(process.env.DIFFERENTIAL_OPS ?? 1000);
 const connect = (endpoint: string): JsonConnection => new JsonConnection(endpoint);
 

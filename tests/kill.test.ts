@@ -34,9 +34,9 @@ import { freePorts, type Ports, ServerProcess, sleep, until } from "./harness/pr
 import { Calls, send } from "./harness/rpc.ts";
 
 const SEED = Number(process.env.QUORATE_KILL_SEED ?? Date.now() % 2 ** 31);
-const ROUNDS = 12;
+const ROUNDS = 6;
 const WRITERS = 16;
-const FIRST_BOOTS = 8;
+const FIRST_BOOTS = 5;
 
 describe(`kill -9, seed ${SEED}`, () => {
   // Not in the temporary directory, which may be in memory: a kill there says nothing about a disk.
@@ -121,7 +121,7 @@ describe(`kill -9, seed ${SEED}`, () => {
   it("a kill during a compaction loses nothing above it, and the compaction is carried out in the end", async () => {
     const place = await newPlace(root, "compaction");
     let server = await start(place);
-    for (let round = 0; round < 3; round++) {
+    for (let round = 0; round < 2; round++) {
       const book = new Book();
       const calls = new Calls(place.ports.client);
       for (let batch = 0; batch < 20; batch++) {

@@ -253,12 +253,23 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
     assert.deepEqual([own.hash, own.revision, own.totalSize], [theirs.hash, theirs.revision, theirs.totalSize]);
   });
 
-  it("is restored by etcd's tools and served by etcd: the same keys, revisions, leases and hash", async () => {
-    assert.deepEqual(await served("etcd", path, (etcd) => contentsOf(etcd)), contents);
-  });
-
-  it("is restored by ours and served by us", async () => {
-    assert.deepEqual(await served("quorate", path, (restored) => contentsOf(restored)), contents);
+  it("is restored by the tools of etcd and ours, and served by each: the same keys, revisions, leases, hash and ids", async () => {
+    const member = await freshMember();
+    const lists = new Map<Program, string>();
+    for (const program of ["etcd", "quorate"] as const) {
+      rmSync(member.directory, { recursive: true, force: true });
+      await restore(program, path, member);
+      const server = await start(program, member);
+      try {
+        assert.deepEqual(await contentsOf(server), contents);
+        lists.set(program, await membersOf(server));
+      } finally {
+        await server.dispose();
+      }
+    }
+    // The snapshot keeps no member of the cluster that it was taken of.
+    assert.match(lists.get("etcd")!, /^cluster \d+ member (\d+)\n\1 default http:\S+ false$/);
+    assert.equal(lists.get("quorate"), lists.get("etcd"));
   });
 
   it("has the hash that the member says, at whatever revision, of the file and of a directory restored from it", async () => {
@@ -347,10 +358,11 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
 
   it("raises the revision and forgets what was before, if asked to, here as in etcd", async () => {
     const flags = ["--bump-revision=1000000", "--mark-compacted"];
-    const raised = await served(
+    const { restored, raised } = await served(
       "quorate",
       path,
       async (server) => {
+        const restored = await contentsOf(server);
         const old = await run(pathOf("etcdctl"), [
           `--endpoints=${server.endpoint}`,
           "get",
@@ -359,7 +371,7 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
         ]);
         assert.match(old.stderr, /required revision has been compacted/);
         await ok(pathOf("etcdctl"), [`--endpoints=${server.endpoint}`, "put", "next", "1"]);
-        return contentsOf(server);
+        return { restored, raised: await contentsOf(server) };
       },
       flags,
     );
@@ -369,25 +381,7 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
       contents.keys,
     );
     if (SNAPSHOT_TOOL !== "etcdutl") return;
-    const theirs = await served("etcd", path, (server) => contentsOf(server), flags);
-    const own = await served("quorate", path, (server) => contentsOf(server), flags);
-    assert.deepEqual(own, theirs);
-  });
-
-  it("keeps no member of the cluster it was taken of, and computes ids as etcd does", async () => {
-    const member = await freshMember();
-    const lists = new Map<Program, string>();
-    for (const program of ["etcd", "quorate"] as const) {
-      rmSync(member.directory, { recursive: true, force: true });
-      await restore(program, path, member);
-      const server = await start(program, member);
-      try {
-        lists.set(program, await membersOf(server));
-      } finally {
-        await server.dispose();
-      }
-    }
-    assert.equal(lists.get("quorate"), lists.get("etcd"));
+    assert.deepEqual(restored, await served("etcd", path, (server) => contentsOf(server), flags));
   });
 
   it("leaves no file behind when its client goes away in the middle", async () => {
@@ -437,12 +431,11 @@ describe("a snapshot of etcd's", { skip: without("etcd", "etcdctl", SNAPSHOT_TOO
   });
   after(() => etcd.dispose());
 
-  it("is restored by us and served with the same keys, revisions, leases and hash", async () => {
-    assert.deepEqual(await served("quorate", path, (restored) => contentsOf(restored)), contents);
-  });
-
-  it("goes to us and back again", async () => {
-    const back = await served("quorate", path, async (ours) => save(ours));
+  it("goes to us and back again with the same keys, revisions, leases and hash", async () => {
+    const back = await served("quorate", path, async (ours) => {
+      assert.deepEqual(await contentsOf(ours), contents);
+      return save(ours);
+    });
     assert.deepEqual(await served("etcd", back, (again) => contentsOf(again)), contents);
   });
 

@@ -5,17 +5,19 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { TestCluster, type TestMember } from "../packages/library/src/testing.ts";
-import { PATIENCE_MS, until } from "./harness/processes.ts";
+import type * as testing from "../packages/library/src/testing.ts";
+import { libraryModule, PATIENCE_MS, until } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
 
-const TESTING = join(import.meta.dirname, "../packages/library/src/testing.ts");
+const TESTING = libraryModule("testing");
+const { TestCluster }: typeof testing = await import(TESTING);
+type TestMember = testing.TestMember;
 
 /** How long to wait for an answer that is not expected. */
 const IN_VAIN_MS = 300;
 
 describe("a test cluster", () => {
-  let cluster: TestCluster;
+  let cluster: testing.TestCluster;
   before(async () => {
     cluster = await TestCluster.start({ members: 3, flags: ["--max-txn-ops=7"] });
   });
@@ -104,7 +106,7 @@ test("a cluster that cannot be is refused in a sentence", async () => {
     TestCluster.start({ members: 8 }),
     /^RangeError: a test cluster has from 1 to 7 members, not 8$/,
   );
-  const fromJavaScript = TestCluster.start as (options: unknown) => Promise<TestCluster>;
+  const fromJavaScript = TestCluster.start as (options: unknown) => Promise<testing.TestCluster>;
   await assert.rejects(fromJavaScript(3), /^TypeError: TestCluster.start takes an object/);
   await assert.rejects(fromJavaScript({ member: 1 }), /^TypeError: there is no option member; .* members, flags/);
   await assert.rejects(fromJavaScript({ flags: "--max-txn-ops=7" }), /^TypeError: flags are a list of strings/);

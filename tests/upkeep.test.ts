@@ -136,6 +136,12 @@ class Group {
     return alarms.map(({ memberID, alarm }) => `m${ids.indexOf(memberID) + 1} ${alarm}`);
   }
 
+  /** Ends an alarm of the member at this place, if there is one. */
+  async disarm(at: number, alarm: number): Promise<void> {
+    const request = { action: AlarmAction.DEACTIVATE, memberID: await this.member(at).id(), alarm };
+    await this.calls(0).unary("etcdserverpb.Maintenance/Alarm", AlarmRequest, AlarmResponse, request);
+  }
+
   dispose(): Promise<void> {
     return this.#cluster.dispose();
   }
@@ -226,50 +232,58 @@ describe("a member whose database was altered", { timeout: 300_000 }, () => {
       readFileSync(join(group.member(at).directory, "data/member/db/db")).includes(VALUE),
     );
 
-  const found = (programs: readonly Program[], leader: number): Promise<void> =>
-    withGroup(programs, ["--corrupt-check-time=1s"], async (group) => {
-      await group.put(1, "key", VALUE);
-      await untilSame(group);
-      await untilStored(group, 2);
-      await group.member(2).end("SIGTERM");
-      alterDatabase(group.member(2).directory, VALUE, VALUE.toUpperCase());
-      // The alarm may come before it was seen ready, and with the alarm it is not healthy.
-      await group.member(2).start();
-      await until("m3 answers", async () => (await group.status(2)).leader !== 0n);
+  const GATE = "--feature-gates=InitialCorruptCheck=true";
+
+  const stopAndAlter = async (group: Group): Promise<void> => {
+    await group.member(2).end("SIGTERM");
+    alterDatabase(group.member(2).directory, VALUE, VALUE.toUpperCase());
+  };
+
+  /** Starts the altered member. Whoever of `leaders` leads finds out, each by itself. */
+  const found = async (group: Group, leaders: readonly number[]): Promise<void> => {
+    // The alarm may come before it was seen ready, and with the alarm it is not healthy.
+    await group.member(2).start();
+    await until("m3 answers", async () => (await group.status(2)).leader !== 0n);
+    for (const leader of leaders) {
       await group.lead(leader);
+      // The alarm that the leader before has raised.
+      await group.disarm(2, AlarmType.CORRUPT);
       await until("somebody is alarmed", async () => (await group.alarms(0)).length > 0);
       assert.deepEqual(await group.alarms(1), [`m3 ${AlarmType.CORRUPT}`]);
-      for (const at of programs.keys()) {
+      for (const at of group.programs.keys()) {
         await assert.rejects(group.put(at, "key", "new"), { code: 15, message: "etcdserver: corrupt cluster" });
         assert.notEqual(await group.calls(at).get("key"), undefined);
       }
-    });
+    }
+  };
 
   // covers: ST-07
-  it("is named by the leader, and the cluster takes no more writes", () => found(QUORATE, 0));
-
-  it("the same in a cluster that etcd leads, and that we lead beside it", { skip: INCOMPARABLE }, async () => {
-    await found(MIXED, 1);
-    await found(MIXED, 0);
-  });
-
-  it("does not start if it is to compare itself first, and says why", () =>
-    withGroup(QUORATE, [], async (group) => {
-      const gate = "--feature-gates=InitialCorruptCheck=true";
+  it("does not start if it is to compare itself first; else the leader names it, and the cluster takes no more writes", () =>
+    withGroup(QUORATE, ["--corrupt-check-time=1s"], async (group) => {
       await group.put(1, "key", VALUE);
       await untilSame(group);
       await untilStored(group, 2);
       await group.member(2).end("SIGTERM");
-      await group.member(2).start([gate]);
+      await group.member(2).start([GATE]);
       await group.member(2).untilHealthy();
       assert.match(group.member(2).log, /initial corruption checking passed/);
-      await group.member(2).end("SIGTERM");
-      alterDatabase(group.member(2).directory, VALUE, VALUE.toUpperCase());
-      await group.member(2).start([gate]);
+      await stopAndAlter(group);
+      await group.member(2).start([GATE]);
       assert.equal((await group.member(2).ended()).code, 1);
       assert.match(group.member(2).log, /found data inconsistency with peers/);
-      await group.put(0, "key", "the others go on");
+      await group.put(0, "other", "the others go on");
+      await found(group, [0]);
     }));
+
+  it("is named the same in a cluster that etcd leads, and that we lead beside it", { skip: INCOMPARABLE }, () =>
+    withGroup(MIXED, ["--corrupt-check-time=1s"], async (group) => {
+      await group.put(1, "key", VALUE);
+      await untilSame(group);
+      await untilStored(group, 2);
+      await stopAndAlter(group);
+      await found(group, [1, 0]);
+    }),
+  );
 });
 
 describe("space", { timeout: 300_000 }, () => {

@@ -5,7 +5,7 @@ import { request } from "node:http";
 import { type ClientHttp2Session, connect as connectHttp2 } from "node:http2";
 import { createServer as createHttpsServer, type Server } from "node:https";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
-import { after, before, describe, it } from "node:test";
+import { after, before, describe, it, type TestContext } from "node:test";
 import { connect as connectTls } from "node:tls";
 import {
   AuthEnableRequest,
@@ -191,8 +191,8 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
     return { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, server, asked: () => count };
   }
 
-  /** A process whose other members are at these URLs: it dials them again and again. */
-  async function dialling(...urls: readonly string[]): Promise<ServerProcess> {
+  /** A process whose other members are at these URLs: until the test ends, it dials them again and again. */
+  async function dialling(t: TestContext, ...urls: readonly string[]): Promise<ServerProcess> {
     const own = `https://127.0.0.1:${await freePort()}`;
     const others = urls.map((url, i) => `other${i}=${url}`);
     const dialler = await ServerProcess.quorate({
@@ -206,22 +206,22 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
       ],
       waitUntilReady: false,
     });
-    servers.push({ close: () => void dialler.dispose() });
+    t.after(() => dialler.dispose());
     return dialler;
   }
 
   // covers: SA-09
-  it("CVE-2020-15136: every member is verified by TLS the same way, and one that fails is told nothing", async () => {
+  it("CVE-2020-15136: every member is verified by TLS the same way, and one that fails is told nothing", async (t) => {
     const good = await member("member");
     const bad = await member("impostor");
     const alsoGood = await member("root");
-    await dialling(good.url, bad.url, alsoGood.url);
+    await dialling(t, good.url, bad.url, alsoGood.url);
     await until("the good ones are asked", () => good.asked() > 3 && alsoGood.asked() > 3);
     assert.equal(bad.asked(), 0);
   });
 
   // covers: SA-10
-  it("GHSA-j86v-2vjr-fg8f: a member that accepts connections but cannot finish a handshake does not count as there", async () => {
+  it("GHSA-j86v-2vjr-fg8f: a member that accepts connections but cannot finish a handshake does not count as there", async (t) => {
     let connections = 0;
     const silent = createServer((socket) => {
       connections++;
@@ -229,16 +229,16 @@ describe("advisories: TLS", { skip: without("openssl") }, () => {
     });
     servers.push(silent);
     await new Promise<void>((resolve) => silent.listen(0, "127.0.0.1", resolve));
-    const dialler = await dialling(`https://127.0.0.1:${(silent.address() as AddressInfo).port}`);
+    const dialler = await dialling(t, `https://127.0.0.1:${(silent.address() as AddressInfo).port}`);
     await until("it is dialled", () => connections > 0);
     await sleep(500);
     assert.doesNotMatch(dialler.log, /peer became active|established TCP streaming connection|became leader/);
   });
 
   // covers: SA-11
-  it("GHSA-h8g9-6gvh-5mrc: each connection is verified anew, so a member whose certificate has changed is refused", async () => {
+  it("GHSA-h8g9-6gvh-5mrc: each connection is verified anew, so a member whose certificate has changed is refused", async (t) => {
     const { url, server, asked } = await member("member");
-    await dialling(url);
+    await dialling(t, url);
     await until("it is asked", () => asked() > 3);
     let refused = 0;
     server.on("tlsClientError", () => refused++);

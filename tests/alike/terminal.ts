@@ -8,8 +8,8 @@ import { PATIENCE_MS, sleep } from "../harness/processes.ts";
 import type { Line } from "./typed-lines.ts";
 
 /**
- * Types the same lines into two terminals and tells where their answers differ, in a text for people; "" if they differ nowhere.
- * `terminals`: two, by the names that the text has for their answers.
+ * Types the same lines into several terminals and tells where their answers differ, in a text for people; "" if they differ nowhere.
+ * `terminals`: by the names that the text has for their answers.
  */
 export async function differencesIn(
   lines: readonly Line[],

@@ -1,7 +1,7 @@
 /**
  * A page in Debian's Chromium, driven over the DevTools protocol, for tests of the console:
  *
- *   test("a page shows …", { skip: !without("chromium") }, () =>
+ *   test("a page shows …", { skip: without("chromium") }, () =>
  *     withPage(async (page) => {
  *       await page.open(`http://${member.endpoint}/ui/`);
  *       await page.click("Keys");
@@ -13,12 +13,13 @@
  */
 import assert from "node:assert/strict";
 import { type ChildProcess, execFile, spawn } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import type { Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { PATIENCE_MS, sleep } from "../harness/processes.ts";
-import { pathOf } from "../harness/programs.ts";
+import { type ProgramName, pathOf, without } from "../harness/programs.ts";
 import { FIND, type Role } from "./find.ts";
 
 const FLAGS = [
@@ -60,7 +61,10 @@ export interface PageOptions {
   readonly hostName?: string;
 }
 
-/** Runs `use` with an empty page in a browser of its own, and fails with what the page has complained about. */
+/**
+ * Runs `use` with an empty page that shares nothing with earlier ones but the browser, which takes seconds to start, and fails with what
+ * the page has complained about.
+ */
 export async function withPage(use: (page: Page) => Promise<void>, options: PageOptions = {}): Promise<void> {
   const page = await Page.start(options);
   try {
@@ -79,27 +83,90 @@ interface Answer {
   readonly params?: unknown;
 }
 
+/** A browser that runs until this process ends, so that a page takes milliseconds. */
+class Browser {
+  /** By the host name that leads to this machine; all others have none. */
+  static readonly #running = new Map<string | undefined, Promise<Browser>>();
+  /** Where it takes commands of the DevTools protocol. */
+  readonly url: string;
+
+  private constructor(url: string) {
+    this.url = url;
+  }
+
+  static running(hostName: string | undefined): Promise<Browser> {
+    const running = Browser.#running.get(hostName) ?? Browser.#start(hostName);
+    Browser.#running.set(hostName, running);
+    return running;
+  }
+
+  static async #start(hostName: string | undefined): Promise<Browser> {
+    await promisify(execFile)(process.execPath, BUILD);
+    const directory = mkdtempSync(join(tmpdir(), "quorate-browser-"));
+    const names = hostName === undefined ? [] : [`--host-resolver-rules=MAP ${hostName} 127.0.0.1`];
+    const child = spawn(
+      pathOf(programFor(hostName)),
+      [...FLAGS, ...names, `--user-data-dir=${directory}`, "about:blank"],
+      {
+        stdio: ["ignore", "ignore", "pipe"],
+      },
+    );
+    process.once("exit", () => {
+      // Debian's command for the headless shell is a script, which the browser would outlive.
+      for (const pid of [...childrenOf(child.pid!), child.pid!]) kill(pid);
+      // The browser's own processes may still write for a moment.
+      rmSync(directory, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
+    });
+    const url = await urlOf(child);
+    // It does not keep this process from ending.
+    child.unref();
+    (child.stderr as Socket).unref();
+    return new Browser(url);
+  }
+}
+
+/** None where there is no /proc. */
+function childrenOf(pid: number): number[] {
+  try {
+    return readFileSync(`/proc/${pid}/task/${pid}/children`, "latin1").split(" ").filter(Boolean).map(Number);
+  } catch {
+    return [];
+  }
+}
+
+function kill(pid: number): void {
+  try {
+    process.kill(pid, "SIGKILL");
+  } catch {
+    // It has ended by itself.
+  }
+}
+
+/**
+ * The headless shell is the browser without its windows and takes less processor time. It does not say which languages its user
+ * reads, though, and by that a member knows browsers under a strange host name.
+ */
+function programFor(hostName: string | undefined): ProgramName {
+  return hostName === undefined && !without("chromium-headless-shell") ? "chromium-headless-shell" : "chromium";
+}
+
 interface Waiting {
   readonly resolve: (result: unknown) => void;
   readonly reject: (error: Error) => void;
 }
 
 export class Page {
-  /** The console is built once for all tests of the process. */
-  static #built: Promise<unknown> | null = null;
   /** Errors in the browser's console, exceptions and violations of the content security policy. */
   readonly complaints: string[] = [];
-  readonly #browser: ChildProcess;
-  readonly #directory: string;
   readonly #socket: WebSocket;
   readonly #waiting = new Map<number, Waiting>();
   readonly #expected: RegExp[] = [];
+  /** By which the browser knows this page, once there is one. */
+  #sessionId: string | undefined;
   #lastId = 0;
   #loads = 0;
 
-  private constructor(browser: ChildProcess, directory: string, socket: WebSocket) {
-    this.#browser = browser;
-    this.#directory = directory;
+  private constructor(socket: WebSocket) {
     this.#socket = socket;
     socket.onmessage = ({ data }) => this.#received(JSON.parse(data as string) as Answer);
     socket.onclose = () => {
@@ -109,15 +176,21 @@ export class Page {
   }
 
   static async start({ width = 1280, height = 860, isDark = false, hostName }: PageOptions): Promise<Page> {
-    Page.#built ??= promisify(execFile)(process.execPath, BUILD);
-    await Page.#built;
-    const directory = mkdtempSync(join(tmpdir(), "quorate-browser-"));
-    const names = hostName === undefined ? [] : [`--host-resolver-rules=MAP ${hostName} 127.0.0.1`];
-    const browser = spawn(pathOf("chromium"), [...FLAGS, ...names, `--user-data-dir=${directory}`, "about:blank"], {
-      stdio: ["ignore", "ignore", "pipe"],
-    });
+    const page = new Page(await connect(await Browser.running(hostName)));
     try {
-      const page = new Page(browser, directory, await connect(browser));
+      // Such a context has its own storage, cookies and connections. It ends with our connection.
+      const { browserContextId } = await page.send<{ browserContextId: string }>("Target.createBrowserContext", {
+        disposeOnDetach: true,
+      });
+      const { targetId } = await page.send<{ targetId: string }>("Target.createTarget", {
+        url: "about:blank",
+        browserContextId,
+      });
+      const { sessionId } = await page.send<{ sessionId: string }>("Target.attachToTarget", {
+        targetId,
+        flatten: true,
+      });
+      page.#sessionId = sessionId;
       for (const domain of ["Page", "Runtime", "Log"]) await page.send(`${domain}.enable`);
       await page.send("Emulation.setDeviceMetricsOverride", {
         width,
@@ -129,7 +202,7 @@ export class Page {
       await page.send("Emulation.setEmulatedMedia", { features });
       return page;
     } catch (error) {
-      await end(browser, directory);
+      await page.close();
       throw error;
     }
   }
@@ -244,13 +317,14 @@ export class Page {
     const id = ++this.#lastId;
     return new Promise<Result>((resolve, reject) => {
       this.#waiting.set(id, { resolve: resolve as (result: unknown) => void, reject });
-      this.#socket.send(JSON.stringify({ id, method, params }));
+      this.#socket.send(JSON.stringify({ id, method, params, sessionId: this.#sessionId }));
     });
   }
 
   async close(): Promise<void> {
+    const closed = new Promise((resolve) => this.#socket.addEventListener("close", resolve));
     this.#socket.close();
-    await end(this.#browser, this.#directory);
+    await closed;
   }
 
   /** Scrolls there, and gives a field the focus. Returns its middle. */
@@ -300,36 +374,25 @@ function isIn(text: string, wanted: string | RegExp): boolean {
   return typeof wanted === "string" ? plain(text).includes(plain(wanted)) : wanted.test(text);
 }
 
-/** Connects to the browser's first page. */
-async function connect(browser: ChildProcess): Promise<WebSocket> {
-  const address = await new Promise<string>((resolve, reject) => {
+/** Waits until the browser says where it listens. */
+function urlOf(browser: ChildProcess): Promise<string> {
+  return new Promise((resolve, reject) => {
     let said = "";
     browser.stderr!.setEncoding("utf8").on("data", (chunk: string) => {
       said = (said + chunk).slice(-10_000);
-      const found = /ws:\/\/(\S+?)\/\S+/.exec(said);
-      if (found !== null) resolve(found[1]!);
+      const found = /ws:\/\/\S+/.exec(said);
+      if (found !== null) resolve(found[0]);
     });
     browser.once("error", reject);
     browser.once("exit", () => reject(new Error(`the browser did not start; it wrote:\n${said}`)));
   });
-  const targets = (await (await fetch(`http://${address}/json`)).json()) as {
-    type: string;
-    webSocketDebuggerUrl: string;
-  }[];
-  const socket = new WebSocket(targets.find(({ type }) => type === "page")!.webSocketDebuggerUrl);
+}
+
+async function connect({ url }: Browser): Promise<WebSocket> {
+  const socket = new WebSocket(url);
   await new Promise((resolve, reject) => {
     socket.onopen = resolve;
     socket.onerror = () => reject(new Error("cannot connect to the browser"));
   });
   return socket;
-}
-
-async function end(browser: ChildProcess, directory: string): Promise<void> {
-  if (browser.exitCode === null && browser.signalCode === null && browser.pid !== undefined) {
-    const ended = new Promise((resolve) => browser.once("exit", resolve));
-    browser.kill("SIGKILL");
-    await ended;
-  }
-  // The browser's own processes may still write for a moment.
-  rmSync(directory, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
 }

@@ -50,7 +50,7 @@ function newSpace(): KeySpace {
 const DEADLINE_MS = 1000;
 /** How long a client waits between two operations; longer after one that failed. */
 const PAUSE_MS = 4;
-const PAUSE_AFTER_FAILURE_MS = 20;
+const PAUSE_AFTER_FAILURE_MS = 100;
 /** How often a watcher asks how far it is. */
 const PROGRESS_MS = 50;
 

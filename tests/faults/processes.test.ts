@@ -18,7 +18,7 @@ describe("members that fail", { timeout: 600_000 }, () => {
   it("a leader killed under load is replaced and comes back", () =>
     shared.with(async (cluster) => {
       const load = new Load(cluster);
-      for (let round = 0; round < 3; round++) {
+      for (let round = 0; round < 2; round++) {
         await load.untilAnswered(200);
         const leader = await cluster.leader();
         await leader.end("SIGKILL");

@@ -37,8 +37,12 @@ export type Program = readonly [string, ...string[]];
 /** The program under test. Nothing else depends on which it is. */
 export const THIS_PROGRAM: Program = process.env.FAULTS_PROGRAM === "etcd" ? [pathOf("etcd")] : [NODE, MAIN, "serve"];
 
-/** Short election timeouts, and so few entries kept in the log that a member which was down needs a snapshot. */
+/**
+ * Short election timeouts, and so few entries kept in the log that a member which was down needs a snapshot. Nothing is synced: only
+ * processes end here, never the machine, and what they have written stays. It saves a third of the processor time.
+ */
 const FLAGS: readonly string[] = [
+  "--unsafe-no-fsync",
   "--heartbeat-interval=50",
   "--election-timeout=500",
   "--snapshot-count=200",

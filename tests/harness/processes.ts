@@ -20,6 +20,11 @@ import { pathOf, unless } from "./programs.ts";
 export const NODE: string = process.env.QUORATE_TEST_NODE ?? process.execPath;
 const COMMAND = process.env.QUORATE_TEST_NODE === undefined ? "packages/cli/src/main.ts" : "dist/quorate.js";
 export const MAIN: string = join(import.meta.dirname, "../..", COMMAND);
+/** Where a module of the package is: compiled if {@link MAIN} is, and so are the members that it starts. */
+export function libraryModule(name: "index" | "testing"): string {
+  const path = COMMAND.endsWith(".ts") ? `packages/library/src/${name}.ts` : `dist/${name}.js`;
+  return join(import.meta.dirname, "../..", path);
+}
 /**
  * How long to wait for what comes by itself. It passes in full only if a test fails, so it is long enough for a machine that
  * does much else: test files run side by side.
@@ -287,16 +292,22 @@ export async function runQuorate(
   return command.end().finally(() => clearTimeout(timer));
 }
 
-/** Waits for a claim to become true, or for what is to be found; throws with the claim if that takes too long. */
+/**
+ * Waits for a claim to become true, or for what is to be found; throws with the claim if that takes too long. What takes seconds is
+ * looked at less often, because every look at a member costs it and the test processor time.
+ */
 export async function until<Found>(
   claim: string,
   find: () => Found | Missing | Promise<Found | Missing>,
   withinMs: number = PATIENCE_MS,
 ): Promise<Found> {
-  for (const deadline = performance.now() + withinMs; ; await sleep(20)) {
+  const startMs = performance.now();
+  for (;;) {
     const found = await find();
     if (found !== false && found !== undefined && found !== null) return found;
-    if (performance.now() > deadline) throw new Error(`waited ${withinMs} ms in vain until ${claim}`);
+    const waitedMs = performance.now() - startMs;
+    if (waitedMs > withinMs) throw new Error(`waited ${withinMs} ms in vain until ${claim}`);
+    await sleep(Math.min(Math.max(waitedMs / 10, 20), 100));
   }
 }
 

@@ -25,6 +25,7 @@ const PYTHONS = ["python3", "/usr/bin/python3"] as const;
 export type ProgramName =
   | "bash"
   | "chromium"
+  | "chromium-headless-shell"
   | "curl"
   | "dig"
   | "etcd"

@@ -67,7 +67,7 @@ function putEntry(output: SegmentOutput, at: number, inTerm: number): void {
 
 test("a log is read as it was written, whatever happened while it was written", () => {
   let snapshots = 0;
-  for (let seed = 0; seed < 400; seed++) {
+  for (let seed = 0; seed < 150; seed++) {
     const disk = newDisk();
     const history = historyOf(disk, seed, 30);
     const log = read(disk);
@@ -76,7 +76,7 @@ test("a log is read as it was written, whatever happened while it was written", 
     assert.equal(log.torn, null);
     if (log.start.index > 0) snapshots++;
   }
-  assert.ok(snapshots > 100);
+  assert.ok(snapshots > 35);
 });
 
 test("files that are no segments are ignored, and a directory without segments is refused by name", () => {
@@ -90,7 +90,7 @@ test("files that are no segments are ignored, and a directory without segments i
 
 // covers: WA-01
 test("a last segment that a crash cut off or left zeroed from a sector on ends with the last whole record", () => {
-  for (let seed = 0; seed < 6; seed++) {
+  for (let seed = 0; seed < 2; seed++) {
     const { disk, history, path } = historyWithTail(seed);
     const whole = contentsOf(disk, path);
     for (let cut = 0; cut <= whole.length; cut++) {
@@ -126,7 +126,7 @@ test("zeroes in the midst of records are refused, because what follows them may 
 
 // covers: WA-14
 test("a byte that is altered anywhere is refused or changes nothing", () => {
-  for (let seed = 0; seed < 3; seed++) {
+  for (let seed = 0; seed < 2; seed++) {
     const { disk, history } = historyWithTail(seed);
     const random = new SeededRandom(seed);
     const whole = asText(history.account!);

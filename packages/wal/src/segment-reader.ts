@@ -25,7 +25,7 @@ import {
 } from "./format.ts";
 import { isByPieces } from "./records.ts";
 
-const WINDOW_BYTES = 1_048_576;
+const WINDOW_BYTES = 131_072;
 
 /** A valid batch: its records are `bytes[recordsAt, bytes.length)`. The bytes are the caller's. */
 export interface Batch {

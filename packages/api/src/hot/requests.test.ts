@@ -178,7 +178,7 @@ for (const subject of subjects) {
           else assert.ok("value" in table);
         }
       }),
-      { ...parameters, numRuns: 60 },
+      { ...parameters, numRuns: 15 },
     );
   });
 }

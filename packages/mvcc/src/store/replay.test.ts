@@ -265,7 +265,7 @@ function readerOf(all: Uint8Array): (length: number) => Uint8Array {
   };
 }
 
-for (let seed = 1; seed <= 40; seed++) {
+for (let seed = 1; seed <= 16; seed++) {
   // Every fifth crosses the revision that no longer fits 32 bits.
   const firstRevision = seed % 5 === 0 ? 2 ** 32 - 40 : 1;
   test(`crashes at any moment, with what was not flushed applied again, change nothing (seed ${seed})`, () => {

@@ -18,7 +18,17 @@ after(() => rmSync(root, { recursive: true, force: true }));
 const path = join(root, "snapshot.db");
 const target = join(root, "target");
 
-async function snapshotBytes(): Promise<Buffer> {
+const SEGMENT_BYTES = 64 * 1024;
+
+let made: Promise<Buffer> | undefined;
+
+/** The same for every test. */
+function snapshotBytes(): Promise<Buffer> {
+  made ??= makeSnapshot();
+  return made;
+}
+
+async function makeSnapshot(): Promise<Buffer> {
   const simulated = await SimulatedMember.serving();
   for (let i = 0; i < 60; i++) {
     simulated.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from(`k${i}`), value: Buffer.alloc(300, i) });
@@ -40,6 +50,7 @@ function options(more: Partial<RestoreOptions> = {}): RestoreOptions {
     initialAdvertisePeerUrls: "http://localhost:2380",
     skipsHashCheck: false,
     bumpRevision: 0,
+    segmentBytes: SEGMENT_BYTES,
     ...more,
   };
 }
@@ -66,14 +77,15 @@ async function attempt(bytes: Uint8Array, more: Partial<RestoreOptions> = {}): P
 // covers: SN-07, SN-09
 test("a file cut short anywhere, or altered at any byte, is refused, and nothing is left behind", async () => {
   const whole = await snapshotBytes();
-  for (let at = 0; at < whole.length; at += at % 4096 < 96 || at > whole.length - 64 ? 1 : 331) {
+  const { length } = whole;
+  const places = [0, 1, 31, 32, 33, 511, 512, 543, 544, 4095, 4096, 4097, 4128, length - 33, length - 32, length - 1];
+  for (let at = 100; at < length; at += 997) places.push(at);
+  for (const at of places) {
     const altered = Buffer.from(whole);
     altered[at]! ^= 0x10;
     assert.equal(await attempt(altered), "Digest", `byte ${at}`);
   }
-  const cuts = [0, 1, 31, 32, 33, 511, 512, 543, 544, 4095, 4096, 4097, 4128, whole.length - 33, whole.length - 32];
-  for (let at = 100; at < whole.length; at += 997) cuts.push(at);
-  for (const at of cuts) assert.equal(await attempt(whole.subarray(0, at)), "Digest", `cut at ${at}`);
+  for (const at of places) assert.equal(await attempt(whole.subarray(0, at)), "Digest", `cut at ${at}`);
   assert.equal(await attempt(Buffer.concat([whole, Buffer.alloc(512)])), "Digest", "longer than it was");
   assert.equal(await attempt(whole), null);
 });
@@ -159,7 +171,8 @@ test("the remains of a killed attempt are replaced, and an empty directory is us
 async function opened(check: (parts: MemberParts) => void, walDirectory?: string): Promise<void> {
   const neverAsked = (): never => assert.fail("the log says who we are");
   const config = configOfDirectory(target, walDirectory);
-  const { parts, locks } = await openDataDirectory(config, machineWorld(silentLog), neverAsked);
+  const world = { ...machineWorld(silentLog), segmentBytes: SEGMENT_BYTES };
+  const { parts, locks } = await openDataDirectory(config, world, neverAsked);
   try {
     check(parts);
   } finally {

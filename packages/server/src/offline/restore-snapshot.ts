@@ -55,6 +55,8 @@ export interface RestoreOptions {
   readonly skipsHashCheck: boolean;
   /** Is added to the latest revision, and everything before is compacted; 0: neither happens. */
   readonly bumpRevision: number;
+  /** Size of the log's segments; default: see packages/wal. */
+  readonly segmentBytes?: number;
 }
 
 /**
@@ -63,7 +65,7 @@ export interface RestoreOptions {
  * as no space) for the file. Nothing is left behind then.
  */
 export async function restoreSnapshot(options: RestoreOptions, log: Log): Promise<void> {
-  const { snapshotPath, dataDirectory, walDirectory } = options;
+  const { snapshotPath, dataDirectory, walDirectory, segmentBytes } = options;
   const world: World = {
     disk: new NodeDisk(),
     clock: new MachineClock(),
@@ -71,6 +73,7 @@ export async function restoreSnapshot(options: RestoreOptions, log: Log): Promis
     random: new MachineRandom(),
     log,
     raftLog: log,
+    ...(segmentBytes === undefined ? {} : { segmentBytes }),
   };
   const bootstrap = await bootstrapOf(options, world);
   const made = await prepare(options, world);
@@ -241,7 +244,8 @@ function bigEndian64(value: number): Uint8Array {
 /** Makes a log with a snapshot mark in place of the entries that begin the cluster, which the database has applied already. */
 async function buildLog(directory: string, bootstrap: Bootstrap, world: World): Promise<void> {
   createLog(bootstrap, directory, { ...world, log: silentLog });
-  const { wal } = Wal.open({ disk: world.disk, directory, log: world.log });
+  const { disk, log, segmentBytes } = world;
+  const { wal } = Wal.open({ disk, directory, log, ...(segmentBytes === undefined ? {} : { segmentBytes }) });
   try {
     const entries = bootstrapEntries(bootstrap);
     const confState = Buffer.from(confStateJson(confStateOf(bootstrap)));

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fs, { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import fs, { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -20,14 +20,22 @@ function ended(begin: (done: Done) => unknown): Promise<void> {
   });
 }
 
-/** A snapshot file of a database that has applied the entry 9. */
+let made: Promise<string> | undefined;
+
+/** Puts a snapshot file of a database that has applied the entry 9 at `path`. */
 async function writeSnapshot(path: string): Promise<void> {
+  made ??= makeSnapshot(join(root, "made.db"));
+  copyFileSync(await made, path);
+}
+
+async function makeSnapshot(path: string): Promise<string> {
   const storage = new LmdbStorage({ directory: mkdtempSync(join(root, "source-")) });
   const backend = new Backend({ storage });
   backend.applied(9, 1);
   await ended((done) => backend.flush(done));
   await ended((done) => storage.writeSnapshot(path, done));
   await ended((done) => storage.close(done));
+  return path;
 }
 
 function received(databases: LmdbDatabases, path: string): Promise<Storage> {

@@ -383,9 +383,6 @@ function abandon(inode: Inode): void {
   inode.dirty.clear();
 }
 
-const scratch = new Uint8Array(SECTOR_BYTES);
-
 function copySector(from: SparseBytes, to: SparseBytes, sector: number): void {
-  from.read(scratch, 0, SECTOR_BYTES, sector * SECTOR_BYTES);
-  to.write(scratch, 0, SECTOR_BYTES, sector * SECTOR_BYTES);
+  to.copyWithinPage(from, sector * SECTOR_BYTES, SECTOR_BYTES);
 }

@@ -43,6 +43,23 @@ export class SparseBytes {
     }
   }
 
+  /** Makes `[position, position + length)`, which lies in one page, the same as in `other`. */
+  copyWithinPage(other: SparseBytes, position: number, length: number): void {
+    const offset = position % PAGE_BYTES;
+    const number = (position - offset) / PAGE_BYTES;
+    const theirs = other.#pages.get(number);
+    let page = this.#pages.get(number);
+    if (theirs === undefined) {
+      page?.fill(0, offset, offset + length);
+      return;
+    }
+    if (page === undefined) {
+      page = Buffer.alloc(PAGE_BYTES);
+      this.#pages.set(number, page);
+    }
+    theirs.copy(page, offset, offset, offset + length);
+  }
+
   /** Zeroes everything from `position` on. */
   clearFrom(position: number): void {
     const last = Math.floor(position / PAGE_BYTES);
