@@ -156,6 +156,41 @@ test("members that were killed come back by a command, and the cluster is not st
   assert.match((await inDirectory("start")).stderr, /is not running; start it with node .* cluster up --data-dir=/);
 });
 
+test("members are stopped by name, restarted one after the other, and stopped all", async (t) => {
+  const directory = freshDirectory(t);
+  const inDirectory = (command: string, ...args: string[]) =>
+    runQuorate(["cluster", command, `--data-dir=${directory}`, ...args]);
+  const up = new Up(directory, ["--base-port=0", "--restart"]);
+  await up.untilReady();
+  assert.deepEqual(await inDirectory("stop", "m2"), { code: 0, stdout: "m2 has stopped\n", stderr: "" });
+
+  const own = (command: string): string => `'${NODE}' '${MAIN}' cluster ${command} {name} --data-dir='${directory}'`;
+  const roll = (...args: string[]) =>
+    runQuorate(["cluster", "roll", `--endpoints=${up.endpoints}`, `--run=${own("stop")} && ${own("start")}`, ...args]);
+  const early = await roll("--yes");
+  assert.match(early.stderr, /nothing was restarted, because not all is well before\n.*m2 .*does not answer/);
+  assert.equal((await inDirectory("start", "m2")).code, 0);
+  await until(
+    "all is well",
+    async () => (await runQuorate(["cluster", "status", `--endpoints=${up.endpoints}`])).code === 0,
+  );
+  assert.match(
+    (await roll("--dry-run")).stdout,
+    /first a snapshot: before-roll-\d+T\d+\.db\n {2}1\. m\d: .*\n {2}2\. m\d: .*\n {2}3\. m\d/,
+  );
+  assert.match((await roll()).stderr, /no terminal to ask at: --yes/);
+  const before = ["m1", "m2", "m3"].map((name) => up.pids(name).length);
+  const rolled = await roll("--yes", "--no-snapshot");
+  assert.equal(rolled.code, 0, rolled.stdout + rolled.stderr);
+  assert.deepEqual(
+    ["m1", "m2", "m3"].map((name) => up.pids(name).length),
+    before.map((count) => count + 1),
+  );
+
+  assert.match((await inDirectory("stop")).stdout, /^(m\d has stopped\n){3}$/);
+  assert.equal((await up.end()).code, 0);
+});
+
 test("a member that cannot start ends the command, and what it said is shown", async (t) => {
   const up = new Up(freshDirectory(t), ["--members=1", "--base-port=0", "--", "--frobnicate"]);
   assert.equal((await up.end()).code, 1);

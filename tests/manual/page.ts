@@ -7,14 +7,15 @@
  *     ^C                                  ```
  *     ```
  *
- * Lines behind `$ ` are commands, going on behind a backslash; the others are output, where `...` stands for anything. `^C` ends all
+ * Lines behind `$ ` are commands, going on behind a backslash; behind `machine-2$ ` they are typed on another machine. The others are
+ * output, where `...` stands for anything. `^C` ends all
  * programs that are still running, and so does the comment `<!-- Ctrl-C -->`, which readers do not see. Other blocks in comments are
  * taken as well: they set up what a page takes for granted. A block of YAML, JavaScript, TypeScript, or a shell's commands is the file that its
  * first line names. JavaScript and TypeScript without a name are programs to be run.
  */
 
 export type Step =
-  | { readonly kind: "command"; readonly text: string; readonly output: readonly string[] }
+  | { readonly kind: "command"; readonly text: string; readonly machine?: string; readonly output: readonly string[] }
   | { readonly kind: "interrupt" }
   | { readonly kind: "program"; readonly language: "js" | "ts"; readonly text: string }
   | { readonly kind: "file"; readonly name: string; readonly text: string };
@@ -35,15 +36,20 @@ export function stepsOf(markdown: string): Step[] {
   return steps;
 }
 
+const PROMPT = /^(machine-\d)?\$ /;
+
 function transcript(text: string): Step[] {
   const steps: Step[] = [];
   let output: string[] = [];
   for (const line of text.replaceAll("\\\n", "\\\0").split("\n").slice(0, -1)) {
+    const prompted = PROMPT.exec(line);
     if (line === "^C") {
       steps.push({ kind: "interrupt" });
-    } else if (line.startsWith("$ ")) {
+    } else if (prompted !== null) {
+      const [prompt, machine] = prompted;
       output = [];
-      steps.push({ kind: "command", text: line.slice(2).replaceAll("\0", "\n"), output });
+      const text = line.slice(prompt.length).replaceAll("\0", "\n");
+      steps.push({ kind: "command", text, ...(machine === undefined ? {} : { machine }), output });
     } else {
       output.push(line);
     }
@@ -51,13 +57,21 @@ function transcript(text: string): Step[] {
   return steps;
 }
 
-/** Matches what a command prints if it is what the page shows: ids and decimals may be others, and `...` anything. */
-export function expectation(output: readonly string[]): RegExp {
-  const pattern = output
-    .join("\n")
-    .replaceAll(/[$()*+?[\\\]^{|}]/g, "\\$&")
-    .replaceAll(/\b[0-9a-f]{15,16}\b/g, "[0-9a-f]{1,16}")
-    .replaceAll(/\b\d+\.\d+ (s|ms|kB|MB)\b/g, "[\\d.]+ $1")
-    .replaceAll("...", "[^]*");
-  return new RegExp(pattern);
+/**
+ * Whether a command has printed what the page shows: ids and decimals may be others, and `...` anything. The parts between are looked for
+ * one after the other, since a single pattern would try all ways to divide a long log among the dots.
+ */
+export function hasPrinted(printed: string, output: readonly string[]): boolean {
+  let from = 0;
+  for (const part of output.join("\n").split("...")) {
+    const pattern = part
+      .replaceAll(/[$()*+?[\\\]^{|}]/g, "\\$&")
+      .replaceAll(/\b[0-9a-f]{15,16}\b/g, "[0-9a-f]{1,16}")
+      .replaceAll(/\b\d+\.\d+ (s|ms|kB|MB)\b/g, "[\\d.]+ $1");
+    const search = new RegExp(pattern, "g");
+    search.lastIndex = from;
+    if (!search.test(printed)) return false;
+    from = search.lastIndex;
+  }
+  return true;
 }

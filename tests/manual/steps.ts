@@ -20,8 +20,8 @@ export function withoutProgramsOf(steps: readonly Step[]): string | false {
 export async function take(step: Step, terminal: Terminal): Promise<void> {
   switch (step.kind) {
     case "command":
-      if (STAYS.test(step.text) && !ENDS.test(step.text)) return terminal.start(step.text, step.output);
-      return terminal.run(step.text, step.output);
+      if (STAYS.test(step.text) && !ENDS.test(step.text)) return terminal.start(step.text, step.output, step.machine);
+      return terminal.run(step.text, step.output, step.machine);
     case "interrupt":
       return terminal.interrupt();
     case "program":

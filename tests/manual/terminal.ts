@@ -1,7 +1,8 @@
 /**
  * A reader's machine: a checkout that was installed, and a shell in it that runs what the manual says as it stands there, on the
  * standard ports. So that these are free, and nothing of the real machine is touched, the shell has a network of its own, which
- * leads nowhere, with the addresses 10.0.0.1 to 10.0.0.4, and an empty /var/lib.
+ * leads nowhere, with the addresses 10.0.0.1 to 10.0.0.4, and an empty /var/lib. A page may also have machines 1 to 3, each with one of
+ * these addresses and a network of its own, which see the same folders.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import {
@@ -19,7 +20,7 @@ import { join } from "node:path";
 import { createInterface, type Interface } from "node:readline";
 import { PATIENCE_MS, sleep } from "../harness/processes.ts";
 import { unless, without } from "../harness/programs.ts";
-import { expectation } from "./page.ts";
+import { hasPrinted } from "./page.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const OWN_MACHINE = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"] as const;
@@ -29,11 +30,28 @@ const PREPARE = `
   ip link set lo up && for n in 1 2 3 4; do ip addr add 10.0.0.$n/32 dev lo; done
   mount -t tmpfs tmpfs /var/lib
   staying=
+  on() {
+    [ -e /run/netns/$1 ] || plug_in
+    # What was exported belongs to the first machine's terminal.
+    ( unset \${!ETCD*}; ip netns exec $1 bash -O expand_aliases -c "$(alias -p)"$'\\n'"$2" )
+  }
+  plug_in() {
+    mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns && ip netns add switch
+    ip -n switch link add hub type bridge && ip -n switch link set hub up
+    for n in 1 2 3; do
+      ip netns add machine-$n
+      ip -n switch link add to-$n type veth peer name eth0 netns machine-$n
+      ip -n switch link set to-$n master hub up
+      ip -n machine-$n addr add 10.0.0.$n/24 dev eth0
+      ip -n machine-$n link set eth0 up
+      ip -n machine-$n link set lo up
+    done
+  }
 `;
 
 /** For the option `skip`: false if such a machine can be made here, else why not. */
 export function withoutOwnMachines(): string | false {
-  const command = ["sh", "-ec", "ip link set lo up; mount -t tmpfs tmpfs /var/lib"];
+  const command = ["sh", "-ec", "ip link set lo up; ip link add hub type bridge; mount -t tmpfs tmpfs /var/lib"];
   return (
     without("bash") ||
     unless(
@@ -82,12 +100,15 @@ export class Checkout {
  */
 const NOT_YET = /etcdserver: (unhealthy cluster|can only promote a learner member which is in sync with leader)/;
 
+const INVITATION = /\bq1-[\w-]{20,}/;
+
 export class Terminal {
   readonly #shell: ChildProcess;
   readonly #answers: Interface;
   readonly #outputs: string = mkdtempSync(join(tmpdir(), "quorate-manual-output-"));
   readonly #started: Map<string, string> = new Map();
   #count = 0;
+  #invitation = "";
 
   constructor(checkout: Checkout) {
     this.#shell = spawn("unshare", [...OWN_MACHINE, "bash", "--norc"], {
@@ -100,7 +121,8 @@ export class Terminal {
   }
 
   /** Runs a command to its end. Throws, with what it printed, if it fails or prints anything but `output`; any, if that is empty. */
-  async run(command: string, output: readonly string[]): Promise<void> {
+  async run(typed: string, output: readonly string[], machine?: string): Promise<void> {
+    const command = this.#on(machine, typed);
     const file = this.#nextFile();
     const deadline = Date.now() + PATIENCE_MS;
     let code: string;
@@ -110,19 +132,26 @@ export class Terminal {
       printed = readFileSync(file, "utf8");
     } while (code !== "0" && NOT_YET.test(printed) && Date.now() < deadline);
     if (code !== "0") throw new Error(`$ ${command}\nended with ${code}:\n${printed}`);
-    if (!expectation(output).test(printed)) throw new Error(`$ ${command}\nprinted something else:\n${printed}`);
+    if (!hasPrinted(printed, output)) throw new Error(`$ ${command}\nprinted something else:\n${printed}`);
+    this.#invitation = INVITATION.exec(printed)?.[0] ?? this.#invitation;
+  }
+
+  /** As it is typed on a machine. What the page shows of an invitation stands for the last one that was printed. */
+  #on(machine: string | undefined, typed: string): string {
+    const command = typed.replace(/\bq1-\w+…/, this.#invitation);
+    return machine === undefined ? command : `on ${machine} '${command.replaceAll("'", "'\\''")}'`;
   }
 
   /** Runs a command in a terminal of its own, until it has printed `output`; it goes on until {@link interrupt}. */
-  async start(command: string, output: readonly string[]): Promise<void> {
+  async start(typed: string, output: readonly string[], machine?: string): Promise<void> {
+    const command = this.#on(machine, typed);
     const file = this.#nextFile();
     await this.#ask(
       `{ { ${command}\n} >${file} 2>&1 </dev/null; echo $? >${file}.ended; } & staying="$staying $!"; echo`,
     );
     this.#started.set(command, file);
-    const expected = expectation(output);
     const deadline = Date.now() + PATIENCE_MS;
-    while (!expected.test(readFileSync(file, "utf8"))) {
+    while (!hasPrinted(readFileSync(file, "utf8"), output)) {
       if (existsSync(`${file}.ended`) || Date.now() > deadline) {
         throw new Error(`$ ${command}\ndid not come to what the page shows:\n${readFileSync(file, "utf8")}`);
       }

@@ -8,6 +8,10 @@ export type Duration = number | string;
  * process's working directory.
  */
 export interface MemberFlags {
+  /** IP address of this machine. Stands for the URLs below, and for certificates. */
+  readonly address?: string | undefined;
+  /** Invitation to a cluster, as quorate cluster invite prints it; for the first start. */
+  readonly join?: string | undefined;
   /** Human-readable name for this member. Default: `"default"`. */
   readonly name?: string | undefined;
   /** Directory of all data. Default: a temporary one, which is removed when the member is closed. */

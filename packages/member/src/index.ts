@@ -27,6 +27,7 @@ export {
   DiscoveryError,
   type LogIdentity,
 } from "./opening/bootstrap.ts";
+export type { FindSurvivors, Survivor } from "./opening/forced-start.ts";
 export {
   createLog,
   DataDirectoryError,
@@ -51,6 +52,7 @@ export {
   type Unreachable,
 } from "./peers/peer-requests.ts";
 export { LocalMethods } from "./services/locks/local-methods.ts";
+export { Reconfiguration } from "./services/members/cluster.ts";
 export { peerRequestsOf } from "./services/members/peer-answers.ts";
 export { allMethods, gatewayMethods } from "./services/methods.ts";
 export {

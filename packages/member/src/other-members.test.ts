@@ -2,9 +2,11 @@ import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { silentLog } from "@quorate/world";
-import { Publisher } from "./other-members.ts";
+import { ManualWorld } from "@quorate/world/simulated";
+import { OtherMembers, Publisher } from "./other-members.ts";
 import type { Pending, ProposalHandler } from "./proposals/pending.ts";
 import type { Outcome } from "./state/outcome.ts";
+import type { PeerNetworkOwner } from "./turn/peer-network.ts";
 
 const SELF = {
   id: 1n,
@@ -51,4 +53,43 @@ test("a snapshot in which the member has another address, or is not yet started,
   publisher.replaced({ ...SELF, name: "", clientUrls: [] });
   publisher.replaced(undefined);
   assert.equal(publishedCount, 0);
+});
+
+// covers: MB-19
+test("one of several others is not believed that this member was removed, most of them are", () => {
+  const removalOf = (
+    voterIds: readonly bigint[],
+    learnerIds: readonly bigint[],
+    removers: readonly bigint[],
+  ): boolean => {
+    const world = new ManualWorld();
+    const members = [...voterIds, ...learnerIds].map((id) => ({ ...SELF, id, isLearner: learnerIds.includes(id) }));
+    let isRemoved = false;
+    let network: PeerNetworkOwner;
+    const parts = {
+      memberId: SELF.id,
+      state: { membership: { members: () => members } },
+      network: (owner: PeerNetworkOwner) => {
+        network = owner;
+      },
+    };
+    const owner = { removed: () => (isRemoved = true) };
+    new OtherMembers(parts as never, { log: silentLog, timers: world }, owner as never);
+    for (const id of removers) network!.removedFromCluster(id);
+    world.fireNext(Number.POSITIVE_INFINITY);
+    return isRemoved;
+  };
+  assert.equal(removalOf([1n, 2n, 3n], [], [2n]), false);
+  assert.equal(removalOf([1n, 2n, 3n], [], [2n, 2n]), false);
+  assert.equal(removalOf([1n, 2n, 3n], [], [2n, 3n]), true);
+  assert.equal(removalOf([1n, 2n, 3n, 4n, 5n], [], [2n, 3n]), false);
+  assert.equal(removalOf([1n, 2n, 3n, 4n, 5n], [], [2n, 3n, 5n]), true);
+  // What was acknowledged by two voters both have.
+  assert.equal(removalOf([1n, 2n], [], [2n]), true);
+  assert.equal(removalOf([2n, 3n], [1n, 4n], [2n, 4n]), false);
+  assert.equal(removalOf([2n, 3n], [1n, 4n], [2n, 3n]), true);
+  // The only voter acknowledges writes before its learners have them.
+  assert.equal(removalOf([1n], [2n], [2n]), false);
+  // The log has not named anybody yet, so there is nothing to lose.
+  assert.equal(removalOf([], [], [2n]), true);
 });

@@ -1,7 +1,7 @@
 /**
  * Keeps this member in touch with the others. As the membership changes it tells the network whom to talk to; it passes what
  * arrives from other members on to consensus; and it knows which entries of the log they still need. It also finds out when
- * this member itself has been removed: from its own removal in the log, from a snapshot, or because the others say so. What they
+ * this member itself has been removed: from its own removal in the log, from a snapshot, or because most of the others say so. What they
  * and clients have to know of this member is told by {@link Publisher}.
  *
  *   applied changes, snapshots ─▶ changed, replaced ─▶ PeerNetwork ~~~ other members
@@ -56,6 +56,8 @@ export class OtherMembers {
   readonly #parts: OtherMembersParts;
   readonly #options: OtherMembersOptions;
   readonly #owner: OtherMembersOwner;
+  /** Those that say this member was removed. */
+  readonly #removers: Set<NodeId> = new Set();
   #isRemoved = false;
   #isStopped = false;
 
@@ -162,12 +164,38 @@ export class OtherMembers {
       reportSnapshot: (id, status) => consensus.reportSnapshot(id, status),
       openSnapshot: (message, done) => outgoing.open(message, done),
       isRemoved: (id) => state.membership.isRemoved(id),
-      removedFromCluster: () => this.#removed(),
+      removedFromCluster: (by) => this.#toldRemoved(by),
     };
   }
 
   #addPeer({ id, peerUrls }: ClusterMember): void {
     if (id !== this.#parts.memberId && peerUrls.length > 0) this.network.addPeer(id, peerUrls);
+  }
+
+  /**
+   * One that --force-new-cluster has made a cluster of its own says so too, to members that may have the newest data. It is believed when
+   * most of the other voters agree.
+   */
+  #toldRemoved(by: NodeId): void {
+    if (this.#isRemoved) return;
+    const { memberId, state } = this.#parts;
+    this.#removers.add(by);
+    const members = state.membership.members();
+    const voters = members.filter(({ id, isLearner }) => id !== memberId && !isLearner);
+    const agreeing = voters.filter(({ id }) => this.#removers.has(id));
+    // Without members the log has not told anything yet, so that there is nothing to lose. The only voter is never outvoted: a learner
+    // that was forced into a cluster of its own may lack what was acknowledged here.
+    if (members.length === 0 || agreeing.length > voters.length / 2) return this.#removed();
+    this.#options.log.warn(
+      "another member says that this one was removed from the cluster; this one goes on until most of the others say so. One that " +
+        "was started with --force-new-cluster says so, too",
+      {
+        "local-member-id": idText(memberId),
+        "remote-peer-id": idText(by),
+        "others-that-agree": agreeing.length,
+        "other-voters": voters.length,
+      },
+    );
   }
 
   /** The process ends a second later, so that the others get our acknowledgement and waiting clients their answers. */

@@ -318,7 +318,7 @@ class SimEndpoint implements PeerNetwork {
     this.#tell(() => {
       // What counts is the member that sent this, not `message.from`: it may have forwarded the message for another.
       if (this.#owner.isRemoved(from.id)) {
-        from.#tell(() => from.#owner.removedFromCluster());
+        from.#tell(() => from.#owner.removedFromCluster(this.id));
         return;
       }
       // A request carries its sender's address, so a member can answer a new one before it has applied that it joined.
@@ -334,7 +334,7 @@ class SimEndpoint implements PeerNetwork {
 
   receiveSnapshot(from: SimEndpoint, message: Message, path: string, done: (error: Error | null) => void): void {
     this.#tell(() => {
-      if (this.#owner.isRemoved(from.id)) from.#tell(() => from.#owner.removedFromCluster());
+      if (this.#owner.isRemoved(from.id)) from.#tell(() => from.#owner.removedFromCluster(this.id));
       else this.#owner.receiveSnapshot(message, path, done);
     });
   }

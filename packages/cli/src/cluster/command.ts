@@ -9,6 +9,10 @@ import { UsageError } from "./usage.ts";
 const COMMANDS: Readonly<Record<ClusterCommand, readonly [operands: string, does: string]>> = {
   up: [" [flags] [-- serve flags]", "Run a cluster on this machine, all members under this one command."],
   start: [" [NAME...] [flags]", "Bring members back that have ended in such a cluster."],
+  stop: [" [NAME...] [flags]", "Stop members of such a cluster, or all of it."],
+  invite: [" [flags]", "Print the command by which one new machine joins the cluster of this one."],
+  client: [" NAME [flags]", "Write what a program on another machine needs to reach the cluster of this one."],
+  roll: [" --run COMMAND [flags]", "Restart or upgrade all members, one after the other."],
   status: [" [flags]", "Show every member of a running cluster and say what is wrong with it."],
 };
 
@@ -30,8 +34,24 @@ export async function cluster(args: readonly string[]): Promise<number> {
         return await upCommand(rest);
       }
       case "start": {
-        const { startCommand } = await import("./start-command.ts");
+        const { startCommand } = await import("./member-commands.ts");
         return await startCommand(rest);
+      }
+      case "stop": {
+        const { stopCommand } = await import("./member-commands.ts");
+        return await stopCommand(rest);
+      }
+      case "invite": {
+        const { inviteCommand } = await import("./invite-command.ts");
+        return await inviteCommand(rest);
+      }
+      case "client": {
+        const { clientCommand } = await import("./client-command.ts");
+        return await clientCommand(rest);
+      }
+      case "roll": {
+        const { rollCommand } = await import("./roll-command.ts");
+        return await rollCommand(rest);
       }
       case "status": {
         const { statusCommand } = await import("./status-command.ts");
@@ -53,9 +73,8 @@ export async function cluster(args: readonly string[]): Promise<number> {
       case "--help":
         process.stdout.write(USAGE);
         return 0;
-      case "stop":
       case "down":
-        throw new UsageError("Ctrl-C stops a cluster, in the terminal where quorate cluster up runs");
+        throw new UsageError("quorate cluster stop ends a cluster, and so does Ctrl-C where quorate cluster up runs");
       default:
         throw new UsageError(`unknown command ${JSON.stringify(command)}`);
     }

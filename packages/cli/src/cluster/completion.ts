@@ -4,16 +4,23 @@ import type { Flag } from "../commands/flags.ts";
 import { answersShell, type Offered } from "../completion/offers.ts";
 import { offerForServe } from "../completion/serve.ts";
 import { OFFER } from "../parts.ts";
-import { START_OPTIONS } from "./start-command.ts";
+import { CLIENT_OPTIONS } from "./client-command.ts";
+import { INVITE_OPTIONS } from "./invite-command.ts";
+import { MEMBER_OPTIONS } from "./member-commands.ts";
+import { ROLL_OPTIONS } from "./roll-command.ts";
 import { STATUS_OPTIONS } from "./status-command.ts";
 import { REFUSED_FLAGS, UP_OPTIONS } from "./up-command.ts";
 import type { OptionTable } from "./usage.ts";
 
-export type ClusterCommand = "up" | "start" | "status";
+export type ClusterCommand = "up" | "start" | "stop" | "invite" | "client" | "roll" | "status";
 
 const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
   up: UP_OPTIONS,
-  start: START_OPTIONS,
+  start: MEMBER_OPTIONS,
+  stop: MEMBER_OPTIONS,
+  invite: INVITE_OPTIONS,
+  client: CLIENT_OPTIONS,
+  roll: ROLL_OPTIONS,
   status: STATUS_OPTIONS,
 };
 
@@ -28,7 +35,7 @@ export function offerForCluster(
     offerForServe(words.slice(dashes + 1), REFUSED_FLAGS, output);
     return;
   }
-  const commands = (["up", "start", "status"] as const).map(
+  const commands = (["up", "start", "stop", "invite", "client", "roll", "status"] as const).map(
     (name): Offered => ({ name, summary: summaryOf(name), flags: flagsOf(OPTIONS[name]), operands: "" }),
   );
   answersShell({ name: "cluster", summary: "", commands }, [], [OFFER, ...words], output);

@@ -4,6 +4,7 @@
  *
  *   GET  /ended            the names of the members that have ended
  *   POST /start/m2,m3      starts m2 and m3 again; answers when they are ready, or says why they are not
+ *   POST /stop/m2,m3       stops m2 and m3, and answers when they have ended; without names it stops the cluster
  *
  * A file left by a command that was killed does no harm: nobody answers at its port, or nobody who knows the secret.
  */
@@ -13,10 +14,11 @@ import { createServer, type IncomingMessage, request, type Server, type ServerRe
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 
-/** What became of a member that was to be started. */
-export interface StartOutcome {
+/** What became of a member that was to be started or stopped. */
+export interface Outcome {
   readonly name: string;
-  readonly isReady: boolean;
+  /** It is ready, or has stopped. */
+  readonly isDone: boolean;
   /** "is ready on http://127.0.0.1:22379, pid 4711", to follow the name. */
   readonly text: string;
 }
@@ -24,7 +26,9 @@ export interface StartOutcome {
 export interface Controlled {
   endedMembers(): readonly string[];
   /** An outcome for each member of these names; other names are left out. */
-  startAgain(names: readonly string[]): Promise<readonly StartOutcome[]>;
+  startAgain(names: readonly string[]): Promise<readonly Outcome[]>;
+  /** Likewise. Without names the cluster ends, and this command with it. */
+  stopMembers(names: readonly string[]): Promise<readonly Outcome[]>;
 }
 
 const HOST = "127.0.0.1";
@@ -59,9 +63,10 @@ export class ControlServer {
     return new ControlServer(server, file);
   }
 
-  close(): void {
-    this.#server.close();
+  /** Takes no more questions. Resolves when those that were asked have their answers. */
+  close(): Promise<void> {
     rmSync(this.#file, { force: true });
+    return new Promise((resolve) => this.#server.close(() => resolve()));
   }
 }
 
@@ -78,9 +83,10 @@ async function answer(
   const wanted = Buffer.from(secret);
   if (given.length !== wanted.length || !timingSafeEqual(given, wanted)) return end(403, null);
   if (method === "GET" && url === "/ended") return end(200, controlled.endedMembers());
-  const names = /^\/start\/([\w,-]+)$/.exec(url)?.[1];
-  if (method === "POST" && names !== undefined) return end(200, await controlled.startAgain(names.split(",")));
-  end(404, null);
+  const [, order, list] = /^\/(start|stop)\/([\w,-]*)$/.exec(url) ?? [];
+  if (method !== "POST" || list === undefined) return end(404, null);
+  const names = list === "" ? [] : list.split(",");
+  end(200, await (order === "start" ? controlled.startAgain(names) : controlled.stopMembers(names)));
 }
 
 /** Connects another command with the `quorate cluster up` that runs the directory's cluster. Resolves with null if none does. */
@@ -108,8 +114,13 @@ export class ControlClient {
     return this.#ask("GET", "/ended");
   }
 
-  startAgain(names: readonly string[]): Promise<readonly StartOutcome[]> {
+  startAgain(names: readonly string[]): Promise<readonly Outcome[]> {
     return this.#ask("POST", `/start/${names.join()}`);
+  }
+
+  /** Without names: the whole cluster. */
+  stop(names: readonly string[]): Promise<readonly Outcome[]> {
+    return this.#ask("POST", `/stop/${names.join()}`);
   }
 
   #ask<Answer>(method: string, path: string): Promise<Answer> {

@@ -12,7 +12,7 @@ import { isServing } from "@quorate/local-cluster/answers";
 import { PLACE_FLAGS } from "@quorate/local-cluster/flags";
 import { type MemberEnd, MemberProcess, STOP_LIMIT_MS } from "@quorate/local-cluster/member-process";
 import { ignoresHangup } from "../head.ts";
-import { type Controlled, ControlServer, type StartOutcome } from "./control.ts";
+import { type Controlled, ControlServer, type Outcome } from "./control.ts";
 import { MemberLines } from "./member-lines.ts";
 import { type ClusterPlan, clientUrl, endpointsOf, flagsOf, type MemberPlan, writePlan } from "./plan.ts";
 
@@ -50,12 +50,16 @@ interface Member {
   startedMs: number;
   restartDelayMs: number;
   isReady: boolean;
+  /** It was stopped by name. */
+  isHeld: boolean;
 }
 
 export class LocalCluster implements Controlled {
   readonly #options: LocalClusterOptions;
   readonly #members: Member[];
   #control: ControlServer | null = null;
+  /** Resolves when the command that has asked for the cluster's end has its answer. This one ends only then. */
+  #answered: Promise<void> = Promise.resolve();
   readonly #startedMs = performance.now();
   #state: "starting" | "running" | "stopping" = "starting";
   #signalledMs = 0;
@@ -75,6 +79,7 @@ export class LocalCluster implements Controlled {
       startedMs: 0,
       restartDelayMs: RESTART_LEAST_MS,
       isReady: false,
+      isHeld: false,
     }));
   }
 
@@ -93,6 +98,7 @@ export class LocalCluster implements Controlled {
     for (const member of this.#members) void this.#start(member);
     this.#sayWhileWaiting();
     await this.#over;
+    await this.#answered;
     return this.#exitCode;
   }
 
@@ -100,7 +106,7 @@ export class LocalCluster implements Controlled {
     return this.#members.filter((member) => member.process!.hasEnded).map((member) => member.plan.name);
   }
 
-  async startAgain(names: readonly string[]): Promise<readonly StartOutcome[]> {
+  async startAgain(names: readonly string[]): Promise<readonly Outcome[]> {
     const asked = this.#members.filter(({ plan }) => names.includes(plan.name));
     // All are started before the first is waited for, because they may need each other for a majority.
     const starts = asked.map((member) => {
@@ -111,19 +117,38 @@ export class LocalCluster implements Controlled {
     return Promise.all(asked.map((member, i) => this.#outcomeOf(member, starts[i]!)));
   }
 
+  /** A member that was stopped by name stays away until it is started by name, also with --restart. */
+  async stopMembers(names: readonly string[]): Promise<readonly Outcome[]> {
+    const isAll = names.length === 0;
+    const asked = this.#members.filter(({ plan }) => isAll || names.includes(plan.name));
+    if (isAll) {
+      this.#say("quorate cluster stop: stopping all members");
+      this.#stop();
+    }
+    return Promise.all(
+      asked.map(async (member) => {
+        const { name } = member.plan;
+        if (!isAll && member.process!.hasEnded) return { name, isDone: true, text: "has ended already" };
+        member.isHeld = true;
+        await (isAll ? member.process!.ended() : this.#stopOne(member));
+        return { name, isDone: true, text: "has stopped" };
+      }),
+    );
+  }
+
   /** `start`: as {@link #start} answered; null if it was not called. */
-  async #outcomeOf(member: Member, start: Promise<boolean> | null): Promise<StartOutcome> {
+  async #outcomeOf(member: Member, start: Promise<boolean> | null): Promise<Outcome> {
     const { name } = member.plan;
     const { pid } = member.process!;
-    if (this.#state !== "running") return { name, isReady: false, text: "cannot start: the cluster is stopping" };
-    if (start === null) return { name, isReady: true, text: `runs already, pid ${pid}` };
+    if (this.#state !== "running") return { name, isDone: false, text: "cannot start: the cluster is stopping" };
+    if (start === null) return { name, isDone: true, text: `runs already, pid ${pid}` };
     const { running, needed, all } = this.#counts();
     if (running < needed) {
       const text = `is started, pid ${pid}, and waits for others: ${running} of ${all} run, ${needed} are needed`;
-      return { name, isReady: false, text };
+      return { name, isDone: false, text };
     }
-    if (await start) return { name, isReady: true, text: readyText(member) };
-    return { name, isReady: false, text: "has ended again; the terminal of quorate cluster up shows why" };
+    if (await start) return { name, isDone: true, text: readyText(member) };
+    return { name, isDone: false, text: "has ended again; the terminal of quorate cluster up shows why" };
   }
 
   /** Resolves with whether the member has become ready; if not, it has ended, or the cluster stops. */
@@ -143,6 +168,7 @@ export class LocalCluster implements Controlled {
     });
     member.startedMs = performance.now();
     member.isReady = false;
+    member.isHeld = false;
     return this.#awaitReady(member, started);
   }
 
@@ -166,7 +192,7 @@ export class LocalCluster implements Controlled {
     try {
       const control = await ControlServer.open(directory, this);
       if (this.#isRunning()) this.#control = control;
-      else control.close();
+      else void control.close();
     } catch (error) {
       this.#say(`other commands cannot reach this one, so members that end stay away: ${(error as Error).message}`);
     }
@@ -225,7 +251,7 @@ export class LocalCluster implements Controlled {
     if (this.#members.every((each) => each.process!.hasEnded) && !this.#awaitsRestart()) {
       if (this.#state === "running") {
         this.#say("no member is left; the data stays, and the same command starts the cluster again");
-        this.#control?.close();
+        void this.#control?.close();
         this.#exitCode = 1;
       }
       this.#end();
@@ -234,7 +260,7 @@ export class LocalCluster implements Controlled {
 
   #endedAlone(member: Member, reason: string): void {
     this.#tell(member, `ENDED: ${reason}. ${this.#outlook()}`);
-    if (!this.#options.restarts) {
+    if (!this.#options.restarts || member.isHeld) {
       const { name } = member.plan;
       if (this.#counts().running > 0 && this.#control !== null) {
         this.#tell(
@@ -250,7 +276,7 @@ export class LocalCluster implements Controlled {
     this.#tell(member, `is started again in ${delayMs / 1000} s`);
     setTimeout(() => {
       // `quorate cluster start` may have been quicker.
-      if (this.#state === "running" && member.process!.hasEnded) void this.#start(member);
+      if (this.#state === "running" && member.process!.hasEnded && !member.isHeld) void this.#start(member);
     }, delayMs);
   }
 
@@ -291,14 +317,16 @@ export class LocalCluster implements Controlled {
   #stop(exitCode = 0): void {
     if (this.#state === "stopping") return;
     this.#state = "stopping";
-    this.#control?.close();
+    this.#answered = this.#control?.close() ?? this.#answered;
     this.#exitCode = exitCode;
-    for (const member of this.#members) {
-      void member.process!.stop(() => {
-        this.#tell(member, `DID NOT STOP within ${STOP_LIMIT_MS / 1000} s: KILLED (SIGKILL)`);
-      });
-    }
+    for (const member of this.#members) void this.#stopOne(member);
     if (this.#members.every((member) => member.process!.hasEnded)) this.#end();
+  }
+
+  #stopOne(member: Member): Promise<void> {
+    return member.process!.stop(() => {
+      this.#tell(member, `DID NOT STOP within ${STOP_LIMIT_MS / 1000} s: KILLED (SIGKILL)`);
+    });
   }
 
   /** Replaces the ids of members, which log lines have, by their names. */

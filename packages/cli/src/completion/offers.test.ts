@@ -86,7 +86,7 @@ test("each part of the program tells a shell its flags", async () => {
     [() => offerForServe(["--initial-cluster-"], [], output), "--initial-cluster-state --initial-cluster-token"],
     // It has no effect here.
     [() => offerForServe(["--max-w"], [], output), ""],
-    [cluster("st"), "start status"],
+    [cluster("st"), "start status stop"],
     [cluster("up", "--members", "3", "--"), "--base-port --data-dir --help --restart --server --verbose"],
     [cluster("status", "-w", ""), "table json"],
     [cluster("up", "--", "--initial-"), "--initial-election-tick-advance"],

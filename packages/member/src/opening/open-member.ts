@@ -24,13 +24,8 @@ import type { Databases } from "../state/databases.ts";
 import { IndexFile } from "../state/index-file.ts";
 import { RequestIds } from "../turn/request-ids.ts";
 import { StoredLog } from "../turn/stored-log.ts";
-import {
-  type Bootstrap,
-  bootstrapEntries,
-  bootstrapHardState,
-  forceNewCluster,
-  type LogIdentity,
-} from "./bootstrap.ts";
+import { type Bootstrap, bootstrapEntries, bootstrapHardState, type LogIdentity } from "./bootstrap.ts";
+import { type FindSurvivors, ForcedMark, forceNewCluster } from "./forced-start.ts";
 import { OwnerFile } from "./owner-file.ts";
 
 /** The data directory cannot be used as it is. The message is one line that tells the operator why. */
@@ -72,7 +67,7 @@ export interface MemberParts {
 /** What an operator decides about how a member is opened. */
 export interface OpeningSettings {
   readonly walDirectory: string;
-  /** Forget the other members and go on alone, with the data there is. */
+  /** Forget the other members and go on alone, with the data there is (forced-start.ts). */
   readonly forceNewCluster: boolean;
   /** The database is defragmented at a start that can free so much; 0: never. */
   readonly bootstrapDefragBytes: number;
@@ -91,6 +86,8 @@ export interface OpenOptions {
   readonly created: Bootstrap | null;
   /** Finds out who the others are if an earlier start created the log, and ended before there was any entry in it. */
   readonly identify: (stored: LogIdentity) => Promise<Bootstrap>;
+  /** Called before `forceNewCluster` removes other members. */
+  readonly findSurvivors: FindSurvivors;
 }
 
 const MESSAGE_BYTES_MAX = 1024 * 1024;
@@ -172,8 +169,12 @@ export async function openMember(options: OpenOptions): Promise<MemberParts> {
     term: flushedTerm as Term,
     confState: state.confState,
   });
+  const mark = new ForcedMark(memberDirectory, { disk, log });
+  if (!settings.forceNewCluster) mark.remove();
   let firstPeers: readonly ClusterMember[] = [];
   if (replay.lastIndex === 0) {
+    // There is nobody to leave yet. A flag that stays must not do it later.
+    if (settings.forceNewCluster) mark.write();
     const bootstrap = options.created ?? (await options.identify(identity));
     // The first entries are the same on all members, and name them all. Those of another list would not fit the others' log.
     if (bootstrap.memberId !== memberId || bootstrap.clusterId !== clusterId) {
@@ -191,8 +192,9 @@ export async function openMember(options: OpenOptions): Promise<MemberParts> {
       logStorage.setHardState(hardState);
     }
   } else {
-    const replayed = settings.forceNewCluster ? await forceNewCluster({ replay, wal, state, memberId, log }) : replay;
-    logStorage.restore(replayed, flushedIndex);
+    const { findSurvivors } = options;
+    const forced = { replay, wal, state, memberId, mark, findSurvivors, log };
+    logStorage.restore(settings.forceNewCluster ? await forceNewCluster(forced) : replay, flushedIndex);
   }
   const raft = new RawNode({
     id: memberId,

@@ -89,6 +89,8 @@ export interface Unreachable {
   readonly kind: "unreachable";
   /** What went wrong with the last URL tried. */
   readonly message: string;
+  /** Something answered there by HTTP, but not this question. */
+  readonly isStranger?: boolean;
 }
 
 /** Error texts that members recognise in each other's answers, and which are therefore etcd's, word for word. */

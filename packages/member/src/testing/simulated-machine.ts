@@ -21,6 +21,7 @@ import { Counter } from "../counters/instruments.ts";
 import { Member, type Outward } from "../member.ts";
 import type { MemberOptions, MemberSettings } from "../member-options.ts";
 import type { Bootstrap } from "../opening/bootstrap.ts";
+import type { Survivor } from "../opening/forced-start.ts";
 import { createLog, type MemberParts, type OpeningSettings, openMember, type World } from "../opening/open-member.ts";
 import { type LeaderLink, NO_LEADER_LINK } from "../peers/peer-requests.ts";
 import { allMethods } from "../services/methods.ts";
@@ -63,6 +64,8 @@ export interface ProcessWorld {
   readonly leaderLink?: LeaderLink;
   /** Replace options that follow from the settings. */
   readonly memberOptions?: Partial<MemberOptions>;
+  /** The members that --force-new-cluster finds running. Default: none. */
+  readonly survivors?: readonly Survivor[];
   /** How the member reaches others. Default: there are none. */
   readonly outward?: Partial<Outward>;
 }
@@ -159,6 +162,7 @@ export class SimulatedMachine {
       world,
       created,
       identify,
+      findSurvivors: () => Promise.resolve(process.survivors ?? []),
     });
     if (run !== this.#run) return null;
     process.opened?.(parts);

@@ -61,8 +61,8 @@ export interface PeerNetworkOwner {
   /** Provides the file to send for this MsgSnap: the newest state there is, at or past the message's index. */
   openSnapshot(message: Message, done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void): void;
   isRemoved(id: NodeId): boolean;
-  /** Other members say that this one was removed from the cluster: its process must end. */
-  removedFromCluster(): void;
+  /** Another member says, for the first time, that this one was removed from the cluster. */
+  removedFromCluster(by: NodeId): void;
 }
 
 export interface OutgoingSnapshot {

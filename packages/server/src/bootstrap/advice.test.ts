@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import test from "node:test";
 import type { Member } from "@quorate/membership";
-import { addAdvice, replaceAdvice } from "./advice.ts";
+import { addAdvice, replaceAdvice, returnAdvice } from "./advice.ts";
 
 function member(id: bigint, more: Partial<Member> = {}): Member {
   const own = { name: `m${id}`, peerUrls: [`http://h${id}:2380`], clientUrls: [`http://h${id}:2379`] };
@@ -22,6 +22,15 @@ test("where the others are no majority, no command is named that could not work"
   const advice = replaceAdvice(own, 3n, [member(1n), member(3n)]);
   assert.match(advice, /--force-new-cluster/);
   assert.doesNotMatch(advice, /member remove/);
+});
+
+// covers: MB-19
+test("no data is given up on the word of others, who may have been forced into a cluster of their own", () => {
+  const others = [member(1n), member(2n)];
+  assert.match(returnAdvice(own, others, "its log"), /, remove its data directory, run: /);
+  const advice = returnAdvice(own, others, "others");
+  assert.match(advice, /keep its data directory; .*, move its data directory away, run: /);
+  assert.doesNotMatch(advice, /remove its data/);
 });
 
 test("a name is a single word of the command, whatever characters it has", () => {

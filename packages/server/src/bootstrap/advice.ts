@@ -21,7 +21,7 @@ export function replaceAdvice(
   if (!isLearner && voterCount === 2) {
     return (
       `${lost}, and the other voter alone is no majority that could replace it: bring its data directory back, or start ` +
-      "the other once with --force-new-cluster, and then add this one anew"
+      "the other once with --force-new-cluster while this one is stopped, and then add this one anew"
     );
   }
   const others = members.filter((each) => each.id !== memberId);
@@ -46,11 +46,22 @@ export function addAdvice(own: ClusterMember, members: readonly Member[]): strin
   return `the cluster's members are --initial-cluster=${word(list)}`;
 }
 
-/** For `own`, which was removed while it ran; `others` are left: how to let it in again. */
-export function returnAdvice(own: ClusterMember, others: readonly Member[]): string {
+/**
+ * For `own`, which was removed; `others` are left: how to let it in again. Its data is of no more use if its own log has the removal,
+ * which a majority has committed. Others say the same after --force-new-cluster, and then the newest writes may be here alone.
+ */
+export function returnAdvice(own: ClusterMember, others: readonly Member[], toldBy: "its log" | "others"): string {
+  const [end, clear] =
+    toldBy === "its log"
+      ? ["this member was removed from its cluster, so it ends", "remove its data directory"]
+      : [
+          "other members say that this one was removed from the cluster, so it ends; if one of them was started with " +
+            "--force-new-cluster, this one may have writes that they lack, so keep its data directory",
+          "move its data directory away",
+        ];
   return (
-    "this member was removed from its cluster, so it ends; to let it in again, remove its data directory, run: " +
-    `${addCommand(own, others, false)}; then start it with --initial-cluster-state=existing${tlsNote(others)}`
+    `${end}; to let it in again, ${clear}, run: ${addCommand(own, others, false)}; then start it with ` +
+    `--initial-cluster-state=existing${tlsNote(others)}`
   );
 }
 

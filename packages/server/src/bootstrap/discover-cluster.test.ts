@@ -1,13 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterIdOf, idText, type Member, memberIdOf } from "@quorate/membership";
-import { decodeConfChange, term } from "@quorate/raft";
+import { decodeConfChange } from "@quorate/raft";
 import {
   type Bootstrap,
   BootstrapError,
   bootstrapEntries,
   bootstrapHardState,
-  forcedEntries,
 } from "../../../member/src/opening/bootstrap.ts";
 import { type Config, configOf } from "../config/config.ts";
 import { discoverAgain, discoverCluster } from "./discover-cluster.ts";
@@ -464,26 +463,4 @@ test("registered members that make no cluster are refused", async () => {
     await refuses({ "discovery-token": "tok", "discovery-endpoints": "e:1" }, message, world);
     assert.ok(world.registry.isClosed);
   }
-});
-
-// covers: MB-11
-test("a forced cluster removes all others, learners too, and adds us if we are missing", () => {
-  const changes = (memberIds: bigint[], voterIds: bigint[] = memberIds): unknown[] =>
-    forcedEntries({ self: 5n, voterIds, memberIds, term: term(4), lastIndex: 9 }).map((entry) => {
-      const { type, nodeId, context } = decodeConfChange(entry.data);
-      return [entry.term, entry.index, type, nodeId, Buffer.from(context).toString()];
-    });
-  assert.deepEqual(changes([7n, 5n, 3n]), [
-    [4, 10, 1, 3n, ""],
-    [4, 11, 1, 7n, ""],
-  ]);
-  assert.deepEqual(changes([7n]), [
-    [4, 10, 0, 5n, '{"id":5,"peerURLs":["http://localhost:2380"]}'],
-    [4, 11, 1, 7n, ""],
-  ]);
-  assert.deepEqual(changes([7n, 5n], [7n]), [
-    [4, 10, 0, 5n, '{"id":5,"peerURLs":null,"isPromote":true}'],
-    [4, 11, 1, 7n, ""],
-  ]);
-  assert.deepEqual(changes([5n]), []);
 });

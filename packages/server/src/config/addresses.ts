@@ -4,7 +4,7 @@
 
 import { readFileSync } from "node:fs";
 import { BlockList, isIP } from "node:net";
-import { networkInterfaces } from "node:os";
+import { type NetworkInterfaceInfo, networkInterfaces } from "node:os";
 import { advertiseProblem, listenProblem, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { FLAG_BY_NAME } from "./flags.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
@@ -116,7 +116,8 @@ export function pageHostsOf(
   return [...advertised, ...named].map((name) => name.toLowerCase());
 }
 
-function isLoopback({ host }: ServiceUrl): boolean {
+/** Whether only this machine can reach the host. */
+export function isLoopback({ host }: Pick<ServiceUrl, "host">): boolean {
   const family = isIP(host);
   return host === "localhost" || (family !== 0 && LOOPBACK.check(host, family === 4 ? "ipv4" : "ipv6"));
 }
@@ -136,31 +137,63 @@ export function localAddressIn(advertisePeerUrls: readonly string[]): string | n
 }
 
 /**
- * Finds the address at which other machines probably reach this one: that of the interface with the default route. A member
- * advertises it if it listens on every address and no flag says what to advertise. Only Linux has the routing table that we
- * read; on other systems there is no such address, as with etcd.
+ * Finds the address at which other machines probably reach this one: that in the same subnet as `towards`, else that of the interface that
+ * leads there, or by default of the one with the default route. A member advertises it if it listens on every address and no flag says what to
+ * advertise. Only Linux has the routing table that we read; on other systems there is no such address, as with etcd.
  *
- * An IPv4 address; null if there is no default route or the interface has none.
+ * Null if there is no such route, or if the interface has no IPv4 address. An IPv6 address is found only in the same subnet.
  */
-export function defaultHost(): string | null {
+export function defaultHost(towards = "0.0.0.0"): string | null {
+  const beside = addressBeside(towards, Object.values(networkInterfaces()).flat());
+  if (beside !== null || isIP(towards) === 6) return beside;
   let table: string;
   try {
     table = readFileSync("/proc/net/route", "utf8");
   } catch {
     return null;
   }
-  const name = defaultInterface(table);
+  const name = interfaceTowards(table, towards);
   if (name === null) return null;
   return networkInterfaces()[name]?.find((each) => each.family === "IPv4")?.address ?? null;
 }
 
-/** `table` is /proc/net/route: a heading, then rows of "interface destination gateway flags …", addresses in hex. */
-export function defaultInterface(table: string): string | null {
-  for (const row of table.split("\n").slice(1)) {
-    const [name, destination, , , , , , mask] = row.trim().split(/\s+/);
-    if (name !== undefined && destination === "00000000" && mask === "00000000") return name;
+/** The one of `own` whose subnet contains `address`; null if none does. */
+export function addressBeside(
+  address: string,
+  own: readonly (Pick<NetworkInterfaceInfo, "address" | "cidr" | "internal"> | undefined)[],
+): string | null {
+  for (const each of own) {
+    const [network, width] = each?.cidr?.split("/") ?? [];
+    if (network === undefined || each!.internal || isIP(network) !== isIP(address)) continue;
+    const family = isIP(address) === 6 ? "ipv6" : "ipv4";
+    const subnet = new BlockList();
+    subnet.addSubnet(network, Number(width), family);
+    if (subnet.check(address, family)) return each!.address;
   }
   return null;
+}
+
+/**
+ * The interface of the narrowest route to an IPv4 address; 0.0.0.0 has only the default route. `table` is /proc/net/route: a heading, then
+ * rows of "interface destination gateway flags … mask …", addresses in hex with their last byte first.
+ */
+export function interfaceTowards(table: string, address: string): string | null {
+  const wanted = numberOf(address.split(".").map(Number).reverse());
+  let found: { readonly name: string; readonly mask: number } | null = null;
+  for (const row of table.split("\n").slice(1)) {
+    const [name, destination = "", , , , , , maskText = ""] = row.trim().split(/\s+/);
+    if (name === undefined || maskText === "") continue;
+    const mask = numberOf([...Buffer.from(maskText, "hex")]);
+    const isOnTheWay = (wanted & mask) >>> 0 === numberOf([...Buffer.from(destination, "hex")]);
+    // Read from the first byte on, a narrower mask is the greater number.
+    const width = Number.parseInt(Buffer.from(maskText, "hex").reverse().toString("hex"), 16);
+    if (isOnTheWay && (found === null || width > found.mask)) found = { name, mask: width };
+  }
+  return found?.name ?? null;
+}
+
+function numberOf([a = 0, b = 0, c = 0, d = 0]: readonly number[]): number {
+  return ((a << 24) | (b << 16) | (c << 8) | d) >>> 0;
 }
 
 /** Platforms where several processes may listen on one port (SO_REUSEPORT). On others Node refuses to listen that way. */

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_SETTINGS, type MachineSettings } from "../../../member/src/testing/simulated-machine.ts";
 import { settingsOfFile } from "../testing/settings-of-file.ts";
-import { defaultInterface } from "./addresses.ts";
+import { addressBeside, interfaceTowards } from "./addresses.ts";
 import { configOf, parseAutoCompaction } from "./config.ts";
 import { parseArguments, parseEnvironment } from "./read-config.ts";
 import { ConfigError, HelpRequested, UsageError } from "./settings.ts";
@@ -335,9 +335,35 @@ test("the default route names the interface", () => {
   const row = (name: string, destination: string, mask: string): string =>
     `${name}\t${destination}\t010011AC\t0003\t0\t0\t0\t${mask}\t0\t0\t0\n`;
   const local = row("eth1", "0011AC00", "FFFF0000");
-  assert.equal(defaultInterface(heading + local + row("eth0", "00000000", "00000000")), "eth0");
-  assert.equal(defaultInterface(heading + local), null);
-  assert.equal(defaultInterface(""), null);
+  assert.equal(interfaceTowards(heading + local + row("eth0", "00000000", "00000000"), "0.0.0.0"), "eth0");
+  assert.equal(interfaceTowards(heading + local, "0.0.0.0"), null);
+  assert.equal(interfaceTowards("", "0.0.0.0"), null);
+});
+
+test("a member that was invited finds its address beside the one that invites, also with IPv6", () => {
+  const own = ["127.0.0.1/8", "10.1.0.2/16", "fe80::2/64", "2001:db8::2/64"].map((cidr) => {
+    const address = cidr.replace(/\/.*/, "");
+    return { cidr, address, internal: address === "127.0.0.1" };
+  });
+  assert.equal(addressBeside("10.1.9.9", own), "10.1.0.2");
+  assert.equal(addressBeside("2001:db8::1", own), "2001:db8::2");
+  for (const far of ["10.2.0.1", "2001:db9::1", "127.0.0.5", "db1.example"])
+    assert.equal(addressBeside(far, own), null);
+});
+
+test("an empty --join and an --address of all machines are refused", () => {
+  assert.throws(() => configFrom("--join="), /--join has no value/);
+  for (const all of ["0.0.0.0", "::", "[::]"]) {
+    assert.throws(() => configFrom(`--address=${all}`), /stands for all addresses/, all);
+  }
+});
+
+test("a member with --address is not advertised where its certificate is not good", () => {
+  const advertising = (url: string) => configFrom("--address=10.0.0.1", `--initial-advertise-peer-urls=${url}`);
+  assert.deepEqual(advertising("https://10.0.0.1:12380").advertisePeerUrls, ["https://10.0.0.1:12380"]);
+  for (const url of ["https://db1:2380", "http://10.0.0.1:2380", "https://10.0.0.11:2380"]) {
+    assert.throws(() => advertising(url), /has to begin with https:\/\/10\.0\.0\.1:/, url);
+  }
 });
 
 test("web pages may ask a member on loopback alone under names that were given, and any other under all", () => {

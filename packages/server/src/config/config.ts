@@ -19,6 +19,7 @@ import {
 } from "./feature-gates.ts";
 import { FLAGS } from "./flags.ts";
 import { type LogConfig, logOf } from "./logging.ts";
+import { type AuthorityConfig, withAddress } from "./own-address.ts";
 import { ConfigError, isTrue, refusing, type Settings, SettingValues } from "./settings.ts";
 import { forbiddenSuites, peerListenProblem, type TlsConfig, tlsOf } from "./tls.ts";
 import { type TracingConfig, tracingOf } from "./tracing.ts";
@@ -39,6 +40,8 @@ export interface Config extends MemberSettings, OpeningSettings, Addresses, Boot
   /** For the ports that serve clients, HTTP and metrics. */
   readonly tls: TlsConfig;
   readonly peerTls: TlsConfig;
+  /** The cluster's own authority, with --address and --join; null: certificates are the operator's business. */
+  readonly authority: AuthorityConfig | null;
   readonly authToken: AuthTokenConfig;
   /** As configured: a cost that bcrypt does not take means bcrypt's default. */
   readonly bcryptCostConfigured: number;
@@ -123,7 +126,12 @@ const FLUSH_INTERVAL_MS = 1000;
  * Throws {@link ConfigError} with etcd's text. `fromFile`: some rules hold only on the command line. `defaultHost` tells
  * the address to advertise for a member that listens on all of them.
  */
-export function configOf(settings: Settings, fromFile: boolean, defaultHost: () => string | null = () => null): Config {
+export function configOf(
+  given: Settings,
+  fromFile: boolean,
+  defaultHost: (towards?: string) => string | null = () => null,
+): Config {
+  const { settings, authority } = withAddress(given, defaultHost);
   const values = new SettingValues(settings);
   checkUpkeep(values);
 
@@ -144,6 +152,7 @@ export function configOf(settings: Settings, fromFile: boolean, defaultHost: () 
     walDirectory: values.textOrNull("wal-dir") ?? `${dataDirectory}/member/wal`,
     ...addresses,
     ...bootstrap,
+    authority,
     tls,
     peerTls,
     log: logOf(values),

@@ -55,6 +55,8 @@ const NEVER_DIALS_ITSELF = "the server never dials its own port";
 
 export const FLAGS: readonly Flag[] = [
   // Member
+  own("address", "string", "", "IP address of this machine. Stands for the URLs below, and for certificates."),
+  own("join", "string", "", "Invitation to a cluster, as quorate cluster invite prints it; for the first start."),
   flag("name", "string", "default", "Human-readable name for this member."),
   flag("data-dir", "string", "", "Directory of all data; <name>.etcd if empty."),
   flag("wal-dir", "string", "", "Path to a dedicated directory for the log."),

@@ -22,7 +22,7 @@ export const USAGE = `Usage:
 
 /** Headings of topics, each by the first flag of its topic. */
 const HEADINGS: Readonly<Record<string, string>> = {
-  name: "Member",
+  address: "Member",
   "initial-advertise-peer-urls": "Clustering",
   "cert-file": "Security",
   "auth-token": "Auth",

@@ -2,8 +2,8 @@
 import { HIDDEN, withoutUrlPasswords } from "../log/zap-log.ts";
 import { environmentName } from "./flags.ts";
 
-/** Flags whose whole value is secret. Whoever knows a discovery token can join the cluster. */
-const SECRETS: ReadonlySet<string> = new Set(["discovery-password", "discovery-token"]);
+/** Flags whose whole value is secret. Whoever knows a discovery token or an invitation can join the cluster. */
+const SECRETS: ReadonlySet<string> = new Set(["discovery-password", "discovery-token", "join"]);
 
 /** A flag's value with its secret part hidden. */
 export function shownValue(name: string, text: string): string {

@@ -3,16 +3,16 @@
  * URLs of one address share a {@link Listener}, which tells protocols apart by their first bytes.
  */
 
-import type { IncomingMessage, ServerResponse } from "node:http";
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { parseUrl, type ServiceUrl } from "@quorate/membership";
 import type { AcceptedSocket, ConnectionUse, HttpHandler, RpcServer } from "@quorate/rpc";
 import type { Clock, Log, Timers } from "@quorate/world";
 import type { Config } from "../config/config.ts";
-import { TlsAcceptor, tellRefused } from "../tls/acceptor.ts";
+import { TlsAcceptor, type TlsAcceptorOptions, tellRefused } from "../tls/acceptor.ts";
 import type { Credentials } from "../tls/credentials.ts";
-import { commonNameOf } from "../tls/remote-check.ts";
+import { commonNameOf, NOTHING_SHOWN } from "../tls/remote-check.ts";
 import type { Web } from "../web/web.ts";
 import type { Doors } from "./door.ts";
 import type { Endpoints } from "./endpoints.ts";
@@ -43,6 +43,7 @@ interface Bound {
 export class Listeners {
   readonly #all: readonly Bound[];
   readonly #early = new EarlyRequests();
+  #newcomers: ((socket: TLSSocket) => void) | null = null;
 
   constructor(config: Config, tls: PortCredentials, doors: Doors, world: ListenersWorld, log: Log) {
     const urls: Record<Traffic, readonly ServiceUrl[]> = {
@@ -60,8 +61,7 @@ export class Listeners {
         clock: world.clock,
         timers: world.timers,
         log,
-        // Other members take an answer for one of the member's, and 403 for the news that they were removed.
-        ...(traffic === "peer" ? {} : { tellRefused: (secure, error) => tellRefused(secure, error, world) }),
+        ...this.#whoHearsRefused(traffic, config, world),
       });
       return byAddress(urls[traffic]).map((group) => ({
         traffic,
@@ -84,10 +84,41 @@ export class Listeners {
 
   /** Lets other members ask while this one finds out who it is. The requests that it cannot answer wait for {@link openToPeers}. */
   openToEarlyPeers(): void {
-    this.#open("peer", {
-      raw: (request, response) => this.#early.handle(request, response),
-      isMember: ({ headers }) => headers["x-etcd-cluster-id"] !== undefined,
+    this.#openEarly((request, response) => this.#early.handle(request, response));
+  }
+
+  /** Tells `heard` who asks while this member looks for others. All requests wait for {@link openToPeers}. */
+  listenForPeers(heard: (headers: IncomingHttpHeaders) => void): void {
+    this.#openEarly((request, response) => {
+      heard(request.headers);
+      this.#early.hold(request, response);
     });
+  }
+
+  #openEarly(raw: Handle): void {
+    this.#open("peer", { raw, isMember: ({ headers }) => headers["x-etcd-cluster-id"] !== undefined });
+  }
+
+  /** From now on `accept` gets the connections to the peer port that show no certificate: machines that want to become members. */
+  openToNewcomers(accept: (socket: TLSSocket) => void): void {
+    this.#newcomers = accept;
+  }
+
+  /** Other members take an answer for one of the member's, and 403 for the news that they were removed. So they get none. */
+  #whoHearsRefused(
+    traffic: Traffic,
+    { authority }: Config,
+    world: ListenersWorld,
+  ): Pick<TlsAcceptorOptions, "tellRefused" | "expectsNewcomers"> {
+    if (traffic !== "peer") return { tellRefused: (secure, error) => tellRefused(secure, error, world) };
+    if (authority === null) return {};
+    return {
+      expectsNewcomers: true,
+      tellRefused: (secure, error) => {
+        if (error === NOTHING_SHOWN && this.#newcomers !== null) this.#newcomers(secure);
+        else secure.destroy();
+      },
+    };
   }
 
   /** The port that a URL of the configuration is served on. If the URL has port 0, the system has chosen one. */
@@ -218,7 +249,11 @@ export class EarlyRequests {
 
   handle(request: IncomingMessage, response: ServerResponse): void {
     if (request.url === "/members") response.writeHead(503).end("this member has not started yet\n");
-    else this.#waiting.push({ request, response });
+    else this.hold(request, response);
+  }
+
+  hold(request: IncomingMessage, response: ServerResponse): void {
+    this.#waiting.push({ request, response });
   }
 
   /** Gives the requests that wait to the member, which has started. */

@@ -2,12 +2,14 @@
  * Locks a data directory, makes what is missing in it, and opens the member that it holds, in an order that survives a crash at
  * any point. member/src/opening/open-member.ts opens the parts themselves.
  *
+ *   <data-dir>/authority/    certificates of a member with --address or --join (authority/authority.ts)
  *   <data-dir>/member/       locked by the process that uses it
  *     wal/                   the log: the source of truth (or where --wal-dir says); has a lock of its own
  *     db/                    applied state, LMDB; or db.<index>, made from a snapshot that the leader sent at that index
  *     snap/                  snapshot files being received or sent; nothing in it outlives the process
  *     index                  checkpoint of the key index, a cache
  *     owner                  the id of the member whose database this is
+ *     forced                 the last start had --force-new-cluster, which works once
  *
  * For a new member the log is made first, in one atomic step and with the member's identity, and then the database. A directory
  * belongs to a member as soon as it has a log. At a restart the log says which member this is, and the database which entries it
@@ -25,6 +27,7 @@ import {
   type Bootstrap,
   createLog,
   DataDirectoryError,
+  type FindSurvivors,
   type LogIdentity,
   type MemberParts,
   OwnerFile,
@@ -50,13 +53,17 @@ export function snapshotDirectoryOf(config: Config): string {
 
 /**
  * `discover` finds out who a new member is, or who the others are if its first start ended early and left a log without entries,
- * which is `stored` then. It is not called for a member that has begun. Rejects with {@link DataDirectoryError},
- * DirectoryLockError, or the error of the log or the database; all locks are free then.
+ * which is `stored` then. It is not called for a member that has begun. `findSurvivors` is asked before --force-new-cluster removes
+ * other members; default: there are none, for tools that never do.
+ *
+ * Rejects with {@link DataDirectoryError}, DirectoryLockError, BootstrapError, or the error of the log or the database; all locks are
+ * free then.
  */
 export async function openDataDirectory(
   config: Config,
   world: World,
   discover: (stored: LogIdentity | null) => Promise<Bootstrap>,
+  findSurvivors: FindSurvivors = () => Promise.resolve([]),
 ): Promise<OpenedMember> {
   const memberDirectory = `${config.dataDirectory}/member`;
   refuseForeign(config, world.disk);
@@ -89,8 +96,8 @@ export async function openDataDirectory(
       world.log.warn(text, { path: leftover });
     }
     const storages = databases.open();
-    const options = { settings: config, storages, databases, memberDirectory, world, created, identify: discover };
-    return { parts: await openMember(options), locks };
+    const options = { settings: config, storages, databases, memberDirectory, world, created, findSurvivors };
+    return { parts: await openMember({ ...options, identify: discover }), locks };
   } catch (error) {
     for (const lock of locks) lock.release();
     throw error;

@@ -20,6 +20,8 @@ export function linkHeartbeatMs({ readMs }: LinkTimeouts): number {
 
 /** A stream reader dials at most this often. */
 export const DIAL_INTERVAL_MS = 100;
+/** And this often at a member that says we were removed, while the others do not agree. */
+export const REMOVED_INTERVAL_MS = 5_000;
 /** Added to the election timeout: how long a connection may take to come about. */
 export const DIAL_EXTRA_MS = 1_000;
 /** A TLS handshake may take this much on top of the dial; etcd's limit. */

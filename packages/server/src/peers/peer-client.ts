@@ -35,6 +35,9 @@ import { headerOf, idOf } from "./compatibility.ts";
 import { Dialer, readSmallBody } from "./dialer.ts";
 import type { FollowedRequests } from "./peer-observer.ts";
 
+/** A voter of a cluster with an authority of its own asks another one for the authority's key here. */
+export const KEY_PATH = "/members/authority";
+
 export type MembersOutcome =
   | { readonly kind: "answered"; readonly clusterId: bigint; readonly members: readonly Member[] }
   | Unreachable;
@@ -49,6 +52,8 @@ export type VersionOutcome =
       readonly storage: string | null;
     }
   | Unreachable;
+
+export type KeyOutcome = { readonly kind: "answered"; readonly keyPem: string } | Unreachable;
 
 export type ReportOutcome =
   | { readonly kind: "reported"; readonly report: SelfReport }
@@ -129,6 +134,13 @@ export class PeerClient {
         storage: version(said.storage, "unknown"),
       };
     });
+  }
+
+  /** The key of the cluster's own authority, as PEM. Voters have it. */
+  authorityKey(urls: readonly string[], limitMs: number): Promise<KeyOutcome> {
+    return this.#ask(urls, { method: "GET", path: KEY_PATH, limitMs }, ({ status, body }) =>
+      status === 200 ? { kind: "answered", keyPem: body.toString("latin1") } : null,
+    );
   }
 
   /** How a member is. One that makes no reports is asked for its version instead. */
@@ -268,11 +280,14 @@ export class PeerClient {
   /** `read` returns null for an answer that does not fit the question, and throws if it cannot be decoded. */
   async #ask<T>(urls: readonly string[], ask: Ask, read: (answer: Answer) => T | null): Promise<T | Unreachable> {
     let message = "no URLs";
+    let isStranger = false;
     for (const text of urls) {
+      isStranger = false;
       try {
         const [url] = parseUrls(text);
         if (url === undefined) continue;
         const answer = await this.#answerOf(url, ask);
+        isStranger = true;
         const outcome = read(answer);
         if (outcome !== null) return outcome;
         message = `${text}${ask.path} answered with status ${answer.status} and nothing of use`;
@@ -281,7 +296,7 @@ export class PeerClient {
         message = `${text}${ask.path}: ${(error as Error).message}`;
       }
     }
-    return { kind: "unreachable", message };
+    return { kind: "unreachable", message, ...(isStranger ? { isStranger } : {}) };
   }
 
   #agentFor(url: ServiceUrl): Agent {

@@ -40,8 +40,8 @@ export interface PeerNews {
   snapshotEnded(id: NodeId, status: "finished" | "failed"): void;
   /** Asks the member for the file to send in place of a MsgSnap. */
   openSnapshot(message: Message, done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void): void;
-  /** Another member has told us that we were removed. */
-  removedFromCluster(): void;
+  /** This member has told us that we were removed. */
+  removedFromCluster(by: NodeId): void;
 }
 
 type PeerAction =

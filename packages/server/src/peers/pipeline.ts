@@ -90,7 +90,7 @@ export class Pipeline {
       case 204:
         return null;
       case 403:
-        news.removedFromCluster();
+        news.removedFromCluster(this.#peer);
         return "the member has been permanently removed from the cluster";
       case 412:
         if (body === "incompatible version") log.error("request sent was ignored by peer", fields);

@@ -17,7 +17,7 @@ import type { AnswerSocket } from "./answer-socket.ts";
 import { headerOf, requestHeaders, servesStreams } from "./compatibility.ts";
 import { readSmallBody } from "./dialer.ts";
 import { AppendDecoder, type FrameDecoder, isLinkHeartbeat, MalformedFrame, MessageDecoder } from "./frames.ts";
-import { DIAL_INTERVAL_MS } from "./limits.ts";
+import { DIAL_INTERVAL_MS, REMOVED_INTERVAL_MS } from "./limits.ts";
 import type { PeerStatus, PeerSurroundings, UrlPicker } from "./peer-surroundings.ts";
 import { FrameTooLarge } from "./received-bytes.ts";
 import type { StreamKind } from "./stream-writer.ts";
@@ -191,7 +191,8 @@ export class StreamReader {
           break;
         case 410:
           this.#failed(request, url, "the member has been permanently removed from the cluster");
-          news.removedFromCluster();
+          news.removedFromCluster(this.#peer);
+          this.#retryAfter(REMOVED_INTERVAL_MS);
           break;
         case 404:
           this.#failed(request, url, `peer ${idText(this.#peer)} failed to find local node ${idText(local.memberId)}`);
@@ -237,9 +238,12 @@ export class StreamReader {
   }
 
   #retryLater(): void {
-    const { clock, timers } = this.#around;
-    const waitMs = Math.max(0, this.#dialledMs + DIAL_INTERVAL_MS - clock.monotonicMs());
-    this.#retry = timers.after(waitMs, () => this.#dial());
+    this.#retryAfter(Math.max(0, this.#dialledMs + DIAL_INTERVAL_MS - this.#around.clock.monotonicMs()));
+  }
+
+  #retryAfter(waitMs: number): void {
+    this.#retry?.cancel();
+    this.#retry = this.#around.timers.after(waitMs, () => this.#dial());
   }
 
   #fields(): Record<string, string> {

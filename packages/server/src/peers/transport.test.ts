@@ -191,8 +191,9 @@ test("a message for another member, of a removed one, or under a false name is d
     ],
   );
   b.removed.add(1n);
-  a.send(heartbeat(1n, 2n));
-  await b.until("a refusal", () => b.logged("rejected Raft message from removed member").length === 1);
+  // It may go on for ever, and is logged once.
+  for (let i = 0; i < 3; i++) assert.equal(b.transport.received(heartbeat(1n, 2n), 1n), "removed sender");
+  assert.equal(b.logged("rejected Raft message from removed member").length, 1);
   b.removed.clear();
   b.refusal = new LocalMessageFromPeer();
   a.send(heartbeat(1n, 2n));

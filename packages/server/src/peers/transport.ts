@@ -84,7 +84,10 @@ export class PeerTransport implements PeerNetwork, PeerNews {
   readonly #remotes = new Map<NodeId, Remote>();
   readonly #intervals: Intervals;
   #isStopped = false;
-  #isRemovalTold = false;
+  /** Those that have said that we were removed. */
+  readonly #removers = new Set<NodeId>();
+  /** Removed members whose messages were rejected, which is logged once for each. */
+  readonly #rejected = new Set<NodeId>();
 
   /** What the owner is to hear in the next turn: members that could not be reached, and transfers that have ended. */
   readonly #unreachable = new Set<NodeId>();
@@ -244,10 +247,14 @@ export class PeerTransport implements PeerNetwork, PeerNews {
     if (this.#isStopped) return "refused";
     const { local, log } = this.#around;
     if (this.#owner.isRemoved(message.from)) {
-      log.warn("rejected Raft message from removed member", {
-        "local-member-id": idText(local.memberId),
-        "removed-member-id": idText(message.from),
-      });
+      // Members that go on without one that was forced into a cluster of its own send it heartbeats for ever.
+      if (!this.#rejected.has(message.from)) {
+        this.#rejected.add(message.from);
+        log.warn("rejected Raft message from removed member", {
+          "local-member-id": idText(local.memberId),
+          "removed-member-id": idText(message.from),
+        });
+      }
       return "removed sender";
     }
     if (message.to !== local.memberId) {
@@ -302,11 +309,11 @@ export class PeerTransport implements PeerNetwork, PeerNews {
   }
 
   /** @internal */
-  removedFromCluster(): void {
-    if (this.#isRemovalTold) return;
-    this.#isRemovalTold = true;
+  removedFromCluster(by: NodeId): void {
+    if (this.#removers.has(by)) return;
+    this.#removers.add(by);
     this.#around.timers.nextTurn(() => {
-      if (!this.#isStopped) this.#owner.removedFromCluster();
+      if (!this.#isStopped) this.#owner.removedFromCluster(by);
     });
   }
 

@@ -69,7 +69,10 @@ class EmbeddedMember {
       this.#fail(failureOf(`the member ${config.name} cannot go on: ${error.message}`, error));
     };
     server.onRemoved = () => {
-      const reason = `the member ${config.name} was removed from its cluster, and its data directory is of no more use`;
+      const reason = server.isRemoved
+        ? `the member ${config.name} was removed from its cluster, and its data directory is of no more use`
+        : `the member ${config.name} was removed from its cluster, as other members say; if one of them was started with ` +
+          "--force-new-cluster, keep this one's data directory: it may have writes that they lack";
       log.warn(reason);
       this.#stop(() => this.#fail(failureOf(reason, new Error(reason))));
     };
@@ -141,6 +144,8 @@ const FREE_PORT = "http://127.0.0.1:0";
  * Throws ConfigError.
  */
 export function embeddedConfig(given: Settings): Config {
+  // These stand for fixed ports, by which other machines find the member.
+  if (given.has("address") || given.has("join")) return configOf(given, false, defaultHost);
   const settings: Settings = new Map([["listen-client-urls", FREE_PORT], ["listen-peer-urls", FREE_PORT], ...given]);
   for (const [listened, advertised] of [
     ["listen-client-urls", "advertise-client-urls"],

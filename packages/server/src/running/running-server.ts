@@ -16,10 +16,12 @@ import {
   type AdmissionOptions,
   type AskHash,
   allMethods,
+  type Bootstrap,
   CorruptionMonitor,
   checkBeforeServing,
   conditionOf,
   gatewayMethods,
+  type LogIdentity,
   Member,
   peerRequestsOf,
   selfReportOf,
@@ -30,6 +32,7 @@ import { RpcServer } from "@quorate/rpc";
 import { assert, type Clock, Intervals, type Log } from "@quorate/world";
 import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
+import type { AuthorityDuties } from "../authority/duties.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
 import type { TlsConfig } from "../config/tls.ts";
 import { debugRoutesOf } from "../http/debug-routes.ts";
@@ -46,7 +49,7 @@ import type { ZapLog } from "../log/zap-log.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
 import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } from "../opening/data-directory.ts";
 import { withKeepableQuota } from "../opening/lmdb-databases.ts";
-import { askHashOf, askVersionsOf, leaderLinkOf, PeerClient } from "../peers/peer-client.ts";
+import { askHashOf, askVersionsOf, KEY_PATH, leaderLinkOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-observer.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import { Credentials, expiriesOf, logTls } from "../tls/credentials.ts";
@@ -93,6 +96,9 @@ interface Opened {
   readonly rpc: RpcServer;
   readonly askHash: AskHash;
   readonly corruption: CorruptionMonitor;
+  /** Null unless the cluster has an authority of its own. */
+  readonly duties: AuthorityDuties | null;
+  readonly client: PeerClient;
 }
 
 export class RunningServer {
@@ -123,7 +129,8 @@ export class RunningServer {
     refuseForeign(wanted, world.disk);
 
     // Addresses are bound before anything is written, so that a port in use is known by then. Connections wait until the member is
-    // ready. Only the certificates of --auto-tls are written earlier, because listeners need them.
+    // ready. Only certificates of our own, as for --auto-tls and --address, are written earlier, because listeners need them.
+    const duties = await dutiesOf(wanted, world, log.for("authority"));
     const tls = openTls(wanted, world, log.for("tls"));
     const listeners = new Listeners(wanted, tls, doors, world, log.for("http/listener"));
     const followed = new FollowedRequests(clock, log.for("rafthttp"), observers.peers ?? null);
@@ -140,10 +147,20 @@ export class RunningServer {
       const config = withBoundPorts(wanted, (url) => listeners.portOf(url));
       const tokens = await tokensOf(config, { ...world, log: log.for("auth/tokens") });
 
-      const directory = await openDataDirectory(config, world, async (stored) => {
+      const discoverOthers = async (stored: LogIdentity | null): Promise<Bootstrap> => {
         listeners.openToEarlyPeers();
+        const entered = (await duties?.enter(stored)) ?? null;
+        if (entered !== null) return entered;
         const { discover } = await import("../bootstrap/discover-cluster.ts");
         return discover(stored, config, world, client);
+      };
+      const directory = await openDataDirectory(config, world, discoverOthers, async (others, membership) => {
+        const { Callers, findSurvivors } = await import("../bootstrap/survivors.ts");
+        const callers = new Callers(membership);
+        listeners.listenForPeers((headers) => callers.heard(headers));
+        const { timers } = world;
+        const around = { client, timers, ownUrls: config.advertisePeerUrls, callers };
+        return findSurvivors(others, membership.clusterId, around);
       });
       locks = directory.locks;
       const tracing = await tracingOf(config, world, log);
@@ -240,19 +257,28 @@ export class RunningServer {
       metrics.watch(member, { rpc, doors: Object.values(doors), features: config.features });
       const peers = (...[request, response]: Parameters<PeerTransport["handle"]>): void => {
         assert(transport !== null, "a member has its transport before its peer port opens");
-        transport.handle(request, response);
+        if (duties !== null && request.url === KEY_PATH)
+          duties.answerKey(request, response, member.state.membership.voters());
+        else transport.handle(request, response);
       };
       const handlers = trafficHandlers(config, { rpc, endpoints, web, peers }, idText(clusterId));
 
-      const around = { config, log, world, locks, listeners, handlers, tracing };
       const server: RunningServer = new RunningServer({
-        ...around,
+        config,
+        log,
+        world,
+        locks,
+        listeners,
+        handlers,
+        tracing,
         member,
         isInitialized,
         passwords,
         rpc,
         askHash,
         corruption,
+        duties,
+        client,
       });
       return server;
     } catch (error) {
@@ -286,6 +312,12 @@ export class RunningServer {
     return state.membership.members().filter((each) => each.id !== id);
   }
 
+  /** Whether this member's own log says that it was removed; after `onRemoved` it may be that only others say so. */
+  get isRemoved(): boolean {
+    const { id, state } = this.#opened.member;
+    return state.membership.isRemoved(id);
+  }
+
   /**
    * Resolves with true when clients may come, and with false if the member is to end instead. Rejects with the reason if the
    * start is refused.
@@ -302,7 +334,7 @@ export class RunningServer {
   }
 
   async #serve(): Promise<boolean> {
-    const { config, log, world, member, corruption, listeners, handlers } = this.#opened;
+    const { config, log, world, member, corruption, listeners, handlers, duties, client } = this.#opened;
     watchDescriptors(this.#intervals, log.for("main"));
     if (config.initialCorruptCheck && this.#opened.isInitialized) await this.#checkBeforeServing();
     if (this.#isEnding) return false;
@@ -315,6 +347,11 @@ export class RunningServer {
     await Promise.all([this.#ready, this.#warmUp()]).finally(() => waiting.end());
     if (this.#isEnding) return false;
     listeners.openToClients(handlers);
+    if (duties !== null) {
+      const reception = duties.reception(member, client);
+      listeners.openToNewcomers((socket) => reception.accept(socket));
+      duties.serve(member, client, this.#intervals);
+    }
     logReady(config, log);
     nowServing();
     return true;
@@ -397,6 +434,17 @@ function worldOf({ isSynced }: Config, clock: Clock, doors: Doors, log: ZapLog):
     log: log.for("member"),
     raftLog: log.for("raft/raft.ts", "raft"),
   };
+}
+
+/** Null, and nothing loaded, unless --address or --join asks for an authority of the cluster's own. */
+async function dutiesOf(config: Config, world: World, log: Log): Promise<AuthorityDuties | null> {
+  const { authority } = config;
+  if (authority === null) return null;
+  const { AuthorityDuties } = await import("../authority/duties.ts");
+  return AuthorityDuties.begin({ ...config, authority }, (directory) => makePrivate(directory, world), {
+    ...world,
+    log,
+  });
 }
 
 /** Reads the certificates, or makes them for --auto-tls. Throws the reason if a file is refused. */

@@ -192,9 +192,9 @@ class Lifetime {
     if (this.#phase === "stopping") return;
     const { config, log } = this.#options;
     log.warn("server error", { error: "the member has been permanently removed from the cluster" });
-    log.warn("data-dir used by this member must be removed", { "data-dir": config.dataDirectory });
-    const { peerUrls, otherMembers } = this.#server;
-    log.warn(returnAdvice({ name: config.name, peerUrls }, otherMembers));
+    const { peerUrls, otherMembers, isRemoved } = this.#server;
+    if (isRemoved) log.warn("data-dir used by this member must be removed", { "data-dir": config.dataDirectory });
+    log.warn(returnAdvice({ name: config.name, peerUrls }, otherMembers, isRemoved ? "its log" : "others"));
     this.#stop(() => this.#end(0));
   }
 

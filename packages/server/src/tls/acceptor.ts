@@ -18,7 +18,7 @@ import type { Credentials, LoadedFiles } from "./credentials.ts";
 import { causeOf } from "./files.ts";
 import { checkAccepted, NOTHING_SHOWN, type Rejection, type Resolver } from "./remote-check.ts";
 
-interface TlsAcceptorOptions {
+export interface TlsAcceptorOptions {
   /** The kind of port. On a client port handshakes begin one a turn, on a peer port at once. */
   readonly endpoint: "client" | "peer";
   /** The protocols offered above TLS (ALPN), in order of preference. Clients that do not negotiate may speak any. */
@@ -35,6 +35,8 @@ interface TlsAcceptorOptions {
    * there was no certificate with an alert of TLS.
    */
   readonly tellRefused?: (secure: TLSSocket, error: string) => void;
+  /** Those without a certificate are expected, and not worth a warning. Default false. */
+  readonly expectsNewcomers?: boolean;
 }
 
 /** What the listener knows of a client before the handshake. */
@@ -116,7 +118,8 @@ export class TlsAcceptor {
       const about = { config, files, wallMs: clock.wallMs(), resolver };
       checkAccepted(secure, shownBy(secure), about, (refusal) => {
         if (refusal !== null) {
-          reject(refusal);
+          const isNewcomer = this.#options.expectsNewcomers === true && refusal.error === NOTHING_SHOWN;
+          reject(refusal, isNewcomer ? "debug" : "warn");
           if (tellRefused === undefined || secure.destroyed) secure.destroy();
           else tellRefused(secure, refusal.error);
           return;

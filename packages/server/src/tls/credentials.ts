@@ -257,7 +257,9 @@ export function expiriesOf({ client, peer }: Readonly<Record<"client" | "peer", 
 /** Logs at a member's start, in etcd's words, which TLS files are used, and which TLS settings are ignored. */
 export function logTls(config: Config, log: Log): void {
   logPort("peer", config.peerTls, config.listenPeerUrls, log);
-  logPort("client", config.tls, [...config.listenClientUrls, ...config.listenClientHttpUrls], log);
+  const urls = [...config.listenClientUrls, ...config.listenClientHttpUrls];
+  // With --address this machine's own clients need no TLS, and nobody has to be told.
+  logPort("client", config.tls, config.authority === null ? urls : urls.filter(isTls), log);
 }
 
 const SCHEMES = { peer: "HTTP", client: "http or unix" } as const;

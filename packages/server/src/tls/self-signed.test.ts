@@ -11,7 +11,8 @@ import { makePrivate } from "../opening/data-directory.ts";
 import { tlsConfigFrom } from "../testing/certificates.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { Credentials } from "./credentials.ts";
-import { ensureSelfSigned, makeSelfSigned, NEVER_MS } from "./self-signed.ts";
+import { NEVER_MS } from "./issue.ts";
+import { ensureSelfSigned, makeSelfSigned } from "./self-signed.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "self-signed-"));
 after(() => rmSync(directory, { recursive: true, force: true }));

@@ -244,6 +244,7 @@ async function openParts(at: number, world: MemoryWorld): Promise<MemberParts> {
     world: surroundings,
     created: identity,
     identify: () => Promise.resolve(identity),
+    findSurvivors: () => Promise.resolve([]),
   }).finally(() => {
     isOpen = true;
   });

@@ -1,0 +1,127 @@
+/**
+ * Finds the members that a command about a running cluster asks, and the credentials that it shows them. Flags come first, then etcdctl's
+ * variables, then what is on this machine: the cluster of `quorate cluster up`, or the certificates of a member that was started with
+ * --address or --join.
+ */
+import { resolve } from "node:path";
+import { directoryWithAuthority, ownCertificates } from "@quorate/server/authority";
+import { ClientTls } from "@quorate/server/client-tls";
+import { controlOf } from "./control.ts";
+import { type Address, BadAddress, type Credentials, parseAddress } from "./endpoint.ts";
+import { DIRECTORY_DEFAULT } from "./own-command.ts";
+import { endpointsOf, readPlan } from "./plan.ts";
+import { type OptionTable, type OptionValues, textOf, UsageError } from "./usage.ts";
+
+export const ACCESS_OPTIONS: OptionTable = {
+  endpoints: {
+    type: "string",
+    value: "127.0.0.1:2379",
+    help:
+      "Members to ask, separated by commas; the others are found through them. Default: $ETCDCTL_ENDPOINTS, or the " +
+      "cluster that quorate cluster up runs from this directory.",
+  },
+  cacert: {
+    type: "string",
+    value: "FILE",
+    help: "The authorities that vouch for the members' certificates. Default: $ETCDCTL_CACERT.",
+  },
+  cert: {
+    type: "string",
+    value: "FILE",
+    help: "Your own TLS certificate, if the members ask for one. Default: $ETCDCTL_CERT.",
+  },
+  key: { type: "string", value: "FILE", help: "The key of that certificate. Default: $ETCDCTL_KEY." },
+  "insecure-skip-tls-verify": { type: "boolean", help: "Take any certificate of a member." },
+  user: {
+    type: "string",
+    value: "NAME[:PASSWORD]",
+    help: "Who asks, for a cluster with authentication. Default: $ETCDCTL_USER.",
+  },
+  password: { type: "string", value: "PASSWORD", help: "The user's password. Default: $ETCDCTL_PASSWORD." },
+};
+
+export interface Access {
+  /** At least one. */
+  readonly addresses: readonly Address[];
+  readonly credentials: Credentials;
+  /** The endpoints of the cluster that runs from this directory, if they were taken. */
+  readonly local: string | null;
+}
+
+/** How long members may take to answer. */
+export const ASKING = { limitMs: 2000, secondLookMs: 1000 } as const;
+
+/** Rejects with {@link UsageError}. */
+export async function accessOf(values: OptionValues): Promise<Access> {
+  const credentials = credentialsOf(values);
+  const given = setting(values, "endpoints");
+  const local = given === undefined ? await endpointsOfLocalCluster() : null;
+  const addresses = (given ?? local ?? "127.0.0.1:2379")
+    .split(",")
+    .filter((text) => text !== "")
+    .map((text) => addressOf(text, values));
+  if (addresses.length === 0) throw new UsageError("--endpoints names no endpoint");
+  return { addresses, credentials, local };
+}
+
+/** With these a killed member is one of several; asked alone, it would make the cluster look down. */
+async function endpointsOfLocalCluster(): Promise<string | null> {
+  const directory = resolve(DIRECTORY_DEFAULT);
+  if ((await controlOf(directory)) === null) return null;
+  return endpointsOf(readPlan(directory)!);
+}
+
+/** Throws {@link UsageError}. */
+export function credentialsOf(values: OptionValues): Credentials {
+  const user = setting(values, "user");
+  const colon = user?.indexOf(":") ?? -1;
+  const password = setting(values, "password") ?? (colon < 0 ? undefined : user!.slice(colon + 1));
+  if (user !== undefined && password === undefined)
+    throw new UsageError("--user needs a password: NAME:PASSWORD or --password");
+  return {
+    tls: tlsOf(values),
+    user: user === undefined ? undefined : { name: colon < 0 ? user : user.slice(0, colon), password: password! },
+  };
+}
+
+function tlsOf(values: OptionValues): ClientTls {
+  const file = (name: string): string | null => setting(values, name) ?? null;
+  if ((file("cert") === null) !== (file("key") === null)) {
+    throw new UsageError("--cert and --key belong together: give both, or none");
+  }
+  const isGiven = ["cacert", "cert"].some((name) => file(name) !== null);
+  const given = { caFile: file("cacert"), certFile: file("cert"), keyFile: file("key") };
+  try {
+    return new ClientTls({
+      ...((isGiven ? null : ofMemberHere()) ?? given),
+      checksServer: values["insecure-skip-tls-verify"] !== true,
+      wallMs: Date.now,
+    });
+  } catch (error) {
+    const { message } = error as Error;
+    const flag = ["cacert", "cert", "key"].find((name) => file(name) !== null && message.includes(file(name)!));
+    throw new UsageError(flag === undefined ? message : `--${flag}: ${message}`, { cause: error });
+  }
+}
+
+/** On the machine of a member that was started with --address or --join, its certificates lead to the others. */
+function ofMemberHere(): ReturnType<typeof ownCertificates> {
+  const directory = directoryWithAuthority(process.env.ETCD_DATA_DIR || undefined, process.cwd());
+  return directory === null ? null : ownCertificates(directory);
+}
+
+/** The value of a flag, or of etcdctl's environment variable for it. */
+function setting(values: OptionValues, name: string): string | undefined {
+  return textOf(values, name) ?? (process.env[`ETCDCTL_${name.toUpperCase()}`] || undefined);
+}
+
+/** `text`: one endpoint. Throws {@link UsageError}. */
+export function addressOf(text: string, values: OptionValues): Address {
+  const isTls = setting(values, "cacert") !== undefined || setting(values, "cert") !== undefined;
+  try {
+    return parseAddress(text.trim(), isTls);
+  } catch (error) {
+    if (!(error instanceof BadAddress)) throw error;
+    throw new UsageError(error.message, { cause: error });
+  }
+}

@@ -1,0 +1,58 @@
+/** `quorate cluster invite`: prints the command by which one new machine joins the cluster of the member on this one. */
+import { invite } from "@quorate/server/authority";
+import { parseDurationMs } from "@quorate/world";
+import { directoryHere, HERE_OPTIONS, membersHere } from "./member-here.ts";
+import { ownCommand } from "./own-command.ts";
+import { type OptionTable, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
+
+export const INVITE_OPTIONS: OptionTable = {
+  for: { type: "string", value: "1h", help: "How long the invitation is good." },
+  ...HERE_OPTIONS,
+  help: { type: "boolean", short: "h" },
+};
+
+const HELP = `Usage:
+
+  quorate cluster invite [flags]
+    Print the command by which one new machine joins the cluster. Run it on the machine of any member that was started with
+    --address or --join.
+
+Flags:
+${optionsText(INVITE_OPTIONS)}
+Exit codes: 0 here is the command; 1 this machine cannot invite; 2 arguments that make no sense.
+`;
+
+const MINUTE_MS = 60_000;
+const LONGEST_MS: number = 7 * 24 * 60 * MINUTE_MS;
+
+/** Resolves with the exit code. Throws {@link UsageError}. */
+export async function inviteCommand(args: readonly string[]): Promise<number> {
+  const values = readOptions(args, INVITE_OPTIONS);
+  if (values.help === true) {
+    process.stdout.write(HELP);
+    return 0;
+  }
+  const forText = textOf(values, "for") ?? "1h";
+  const forMs = parseDurationMs(forText);
+  if (forMs === null || forMs < MINUTE_MS || forMs > LONGEST_MS) {
+    throw new UsageError(`--for must be from 1m to 168h, not ${JSON.stringify(forText)}`);
+  }
+  try {
+    const directory = directoryHere(values);
+    const voters = (await membersHere(values)).filter(({ isLearner }) => !isLearner);
+    const peerUrls = voters.flatMap(({ peerURLs }) => peerURLs);
+    const code = invite(directory, peerUrls, Date.now() + forMs);
+    process.stdout.write(`On the new machine, within ${durationText(forMs)}:  ${ownCommand()} serve --join ${code}\n`);
+    return 0;
+  } catch (error) {
+    if (error instanceof UsageError) throw error;
+    process.stderr.write(`quorate cluster invite: ${(error as Error).message}\n`);
+    return 1;
+  }
+}
+
+function durationText(ms: number): string {
+  const minutes = Math.round(ms / MINUTE_MS);
+  if (minutes === 60) return "an hour";
+  return minutes % 60 === 0 ? `${minutes / 60} hours` : `${minutes} minutes`;
+}

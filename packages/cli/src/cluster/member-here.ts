@@ -1,0 +1,54 @@
+/** What the commands that sign for a cluster need of the member on this machine: its data directory, and whom it knows. */
+import { type Member, MemberListRequest, MemberListResponse } from "@quorate/api/messages";
+import { closedDirectory, directoryWithAuthority } from "@quorate/server/authority";
+import { ACCESS_OPTIONS, addressOf, credentialsOf } from "./access.ts";
+import { Endpoint, parseAddress } from "./endpoint.ts";
+import { type OptionTable, type OptionValues, textOf } from "./usage.ts";
+
+export const HERE_OPTIONS: OptionTable = {
+  "data-dir": {
+    type: "string",
+    value: "DIR",
+    help: "The data directory of the member on this machine. Default: $ETCD_DATA_DIR, or the one that is found.",
+  },
+  user: ACCESS_OPTIONS.user!,
+  password: ACCESS_OPTIONS.password!,
+};
+
+const ANSWER_MS = 5_000;
+
+/** Throws an Error for people if there is no member that could sign. */
+export function directoryHere(values: OptionValues): string {
+  const given = textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
+  const directory = directoryWithAuthority(given, process.cwd());
+  if (directory !== null) return directory;
+  const closed = closedDirectory(given, process.cwd());
+  if (closed !== null)
+    throw new Error(`only the member's own user can do that, and its data is closed to you: ${closed}`);
+  throw new Error(
+    given === undefined
+      ? "no member that was started with --address or --join was found here: --data-dir says where its data is"
+      : `the member of ${given} was not started with --address or --join, so its certificates and new members are yours to make`,
+  );
+}
+
+/** Rejects with an Error for people, which is a UsageError if flags or variables make no sense. */
+export async function membersHere(values: OptionValues): Promise<readonly Member[]> {
+  const [given] = (process.env.ETCDCTL_ENDPOINTS ?? "").split(",");
+  // On its own machine a member is reached without TLS.
+  const address = given ? addressOf(given, values) : parseAddress("127.0.0.1", false);
+  const endpoint = new Endpoint(address, credentialsOf(values), ANSWER_MS);
+  try {
+    const path = "/etcdserverpb.Cluster/MemberList";
+    const { members } = await endpoint.call(path, MemberListRequest, MemberListResponse, { linearizable: true });
+    return members;
+  } catch (error) {
+    const { message } = error as Error;
+    const why = message.includes("user name is empty") ? "the cluster has users, so it takes --user" : message;
+    throw new Error(`the member on this machine does not tell who the others are, at ${endpoint.text}: ${why}`, {
+      cause: error,
+    });
+  } finally {
+    endpoint.close();
+  }
+}

@@ -1,0 +1,203 @@
+/**
+ * The cluster's own authority, and this member's certificate by it, in files that only the member's user can read:
+ *
+ *   <data-dir>/authority/authority.pem   the authority's certificate, which does not end
+ *                       authority.key    its key; voters have it, so that each can renew certificates and invite members
+ *                       member.pem       this member's certificate, followed by the authority's
+ *                       member.key
+ *                       invitation       of a member that has no vote yet
+ *
+ * A member's certificate is good for a year, and is renewed when half of that has passed. It is for the member's address, for
+ * connections in both directions, and names {@link MEMBER_NAME}: the peer port lets in nobody else, also not clients with
+ * certificates by the same authority.
+ */
+import {
+  createHmac,
+  createPrivateKey,
+  createPublicKey,
+  generateKeyPairSync,
+  type KeyObject,
+  X509Certificate,
+} from "node:crypto";
+import { existsSync, readFileSync, rmSync } from "node:fs";
+import type { Clock } from "@quorate/world";
+import { MEMBER_NAME } from "../config/own-address.ts";
+import { issue, KeyUsage, type Name, NEVER_MS, Purpose } from "../tls/issue.ts";
+import { writePrivateFile } from "../world/private-file.ts";
+import { fingerprintOf } from "./invitation.ts";
+
+const DAY_MS = 24 * 60 * 60 * 1000;
+const VALID_MS: number = 365 * DAY_MS;
+/** Other machines' clocks may be behind. */
+const EARLIER_MS: number = DAY_MS;
+const ORGANIZATION = "quorate";
+const SECRET_PURPOSE = "quorate invitations";
+
+/** The files of a directory. Whoever holds an object reads them anew each time: another part may have written them. */
+export class Authority {
+  readonly directory: string;
+
+  /** The directory must exist, for its owner alone. */
+  constructor(directory: string) {
+    this.directory = directory;
+  }
+
+  get exists(): boolean {
+    return existsSync(this.#path("authority.pem"));
+  }
+
+  /** This member may sign. */
+  get hasKey(): boolean {
+    return existsSync(this.#path("authority.key"));
+  }
+
+  get hasMemberCertificate(): boolean {
+    return existsSync(this.#path("member.pem"));
+  }
+
+  get certificatePem(): string {
+    return this.#read("authority.pem");
+  }
+
+  /** For the members' eyes alone. */
+  get keyPem(): string {
+    return this.#read("authority.key");
+  }
+
+  /** See invitation.ts. */
+  get fingerprint(): Buffer {
+    return fingerprintOf(new X509Certificate(this.certificatePem).publicKey);
+  }
+
+  /** The key for the proofs of invitations. All voters have the same. */
+  get invitationSecret(): Buffer {
+    const key = createPrivateKey(this.keyPem).export({ type: "pkcs8", format: "der" });
+    return createHmac("sha256", key).update(SECRET_PURPOSE).digest();
+  }
+
+  /** The code of the member that this one is to become; null once it votes. */
+  get invitation(): string | null {
+    return existsSync(this.#path("invitation")) ? this.#read("invitation") : null;
+  }
+
+  /** Begins a new authority. */
+  create(clock: Clock): void {
+    const { publicKey, privateKey } = newKeys();
+    const name: Name = {
+      organization: ORGANIZATION,
+      commonName: `${ORGANIZATION} ${fingerprintOf(publicKey).toString("hex", 0, 4)}`,
+    };
+    const contents = {
+      subject: name,
+      publicKey,
+      notBeforeMs: clock.wallMs() - EARLIER_MS,
+      notAfterMs: NEVER_MS,
+      isAuthority: true,
+      keyUsage: KeyUsage.CertSign | KeyUsage.CrlSign,
+      purposes: [],
+      hosts: [],
+    };
+    this.#write("authority.key", pemOf(privateKey));
+    this.#write("authority.pem", issue(contents, { name, key: privateKey }));
+  }
+
+  /** A certificate of a member at `host`, followed by the authority's. */
+  certify(publicKey: KeyObject, host: string, clock: Clock): string {
+    const hosts = [...new Set([host, "127.0.0.1", "::1", "localhost"])];
+    return this.#sign(publicKey, MEMBER_NAME, hosts, clock.wallMs(), VALID_MS);
+  }
+
+  /**
+   * A key for a client, followed by its certificate and the authority's. While authentication is on, the client is the user `name`. A
+   * member's name is refused by an Error, because it would open the peer port.
+   */
+  identify(name: string, validMs: number, clock: Clock): string {
+    if (name === MEMBER_NAME) throw new Error(`${MEMBER_NAME} is the name of all members`);
+    const { publicKey, privateKey } = newKeys();
+    return pemOf(privateKey) + this.#sign(publicKey, name, [], clock.wallMs(), validMs);
+  }
+
+  /** Without `hosts` it is for clients alone. */
+  #sign(publicKey: KeyObject, commonName: string, hosts: readonly string[], nowMs: number, validMs: number): string {
+    const contents = {
+      subject: { organization: ORGANIZATION, commonName },
+      publicKey,
+      notBeforeMs: nowMs - EARLIER_MS,
+      notAfterMs: nowMs + validMs,
+      isAuthority: false,
+      keyUsage: KeyUsage.DigitalSignature,
+      purposes: hosts.length === 0 ? [Purpose.Client] : [Purpose.Server, Purpose.Client],
+      hosts,
+    };
+    const name = nameIn(new X509Certificate(this.certificatePem));
+    return issue(contents, { name, key: createPrivateKey(this.keyPem) }) + this.certificatePem;
+  }
+
+  /**
+   * Makes this member's certificate, or another one when half of its time has passed or `host` is another. Does nothing without the
+   * authority's key.
+   */
+  renew(host: string, clock: Clock): "renewed" | "still good" | "no key" {
+    if (this.hasMemberCertificate) {
+      const own = new X509Certificate(this.#read("member.pem"));
+      if (own.checkIP(host) !== undefined && Date.parse(own.validTo) - clock.wallMs() > VALID_MS / 2)
+        return "still good";
+    }
+    if (!this.hasKey) return "no key";
+    const key = this.memberKey();
+    this.#write("member.pem", this.certify(createPublicKey(key), host, clock));
+    return "renewed";
+  }
+
+  /** This member's own key, which is made when it is first asked for, and never leaves the machine. */
+  memberKey(): KeyObject {
+    if (!existsSync(this.#path("member.key"))) this.#write("member.key", pemOf(newKeys().privateKey));
+    return createPrivateKey(this.#read("member.key"));
+  }
+
+  /**
+   * Keeps what another member has signed. `certificatePem`: this member's, followed by the authority's. The invitation comes last: where
+   * it is, the rest belongs to it.
+   */
+  accept(certificatePem: string, authorityPem: string, invitation: string): void {
+    for (const name of ["invitation", "authority.key"]) rmSync(this.#path(name), { force: true });
+    this.#write("authority.pem", authorityPem);
+    this.#write("member.pem", certificatePem);
+    this.#write("invitation", invitation);
+  }
+
+  /** This member votes now, and may sign. Throws an Error if the key is not the authority's. */
+  becomeVoter(keyPem: string): void {
+    if (!new X509Certificate(this.certificatePem).checkPrivateKey(createPrivateKey(keyPem))) {
+      throw new Error("the key that another member sent is not the authority's");
+    }
+    this.#write("authority.key", keyPem);
+    rmSync(this.#path("invitation"), { force: true });
+  }
+
+  #path(name: string): string {
+    return `${this.directory}/${name}`;
+  }
+
+  #read(name: string): string {
+    return readFileSync(this.#path(name), "latin1");
+  }
+
+  #write(name: string, text: string): void {
+    writePrivateFile(this.#path(name), text);
+  }
+}
+
+function newKeys(): { readonly publicKey: KeyObject; readonly privateKey: KeyObject } {
+  return generateKeyPairSync("ec", { namedCurve: "P-256" });
+}
+
+function pemOf(key: KeyObject): string {
+  return key.export({ type: "pkcs8", format: "pem" }) as string;
+}
+
+/** The name of an authority of ours, from its certificate: "O=quorate\nCN=quorate 1a2b3c4d". */
+function nameIn({ subject }: X509Certificate): Name {
+  const [, organization, commonName] = /^O=(.*)\nCN=(.*)$/.exec(subject)!;
+  return { organization: organization!, commonName: commonName! };
+}

@@ -1,0 +1,58 @@
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { test } from "node:test";
+import { BadInvitation, decodeInvitation, encodeInvitation, type Invitation, isGenuine } from "./invitation.ts";
+
+const SECRET = randomBytes(32);
+const INVITATION: Invitation = {
+  memberId: 0xdead_beef_0000_0001n,
+  untilMs: Date.UTC(2100, 0, 1),
+  authority: randomBytes(16),
+  peers: ["10.0.0.1:2380", "[2001:db8::1]:2380"],
+};
+
+test("an invitation says what it was made of, also when it was pasted with blanks, line ends and quotes", () => {
+  const code = encodeInvitation(INVITATION, SECRET);
+  assert.match(code, /^q1-[\w-]+$/);
+  const wrapped = ` "${code.slice(0, 40)}\r\n  ${code.slice(40)}"\n`;
+  const typographic = `\u201c${code.slice(0, 9)}\u200b${code.slice(9)}\u201d.`;
+  for (const text of [code, wrapped, typographic, `quorate serve --join ${code}`])
+    assert.deepEqual(decodeInvitation(text), INVITATION);
+  assert.ok(isGenuine(code, SECRET));
+});
+
+test("no more than three members are named, so that the code stays short", () => {
+  const peers = ["a:1", "b:2", "c:3", "d:4"];
+  assert.deepEqual(decodeInvitation(encodeInvitation({ ...INVITATION, peers }, SECRET)).peers, peers.slice(0, 3));
+});
+
+test("whatever is changed, missing or added, the code is not genuine any more", () => {
+  const code = encodeInvitation(INVITATION, SECRET);
+  const bytes = Buffer.from(code.slice(3), "base64url");
+  const codeOf = (changed: Buffer): string => `q1-${changed.toString("base64url")}`;
+  for (let i = 0; i < bytes.length; i++) {
+    const changed = Buffer.from(bytes);
+    changed[i]! ^= 1;
+    assert.equal(isGenuine(codeOf(changed), SECRET), false, `byte ${i}`);
+    assert.equal(isGenuine(codeOf(bytes.subarray(0, i)), SECRET), false, `${i} bytes`);
+  }
+  assert.equal(isGenuine(codeOf(Buffer.concat([bytes, Buffer.from("x")])), SECRET), false);
+  assert.equal(isGenuine(code, randomBytes(32)), false);
+  for (const text of ["", code.replace("q1", "Q1"), `${code}=`, ` ${code}`])
+    assert.equal(isGenuine(text, SECRET), false, text);
+});
+
+test("what is no invitation, or only a part of one, is refused with a sentence that helps", () => {
+  const code = encodeInvitation(INVITATION, SECRET);
+  for (const text of ["", "7KQ2", "https://10.0.0.1"]) {
+    assert.throws(() => decodeInvitation(text), /begins with q1-; "quorate cluster invite" prints one/);
+  }
+  for (let length = 3; length < code.length - 1; length++) {
+    try {
+      // Cut between two addresses it still names one member, and the proof tells.
+      assert.equal(decodeInvitation(code.slice(0, length)).peers.length, 1);
+    } catch (error) {
+      assert.ok(error instanceof BadInvitation, `${length} characters: ${error}`);
+    }
+  }
+});

@@ -1,0 +1,101 @@
+/**
+ * The code by which a new member finds its cluster and is let in:
+ *
+ *   q1-  base64url of:  member id │ valid until │ authority │ proof │ peer addresses
+ *                       8 bytes   │ 4, seconds  │ 16        │ 16    │ each: length, host:port
+ *
+ *   authority   the start of the SHA-256 of the authority's public key: nobody in between can pass for the cluster
+ *   proof       the start of an HMAC-SHA-256 of all the rest, by a key that only the cluster's voters have
+ *
+ * Nobody has to remember an invitation. Its member's id is new, so the list of members, those removed included, shows whether it was
+ * used; and any voter can check the proof.
+ */
+import { createHash, createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
+
+export interface Invitation {
+  /** The id that the new member will have. */
+  readonly memberId: bigint;
+  /** Milliseconds since 1970, in whole seconds. */
+  readonly untilMs: number;
+  /** {@link fingerprintOf} the authority's public key. */
+  readonly authority: Buffer;
+  /** `host:port` of members' peer ports, at least one. */
+  readonly peers: readonly string[];
+}
+
+/** The text is no invitation, or not all of one. */
+export class BadInvitation extends Error {
+  readonly kind = "BadInvitation";
+}
+
+const PREFIX = "q1-";
+const FINGERPRINT_BYTES = 16;
+const PROOF_BYTES = 16;
+const PROOF_AT = 8 + 4 + FINGERPRINT_BYTES;
+const PEERS_AT = PROOF_AT + PROOF_BYTES;
+/** More would only make the code longer: one that answers names the others. */
+const PEERS_MAX = 3;
+
+/** Identifies an authority by its public key, which stays when its certificate is renewed. */
+export function fingerprintOf(publicKey: KeyObject): Buffer {
+  const bytes = publicKey.export({ type: "spki", format: "der" });
+  return createHash("sha256").update(bytes).digest().subarray(0, FINGERPRINT_BYTES);
+}
+
+/** `secret`: the voters' key for proofs. Of `peers` the first three are named. */
+export function encodeInvitation({ memberId, untilMs, authority, peers }: Invitation, secret: Buffer): string {
+  const head = Buffer.alloc(12);
+  head.writeBigUInt64BE(memberId, 0);
+  head.writeUInt32BE(Math.floor(untilMs / 1000), 8);
+  const addresses = peers.slice(0, PEERS_MAX).map((peer) => Buffer.from(`${String.fromCharCode(peer.length)}${peer}`));
+  const proof = proofOf(Buffer.concat([head, authority, ...addresses]), secret);
+  return PREFIX + Buffer.concat([head, authority, proof, ...addresses]).toString("base64url");
+}
+
+/** The code in what people paste: blanks, line ends and quotes around and in it do not count, nor the command before it. */
+export function codeIn(text: string): string {
+  const characters = text.replace(/[^\w-]/g, "");
+  return characters.slice(Math.max(0, characters.indexOf(PREFIX)));
+}
+
+/** `text`: as {@link codeIn} takes it. Throws {@link BadInvitation}. */
+export function decodeInvitation(text: string): Invitation {
+  const code = codeIn(text);
+  if (!code.startsWith(PREFIX)) {
+    throw new BadInvitation(`an invitation begins with ${PREFIX}; "quorate cluster invite" prints one`);
+  }
+  const bytes = Buffer.from(code.slice(PREFIX.length), "base64url");
+  const peers: string[] = [];
+  for (let at = PEERS_AT; at < bytes.length; at += 1 + bytes[at]!) {
+    const peer = bytes.toString("latin1", at + 1, at + 1 + bytes[at]!);
+    if (peer.length !== bytes[at] || !/^[\w.:[\]-]+:\d{1,5}$/.test(peer)) throw incomplete();
+    peers.push(peer);
+  }
+  if (peers.length === 0) throw incomplete();
+  return {
+    memberId: bytes.readBigUInt64BE(0),
+    untilMs: bytes.readUInt32BE(8) * 1000,
+    authority: bytes.subarray(12, PROOF_AT),
+    peers,
+  };
+}
+
+/** Whether a voter of this cluster has made the code, and nobody has changed it. False for anything else. */
+export function isGenuine(code: string, secret: Buffer): boolean {
+  // Node reads other spellings of the same bytes, which decodeInvitation() does not take.
+  if (!/^q1-[\w-]+$/.test(code)) return false;
+  const bytes = Buffer.from(code.slice(PREFIX.length), "base64url");
+  if (bytes.length <= PEERS_AT) return false;
+  const contents = Buffer.concat([bytes.subarray(0, PROOF_AT), bytes.subarray(PEERS_AT)]);
+  return timingSafeEqual(bytes.subarray(PROOF_AT, PEERS_AT), proofOf(contents, secret));
+}
+
+function proofOf(contents: Buffer, secret: Buffer): Buffer {
+  return createHmac("sha256", secret).update(contents).digest().subarray(0, PROOF_BYTES);
+}
+
+function incomplete(): BadInvitation {
+  return new BadInvitation(
+    'the invitation is not complete: copy all of the line that "quorate cluster invite" printed',
+  );
+}

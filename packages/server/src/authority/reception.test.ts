@@ -1,0 +1,144 @@
+import assert from "node:assert/strict";
+import { createPublicKey, X509Certificate } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import type { Member } from "@quorate/membership";
+import { silentLog } from "@quorate/world";
+import type { MembersOutcome } from "../peers/peer-client.ts";
+import { Authority } from "./authority.ts";
+import { encodeInvitation } from "./invitation.ts";
+import { type Host, type JoinRequest, Reception } from "./reception.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "reception-"));
+after(() => rmSync(directory, { recursive: true }));
+
+const NOW_MS = Date.UTC(2026, 5, 1);
+const clock = { wallMs: () => NOW_MS, monotonicMs: () => 0 };
+const authority = new Authority(directory);
+authority.create(clock);
+
+const URL = "https://10.0.0.2:2380";
+const ID = 5n;
+const FIRST: Member = { id: 1n, name: "a", peerUrls: ["https://10.0.0.1:2380"], clientUrls: ["x"], isLearner: false };
+const NEW: Member = { id: ID, name: "", peerUrls: [URL], clientUrls: [], isLearner: true };
+
+const invitation = {
+  memberId: ID,
+  untilMs: NOW_MS + 60_000,
+  authority: authority.fingerprint,
+  peers: ["10.0.0.1:2380"],
+};
+const code = encodeInvitation(invitation, authority.invitationSecret);
+
+interface Scene extends Partial<Host> {
+  readonly asked?: Partial<JoinRequest>;
+  readonly known?: readonly Member[];
+  readonly reached?: MembersOutcome;
+}
+
+/** What a newcomer hears. Default: a leader that would take it in. */
+function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, ...host }: Scene = {}) {
+  const members = [FIRST, ...known];
+  const defaults: Host = {
+    clusterId: 7n,
+    clusterVersion: () => "3.7.0",
+    members: () => members,
+    isRemoved: () => false,
+    leader: () => FIRST.id,
+    isLeader: () => true,
+    add: (member, done) => {
+      members.push(member);
+      done(null);
+    },
+    promote: (_id, done) => done(null),
+  };
+  const client = { members: async () => reached ?? { kind: "unreachable" as const, message: "", isStranger: true } };
+  const reception = new Reception({ authority, host: { ...defaults, ...host }, client, clock, log: silentLog });
+  const publicKey = createPublicKey(authority.memberKey()).export({ type: "spki", format: "pem" }) as string;
+  return reception.answer({ code, peerUrl: URL, wants, publicKey, ...asked });
+}
+
+async function refusal(wants: JoinRequest["wants"], scene: Scene): Promise<string> {
+  const answer = await answerTo(wants, scene);
+  assert.equal(answer.kind, "refused");
+  return (answer as { readonly why: string }).why;
+}
+
+test("a newcomer gets its certificate, its place and its vote", async () => {
+  const certified = await answerTo("certificate");
+  assert.equal(certified.kind, "certificate");
+  assert.ok(new X509Certificate((certified as { readonly certificate: string }).certificate).checkIP("10.0.0.2"));
+  const placed = await answerTo("place");
+  assert.equal(placed.kind, "place");
+  assert.match(
+    (placed as { readonly members: readonly string[] }).members[1]!,
+    /"id":5,.*10\.0\.0\.2.*"isLearner":true/,
+  );
+  assert.deepEqual(await answerTo("vote", { known: [NEW] }), { kind: "vote" });
+  // A newcomer that asks again hears the same.
+  assert.equal((await answerTo("place", { known: [NEW], add: () => assert.fail("it is a member") })).kind, "place");
+  assert.deepEqual(await answerTo("vote", { known: [{ ...NEW, isLearner: false }] }), { kind: "vote" });
+});
+
+test("an invitation that is not ours, or has ended, or was used, lets nobody in", async () => {
+  const foreign = encodeInvitation(invitation, Buffer.alloc(32));
+  const ended = encodeInvitation({ ...invitation, untilMs: NOW_MS - 1000 }, authority.invitationSecret);
+  for (const wants of ["certificate", "place", "vote"] as const) {
+    assert.match(await refusal(wants, { asked: { code: foreign } }), /not by a member of this cluster, or was changed/);
+    assert.match(await refusal(wants, { asked: { code: "" } }), /not by a member of this cluster/);
+    assert.match(await refusal(wants, { asked: { code: ended } }), /was good until 2026-05-31T23:59:59/);
+    assert.match(await refusal(wants, { isRemoved: () => true }), /was removed from the cluster/);
+    const elsewhere = { ...NEW, peerUrls: ["https://10.0.0.3:2380"] };
+    assert.match(await refusal(wants, { known: [elsewhere] }), /was used by the member at https:\/\/10\.0\.0\.3:2380/);
+  }
+  // A member that is still catching up is let on.
+  assert.deepEqual(await answerTo("vote", { known: [NEW], asked: { code: ended } }), { kind: "vote" });
+});
+
+test("a member that lost its data hears how to come back, and gets no second certificate", async () => {
+  const ran = { ...NEW, clientUrls: ["https://10.0.0.2:2379"] };
+  assert.match(
+    await refusal("certificate", { known: [ran] }),
+    /has run and lost its data: remove it with .*member remove 0*5"/,
+  );
+});
+
+test("nothing is added that the cluster cannot reach, or that is there already", async () => {
+  const reached: MembersOutcome = { kind: "unreachable", message: "connect ETIMEDOUT" };
+  const add = (): void => assert.fail("it was not reached");
+  assert.equal(
+    await refusal("place", { reached, add }),
+    `the cluster cannot reach this machine at ${URL}: connect ETIMEDOUT`,
+  );
+  for (const wants of ["certificate", "place"] as const) {
+    const lost = { ...NEW, id: 9n, clientUrls: ["https://10.0.0.2:2379"] };
+    assert.match(await refusal(wants, { known: [lost], add }), /has a member at .* already.*member remove 0*9"/);
+  }
+});
+
+test("of two machines that use one invitation at the same moment, one is refused", async () => {
+  const elsewhere = { ...NEW, peerUrls: ["https://10.0.0.3:2380"] };
+  const known: Member[] = [];
+  const members = (): readonly Member[] => known;
+  const add: Host["add"] = (_member, done) => {
+    known.push(elsewhere);
+    done("MemberExists");
+  };
+  assert.match(await refusal("place", { members, add }), /was used by the member at https:\/\/10\.0\.0\.3:2380/);
+});
+
+test("who cannot answer says who can, or when", async () => {
+  const promote: Host["promote"] = (_id, done) => done("LearnerNotReady");
+  assert.equal((await answerTo("vote", { known: [NEW], promote })).kind, "later");
+  assert.deepEqual(await answerTo("vote", { known: [NEW], isLeader: () => false }), {
+    kind: "elsewhere",
+    peers: ["10.0.0.1:2380"],
+  });
+  const nobody = { known: [NEW], isLeader: () => false, leader: () => 0n };
+  assert.equal((await answerTo("vote", nobody)).kind, "later");
+  assert.equal((await answerTo("place", { add: (_member, done) => done("TooManyLearners") })).kind, "later");
+  const unhealthy = await answerTo("place", { add: (_member, done) => done("UnhealthyCluster") });
+  assert.match((unhealthy as { readonly why: string }).why, /gone for ever, remove it with "quorate ctl member remove/);
+});

@@ -1,0 +1,220 @@
+/**
+ * Lets new members in. They have no certificate yet, so they are heard on the peer port before the check for one, and may say nothing
+ * but POST /join with their invitation (invitation.ts). A newcomer asks three things, one after the other, each as often as it likes:
+ *
+ *   "certificate"  signs its key                        ── it can bind its ports and speak to members
+ *   "place"        adds it as a learner                 ── the leader sends it the data
+ *   "vote"         makes it a voter once it has caught up
+ *
+ * Before it has a place nothing has changed, so whatever is wrong with it is said before.
+ */
+import { createPublicKey } from "node:crypto";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { TLSSocket } from "node:tls";
+import { ERRORS, type ErrorKind } from "@quorate/api";
+import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
+import { type Clock, type Log, throwIfBroken } from "@quorate/world";
+import { MemberRequests } from "../http/member-requests.ts";
+import { readSmallBody } from "../peers/dialer.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import type { Authority } from "./authority.ts";
+import { decodeInvitation, isGenuine } from "./invitation.ts";
+
+export interface JoinRequest {
+  readonly code: string;
+  /** Where the members will find the newcomer. */
+  readonly peerUrl: string;
+  readonly wants: "certificate" | "place" | "vote";
+  /** For "certificate": the newcomer's public key, SPKI as PEM. */
+  readonly publicKey?: string;
+}
+
+export type JoinAnswer =
+  /** PEM; the newcomer's certificate is followed by the authority's. */
+  | { readonly kind: "certificate"; readonly certificate: string; readonly authority: string; readonly version: string }
+  /** `members`: each as members tell each other of it (membership/src/member-json.ts). */
+  | { readonly kind: "place"; readonly clusterId: string; readonly members: readonly string[] }
+  | { readonly kind: "vote" }
+  /** Ask again in a moment. */
+  | { readonly kind: "later"; readonly why: string }
+  /** Ask one of these, `host:port`. */
+  | { readonly kind: "elsewhere"; readonly peers: readonly string[] }
+  /** For people, one sentence. Asking again is of no use. */
+  | { readonly kind: "refused"; readonly why: string };
+
+/** What the reception needs of its member. */
+export interface Host {
+  readonly clusterId: bigint;
+  /** "not_decided": none yet. */
+  clusterVersion(): string;
+  members(): readonly Member[];
+  isRemoved(id: bigint): boolean;
+  /** The leader's id; 0n if none is known. */
+  leader(): bigint;
+  isLeader(): boolean;
+  add(member: Member, done: (error: ErrorKind | null) => void): void;
+  promote(id: bigint, done: (error: ErrorKind | "NotLeader" | null) => void): void;
+}
+
+interface ReceptionOptions {
+  readonly authority: Authority;
+  readonly host: Host;
+  readonly client: Pick<PeerClient, "members">;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const SILENCE_MS = 5_000;
+const HEAD_MS = 5_000;
+const REACH_MS = 3_000;
+/** The usual reason to invite a machine is that another one is gone. */
+const NOT_ALL_CONNECTED =
+  "all members have to be connected for 5 seconds: start the one that is down, or, if it is gone for ever, remove it with " +
+  '"quorate ctl member remove ID"; "quorate cluster status" tells which';
+
+export class Reception {
+  readonly #options: ReceptionOptions;
+  readonly #http: MemberRequests;
+
+  constructor(options: ReceptionOptions) {
+    this.#options = options;
+    this.#http = new MemberRequests({ raw: (request, response) => this.#serve(request, response) }, null, HEAD_MS);
+  }
+
+  /** Takes over a connection that has shown no certificate. */
+  accept(socket: TLSSocket): void {
+    this.#http.accept(socket, socket, Buffer.alloc(0));
+  }
+
+  #serve(request: IncomingMessage, response: ServerResponse): void {
+    const respond = (status: number, body: string): void => {
+      response.writeHead(status, { "content-type": "application/json", connection: "close" }).end(body);
+    };
+    request.on("error", () => {});
+    response.on("error", () => {});
+    if (request.method !== "POST" || request.url !== "/join") return respond(403, "");
+    readSmallBody(request, { silenceMs: SILENCE_MS }, (body) => {
+      const asked = body === null ? null : joinRequestIn(body.toString("utf8"));
+      if (asked === null) return respond(400, "");
+      void this.answer(asked).then((answer) => respond(200, JSON.stringify(answer)));
+    });
+  }
+
+  async answer(asked: JoinRequest): Promise<JoinAnswer> {
+    const { host, authority, clock, log } = this.#options;
+    if (!authority.hasKey) return this.#elsewhere((member) => !member.isLearner);
+    if (!isGenuine(asked.code, authority.invitationSecret)) {
+      return refused("the invitation is not by a member of this cluster, or was changed on its way");
+    }
+    const { memberId, untilMs } = decodeInvitation(asked.code);
+    if (host.isRemoved(memberId))
+      return refused("the member of this invitation was removed from the cluster; make a new one");
+    const known = host.members().find(({ id }) => id === memberId);
+    if (known === undefined && clock.wallMs() > untilMs) {
+      return refused(`the invitation was good until ${new Date(untilMs).toISOString()}; make a new one`);
+    }
+    if (known !== undefined && !known.peerUrls.includes(asked.peerUrl)) return usedBy(known);
+    const there = host.members().find(({ id, peerUrls }) => id !== memberId && peerUrls.includes(asked.peerUrl));
+    if (there !== undefined) {
+      return refused(
+        `the cluster has a member at ${asked.peerUrl} already: if its data is lost, remove it with ` +
+          `"quorate ctl member remove ${idText(there.id)}", and try again`,
+      );
+    }
+    try {
+      switch (asked.wants) {
+        case "certificate":
+          return this.#certify(asked, known);
+        case "place":
+          return await this.#place(asked.peerUrl, memberId, known);
+        case "vote":
+          return await this.#vote(memberId, known);
+        default:
+          return asked.wants satisfies never;
+      }
+    } catch (error) {
+      throwIfBroken(error);
+      log.warn("cannot answer a new member", { "member-id": idText(memberId), error });
+      return { kind: "later", why: "the member that was asked has a problem, which its log tells" };
+    }
+  }
+
+  #certify({ peerUrl, publicKey = "" }: JoinRequest, known: Member | undefined): JoinAnswer {
+    const { authority, host, clock } = this.#options;
+    if (known !== undefined && known.clientUrls.length > 0) {
+      return refused(
+        `the member of this invitation has run and lost its data: remove it with "quorate ctl member remove ${idText(known.id)}", ` +
+          "and make a new invitation",
+      );
+    }
+    const certificate = authority.certify(createPublicKey(publicKey), parseUrl(peerUrl).host, clock);
+    return { kind: "certificate", certificate, authority: authority.certificatePem, version: host.clusterVersion() };
+  }
+
+  async #place(peerUrl: string, id: bigint, known: Member | undefined): Promise<JoinAnswer> {
+    const { host, client } = this.#options;
+    if (known === undefined) {
+      const reached = await client.members([peerUrl], REACH_MS);
+      if (reached.kind === "unreachable" && reached.isStranger !== true) {
+        return refused(`the cluster cannot reach this machine at ${peerUrl}: ${reached.message}`);
+      }
+      const member = { id, peerUrls: [peerUrl], isLearner: true, name: "", clientUrls: [] };
+      const error = await new Promise<ErrorKind | null>((resolve) => host.add(member, resolve));
+      if (error === "UnhealthyCluster") return { kind: "later", why: NOT_ALL_CONNECTED };
+      if (error !== null && error !== "MemberExists") return { kind: "later", why: ERRORS[error].message };
+      // Another machine may have used the invitation meanwhile.
+      const added = host.members().find((each) => each.id === id);
+      if (added === undefined) return { kind: "later", why: "the member that was asked does not know this one yet" };
+      if (!added.peerUrls.includes(peerUrl)) return usedBy(added);
+    }
+    return { kind: "place", clusterId: idText(host.clusterId), members: host.members().map(encodeMember) };
+  }
+
+  async #vote(id: bigint, known: Member | undefined): Promise<JoinAnswer> {
+    const { host } = this.#options;
+    if (known === undefined) return { kind: "later", why: "the member that was asked does not know this one yet" };
+    if (!known.isLearner) return { kind: "vote" };
+    if (!host.isLeader()) return this.#elsewhere((member) => member.id === host.leader());
+    const error = await new Promise<ErrorKind | "NotLeader" | null>((resolve) => host.promote(id, resolve));
+    if (error === null) return { kind: "vote" };
+    return { kind: "later", why: error === "NotLeader" ? "another member leads now" : ERRORS[error].message };
+  }
+
+  #elsewhere(isWanted: (member: Member) => boolean): JoinAnswer {
+    const members = this.#options.host.members().filter(isWanted);
+    const peers = members.flatMap(({ peerUrls }) => peerUrls.map(peerOf));
+    return peers.length === 0 ? { kind: "later", why: "no member leads at the moment" } : { kind: "elsewhere", peers };
+  }
+}
+
+/** `host:port` of a URL. */
+export function peerOf(url: string): string {
+  return url.replace(/^[a-z]+:\/\//, "");
+}
+
+function refused(why: string): JoinAnswer {
+  return { kind: "refused", why };
+}
+
+function usedBy({ peerUrls }: Member): JoinAnswer {
+  return refused(`the invitation was used by the member at ${peerUrls.join()}; make one for each`);
+}
+
+const WANTS: readonly unknown[] = ["certificate", "place", "vote"];
+
+/** Null if the text is no request. */
+function joinRequestIn(text: string): JoinRequest | null {
+  try {
+    const { code, peerUrl, wants, publicKey } = JSON.parse(text) as Record<string, unknown>;
+    const isWhole = typeof code === "string" && typeof peerUrl === "string" && WANTS.includes(wants);
+    if (!isWhole || (publicKey !== undefined && typeof publicKey !== "string")) return null;
+    return {
+      code,
+      peerUrl: parseUrl(peerUrl).text,
+      wants: wants as JoinRequest["wants"],
+      ...(publicKey === undefined ? {} : { publicKey }),
+    };
+  } catch {
+    return null;
+  }
+}

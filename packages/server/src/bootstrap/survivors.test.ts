@@ -1,0 +1,80 @@
+import assert from "node:assert/strict";
+import { createServer, type Server } from "node:net";
+import { afterEach, test } from "node:test";
+import type { MembersOutcome } from "../peers/peer-client.ts";
+import { MachineTimers } from "../world/clock.ts";
+import { Callers, findSurvivors } from "./survivors.ts";
+
+const CLUSTER = 7n;
+const UNREACHABLE: MembersOutcome = { kind: "unreachable", message: "request timed out" };
+
+const servers: Server[] = [];
+afterEach(() => {
+  for (const server of servers.splice(0)) server.close();
+});
+
+/** The URL of a port that takes connections and says nothing. */
+function silentPort(): Promise<string> {
+  const server = createServer((socket) => socket.on("error", () => {}));
+  servers.push(server);
+  return new Promise((resolve) => {
+    server.listen(0, "127.0.0.1", () => resolve(`http://127.0.0.1:${(server.address() as { port: number }).port}`));
+  });
+}
+
+async function found(
+  url: string,
+  answer: MembersOutcome,
+  options: { ownUrls?: string[]; revision?: number; callers?: Callers } = {},
+) {
+  const client = {
+    members: async () => answer,
+    report: async () =>
+      options.revision === undefined ? UNREACHABLE : { kind: "reported", report: { revision: options.revision } },
+  };
+  const member = { id: 2n, name: "b", peerUrls: [url], clientUrls: [], isLearner: false };
+  const { ownUrls = [], callers = { members: [] } } = options;
+  const around = { client: client as never, timers: new MachineTimers(), ownUrls, callers, rounds: 1 };
+  const survivors = await findSurvivors([member], CLUSTER, around);
+  return survivors.map(({ url, revision }) => ({ url, revision }));
+}
+
+// covers: MB-19
+test("a member of the cluster that answers is found, with its revision if it tells", async () => {
+  const url = await silentPort();
+  const answer: MembersOutcome = { kind: "answered", clusterId: CLUSTER, members: [] };
+  assert.deepEqual(await found(url, answer, { revision: 9 }), [{ url, revision: 9 }]);
+  assert.deepEqual(await found(url, answer), [{ url, revision: null }]);
+});
+
+test("so is one that takes connections but does not answer: it may hang, or refuse our certificate", async () => {
+  const url = await silentPort();
+  assert.deepEqual(await found(url, UNREACHABLE), [{ url, revision: null }]);
+});
+
+// covers: MB-19
+test("a member that has joined while this one was away is found where it says it is", async () => {
+  const lost = await silentPort();
+  servers.pop()!.close();
+  const url = await silentPort();
+  const callers = new Callers({ clusterId: CLUSTER, isRemoved: (id) => id === 4n });
+  const call = (from: string, cluster = "7", urls = url): void =>
+    callers.heard({ "x-server-from": from, "x-etcd-cluster-id": cluster, "x-peerurls": urls });
+  const answer: MembersOutcome = { kind: "answered", clusterId: CLUSTER, members: [] };
+  callers.heard({});
+  call("3", "8");
+  call("3", "7", "nonsense");
+  call("4");
+  assert.deepEqual(await found(lost, answer, { callers }), []);
+  call("3");
+  assert.deepEqual(await found(lost, answer, { callers, revision: 9 }), [{ url, revision: 9 }]);
+});
+
+test("an address that somebody else has now, or nobody, has no survivor", async () => {
+  const url = await silentPort();
+  assert.deepEqual(await found(url, { kind: "answered", clusterId: 8n, members: [] }), []);
+  assert.deepEqual(await found(url, { ...UNREACHABLE, isStranger: true }), []);
+  assert.deepEqual(await found(url, UNREACHABLE, { ownUrls: [url] }), []);
+  for (const server of servers.splice(0)) await new Promise((resolve) => server.close(resolve));
+  assert.deepEqual(await found(url, UNREACHABLE), []);
+});

@@ -1,0 +1,103 @@
+/**
+ * Looks for the members that --force-new-cluster is about to throw out. Whatever accepts connections at a member's peer URL is taken
+ * for that member, also if it hangs, is just starting, or if our certificates have ended: only an answer shows that somebody else has
+ * the address now.
+ *
+ * If this member was away while others were replaced, it knows none of the new ones. But they know it, and call it several times a
+ * second.
+ */
+import type { IncomingHttpHeaders } from "node:http";
+import { connect } from "node:net";
+import type { Survivor } from "@quorate/member";
+import { type Member, type Membership, parseUrls, type ServiceUrl } from "@quorate/membership";
+import type { Timers } from "@quorate/world";
+import { headerOf, idOf } from "../peers/compatibility.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import { sleep } from "./discovery-world.ts";
+
+/** After a power failure machines start within some seconds of each other. */
+const ROUNDS = 10;
+const PAUSE_MS = 1_000;
+const ANSWER_MS = 1_000;
+
+interface Surroundings {
+  readonly client: Pick<PeerClient, "members" | "report">;
+  readonly timers: Timers;
+  /** Where this member itself is found: a machine may have taken over the address of one that is lost. */
+  readonly ownUrls: readonly string[];
+  readonly callers: Pick<Callers, "members">;
+  /** How often they are looked for, a second apart. Default 10. */
+  readonly rounds?: number;
+}
+
+/** The members that have called this one. Those that its own log has removed do not count. */
+export class Callers {
+  readonly #membership: Pick<Membership, "clusterId" | "isRemoved">;
+  readonly #members = new Map<bigint, Member>();
+
+  constructor(membership: Pick<Membership, "clusterId" | "isRemoved">) {
+    this.#membership = membership;
+  }
+
+  get members(): readonly Member[] {
+    return [...this.#members.values()];
+  }
+
+  /** Takes the headers of a request to the peer port. Anyone may send some, so nonsense is ignored. */
+  heard(headers: IncomingHttpHeaders): void {
+    const id = idOf(headerOf(headers, "x-server-from"));
+    const isOfCluster = idOf(headerOf(headers, "x-etcd-cluster-id")) === this.#membership.clusterId;
+    if (id === null || !isOfCluster || this.#membership.isRemoved(id)) return;
+    try {
+      const peerUrls = parseUrls(headerOf(headers, "x-peerurls")).map(({ text }) => text);
+      this.#members.set(id, { id, name: "", peerUrls, clientUrls: [], isLearner: false });
+    } catch {}
+  }
+}
+
+/** Resolves as soon as one is found, or with none after ten seconds and more. */
+export async function findSurvivors(
+  others: readonly Member[],
+  clusterId: bigint,
+  around: Surroundings,
+): Promise<readonly Survivor[]> {
+  for (let round = 1; ; round++) {
+    const strangers = around.callers.members.filter(({ id }) => others.every((each) => each.id !== id));
+    const found = await Promise.all([...others, ...strangers].map((member) => survivorOf(member, clusterId, around)));
+    const survivors = found.filter((each) => each !== null);
+    if (survivors.length > 0 || round === (around.rounds ?? ROUNDS)) return survivors;
+    await sleep(around.timers, PAUSE_MS);
+  }
+}
+
+async function survivorOf(
+  member: Member,
+  clusterId: bigint,
+  { client, timers, ownUrls }: Surroundings,
+): Promise<Survivor | null> {
+  for (const url of member.peerUrls) {
+    if (ownUrls.includes(url) || !(await isListening(url, timers))) continue;
+    const answer = await client.members([url], ANSWER_MS);
+    if (answer.kind === "answered" ? answer.clusterId !== clusterId : answer.isStranger) continue;
+    const outcome = await client.report({ id: member.id, peerUrls: [url] }, clusterId, ANSWER_MS);
+    return { member, url, revision: outcome.kind === "reported" ? (outcome.report.revision ?? null) : null };
+  }
+  return null;
+}
+
+function isListening(text: string, timers: Timers): Promise<boolean> {
+  const [url] = parseUrls(text) as [ServiceUrl];
+  return new Promise((resolve) => {
+    const socket = connect(url.path === "" ? { host: url.host || "localhost", port: url.port } : { path: url.path });
+    const timer = timers.after(ANSWER_MS, () => socket.destroy());
+    socket.on("error", () => {});
+    socket.on("connect", () => {
+      resolve(true);
+      socket.destroy();
+    });
+    socket.on("close", () => {
+      timer.cancel();
+      resolve(false);
+    });
+  });
+}

@@ -1,0 +1,95 @@
+/**
+ * --address stands for the URLs that a member needs, and for certificates by the cluster's own authority (authority/authority.ts):
+ *
+ *   members          https://ADDRESS:2380
+ *   clients          https://ADDRESS:2379, with a certificate, and http://127.0.0.1:2379 on this machine
+ *
+ * It only fills in flags that were not given, so that everything else knows nothing of it. An address that only this machine can reach
+ * has no certificates for clients.
+ */
+import { isIP } from "node:net";
+import { parseUrl } from "@quorate/membership";
+import { decodeInvitation } from "../authority/invitation.ts";
+import { isLoopback } from "./addresses.ts";
+import { ConfigError, refusing, type Settings } from "./settings.ts";
+
+export interface AuthorityConfig {
+  readonly directory: string;
+  /** This member's address, for its certificate. */
+  readonly host: string;
+  /** The code of --join; null: not given. */
+  readonly invitation: string | null;
+}
+
+/** The common name in members' certificates, which the peer port asks for. */
+export const MEMBER_NAME = "quorate-member";
+const CLIENT_PORT = 2379;
+const PEER_PORT = 2380;
+
+/** `ownAddress` finds this machine's address on the way to another one. Throws {@link ConfigError}. */
+export function withAddress(
+  settings: Settings,
+  ownAddress: (towards: string) => string | null,
+): { readonly settings: Settings; readonly authority: AuthorityConfig | null } {
+  const given = settings.get("address") ?? "";
+  const code = settings.get("join") ?? "";
+  // Perhaps a shell variable that is not set. Without this the member would begin a cluster of its own.
+  const empty = ["address", "join"].find((each) => settings.get(each) === "");
+  if (empty !== undefined) throw new ConfigError(`--${empty} has no value`);
+  if (given === "" && code === "") return { settings, authority: null };
+  const host = given === "" ? ownHostFor(code, ownAddress) : given.replace(/^\[(.*)\]$/, "$1");
+  if (isIP(host) === 0) {
+    throw new ConfigError(`--address=${given} is not an IP address: it takes that of this machine, without a port`);
+  }
+  if (/^[0:.]+$/.test(host)) {
+    throw new ConfigError(
+      `--address=${given} stands for all addresses: it takes the one at which others reach this machine`,
+    );
+  }
+  const others = ["peer-cert-file", "peer-auto-tls", "initial-cluster", "discovery-srv", "discovery-endpoints"];
+  const other = others.find((name) => settings.has(name));
+  if (other !== undefined) {
+    throw new ConfigError(
+      `--${other} does not go with --${given === "" ? "join" : "address"}, which makes its own certificates and finds the members itself`,
+    );
+  }
+  const isLocal = isLoopback({ host });
+  const name = settings.get("name") ?? host;
+  const directory = `${settings.get("data-dir") || `${name}.etcd`}/authority`;
+  const shownHost = isIP(host) === 6 ? `[${host}]` : host;
+  const url = (scheme: string, port: number): string => `${scheme}://${shownHost}:${port}`;
+  const advertised = settings.get("initial-advertise-peer-urls")?.split(",") ?? [];
+  if (!advertised.every((each) => each.trim().startsWith(`https://${shownHost}:`))) {
+    throw new ConfigError(
+      `--initial-advertise-peer-urls has to begin with https://${shownHost}: because the certificate of this member is for that address`,
+    );
+  }
+  const tls = (prefix: string): [string, string][] => [
+    [`${prefix}cert-file`, `${directory}/member.pem`],
+    [`${prefix}key-file`, `${directory}/member.key`],
+    [`${prefix}trusted-ca-file`, `${directory}/authority.pem`],
+    [`${prefix}client-cert-auth`, "true"],
+  ];
+  const clientUrl = url(isLocal ? "http" : "https", CLIENT_PORT);
+  const filled = new Map([
+    ["name", name],
+    ["listen-peer-urls", url("https", PEER_PORT)],
+    ["initial-advertise-peer-urls", url("https", PEER_PORT)],
+    ["listen-client-urls", isLocal ? clientUrl : `${clientUrl},http://127.0.0.1:${CLIENT_PORT}`],
+    ["advertise-client-urls", clientUrl],
+    ...(isLocal || settings.has("cert-file") || settings.has("auto-tls") ? [] : tls("")),
+    ...tls("peer-"),
+    ["peer-cert-allowed-cn", MEMBER_NAME],
+    // The authority vouches for members alone, and their machines may reach each other through address translation.
+    ["peer-skip-client-san-verification", "true"],
+    ...settings,
+  ] as [string, string][]);
+  return { settings: filled, authority: { directory, host, invitation: code === "" ? null : code } };
+}
+
+function ownHostFor(code: string, ownAddress: (towards: string) => string | null): string {
+  const { peers } = refusing(() => decodeInvitation(code));
+  const own = ownAddress(parseUrl(`https://${peers[0]!}`).host);
+  if (own === null) throw new ConfigError("this machine's address is not known here: give it with --address");
+  return own;
+}

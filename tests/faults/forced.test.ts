@@ -1,0 +1,82 @@
+/**
+ * --force-new-cluster is for a cluster whose majority is lost for good. Here it comes at the wrong time, as when it was forgotten in a
+ * unit file: what the other members have must stay, and clients must find it.
+ */
+import assert from "node:assert/strict";
+import { after, describe, it } from "node:test";
+import { type ClusterMember, SharedCluster, withCluster } from "../harness/cluster.ts";
+import { sleep, until } from "../harness/processes.ts";
+import { Load } from "./load.ts";
+import { verify } from "./verify.ts";
+
+const FLAG = "--force-new-cluster";
+/** A member that believes that it was removed ends after a second. */
+const WOULD_HAVE_ENDED_MS = 2000;
+
+describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
+  const shared = new SharedCluster(() => ({ size: 3 }));
+  after(() => shared.dispose());
+
+  // covers: MB-19
+  it("is refused while others run, and loses nothing", () =>
+    shared.with(async (cluster) => {
+      const load = new Load(cluster);
+      await load.untilAnswered(100);
+      const member = await cluster.follower();
+      await member.end("SIGTERM");
+      await member.start([FLAG]);
+      await until("the start is refused", () => member.hasEnded);
+      assert.match(
+        member.log,
+        /would throw away what other members have, and there are some: m\d at http:.*, with revision \d+/,
+      );
+      await load.untilAnswered(100);
+      await member.start();
+      await verify(cluster, load);
+    }));
+
+  // covers: MB-19
+  it("is refused also if all others were replaced while the member was away", () =>
+    withCluster({ size: 3, flags: ["--strict-reconfig-check=false"] }, async (cluster) => {
+      const load = new Load(cluster);
+      const [away, ...replaced] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+      await cluster.untilHealthy();
+      await away.end("SIGKILL");
+      const joined = await cluster.add();
+      await cluster.untilHealthy();
+      await load.untilAnswered(200);
+      // The last removal leaves two voters, of which one is away.
+      for (const member of replaced) await cluster.remove(member);
+      await until("they have ended", () => replaced.every(({ hasEnded }) => hasEnded));
+      await away.start([FLAG]);
+      await until("the start is refused", () => away.hasEnded);
+      assert.match(away.lastWords, new RegExp(`there are some: \\w+ at ${joined.peerUrl}`));
+      await away.start();
+      await verify(cluster, load);
+    }));
+
+  // covers: MB-19
+  it("after a power failure in which the others start too late, they go on with everything that was acknowledged", () =>
+    shared.with(async (cluster) => {
+      const load = new Load(cluster);
+      await load.untilAnswered(200);
+      const forced = await cluster.follower();
+      await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
+      // The load talks to the others only, or its history would be that of two clusters.
+      cluster.members.splice(cluster.members.indexOf(forced), 1);
+      const others = [...cluster.members];
+      await forced.start([FLAG]);
+      await forced.untilHealthy();
+      await Promise.all(others.map((member) => member.start()));
+      await cluster.untilHealthy();
+      await load.untilAnswered(200);
+      await sleep(WOULD_HAVE_ENDED_MS);
+      assert.deepEqual(
+        others.map(({ hasEnded }) => hasEnded),
+        [false, false],
+      );
+      assert.ok(others.some(({ log }) => log.includes("this one goes on until most of the others say so")));
+      await forced.end("SIGKILL");
+      await verify(cluster, load);
+    }));
+});

@@ -1,0 +1,142 @@
+/**
+ * From nothing to three machines: the first member makes its own authority, and the others come by invitation. Each "machine" is an
+ * address of the loopback network, because members with --address always have the same ports.
+ */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { connect } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import { promisify } from "node:util";
+import { MemberProcess } from "@quorate/local-cluster/member-process";
+import { Authority } from "../packages/server/src/authority/authority.ts";
+import { MAIN, NODE, until } from "./harness/processes.ts";
+
+/** The first three parts of all addresses here. Each run has others. */
+const NETWORK = `127.${50 + (process.pid % 200)}.${Math.floor(process.pid / 200) % 250}`;
+const directory = mkdtempSync(join(tmpdir(), "quorate-join-"));
+const started: MemberProcess[] = [];
+after(async () => {
+  await Promise.all(started.map((member) => member.end("SIGKILL")));
+  rmSync(directory, { recursive: true });
+});
+
+/** For the option `skip`: elsewhere than on Linux only 127.0.0.1 is there. */
+const skip = await new Promise<string | false>((resolve) => {
+  const probe = connect({ host: `${NETWORK}.1`, port: 1 });
+  probe.on("connect", () => resolve(false));
+  probe.on("error", ({ code }: NodeJS.ErrnoException) => {
+    resolve(code === "ECONNREFUSED" ? false : "this machine has no other loopback addresses");
+  });
+});
+
+async function quorate(machine: number, ...args: string[]): Promise<string> {
+  const env = { ...process.env, ETCDCTL_ENDPOINTS: `${NETWORK}.${machine}:2379`, ETCD_DATA_DIR: dataOf(machine) };
+  const { stdout } = await promisify(execFile)(NODE, [MAIN, ...args], { env, cwd: directory });
+  return stdout;
+}
+
+function dataOf(machine: number): string {
+  return join(directory, String(machine));
+}
+
+function serve(machine: number, ...flags: string[]): MemberProcess {
+  const member = new MemberProcess(`machine ${machine}`, { keptLogCharacters: 100_000 });
+  const own = ["--address", `${NETWORK}.${machine}`, "--data-dir", dataOf(machine), "--unsafe-no-fsync"];
+  member.launch({ program: NODE, args: [MAIN, "serve", ...own, ...flags] });
+  started.push(member);
+  return member;
+}
+
+async function invitation(machine: number): Promise<string> {
+  const printed = await quorate(machine, "cluster", "invite");
+  return /^On the new machine, within an hour: {2}.* serve --join (q1-\S+)\n$/.exec(printed)![1]!;
+}
+
+async function untilVotes(member: MemberProcess): Promise<void> {
+  await until(`${member.name} votes`, () => {
+    if (member.hasEnded) throw new Error(member.log);
+    return member.log.includes("this member votes now, and can invite others");
+  });
+}
+
+describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () => {
+  it("has three voters after two, and goes on when the first machine has burnt", async () => {
+    const first = serve(1);
+    await until("the first member serves", () => first.log.includes("ready to serve client requests"));
+    await quorate(1, "put", "greeting", "hello");
+    await untilVotes(serve(2, "--join", await invitation(1)));
+    const used = await invitation(2);
+    await untilVotes(serve(3, "--join", used));
+    await first.end("SIGKILL");
+    assert.equal(await quorate(3, "get", "greeting"), "greeting\nhello\n");
+    assert.match(await quorate(3, "member", "list"), /^(\w+, started, .*, false\n){3}$/);
+
+    // A program elsewhere. Here the members themselves are reached without TLS, but the file is read.
+    const printed = await quorate(3, "cluster", "client", "app", "--days", "7");
+    assert.match(printed, /^Wrote app\.pem and app-ca\.pem, good for 7 days/);
+    assert.match(readFileSync(join(directory, "app.pem"), "latin1"), /PRIVATE KEY(.|\n)*(CERTIFICATE(.|\n)*){4}/);
+
+    // Any voter can invite, and no invitation lets in two.
+    assert.notEqual(await invitation(3), used);
+    const stranger = serve(4, "--join", used);
+    await until("the second machine with the same invitation is refused", () => stranger.hasEnded);
+    assert.match(stranger.log, /the invitation was used by the member at https:\/\/[\d.]+\.3:2380; make one for each/);
+
+    // An attempt that came further may have left an authority of its own, or another invitation's. There is no data yet.
+    const left = new Authority(join(dataOf(4), "authority"));
+    mkdirSync(left.directory, { recursive: true });
+    left.create({ wallMs: Date.now, monotonicMs: () => 0 });
+    const replacement = serve(4, "--join", await invitation(3));
+    await until("it hears what is in the way", () => /gone for ever, remove it with/.test(replacement.log));
+    const gone = /^(\w+), started, [\d.]+\.1,/m.exec(await quorate(3, "member", "list"))![1]!;
+    await quorate(3, "member", "remove", gone);
+    await untilVotes(replacement);
+  });
+
+  it("takes no member of another cluster, which would go on alone unnoticed", async () => {
+    const alone = serve(5);
+    await until("a cluster begins by mistake", () => alone.log.includes("ready to serve client requests"));
+    await alone.end("SIGTERM");
+    const late = serve(5, "--join", await invitation(3));
+    await until("it is refused", () => late.hasEnded);
+    assert.match(
+      late.log,
+      /the invitation is to another cluster than that of the member in .*: start it without --join/,
+    );
+  });
+
+  it("tells a machine whose clock is wrong", async () => {
+    const code = await invitation(3);
+    process.env.NODE_OPTIONS = "--import=data:text/javascript,const%20now=Date.now;Date.now=()=>now()-3*864e5";
+    const late = serve(6, "--join", code);
+    delete process.env.NODE_OPTIONS;
+    await until("it is refused", () => late.hasEnded);
+    assert.match(late.log, /cannot start: this machine's clock is more than a day behind the cluster's/);
+  });
+
+  it("lets nobody without a certificate do more on the peer port than show an invitation", async () => {
+    const url = `https://${NETWORK}.3:2380`;
+    for (const path of ["/members", "/members/authority", "/raft", "/version"]) {
+      const { stdout } = await promisify(execFile)(NODE, ["-e", ASK, url + path], {
+        env: { ...process.env, NODE_TLS_REJECT_UNAUTHORIZED: "0", NODE_NO_WARNINGS: "1" },
+      });
+      assert.equal(stdout, "403 ", path);
+    }
+  });
+
+  it("has commands that take a user, once it has users", async () => {
+    await quorate(3, "ctl", "user", "add", "root:secret");
+    await quorate(3, "ctl", "user", "grant-role", "root", "root");
+    await quorate(3, "ctl", "auth", "enable");
+    await assert.rejects(invitation(3), /the cluster has users, so it takes --user/);
+    assert.match(await quorate(3, "cluster", "invite", "--user", "root:secret"), / serve --join q1-/);
+  });
+});
+
+const ASK = `require("node:https").get(process.argv[1], (answer) => {
+  process.stdout.write(answer.statusCode + " ");
+  answer.pipe(process.stdout);
+});`;
