@@ -1,5 +1,19 @@
 export { type Diagnosis, diagnose, FAR_BEHIND_ENTRIES, type Finding, type Health, remainingText } from "./diagnosis.ts";
 export {
+  arithmetic,
+  type Change,
+  hasMajority,
+  type NextStep,
+  nextStep,
+  type Plan,
+  placeOf,
+  planOf,
+  type Seat,
+  type Step,
+  seatsOf,
+  stepText,
+} from "./plan.ts";
+export {
   type Alarm,
   type Certificate,
   type ClusterReport,

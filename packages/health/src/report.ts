@@ -45,6 +45,8 @@ export interface SelfReport {
   readonly appliedIndex: number;
   /** The revision of its keys after the last applied entry. Earlier versions do not tell it. */
   readonly revision?: number;
+  /** The end of its log, committed or not. Earlier versions do not tell it, and neither do members tell clients. */
+  readonly lastEntry?: { readonly term: number; readonly index: number };
   readonly databaseBytes: number;
   /** What is left after a defragmentation. */
   readonly databaseBytesInUse: number;

@@ -54,6 +54,7 @@ export {
 export { LocalMethods } from "./services/locks/local-methods.ts";
 export { Reconfiguration } from "./services/members/cluster.ts";
 export { peerRequestsOf } from "./services/members/peer-answers.ts";
+export { type Reshaped, reshape } from "./services/members/reshaping.ts";
 export { allMethods, gatewayMethods } from "./services/methods.ts";
 export {
   type Condition,

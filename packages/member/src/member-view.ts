@@ -62,6 +62,7 @@ export interface MemberView {
     | "commitIndex"
     | "isHeldUp"
     | "isLeader"
+    | "lastEntry"
     | "leader"
     | "mayReadNow"
     | "progress"

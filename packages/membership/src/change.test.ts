@@ -143,7 +143,7 @@ test("a voter is added if a majority is there with the new one counted as down",
   for (const [word, refusal] of table) assert.equal(checkAdd(cluster(word), false), refusal, word);
 });
 
-test("a learner is added if the voters are connected, started or not", () => {
+test("a learner is added if most voters are connected, started or not", () => {
   const table: [string, ReturnType<typeof checkAdd>][] = [
     ["S", null],
     ["u", null],
@@ -151,7 +151,8 @@ test("a learner is added if the voters are connected, started or not", () => {
     ["Sd", "UnhealthyCluster"],
     ["Su", "UnhealthyCluster"],
     ["SSS", null],
-    ["SSd", "UnhealthyCluster"],
+    ["SSd", null],
+    ["Sdd", "UnhealthyCluster"],
     ["SSSu", null],
   ];
   for (const [word, refusal] of table) assert.equal(checkAdd(cluster(word), true), refusal, word);

@@ -112,7 +112,9 @@ export function checkAdd(members: readonly MemberCondition[], isLearner: boolean
   }
   // Otherwise a single voter could never get a second one: the quorum of two voters is both.
   if (voters.length === 1) return null;
-  return connectedAmong(voters) < quorumOf(voters.length + 1) ? "UnhealthyCluster" : null;
+  // A learner costs no quorum, so it may catch up beside the dead voter whose place it is to take. etcd counts it as a voter.
+  const needed = quorumOf(isLearner ? voters.length : voters.length + 1);
+  return connectedAmong(voters) < needed ? "UnhealthyCluster" : null;
 }
 
 /** Checks whether this member may be removed. An unknown id is treated as a voter's, and refused when the change is applied. */

@@ -44,6 +44,7 @@ import {
   type ConfChangeV2,
   type ConfState,
   Entry,
+  type EntryId,
   EntryType,
   type HardState,
   type Index,
@@ -175,6 +176,10 @@ export class RawNode {
 
   get applied(): Index {
     return this.#raft.raftLog.applied;
+  }
+
+  get lastEntryId(): EntryId {
+    return this.#raft.raftLog.lastEntryId();
   }
 
   get lastIndex(): Index {

@@ -229,6 +229,11 @@ export class Consensus {
     return this.#raft.committed;
   }
 
+  /** The end of the log, committed or not. */
+  get lastEntry(): { readonly term: number; readonly index: number } {
+    return this.#raft.lastEntryId;
+  }
+
   get appliedIndex(): number {
     return this.#appliedIndex;
   }

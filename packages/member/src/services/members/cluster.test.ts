@@ -199,12 +199,10 @@ test("strict: with one of three down, no voter is added and none that is up is r
   const [down, up] = cluster.followers as [ClusterMachine, ClusterMachine];
   cluster.cutOff(down);
   cluster.advance(1000);
-  for (const isLearner of [false, true]) {
-    assert.equal(
-      refusal(() => add(cluster, cluster.leader, ["http://x:1"], isLearner)),
-      UNHEALTHY,
-    );
-  }
+  assert.equal(
+    refusal(() => add(cluster, cluster.leader, ["http://x:1"], false)),
+    UNHEALTHY,
+  );
   assert.equal(
     refusal(() => remove(cluster, cluster.leader, up.id)),
     UNHEALTHY,

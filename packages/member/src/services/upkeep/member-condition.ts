@@ -94,6 +94,7 @@ export function selfReportOf(
     committedIndex: commitIndex,
     appliedIndex,
     revision: state.store.revision,
+    lastEntry: consensus.lastEntry,
     databaseBytes: state.backend.sizeBytes(),
     databaseBytesInUse: state.backend.sizeInUseBytes(),
     quotaBytes: options.quotaBytes,
