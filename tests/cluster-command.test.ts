@@ -167,9 +167,18 @@ test("members are stopped by name, restarted one after the other, and stopped al
   const own = (command: string): string => `'${NODE}' '${MAIN}' cluster ${command} {name} --data-dir='${directory}'`;
   const roll = (...args: string[]) =>
     runQuorate(["cluster", "roll", `--endpoints=${up.endpoints}`, `--run=${own("stop")} && ${own("start")}`, ...args]);
-  const early = await roll("--yes");
-  assert.match(early.stderr, /nothing was restarted, because not all is well before\n.*m2 .*does not answer/);
-  assert.equal((await inDirectory("start", "m2")).code, 0);
+  // The member that is down comes first. It does not come back, so no other is touched, and the way back starts it.
+  const failing = ["--run=true", `--undo=${own("start")}`, "--wait=1s", "--yes", "--no-snapshot"];
+  const undone = await roll(...failing);
+  assert.match(
+    undone.stdout,
+    /^ {2}1\. m2: true; meanwhile 2 of 3 voters answer(.|\n)*Going back\.\n\nm2: (.|\n)*m2 is back\n$/,
+  );
+  assert.doesNotMatch(undone.stdout, /\nm[13]: /);
+  assert.deepEqual(
+    [undone.code, undone.stderr],
+    [1, "quorate cluster roll: a member did not come back, so all is as before again\n"],
+  );
   await until(
     "all is well",
     async () => (await runQuorate(["cluster", "status", `--endpoints=${up.endpoints}`])).code === 0,

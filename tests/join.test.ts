@@ -89,11 +89,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     const left = new Authority(join(dataOf(4), "authority"));
     mkdirSync(left.directory, { recursive: true });
     left.create({ wallMs: Date.now, monotonicMs: () => 0 });
-    const replacement = serve(4, "--join", await invitation(3));
-    await until("it hears what is in the way", () => /gone for ever, remove it with/.test(replacement.log));
-    const gone = /^(\w+), started, [\d.]+\.1,/m.exec(await quorate(3, "member", "list"))![1]!;
-    await quorate(3, "member", "remove", gone);
-    await untilVotes(replacement);
+    await untilVotes(serve(4, "--join", await invitation(3)));
   });
 
   it("takes no member of another cluster, which would go on alone unnoticed", async () => {

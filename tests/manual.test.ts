@@ -43,9 +43,6 @@ let exampleCount = 0;
 /** Their programs use the client, and take a member, the package and a variable `store` for granted. */
 const OF_THE_CLIENT = /^docs\/(client(-\w+)?\.md|locks\.md|recipes\/)/;
 
-/** Each page's readers have just done what the other one says: its members still run, and its variables are set. */
-const GOES_ON: Readonly<Record<string, string>> = { "docs/operating.md": "docs/clusters.md" };
-
 const pages = ["README.md", ...readdirSync(join(ROOT, "docs"), { recursive: true }).map((name) => `docs/${name}`)]
   .filter((name) => name.endsWith(".md"))
   .map((name) => ({ name, steps: stepsOf(readFileSync(join(ROOT, name), "utf8")).filter(isForReaders) }))
@@ -63,14 +60,11 @@ describe("the manual", { skip: withoutOwnMachines() }, () => {
   const checkout = new Checkout();
   after(() => checkout.dispose());
 
-  for (const { name, steps } of pages.filter(({ name }) => !OF_THE_CLIENT.test(name) && GOES_ON[name] === undefined)) {
-    const next = pages.filter((page) => GOES_ON[page.name] === name);
-    const all = [...steps, ...next.flatMap((page) => page.steps)];
-    const names = [name, ...next.map((page) => page.name)].join(" and ");
-    test(`${names} does what it says`, { skip: withoutProgramsOf(all) }, async () => {
+  for (const { name, steps } of pages.filter(({ name }) => !OF_THE_CLIENT.test(name))) {
+    test(`${name} does what it says`, { skip: withoutProgramsOf(steps) }, async () => {
       const terminal = new Terminal(checkout);
       try {
-        for (const step of all) await take(step, terminal);
+        for (const step of steps) await take(step, terminal);
       } finally {
         await terminal.dispose();
         checkout.clean();

@@ -4,9 +4,10 @@ import type { Step } from "./page.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Goes on until Ctrl-C. */
-const STAYS = /^(npm (start|run example)|(npx )?node examples\/|etcd |curl -N )|\b(serve|cluster up)\b/;
+const STAYS =
+  /^(npm (start|run example)|(npx )?node examples\/|etcd |curl -N )|\b(serve|cluster (up|replace|resize))\b/;
 /** Ends by itself nevertheless. */
-const ENDS = /--(print-config|help|version)\b/;
+const ENDS = /--(print-config|dry-run|help|version)\b/;
 
 /** What pages start beside our own commands. etcd takes a member back from 3.6 on. */
 const FOREIGN = ["curl", "dig", "etcd 3.6", "etcdctl", "openssl", "pgrep", "pkill"] as const;

@@ -1,7 +1,7 @@
 /**
  * A reader's machine: a checkout that was installed, and a shell in it that runs what the manual says as it stands there, on the
  * standard ports. So that these are free, and nothing of the real machine is touched, the shell has a network of its own, which
- * leads nowhere, with the addresses 10.0.0.1 to 10.0.0.4, and an empty /var/lib. A page may also have machines 1 to 3, each with one of
+ * leads nowhere, with the addresses 10.0.0.1 to 10.0.0.4, and an empty /var/lib. A page may also have machines 1 to 4, each with one of
  * these addresses and a network of its own, which see the same folders.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
@@ -38,7 +38,7 @@ const PREPARE = `
   plug_in() {
     mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns && ip netns add switch
     ip -n switch link add hub type bridge && ip -n switch link set hub up
-    for n in 1 2 3; do
+    for n in 1 2 3 4; do
       ip netns add machine-$n
       ip -n switch link add to-$n type veth peer name eth0 netns machine-$n
       ip -n switch link set to-$n master hub up
@@ -100,7 +100,8 @@ export class Checkout {
  */
 const NOT_YET = /etcdserver: (unhealthy cluster|can only promote a learner member which is in sync with leader)/;
 
-const INVITATION = /\bq1-[\w-]{20,}/;
+/** With the address of the machine that it is for, if it is for a certain one. */
+const INVITATION = /(?:--address (\S+) )?--join (q1-[\w-]{20,})/g;
 
 export class Terminal {
   readonly #shell: ChildProcess;
@@ -108,7 +109,8 @@ export class Terminal {
   readonly #outputs: string = mkdtempSync(join(tmpdir(), "quorate-manual-output-"));
   readonly #started: Map<string, string> = new Map();
   #count = 0;
-  #invitation = "";
+  /** The latest for each address, and under "" that for any. */
+  readonly #invitations: Map<string, string> = new Map();
 
   constructor(checkout: Checkout) {
     this.#shell = spawn("unshare", [...OWN_MACHINE, "bash", "--norc"], {
@@ -133,12 +135,16 @@ export class Terminal {
     } while (code !== "0" && NOT_YET.test(printed) && Date.now() < deadline);
     if (code !== "0") throw new Error(`$ ${command}\nended with ${code}:\n${printed}`);
     if (!hasPrinted(printed, output)) throw new Error(`$ ${command}\nprinted something else:\n${printed}`);
-    this.#invitation = INVITATION.exec(printed)?.[0] ?? this.#invitation;
+    this.#keepInvitations(printed);
+  }
+
+  #keepInvitations(printed: string): void {
+    for (const [, address = "", code] of printed.matchAll(INVITATION)) this.#invitations.set(address, code!);
   }
 
   /** As it is typed on a machine. What the page shows of an invitation stands for the last one that was printed. */
   #on(machine: string | undefined, typed: string): string {
-    const command = typed.replace(/\bq1-\w+…/, this.#invitation);
+    const command = typed.replace(/\bq1-\w+…/, () => this.#invitations.get(/--address (\S+)/.exec(typed)?.[1] ?? "")!);
     return machine === undefined ? command : `on ${machine} '${command.replaceAll("'", "'\\''")}'`;
   }
 
@@ -157,6 +163,7 @@ export class Terminal {
       }
       await sleep(20);
     }
+    this.#keepInvitations(readFileSync(file, "utf8"));
   }
 
   /** Throws if a command that was started has ended with an error by itself. */

@@ -89,11 +89,9 @@ function tlsOf(values: OptionValues): ClientTls {
   if ((file("cert") === null) !== (file("key") === null)) {
     throw new UsageError("--cert and --key belong together: give both, or none");
   }
-  const isGiven = ["cacert", "cert"].some((name) => file(name) !== null);
-  const given = { caFile: file("cacert"), certFile: file("cert"), keyFile: file("key") };
   try {
     return new ClientTls({
-      ...((isGiven ? null : ofMemberHere()) ?? given),
+      ...tlsFilesOf(values),
       checksServer: values["insecure-skip-tls-verify"] !== true,
       wallMs: Date.now,
     });
@@ -104,10 +102,19 @@ function tlsOf(values: OptionValues): ClientTls {
   }
 }
 
-/** On the machine of a member that was started with --address or --join, its certificates lead to the others. */
-function ofMemberHere(): ReturnType<typeof ownCertificates> {
-  const directory = directoryWithAuthority(process.env.ETCD_DATA_DIR || undefined, process.cwd());
-  return directory === null ? null : ownCertificates(directory);
+/** The file of the authorities that are trusted; null: those of this machine. */
+export function authorityFileOf(values: OptionValues): string | null {
+  return tlsFilesOf(values).caFile;
+}
+
+/** On the machine of a member that was started with --address or --join, its certificates lead to the others, unless some are given. */
+function tlsFilesOf(values: OptionValues): Record<"caFile" | "certFile" | "keyFile", string | null> {
+  const file = (name: string): string | null => setting(values, name) ?? null;
+  const given = { caFile: file("cacert"), certFile: file("cert"), keyFile: file("key") };
+  if (given.caFile !== null || given.certFile !== null) return given;
+  const named = textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
+  const directory = directoryWithAuthority(named, process.cwd());
+  return (directory === null ? null : ownCertificates(directory)) ?? given;
 }
 
 /** The value of a flag, or of etcdctl's environment variable for it. */

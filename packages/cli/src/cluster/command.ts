@@ -3,23 +3,78 @@
  */
 import { OFFER } from "../parts.ts";
 import type { ClusterCommand } from "./completion.ts";
+import { Refusal } from "./consent.ts";
 import { UsageError } from "./usage.ts";
 
-/** Each with its operands, and what it does. */
-const COMMANDS: Readonly<Record<ClusterCommand, readonly [operands: string, does: string]>> = {
-  up: [" [flags] [-- serve flags]", "Run a cluster on this machine, all members under this one command."],
-  start: [" [NAME...] [flags]", "Bring members back that have ended in such a cluster."],
-  stop: [" [NAME...] [flags]", "Stop members of such a cluster, or all of it."],
-  invite: [" [flags]", "Print the command by which one new machine joins the cluster of this one."],
-  client: [" NAME [flags]", "Write what a program on another machine needs to reach the cluster of this one."],
-  roll: [" --run COMMAND [flags]", "Restart or upgrade all members, one after the other."],
-  status: [" [flags]", "Show every member of a running cluster and say what is wrong with it."],
+interface Command {
+  readonly operands: string;
+  readonly does: string;
+  /** Loads the function that takes the arguments and resolves with the exit code. */
+  load(): Promise<(args: readonly string[]) => Promise<number>>;
+}
+
+const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
+  up: {
+    operands: " [flags] [-- serve flags]",
+    does: "Run a cluster on this machine, all members under this one command.",
+    load: async () => (await import("./up-command.ts")).upCommand,
+  },
+  start: {
+    operands: " [NAME...] [flags]",
+    does: "Bring members back that have ended in such a cluster.",
+    load: async () => (await import("./member-commands.ts")).startCommand,
+  },
+  stop: {
+    operands: " [NAME...] [flags]",
+    does: "Stop members of such a cluster, or all of it.",
+    load: async () => (await import("./member-commands.ts")).stopCommand,
+  },
+  status: {
+    operands: " [flags]",
+    does: "Show every member of a running cluster and say what is wrong with it.",
+    load: async () => (await import("./status-command.ts")).statusCommand,
+  },
+  invite: {
+    operands: " [flags]",
+    does: "Print the command by which one new machine joins the cluster of this one.",
+    load: async () => (await import("./invite-command.ts")).inviteCommand,
+  },
+  client: {
+    operands: " NAME [flags]",
+    does: "Write what a program on another machine needs to reach the cluster of this one.",
+    load: async () => (await import("./client-command.ts")).clientCommand,
+  },
+  replace: {
+    operands: " MEMBER [--with ADDRESS] [flags]",
+    does: "Replace a member whose machine or disk is gone.",
+    load: async () => (await import("./reshape-commands.ts")).replaceCommand,
+  },
+  resize: {
+    operands: " ADDRESS... [flags]",
+    does: "Add and remove members until the cluster has those that are named.",
+    load: async () => (await import("./reshape-commands.ts")).resizeCommand,
+  },
+  rescue: {
+    operands: " [COPY...] [flags]",
+    does: "Go on with the best data that is left, when most members are gone for good.",
+    load: async () => (await import("./recovery-commands.ts")).rescueCommand,
+  },
+  restore: {
+    operands: " BACKUP [flags]",
+    does: "Go back to a backup, on all members.",
+    load: async () => (await import("./recovery-commands.ts")).restoreCommand,
+  },
+  roll: {
+    operands: " --run COMMAND [flags]",
+    does: "Restart or upgrade all members, one after the other.",
+    load: async () => (await import("./roll-command.ts")).rollCommand,
+  },
 };
 
 const USAGE = `Usage:
 
 ${Object.entries(COMMANDS)
-  .map(([name, [operands, does]]) => `  quorate cluster ${name}${operands}\n    ${does}\n\n`)
+  .map(([name, { operands, does }]) => `  quorate cluster ${name}${operands}\n    ${does}\n\n`)
   .join("")}  quorate cluster <command> --help
     Show the command's flags.
 `;
@@ -27,36 +82,10 @@ ${Object.entries(COMMANDS)
 /** Resolves with the exit code; the commands' own pages of help say what it means. */
 export async function cluster(args: readonly string[]): Promise<number> {
   const [command, ...rest] = args;
+  const isKnown = command !== undefined && Object.hasOwn(COMMANDS, command);
   try {
+    if (isKnown) return await (await COMMANDS[command as ClusterCommand].load())(rest);
     switch (command) {
-      case "up": {
-        const { upCommand } = await import("./up-command.ts");
-        return await upCommand(rest);
-      }
-      case "start": {
-        const { startCommand } = await import("./member-commands.ts");
-        return await startCommand(rest);
-      }
-      case "stop": {
-        const { stopCommand } = await import("./member-commands.ts");
-        return await stopCommand(rest);
-      }
-      case "invite": {
-        const { inviteCommand } = await import("./invite-command.ts");
-        return await inviteCommand(rest);
-      }
-      case "client": {
-        const { clientCommand } = await import("./client-command.ts");
-        return await clientCommand(rest);
-      }
-      case "roll": {
-        const { rollCommand } = await import("./roll-command.ts");
-        return await rollCommand(rest);
-      }
-      case "status": {
-        const { statusCommand } = await import("./status-command.ts");
-        return await statusCommand(rest);
-      }
       case "member": {
         // An internal command, by which `up` starts each of its members.
         const { serveWhileParentLives } = await import("@quorate/local-cluster/parent-watch");
@@ -64,7 +93,7 @@ export async function cluster(args: readonly string[]): Promise<number> {
       }
       case OFFER: {
         const { offerForCluster } = await import("./completion.ts");
-        offerForCluster(rest, (name) => COMMANDS[name][1]);
+        offerForCluster(rest, (name) => COMMANDS[name].does);
         return 0;
       }
       case undefined:
@@ -79,9 +108,9 @@ export async function cluster(args: readonly string[]): Promise<number> {
         throw new UsageError(`unknown command ${JSON.stringify(command)}`);
     }
   } catch (error) {
-    if (!(error instanceof UsageError)) throw error;
-    const isKnown = command !== undefined && Object.hasOwn(COMMANDS, command);
+    if (!(error instanceof UsageError || error instanceof Refusal)) throw error;
     process.stderr.write(`quorate cluster${isKnown ? ` ${command}` : ""}: ${error.message}\n`);
+    if (error instanceof Refusal) return 1;
     process.stderr.write(isKnown ? `quorate cluster ${command} --help shows the flags\n` : `\n${USAGE}`);
     return 2;
   }

@@ -7,21 +7,38 @@ import { OFFER } from "../parts.ts";
 import { CLIENT_OPTIONS } from "./client-command.ts";
 import { INVITE_OPTIONS } from "./invite-command.ts";
 import { MEMBER_OPTIONS } from "./member-commands.ts";
+import { RECOVERY_OPTIONS } from "./recovery-commands.ts";
+import { REPLACE_OPTIONS, RESIZE_OPTIONS } from "./reshape-commands.ts";
 import { ROLL_OPTIONS } from "./roll-command.ts";
 import { STATUS_OPTIONS } from "./status-command.ts";
 import { REFUSED_FLAGS, UP_OPTIONS } from "./up-command.ts";
 import type { OptionTable } from "./usage.ts";
 
-export type ClusterCommand = "up" | "start" | "stop" | "invite" | "client" | "roll" | "status";
+export type ClusterCommand =
+  | "up"
+  | "start"
+  | "stop"
+  | "status"
+  | "invite"
+  | "client"
+  | "replace"
+  | "resize"
+  | "rescue"
+  | "restore"
+  | "roll";
 
 const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
   up: UP_OPTIONS,
   start: MEMBER_OPTIONS,
   stop: MEMBER_OPTIONS,
+  status: STATUS_OPTIONS,
   invite: INVITE_OPTIONS,
   client: CLIENT_OPTIONS,
+  replace: REPLACE_OPTIONS,
+  resize: RESIZE_OPTIONS,
+  rescue: RECOVERY_OPTIONS,
+  restore: RECOVERY_OPTIONS,
   roll: ROLL_OPTIONS,
-  status: STATUS_OPTIONS,
 };
 
 /** `words`: what is typed behind `cluster`. `summaryOf`: what a command does. */
@@ -35,7 +52,7 @@ export function offerForCluster(
     offerForServe(words.slice(dashes + 1), REFUSED_FLAGS, output);
     return;
   }
-  const commands = (["up", "start", "stop", "invite", "client", "roll", "status"] as const).map(
+  const commands = (Object.keys(OPTIONS) as ClusterCommand[]).map(
     (name): Offered => ({ name, summary: summaryOf(name), flags: flagsOf(OPTIONS[name]), operands: "" }),
   );
   answersShell({ name: "cluster", summary: "", commands }, [], [OFFER, ...words], output);

@@ -3,7 +3,7 @@ import { invite } from "@quorate/server/authority";
 import { parseDurationMs } from "@quorate/world";
 import { directoryHere, HERE_OPTIONS, membersHere } from "./member-here.ts";
 import { ownCommand } from "./own-command.ts";
-import { type OptionTable, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
+import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
 
 export const INVITE_OPTIONS: OptionTable = {
   for: { type: "string", value: "1h", help: "How long the invitation is good." },
@@ -32,11 +32,7 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
     process.stdout.write(HELP);
     return 0;
   }
-  const forText = textOf(values, "for") ?? "1h";
-  const forMs = parseDurationMs(forText);
-  if (forMs === null || forMs < MINUTE_MS || forMs > LONGEST_MS) {
-    throw new UsageError(`--for must be from 1m to 168h, not ${JSON.stringify(forText)}`);
-  }
+  const forMs = lifetimeOf(values, "for");
   try {
     const directory = directoryHere(values);
     const voters = (await membersHere(values)).filter(({ isLearner }) => !isLearner);
@@ -51,7 +47,16 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
   }
 }
 
-function durationText(ms: number): string {
+/** The duration that the option `name` gives an invitation; default: an hour. Throws {@link UsageError}. */
+export function lifetimeOf(values: OptionValues, name: string): number {
+  const text = textOf(values, name) ?? "1h";
+  const ms = parseDurationMs(text);
+  if (ms !== null && ms >= 1000 && ms <= LONGEST_MS) return ms;
+  throw new UsageError(`--${name} must be from 1s to 168h, not ${JSON.stringify(text)}`);
+}
+
+export function durationText(ms: number): string {
+  if (ms < 2 * MINUTE_MS) return `${Math.round(ms / 1000)} seconds`;
   const minutes = Math.round(ms / MINUTE_MS);
   if (minutes === 60) return "an hour";
   return minutes % 60 === 0 ? `${minutes / 60} hours` : `${minutes} minutes`;

@@ -4,15 +4,20 @@
  *   all is well? ─▶ plan, asks ─▶ snapshot ─▶ ┌ a follower: the command ─▶ until all is well again ┐ ─▶ the leader, likewise
  *                                             └──────────────── the next one ◀────────────────────┘
  *
- * Whatever goes wrong, no further member is touched. Called again, it begins anew.
+ * Members that are down come first: that costs nothing, and so the command that goes back can follow an upgrade that failed. If one
+ * does not come back, no further member is touched, and --undo is run for those that were. Called again, it begins anew.
  */
 import { spawn } from "node:child_process";
-import { type ClusterReport, leaderOf, nameOf } from "@quorate/health";
+import { arithmetic, hasMajority, leaderOf, nameOf } from "@quorate/health";
 import { ACCESS_OPTIONS, type Access, ASKING, accessOf } from "./access.ts";
+import { CONSENT_OPTIONS, isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
 import { addressText } from "./endpoint.ts";
+import { lifetimeOf } from "./invite-command.ts";
 import { shellWord } from "./own-command.ts";
-import { diagnoseSurvey, type SurveyedMember, type SurveyReport, survey } from "./survey.ts";
+import { seatsIn } from "./reshaping.ts";
+import { diagnoseSurvey, type Survey, type SurveyedMember, type SurveyReport, survey } from "./survey.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
+import { hostOf } from "./wishes.ts";
 
 export const ROLL_OPTIONS: OptionTable = {
   run: {
@@ -20,8 +25,13 @@ export const ROLL_OPTIONS: OptionTable = {
     value: "COMMAND",
     help: "Restarts one member, and returns when that is done. {host}, {name} and {id} stand for the member's.",
   },
-  "dry-run": { type: "boolean", help: "Show the plan, and do nothing." },
-  yes: { type: "boolean", short: "y", help: "Do not ask." },
+  undo: {
+    type: "string",
+    value: "COMMAND",
+    help: "Takes back what --run has done to one member. Is run if a member does not come back.",
+  },
+  wait: { type: "string", value: "5m", help: "How long a member may take to come back." },
+  ...CONSENT_OPTIONS,
   "no-snapshot": { type: "boolean", help: "Take no snapshot before." },
   ...ACCESS_OPTIONS,
   help: { type: "boolean", short: "h" },
@@ -41,9 +51,10 @@ sense.
 const LOOK_EVERY_MS = 1_000;
 /** A command may return before its member has gone down. */
 const LOOKS_IN_A_ROW = 3;
-const WELL_WITHIN_MS = 5 * 60_000;
+/** These do not make a restart less safe, and a restart may be what mends them. */
+const HARMLESS: readonly string[] = ["certificate", "database-nearly-full"];
 
-/** Resolves with the exit code. Rejects with {@link UsageError}. */
+/** Resolves with the exit code. Rejects with {@link UsageError} or {@link Refusal}. */
 export async function rollCommand(args: readonly string[]): Promise<number> {
   const values = readOptions(args, ROLL_OPTIONS);
   if (values.help === true) {
@@ -53,102 +64,139 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
   const template = textOf(values, "run");
   if (template === undefined)
     throw new UsageError("--run says how to restart a member: 'ssh {host} systemctl restart quorate'");
+  const waitMs = lifetimeOf({ wait: "5m", ...values }, "wait");
   const access = await accessOf(values);
-  const { report, problems } = await look(access);
+  const seen = await look(access);
+  const { report } = seen;
+  const problems = problemsOf(seen, report?.members ?? []);
   if (report === null || problems.length > 0)
-    return refuse("nothing was restarted, because not all is well before", problems);
-  const steps = rollOrder(report.members, report).map((member) => ({ member, command: commandFor(template, member) }));
+    throw refusal("nothing was restarted, because not all is well before", problems);
   const snapshot = values["no-snapshot"] === true ? null : snapshotName(new Date());
-  process.stdout.write(planText(steps, snapshot));
-  if (values["dry-run"] === true) return 0;
-  if (values.yes !== true && !(await isAgreed())) return 1;
+  say(planText(report, template, snapshot));
+  if (!(await isToBeDone(values))) return 0;
+  if (snapshot !== null && (await saveSnapshot(snapshot, access, seen, values)) !== 0) {
+    throw new Refusal("nothing was restarted, because the snapshot failed; --no-snapshot goes without");
+  }
 
-  if (snapshot !== null && (await saveSnapshot(snapshot, access, values)) !== 0) {
-    return refuse("nothing was restarted, because the snapshot failed; --no-snapshot goes without", []);
-  }
-  for (const { member, command } of steps) {
-    process.stdout.write(`\n${nameOf(member)}: ${command}\n`);
-    const code = await run("sh", ["-c", command], process.env);
-    if (code !== 0)
-      return refuse(`the command for ${nameOf(member)} ended with ${code}; no further member was touched`, []);
-    const left = await untilWell(access);
-    if (left.length > 0) {
-      return refuse(`not all is well after the restart of ${nameOf(member)}; no further member was touched`, left);
-    }
-    process.stdout.write(`${nameOf(member)} is back, and all is well\n`);
-  }
-  return 0;
+  const touched: SurveyedMember[] = [];
+  const failure = await roll(report.members, template, access, waitMs, touched);
+  if (failure === null) return 0;
+  const undo = textOf(values, "undo");
+  if (undo === undefined || touched.length === 0) throw failure;
+  say(`\n${failure.message}\nGoing back.`);
+  throw (
+    (await roll(touched, undo, access, waitMs, [])) ??
+    new Refusal("a member did not come back, so all is as before again")
+  );
 }
 
-/** The leader last, because each change of leader stops writes for a moment; the others by name. */
+/** Resolves with what has stopped it, or with null. Each member is added to `touched` before its command runs. */
+async function roll(
+  members: readonly SurveyedMember[],
+  template: string,
+  access: Access,
+  waitMs: number,
+  touched: SurveyedMember[],
+): Promise<Refusal | null> {
+  let left = members;
+  // Time has passed since the plan, and who leads or is down may have changed.
+  for (let seen = await look(access); left.length > 0; ) {
+    const [member, ...rest] = rollOrder(left, seen.report) as [SurveyedMember, ...SurveyedMember[]];
+    const isDown =
+      seen.report === null || seen.report.members.some(({ id, kind }) => id === member.id && kind === "silent");
+    const before = isDown ? [] : problemsOf(seen, []);
+    if (before.length > 0) return refusal(`not all is well before the restart of ${nameOf(member)}`, before);
+    left = rest;
+    touched.push(member);
+    const command = commandFor(template, member);
+    say(`\n${nameOf(member)}: ${command}`);
+    const code = await run("sh", ["-c", command], process.env);
+    if (code !== 0)
+      return new Refusal(`the command for ${nameOf(member)} ended with ${code}; no further member was touched`);
+    seen = await untilWell(access, left, waitMs);
+    const after = problemsOf(seen, left);
+    if (after.length > 0) {
+      return refusal(`not all is well after the restart of ${nameOf(member)}; no further member was touched`, after);
+    }
+    say(`${nameOf(member)} is back`);
+  }
+  return null;
+}
+
+/** Those that are down first, and the leader last, because each change of leader stops writes for a moment. */
 export function rollOrder<Member extends Pick<SurveyedMember, "id">>(
   members: readonly Member[],
-  report: ClusterReport,
-): readonly Member[] {
-  const leader = leaderOf(report)?.id;
-  return [...members.filter(({ id }) => id !== leader), ...members.filter(({ id }) => id === leader)];
+  report: SurveyReport | null,
+): Member[] {
+  const rankOf = ({ id }: Member): number => {
+    if (report?.members.find((each) => each.id === id)?.kind === "silent") return 0;
+    return report !== null && leaderOf(report)?.id === id ? 2 : 1;
+  };
+  return [...members].sort((a, b) => rankOf(a) - rankOf(b));
 }
 
 /** The member's values are words of their own, whatever is in them. */
-export function commandFor(template: string, member: Pick<SurveyedMember, "id" | "name" | "clientUrls">): string {
-  const host = new URL(member.clientUrls[0] ?? "http://unknown").hostname.replace(/^\[(.*)\]$/, "$1");
-  const values: Readonly<Record<string, string>> = { host, name: member.name, id: member.id };
+export function commandFor(template: string, member: Pick<SurveyedMember, "id" | "name" | "peerUrls">): string {
+  const values: Readonly<Record<string, string>> = {
+    host: hostOf(member.peerUrls[0]!),
+    name: member.name,
+    id: member.id,
+  };
   return template.replaceAll(/\{(host|name|id)\}/g, (_, key: string) => shellWord(values[key]!));
 }
 
-/** `problems`: what is not well, for people; empty if all is. */
-async function look({ addresses, credentials }: Access): Promise<{ report: SurveyReport | null; problems: string[] }> {
-  const seen = await survey({ addresses, credentials, ...ASKING });
-  const { health, findings } = diagnoseSurvey(seen, Date.now());
-  const problems = findings.filter(({ severity }) => severity !== "note").map(({ title }) => title);
-  return { report: seen.report, problems: health === "healthy" ? [] : problems };
+function look({ addresses, credentials }: Access): Promise<Survey> {
+  return survey({ addresses, credentials, ...ASKING });
 }
 
-/** Resolves with what is still not well when the time is over; with nothing as soon as all is. */
-async function untilWell(access: Access): Promise<readonly string[]> {
-  const endMs = performance.now() + WELL_WITHIN_MS;
+/** What is not well, for people. Members that are `excused` may be down, since their turn is yet to come. */
+function problemsOf(seen: Survey, excused: readonly SurveyedMember[]): string[] {
+  const down = seen.report?.members.filter(({ kind }) => kind === "silent") ?? [];
+  const isExcused = down.every(({ id }) => excused.some((each) => each.id === id));
+  return diagnoseSurvey(seen, Date.now())
+    .findings.filter(({ severity, kind }) => severity !== "note" && !HARMLESS.includes(kind))
+    .filter(({ kind }) => !(kind === "unreachable" && isExcused))
+    .map(({ title }) => title);
+}
+
+/** Resolves as soon as all is well, or when the time is over, with the last look. */
+async function untilWell(access: Access, excused: readonly SurveyedMember[], waitMs: number): Promise<Survey> {
+  const endMs = performance.now() + waitMs;
   for (let wellCount = 0; ; ) {
-    await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
-    const { problems } = await look(access);
-    wellCount = problems.length === 0 ? wellCount + 1 : 0;
-    if (wellCount === LOOKS_IN_A_ROW) return [];
-    if (performance.now() > endMs) return problems;
+    await pause(LOOK_EVERY_MS);
+    const seen = await look(access);
+    wellCount = problemsOf(seen, excused).length === 0 ? wellCount + 1 : 0;
+    if (wellCount === LOOKS_IN_A_ROW || (wellCount === 0 && performance.now() > endMs)) return seen;
   }
 }
 
-interface Step {
-  readonly member: SurveyedMember;
-  readonly command: string;
-}
-
-function planText(steps: readonly Step[], snapshot: string | null): string {
-  const voters = steps.filter(({ member }) => !member.isLearner).length;
-  const pause =
-    voters < 3 ? `With ${voters === 1 ? "one voter" : "two voters"} nothing can be written while one restarts.\n` : "";
+function planText(report: SurveyReport, template: string, snapshot: string | null): string {
+  const seats = seatsIn(report);
+  const order = rollOrder(report.members, report);
+  const steps = order.map((member, i) => {
+    // Those before it are back by then.
+    const during = seats.map((seat) => {
+      const at = order.findIndex(({ id }) => id === seat.id);
+      return { ...seat, answers: at < i || (at > i && seat.answers) };
+    });
+    const stops = hasMajority(during) ? "" : ": nothing can be written for that time";
+    return `${nameOf(member)}: ${commandFor(template, member)}; meanwhile ${arithmetic(during)}${stops}`;
+  });
   const before = snapshot === null ? "" : `  first a snapshot: ${snapshot}\n`;
-  const lines = steps.map(({ member, command }, i) => `  ${i + 1}. ${nameOf(member)}: ${command}\n`);
-  return `${before}${lines.join("")}Each waits until all members are well again.\n${pause}`;
-}
-
-/** At a terminal. Elsewhere nobody could answer, and --yes has to be given. */
-async function isAgreed(): Promise<boolean> {
-  if (process.stdin.isTTY !== true) throw new UsageError("there is no terminal to ask at: --yes goes on without");
-  // Only here: completing a command in a shell loads this file, too.
-  const { createInterface } = await import("node:readline/promises");
-  const terminal = createInterface({ input: process.stdin, output: process.stdout });
-  try {
-    return /^y(es)?$/i.test((await terminal.question("Go on? [y/N] ")).trim());
-  } finally {
-    terminal.close();
-  }
+  return `${before}${stepsText(steps)}\nEach waits until all members are well again.`;
 }
 
 function snapshotName(now: Date): string {
   return `before-roll-${now.toISOString().slice(0, 19).replaceAll(/[:-]/g, "")}.db`;
 }
 
-function saveSnapshot(file: string, { addresses }: Access, values: OptionValues): Promise<number | string> {
-  const [address] = addresses;
+function saveSnapshot(
+  file: string,
+  { addresses }: Access,
+  { silent }: Survey,
+  values: OptionValues,
+): Promise<number | string> {
+  const address = addresses.find((each) => silent.every(({ endpoint }) => endpoint !== addressText(each)));
   const endpoint = `${address!.isTls ? "https" : "http"}://${addressText(address!)}`;
   const given = ["cacert", "cert", "key", "user", "password"].filter((name) => textOf(values, name) !== undefined);
   const environment = { ...process.env };
@@ -168,7 +216,6 @@ function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv): 
   });
 }
 
-function refuse(reason: string, problems: readonly string[]): number {
-  process.stderr.write(`quorate cluster roll: ${reason}\n${problems.map((each) => `  ${each}\n`).join("")}`);
-  return 1;
+function refusal(reason: string, problems: readonly string[]): Refusal {
+  return new Refusal([reason, ...problems].join("\n  "));
 }

@@ -17,6 +17,7 @@ import {
   createPublicKey,
   generateKeyPairSync,
   type KeyObject,
+  randomBytes,
   X509Certificate,
 } from "node:crypto";
 import { existsSync, readFileSync, rmSync } from "node:fs";
@@ -24,7 +25,7 @@ import type { Clock } from "@quorate/world";
 import { MEMBER_NAME } from "../config/own-address.ts";
 import { issue, KeyUsage, type Name, NEVER_MS, Purpose } from "../tls/issue.ts";
 import { writePrivateFile } from "../world/private-file.ts";
-import { fingerprintOf } from "./invitation.ts";
+import { encodeInvitation, fingerprintOf, peerOf } from "./invitation.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const VALID_MS: number = 365 * DAY_MS;
@@ -80,6 +81,24 @@ export class Authority {
     return existsSync(this.#path("invitation")) ? this.#read("invitation") : null;
   }
 
+  /** The code for one new member. `peerUrls`: of voters that are well. `replaces`: see invitation.ts. */
+  invite(peerUrls: readonly string[], untilMs: number, replaces = 0n): string {
+    // An id is never 0.
+    const memberId = randomBytes(8).readBigUInt64BE(0) | 1n;
+    const invitation = { memberId, replaces, untilMs, authority: this.fingerprint, peers: peerUrls.map(peerOf) };
+    return encodeInvitation(invitation, this.invitationSecret);
+  }
+
+  /** This machine is to join by `invitation`, with the certificate that it has. */
+  keepInvitation(invitation: string): void {
+    this.#write("invitation", invitation);
+  }
+
+  /** A member that was removed may not sign for the cluster. */
+  forgetKey(): void {
+    rmSync(this.#path("authority.key"), { force: true });
+  }
+
   /** Begins a new authority. */
   create(clock: Clock): void {
     const { publicKey, privateKey } = newKeys();
@@ -99,6 +118,12 @@ export class Authority {
     };
     this.#write("authority.key", pemOf(privateKey));
     this.#write("authority.pem", issue(contents, { name, key: privateKey }));
+  }
+
+  /** Becomes the same authority as `other`, which has its key. */
+  adopt(other: Authority): void {
+    this.#write("authority.key", other.keyPem);
+    this.#write("authority.pem", other.certificatePem);
   }
 
   /** A certificate of a member at `host`, followed by the authority's. */
@@ -134,14 +159,15 @@ export class Authority {
   }
 
   /**
-   * Makes this member's certificate, or another one when half of its time has passed or `host` is another. Does nothing without the
-   * authority's key.
+   * Makes this member's certificate, or another one when half of its time has passed, it is not good yet, `host` is another, or it
+   * `isDue` anyway. Does nothing without the authority's key.
    */
-  renew(host: string, clock: Clock): "renewed" | "still good" | "no key" {
-    if (this.hasMemberCertificate) {
+  renew(host: string, clock: Clock, isDue = false): "renewed" | "still good" | "no key" {
+    if (this.hasMemberCertificate && !isDue) {
       const own = new X509Certificate(this.#read("member.pem"));
-      if (own.checkIP(host) !== undefined && Date.parse(own.validTo) - clock.wallMs() > VALID_MS / 2)
-        return "still good";
+      const nowMs = clock.wallMs();
+      const isFresh = Date.parse(own.validFrom) <= nowMs && Date.parse(own.validTo) - nowMs > VALID_MS / 2;
+      if (own.checkIP(host) !== undefined && isFresh) return "still good";
     }
     if (!this.hasKey) return "no key";
     const key = this.memberKey();
@@ -163,7 +189,7 @@ export class Authority {
     for (const name of ["invitation", "authority.key"]) rmSync(this.#path(name), { force: true });
     this.#write("authority.pem", authorityPem);
     this.#write("member.pem", certificatePem);
-    this.#write("invitation", invitation);
+    this.keepInvitation(invitation);
   }
 
   /** This member votes now, and may sign. Throws an Error if the key is not the authority's. */
@@ -186,6 +212,11 @@ export class Authority {
   #write(name: string, text: string): void {
     writePrivateFile(this.#path(name), text);
   }
+}
+
+/** Whether `pem` begins with the certificate of an authority that a member has made. */
+export function isOwnAuthority(pem: string): boolean {
+  return new X509Certificate(pem).subject.startsWith(`O=${ORGANIZATION}\nCN=${ORGANIZATION} `);
 }
 
 function newKeys(): { readonly publicKey: KeyObject; readonly privateKey: KeyObject } {

@@ -2,29 +2,39 @@
  * What a member with --address or --join does for its certificates, from before its ports are bound until it ends:
  *
  *   first start ─┬─ --join ──▶ a certificate from the cluster ─▶ learner ─▶ voter ─▶ the authority's key from another voter
- *                └─ without ─▶ a new authority
+ *                └─ without ─▶ a new authority, unless members call this machine as one of theirs
  *   later        ─ renews its certificate when half of its time has passed
  */
 import type { X509Certificate } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { dirname } from "node:path";
 import type { TLSSocket } from "node:tls";
-import { type Bootstrap, BootstrapError, type LogIdentity, type Member, Reconfiguration } from "@quorate/member";
-import { parseUrl, type Member as Voter } from "@quorate/membership";
+import {
+  type Bootstrap,
+  BootstrapError,
+  type LogIdentity,
+  type Member,
+  Reconfiguration,
+  reshape,
+} from "@quorate/member";
+import { parseUrl } from "@quorate/membership";
 import { Wal } from "@quorate/wal";
 import type { Clock, Disk, Intervals, Log, Timers } from "@quorate/world";
+import { BY_INVITATION } from "../bootstrap/advice.ts";
 import { sleep } from "../bootstrap/discovery-world.ts";
 import type { Config } from "../config/config.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
+import { KEY_PATH, type PeerClient, RENEW_PATH } from "../peers/peer-client.ts";
 import { Authority } from "./authority.ts";
+import { callerAt } from "./callers.ts";
 import { codeIn, decodeInvitation } from "./invitation.ts";
 import { Newcomer } from "./newcomer.ts";
 import { type Host, Reception } from "./reception.ts";
 
-const RENEW_EVERY_MS = 60 * 60 * 1000;
+/** A machine that has slept for months, or whose clock was set, has a good certificate again within this time. */
+const RENEW_EVERY_MS = 5_000;
 const KEY_MS = 5_000;
-const AGAIN_MS = 1_000;
+const AGAIN_MS = 200;
 
 interface DutiesWorld {
   readonly clock: Clock;
@@ -37,6 +47,7 @@ export class AuthorityDuties {
   readonly #config: AuthorityConfig;
   readonly #peerUrl: string;
   readonly #world: DutiesWorld;
+  #hasWarned = false;
 
   private constructor(authority: Authority, config: AuthorityConfig, peerUrl: string, world: DutiesWorld) {
     this.#authority = authority;
@@ -50,7 +61,12 @@ export class AuthorityDuties {
    * BootstrapError if the start is refused; the cluster has not changed then.
    */
   static async begin(
-    { walDirectory, advertisePeerUrls, authority: config }: Config & { readonly authority: AuthorityConfig },
+    {
+      walDirectory,
+      advertisePeerUrls,
+      listenPeerUrls,
+      authority: config,
+    }: Config & { readonly authority: AuthorityConfig },
     makePrivate: (directory: string) => void,
     world: DutiesWorld & { readonly disk: Disk },
   ): Promise<AuthorityDuties> {
@@ -75,10 +91,19 @@ export class AuthorityDuties {
       // What an earlier attempt has left, with another invitation or as a cluster of its own, has no data yet.
       makePrivate(config.directory);
       await duties.#newcomer(invitation).introduce(authority);
-    } else if (!authority.exists) {
-      makePrivate(config.directory);
-      authority.create(world.clock);
-      world.log.info("made an authority for this cluster's certificates", { directory: config.directory });
+    } else if (authority.invitation === null) {
+      const caller = await callerAt(listenPeerUrls[0]!, world.timers);
+      if (caller !== null) {
+        throw new BootstrapError(
+          `this machine has no data, but a member at ${caller} calls it as one of its cluster: if its disk was lost, ${BY_INVITATION}. ` +
+            "A new cluster can begin here when the members of that one are stopped",
+        );
+      }
+      if (!authority.hasKey) {
+        makePrivate(config.directory);
+        authority.create(world.clock);
+        world.log.info("made an authority for this cluster's certificates", { directory: config.directory });
+      }
     }
     duties.#renew();
     return duties;
@@ -87,7 +112,9 @@ export class AuthorityDuties {
   /** Resolves with what an invited member has to know of the cluster, and with null for a member that was not invited. */
   async enter(stored: LogIdentity | null): Promise<Bootstrap | null> {
     const { invitation } = this.#authority;
-    return invitation === null ? null : { ...(await this.#newcomer(invitation).enter()), ...stored };
+    if (invitation === null || (stored !== null && stored.memberId !== decodeInvitation(invitation).memberId))
+      return null;
+    return { ...(await this.#newcomer(invitation).enter()), ...stored };
   }
 
   /** Lets newcomers in, once the member serves. */
@@ -99,14 +126,28 @@ export class AuthorityDuties {
   /** Begins what lasts as long as the member runs. */
   serve(member: Member, client: PeerClient, intervals: Intervals): void {
     intervals.every(RENEW_EVERY_MS, () => this.#renew());
-    if (!this.#authority.hasKey) void this.#becomeVoter(member, client);
+    if (!this.#authority.hasKey || this.#authority.invitation !== null) void this.#becomeVoter(member, client);
+  }
+
+  /** Call when this member's own log says that it was removed. */
+  removed(): void {
+    this.#authority.forgetKey();
+  }
+
+  /** Answers a request to the peer port if it is about certificates. False: it is not, and has no answer yet. */
+  answer(member: Member, request: IncomingMessage, response: ServerResponse): boolean {
+    if (request.url === KEY_PATH) this.#answerKey(member, request, response);
+    else if (request.url !== RENEW_PATH || request.method !== "POST") return false;
+    else response.writeHead(this.#renew(true) ? 200 : 409).end();
+    return true;
   }
 
   /**
    * Hands the authority's key to another voter. A member's certificate, without which nobody gets here, is not enough: a machine has one
    * before it is let in, and may have been refused since.
    */
-  answerKey(request: IncomingMessage, response: ServerResponse, voters: readonly Voter[]): void {
+  #answerKey(member: Member, request: IncomingMessage, response: ServerResponse): void {
+    const voters = member.state.membership.voters();
     const { socket } = request;
     const shown = "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
     const isVoter = voters.some(({ peerUrls }) => peerUrls.some((url) => isFor(shown, parseUrl(url).host)));
@@ -119,13 +160,18 @@ export class AuthorityDuties {
     return new Newcomer(code, this.#peerUrl, this.#world);
   }
 
-  #renew(): void {
+  /** Returns whether there is a new certificate. */
+  #renew(isDue = false): boolean {
     const { clock, log } = this.#world;
     try {
-      const outcome = this.#authority.renew(this.#config.host, clock);
-      if (outcome === "renewed") log.info("made this member's certificate", { directory: this.#config.directory });
+      const isRenewed = this.#authority.renew(this.#config.host, clock, isDue) === "renewed";
+      if (isRenewed) log.info("made this member's certificate", { directory: this.#config.directory });
+      this.#hasWarned = false;
+      return isRenewed;
     } catch (error) {
-      log.warn("cannot renew this member's certificate; trying again in an hour", { error });
+      if (!this.#hasWarned) log.warn("cannot renew this member's certificate; trying on", { error });
+      this.#hasWarned = true;
+      return false;
     }
   }
 
@@ -133,13 +179,19 @@ export class AuthorityDuties {
     const { timers, log } = this.#world;
     const { invitation } = this.#authority;
     try {
-      if (invitation !== null) await this.#newcomer(invitation).untilVoter();
+      // After a rescue or a restore this machine has another member than it was invited as, which votes already.
+      if (invitation !== null && decodeInvitation(invitation).memberId === member.id) {
+        await new Newcomer(invitation, this.#peerUrl, {
+          ...this.#world,
+          isStopping: () => member.isStopping,
+        }).untilVoter();
+      }
       while (!member.isStopping) {
         const others = member.state.membership.voters().filter(({ id }) => id !== member.id);
-        const answer = await client.authorityKey(
-          others.flatMap(({ peerUrls }) => peerUrls),
-          KEY_MS,
-        );
+        const urls = others.flatMap(({ peerUrls }) => peerUrls);
+        const answer = this.#authority.hasKey
+          ? ({ kind: "answered", keyPem: this.#authority.keyPem } as const)
+          : await client.authorityKey(urls, KEY_MS);
         if (answer.kind === "answered") {
           this.#authority.becomeVoter(answer.keyPem);
           log.info("this member votes now, and can invite others");
@@ -148,7 +200,7 @@ export class AuthorityDuties {
         await sleep(timers, AGAIN_MS);
       }
     } catch (error) {
-      log.warn("this member stays without a vote", { error });
+      if (!member.isStopping) log.warn("this member stays without a vote", { error });
     }
   }
 }
@@ -165,14 +217,11 @@ function hostOf(member: Member): Host {
     members: () => member.state.membership.members(),
     isRemoved: (id) => member.state.membership.isRemoved(id),
     leader: () => member.consensus.leader,
-    isLeader: () => member.consensus.isLeader,
+    isConnected: (id) => id === member.id || member.network.activeSinceMs(id) !== null,
     add: (added, done) => {
       reconfiguration.add(added, null, (_members, error) => done(error));
       member.flush();
     },
-    promote: (id, done) => {
-      reconfiguration.promote(id, null, (_members, error) => done(error));
-      member.flush();
-    },
+    reshape: (change, done) => reshape(member, change, done),
   };
 }

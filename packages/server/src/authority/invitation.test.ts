@@ -6,6 +6,7 @@ import { BadInvitation, decodeInvitation, encodeInvitation, type Invitation, isG
 const SECRET = randomBytes(32);
 const INVITATION: Invitation = {
   memberId: 0xdead_beef_0000_0001n,
+  replaces: 0xfeedn,
   untilMs: Date.UTC(2100, 0, 1),
   authority: randomBytes(16),
   peers: ["10.0.0.1:2380", "[2001:db8::1]:2380"],

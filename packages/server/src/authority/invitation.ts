@@ -1,8 +1,8 @@
 /**
  * The code by which a new member finds its cluster and is let in:
  *
- *   q1-  base64url of:  member id │ valid until │ authority │ proof │ peer addresses
- *                       8 bytes   │ 4, seconds  │ 16        │ 16    │ each: length, host:port
+ *   q1-  base64url of:  member id │ replaces │ valid until │ authority │ proof │ peer addresses
+ *                       8 bytes   │ 8        │ 4, seconds  │ 16        │ 16    │ each: length, host:port
  *
  *   authority   the start of the SHA-256 of the authority's public key: nobody in between can pass for the cluster
  *   proof       the start of an HMAC-SHA-256 of all the rest, by a key that only the cluster's voters have
@@ -15,6 +15,8 @@ import { createHash, createHmac, type KeyObject, timingSafeEqual } from "node:cr
 export interface Invitation {
   /** The id that the new member will have. */
   readonly memberId: bigint;
+  /** The id of a member that is down, and is removed when the new one has caught up; 0n: none. */
+  readonly replaces: bigint;
   /** Milliseconds since 1970, in whole seconds. */
   readonly untilMs: number;
   /** {@link fingerprintOf} the authority's public key. */
@@ -31,7 +33,8 @@ export class BadInvitation extends Error {
 const PREFIX = "q1-";
 const FINGERPRINT_BYTES = 16;
 const PROOF_BYTES = 16;
-const PROOF_AT = 8 + 4 + FINGERPRINT_BYTES;
+const AUTHORITY_AT = 8 + 8 + 4;
+const PROOF_AT = AUTHORITY_AT + FINGERPRINT_BYTES;
 const PEERS_AT = PROOF_AT + PROOF_BYTES;
 /** More would only make the code longer: one that answers names the others. */
 const PEERS_MAX = 3;
@@ -43,10 +46,14 @@ export function fingerprintOf(publicKey: KeyObject): Buffer {
 }
 
 /** `secret`: the voters' key for proofs. Of `peers` the first three are named. */
-export function encodeInvitation({ memberId, untilMs, authority, peers }: Invitation, secret: Buffer): string {
-  const head = Buffer.alloc(12);
+export function encodeInvitation(
+  { memberId, replaces, untilMs, authority, peers }: Invitation,
+  secret: Buffer,
+): string {
+  const head = Buffer.alloc(AUTHORITY_AT);
   head.writeBigUInt64BE(memberId, 0);
-  head.writeUInt32BE(Math.floor(untilMs / 1000), 8);
+  head.writeBigUInt64BE(replaces, 8);
+  head.writeUInt32BE(Math.floor(untilMs / 1000), 16);
   const addresses = peers.slice(0, PEERS_MAX).map((peer) => Buffer.from(`${String.fromCharCode(peer.length)}${peer}`));
   const proof = proofOf(Buffer.concat([head, authority, ...addresses]), secret);
   return PREFIX + Buffer.concat([head, authority, proof, ...addresses]).toString("base64url");
@@ -74,8 +81,9 @@ export function decodeInvitation(text: string): Invitation {
   if (peers.length === 0) throw incomplete();
   return {
     memberId: bytes.readBigUInt64BE(0),
-    untilMs: bytes.readUInt32BE(8) * 1000,
-    authority: bytes.subarray(12, PROOF_AT),
+    replaces: bytes.readBigUInt64BE(8),
+    untilMs: bytes.readUInt32BE(16) * 1000,
+    authority: bytes.subarray(AUTHORITY_AT, PROOF_AT),
     peers,
   };
 }
@@ -88,6 +96,11 @@ export function isGenuine(code: string, secret: Buffer): boolean {
   if (bytes.length <= PEERS_AT) return false;
   const contents = Buffer.concat([bytes.subarray(0, PROOF_AT), bytes.subarray(PEERS_AT)]);
   return timingSafeEqual(bytes.subarray(PROOF_AT, PEERS_AT), proofOf(contents, secret));
+}
+
+/** `host:port` of a URL. */
+export function peerOf(url: string): string {
+  return url.replace(/^[a-z]+:\/\//, "");
 }
 
 function proofOf(contents: Buffer, secret: Buffer): Buffer {

@@ -17,12 +17,14 @@ interface NewcomerWorld {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
+  /** True ends all asking, with a BootstrapError. Default: never. */
+  readonly isStopping?: () => boolean;
 }
 
-const AGAIN_MS = 1_000;
+const AGAIN_MS = 500;
 const ANSWER_MS = 10_000;
 /** Before anything has changed, silence ends the start: a wrong address will not mend itself. */
-const SILENT_ROUNDS_MAX = 10;
+const SILENT_ROUNDS_MAX = 20;
 
 type Wanted<Kind extends JoinAnswer["kind"]> = Extract<JoinAnswer, { readonly kind: Kind }>;
 
@@ -75,11 +77,12 @@ export class Newcomer {
     more: Partial<JoinRequest> = {},
     silentRoundsMax = SILENT_ROUNDS_MAX,
   ): Promise<Wanted<Kind>> {
-    const { timers, log } = this.#world;
-    const asked: JoinRequest = { code: this.#code, peerUrl: this.#peerUrl, wants, ...more };
+    const { clock, timers, log } = this.#world;
     let told = "";
     for (let silent = 0; ; ) {
+      const asked = { code: this.#code, peerUrl: this.#peerUrl, wants, nowMs: clock.wallMs(), ...more };
       const answer = await this.#answerOf(asked);
+      if (this.#world.isStopping?.() === true) throw new BootstrapError("the member has stopped");
       if (answer.kind === wants) return answer as Wanted<Kind>;
       if (answer.kind === "refused") throw new BootstrapError(answer.why);
       if (answer.kind === "elsewhere") this.#peers = answer.peers;
@@ -105,12 +108,11 @@ export class Newcomer {
         return JSON.parse(await this.#post(peer, JSON.stringify(asked))) as JoinAnswer;
       } catch (error) {
         // The invitation vouches for the authority, so it is not the certificate that is wrong.
-        if ((error as NodeJS.ErrnoException).code === "CERT_NOT_YET_VALID") {
+        const { code } = error as NodeJS.ErrnoException;
+        if (code === "CERT_NOT_YET_VALID" || code === "CERT_HAS_EXPIRED") {
           const now = new Date(this.#world.clock.wallMs()).toISOString();
-          return {
-            kind: "refused",
-            why: `this machine's clock is more than a day behind the cluster's: set it, it says ${now}`,
-          };
+          const off = code === "CERT_HAS_EXPIRED" ? "months ahead of" : "more than a day behind";
+          return { kind: "refused", why: `this machine's clock is ${off} the cluster's: set it, it says ${now}` };
         }
         problems.push(`${peer}: ${(error as Error).message}`);
       }

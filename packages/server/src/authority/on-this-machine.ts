@@ -2,14 +2,12 @@
  * What the command line does on a member's machine with the authority in its data directory: it invites new members and makes
  * certificates for clients, also while the member does not run.
  */
-import { randomBytes, X509Certificate } from "node:crypto";
+import { X509Certificate } from "node:crypto";
 import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { MachineClock } from "../world/clock.ts";
-import { Authority } from "./authority.ts";
-import { encodeInvitation } from "./invitation.ts";
-import { peerOf } from "./reception.ts";
+import { Authority, isOwnAuthority } from "./authority.ts";
 
 /** Where packages and containers keep the data. */
 const INSTALLED = "/var/lib/quorate/data";
@@ -24,6 +22,34 @@ export function directoryWithAuthority(given: string | undefined, workingDirecto
     .map((name) => join(workingDirectory, name))
     .find((directory) => has(directory) && isOfThisMachine(directory));
   return here ?? (has(INSTALLED) ? INSTALLED : null);
+}
+
+/**
+ * The data directory of the member on this machine, with an authority or without; undefined if there is none. Throws an Error for people
+ * if it could be several.
+ */
+export function directoryWithData(workingDirectory: string): string | undefined {
+  const own = directoryWithAuthority(undefined, workingDirectory);
+  if (own !== null) return own;
+  const here = readdirSync(workingDirectory)
+    .filter((name) => name.endsWith(".etcd"))
+    .map((name) => join(workingDirectory, name))
+    .filter((directory) => existsSync(`${directory}/member`));
+  if (here.length > 1)
+    throw new Error(`there are several data directories, of which --data-dir has to name one: ${here.join(", ")}`);
+  const closed = here.length === 0 ? closedDirectory(undefined, workingDirectory) : null;
+  if (closed !== null)
+    throw new Error(`only the member's own user can do that, and its data is closed to you: ${closed}`);
+  return here[0] ?? (existsSync(`${INSTALLED}/member`) ? INSTALLED : undefined);
+}
+
+/** Whether the file has the certificate of an authority that a member has made, so that new members come by invitation. */
+export function isOfAuthority(caFile: string): boolean {
+  try {
+    return isOwnAuthority(readFileSync(caFile, "latin1"));
+  } catch {
+    return false;
+  }
 }
 
 /** Where {@link directoryWithAuthority} may have overlooked a member, because this user cannot look into its data directory. */
@@ -83,13 +109,9 @@ function signingAuthority(dataDirectory: string): Authority {
   }
 }
 
-/** The code for `quorate serve --join`. `peerUrls`: of the cluster's voters. Throws an Error for people if this machine, or this user, cannot sign. */
-export function invite(dataDirectory: string, peerUrls: readonly string[], untilMs: number): string {
-  const authority = signingAuthority(dataDirectory);
-  // An id is never 0.
-  const memberId = randomBytes(8).readBigUInt64BE(0) | 1n;
-  const invitation = { memberId, untilMs, authority: authority.fingerprint, peers: peerUrls.map(peerOf) };
-  return encodeInvitation(invitation, authority.invitationSecret);
+/** The code for `quorate serve --join`, as `Authority.invite` makes it. Throws an Error for people if this machine, or this user, cannot sign. */
+export function invite(dataDirectory: string, peerUrls: readonly string[], untilMs: number, replaces = 0n): string {
+  return signingAuthority(dataDirectory).invite(peerUrls, untilMs, replaces);
 }
 
 /** What a client called `name` shows, and whom it trusts, as PEM. Throws an Error for people if this machine, or this user, cannot sign. */

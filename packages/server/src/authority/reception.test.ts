@@ -26,6 +26,7 @@ const NEW: Member = { id: ID, name: "", peerUrls: [URL], clientUrls: [], isLearn
 
 const invitation = {
   memberId: ID,
+  replaces: 0n,
   untilMs: NOW_MS + 60_000,
   authority: authority.fingerprint,
   peers: ["10.0.0.1:2380"],
@@ -47,12 +48,12 @@ function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, ...
     members: () => members,
     isRemoved: () => false,
     leader: () => FIRST.id,
-    isLeader: () => true,
+    isConnected: () => false,
     add: (member, done) => {
       members.push(member);
       done(null);
     },
-    promote: (_id, done) => done(null),
+    reshape: (_change, done) => done({ kind: "done" }),
   };
   const client = { members: async () => reached ?? { kind: "unreachable" as const, message: "", isStranger: true } };
   const reception = new Reception({ authority, host: { ...defaults, ...host }, client, clock, log: silentLog });
@@ -101,7 +102,7 @@ test("a member that lost its data hears how to come back, and gets no second cer
   const ran = { ...NEW, clientUrls: ["https://10.0.0.2:2379"] };
   assert.match(
     await refusal("certificate", { known: [ran] }),
-    /has run and lost its data: remove it with .*member remove 0*5"/,
+    /has run and lost its data: run "quorate cluster invite"/,
   );
 });
 
@@ -112,10 +113,35 @@ test("nothing is added that the cluster cannot reach, or that is there already",
     await refusal("place", { reached, add }),
     `the cluster cannot reach this machine at ${URL}: connect ETIMEDOUT`,
   );
-  for (const wants of ["certificate", "place"] as const) {
-    const lost = { ...NEW, id: 9n, clientUrls: ["https://10.0.0.2:2379"] };
-    assert.match(await refusal(wants, { known: [lost], add }), /has a member at .* already.*member remove 0*9"/);
-  }
+  const known = [{ ...NEW, id: 9n, clientUrls: ["https://10.0.0.2:2379"] }];
+  const reshape = (): void => assert.fail("it runs");
+  assert.match(
+    JSON.stringify(await answerTo("certificate", { known, isConnected: () => true })),
+    /still runs: stop it/,
+  );
+  const running: MembersOutcome = { kind: "answered", clusterId: 7n, members: known };
+  assert.match(await refusal("place", { known, reached: running, add, reshape }), /already, which runs/);
+});
+
+test("a newcomer takes the place of the member that had its address, or that its invitation names", async () => {
+  const changes: unknown[] = [];
+  const reshape: Host["reshape"] = (change, done) => {
+    changes.push(change);
+    done({ kind: "done" });
+  };
+  const lost = { ...NEW, id: 9n, clientUrls: ["https://10.0.0.2:2379"] };
+  assert.equal((await answerTo("place", { known: [lost], reshape })).kind, "place");
+  const replacing = encodeInvitation({ ...invitation, replaces: 0xbn }, authority.invitationSecret);
+  assert.deepEqual(await answerTo("vote", { known: [NEW], asked: { code: replacing }, reshape }), { kind: "vote" });
+  assert.deepEqual(changes, [
+    { comes: [], goes: ["9"] },
+    { comes: [URL], goes: ["b"] },
+  ]);
+});
+
+test("a machine whose clock is off gets no certificate", async () => {
+  assert.match(await refusal("certificate", { asked: { nowMs: NOW_MS + 3_600_000 } }), /clock is 60 minutes off/);
+  assert.equal((await answerTo("certificate", { asked: { nowMs: NOW_MS - 60_000 } })).kind, "certificate");
 });
 
 test("of two machines that use one invitation at the same moment, one is refused", async () => {
@@ -130,15 +156,12 @@ test("of two machines that use one invitation at the same moment, one is refused
 });
 
 test("who cannot answer says who can, or when", async () => {
-  const promote: Host["promote"] = (_id, done) => done("LearnerNotReady");
-  assert.equal((await answerTo("vote", { known: [NEW], promote })).kind, "later");
-  assert.deepEqual(await answerTo("vote", { known: [NEW], isLeader: () => false }), {
-    kind: "elsewhere",
-    peers: ["10.0.0.1:2380"],
-  });
-  const nobody = { known: [NEW], isLeader: () => false, leader: () => 0n };
-  assert.equal((await answerTo("vote", nobody)).kind, "later");
+  const behind: Host["reshape"] = (_change, done) => done({ kind: "not yet", why: "wait" });
+  assert.deepEqual(await answerTo("vote", { known: [NEW], reshape: behind }), { kind: "later", why: "wait" });
+  const reshape: Host["reshape"] = (_change, done) => done({ kind: "not leader" });
+  assert.deepEqual(await answerTo("vote", { known: [NEW], reshape }), { kind: "elsewhere", peers: ["10.0.0.1:2380"] });
+  assert.equal((await answerTo("vote", { known: [NEW], reshape, leader: () => 0n })).kind, "later");
   assert.equal((await answerTo("place", { add: (_member, done) => done("TooManyLearners") })).kind, "later");
   const unhealthy = await answerTo("place", { add: (_member, done) => done("UnhealthyCluster") });
-  assert.match((unhealthy as { readonly why: string }).why, /gone for ever, remove it with "quorate ctl member remove/);
+  assert.match((unhealthy as { readonly why: string }).why, /gone for good, "quorate cluster rescue"/);
 });

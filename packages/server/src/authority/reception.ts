@@ -4,7 +4,9 @@
  *
  *   "certificate"  signs its key                        ── it can bind its ports and speak to members
  *   "place"        adds it as a learner                 ── the leader sends it the data
- *   "vote"         makes it a voter once it has caught up
+ *   "vote"         makes it a voter once it has caught up, in place of the member that the invitation replaces, if any
+ *
+ * A member that had the newcomer's address is removed before the place is given: that the newcomer answers there shows that it is gone.
  *
  * Before it has a place nothing has changed, so whatever is wrong with it is said before.
  */
@@ -12,13 +14,16 @@ import { createPublicKey } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
 import { ERRORS, type ErrorKind } from "@quorate/api";
+import type { Change } from "@quorate/health";
+import type { Reshaped } from "@quorate/member";
 import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
 import { type Clock, type Log, throwIfBroken } from "@quorate/world";
+import { BY_INVITATION } from "../bootstrap/advice.ts";
 import { MemberRequests } from "../http/member-requests.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import type { Authority } from "./authority.ts";
-import { decodeInvitation, isGenuine } from "./invitation.ts";
+import { decodeInvitation, isGenuine, peerOf } from "./invitation.ts";
 
 export interface JoinRequest {
   readonly code: string;
@@ -27,6 +32,8 @@ export interface JoinRequest {
   readonly wants: "certificate" | "place" | "vote";
   /** For "certificate": the newcomer's public key, SPKI as PEM. */
   readonly publicKey?: string;
+  /** For "certificate": the newcomer's clock, in milliseconds since 1970. */
+  readonly nowMs?: number;
 }
 
 export type JoinAnswer =
@@ -51,9 +58,9 @@ export interface Host {
   isRemoved(id: bigint): boolean;
   /** The leader's id; 0n if none is known. */
   leader(): bigint;
-  isLeader(): boolean;
+  isConnected(id: bigint): boolean;
   add(member: Member, done: (error: ErrorKind | null) => void): void;
-  promote(id: bigint, done: (error: ErrorKind | "NotLeader" | null) => void): void;
+  reshape(change: Change, done: (outcome: Reshaped) => void): void;
 }
 
 interface ReceptionOptions {
@@ -67,10 +74,10 @@ interface ReceptionOptions {
 const SILENCE_MS = 5_000;
 const HEAD_MS = 5_000;
 const REACH_MS = 3_000;
-/** The usual reason to invite a machine is that another one is gone. */
-const NOT_ALL_CONNECTED =
-  "all members have to be connected for 5 seconds: start the one that is down, or, if it is gone for ever, remove it with " +
-  '"quorate ctl member remove ID"; "quorate cluster status" tells which';
+/** Voters decide by their own clocks when invitations end. */
+const CLOCKS_APART_MS = 10 * 60_000;
+const NO_MAJORITY =
+  'most members have to be connected for 5 seconds; if most are gone for good, "quorate cluster rescue" goes on without them';
 
 export class Reception {
   readonly #options: ReceptionOptions;
@@ -106,7 +113,7 @@ export class Reception {
     if (!isGenuine(asked.code, authority.invitationSecret)) {
       return refused("the invitation is not by a member of this cluster, or was changed on its way");
     }
-    const { memberId, untilMs } = decodeInvitation(asked.code);
+    const { memberId, replaces, untilMs } = decodeInvitation(asked.code);
     if (host.isRemoved(memberId))
       return refused("the member of this invitation was removed from the cluster; make a new one");
     const known = host.members().find(({ id }) => id === memberId);
@@ -115,20 +122,20 @@ export class Reception {
     }
     if (known !== undefined && !known.peerUrls.includes(asked.peerUrl)) return usedBy(known);
     const there = host.members().find(({ id, peerUrls }) => id !== memberId && peerUrls.includes(asked.peerUrl));
-    if (there !== undefined) {
-      return refused(
-        `the cluster has a member at ${asked.peerUrl} already: if its data is lost, remove it with ` +
-          `"quorate ctl member remove ${idText(there.id)}", and try again`,
-      );
+    if (there !== undefined && asked.wants === "certificate" && host.isConnected(there.id)) {
+      return {
+        kind: "later",
+        why: `the member at ${asked.peerUrl} still runs: stop it, or give this one another --address`,
+      };
     }
     try {
       switch (asked.wants) {
         case "certificate":
           return this.#certify(asked, known);
         case "place":
-          return await this.#place(asked.peerUrl, memberId, known);
+          return await this.#place(asked.peerUrl, memberId, known, there);
         case "vote":
-          return await this.#vote(memberId, known);
+          return await this.#vote(asked.peerUrl, replaces, known);
         default:
           return asked.wants satisfies never;
       }
@@ -139,28 +146,39 @@ export class Reception {
     }
   }
 
-  #certify({ peerUrl, publicKey = "" }: JoinRequest, known: Member | undefined): JoinAnswer {
+  #certify({ peerUrl, publicKey = "", nowMs }: JoinRequest, known: Member | undefined): JoinAnswer {
     const { authority, host, clock } = this.#options;
     if (known !== undefined && known.clientUrls.length > 0) {
+      return refused(`the member of this invitation has run and lost its data: ${BY_INVITATION}`);
+    }
+    if (nowMs !== undefined && Math.abs(nowMs - clock.wallMs()) > CLOCKS_APART_MS) {
+      const minutes = Math.round(Math.abs(nowMs - clock.wallMs()) / 60_000);
+      const theirs = new Date(clock.wallMs()).toISOString();
       return refused(
-        `the member of this invitation has run and lost its data: remove it with "quorate ctl member remove ${idText(known.id)}", ` +
-          "and make a new invitation",
+        `this machine's clock is ${minutes} minutes off the cluster's, which says ${theirs}: set the one that is wrong`,
       );
     }
     const certificate = authority.certify(createPublicKey(publicKey), parseUrl(peerUrl).host, clock);
     return { kind: "certificate", certificate, authority: authority.certificatePem, version: host.clusterVersion() };
   }
 
-  async #place(peerUrl: string, id: bigint, known: Member | undefined): Promise<JoinAnswer> {
+  async #place(peerUrl: string, id: bigint, known: Member | undefined, there: Member | undefined): Promise<JoinAnswer> {
     const { host, client } = this.#options;
     if (known === undefined) {
       const reached = await client.members([peerUrl], REACH_MS);
       if (reached.kind === "unreachable" && reached.isStranger !== true) {
         return refused(`the cluster cannot reach this machine at ${peerUrl}: ${reached.message}`);
       }
+      if (host.leader() === 0n) return { kind: "later", why: NO_MAJORITY };
+      if (there !== undefined) {
+        // The newcomer answers that it has not started. Any list of members is somebody else's.
+        if (reached.kind === "answered") return refused(`the cluster has a member at ${peerUrl} already, which runs`);
+        const waiting = await this.#reshape({ comes: [], goes: [idText(there.id)] });
+        if (waiting !== null) return waiting;
+      }
       const member = { id, peerUrls: [peerUrl], isLearner: true, name: "", clientUrls: [] };
       const error = await new Promise<ErrorKind | null>((resolve) => host.add(member, resolve));
-      if (error === "UnhealthyCluster") return { kind: "later", why: NOT_ALL_CONNECTED };
+      if (error === "UnhealthyCluster") return { kind: "later", why: NO_MAJORITY };
       if (error !== null && error !== "MemberExists") return { kind: "later", why: ERRORS[error].message };
       // Another machine may have used the invitation meanwhile.
       const added = host.members().find((each) => each.id === id);
@@ -170,14 +188,19 @@ export class Reception {
     return { kind: "place", clusterId: idText(host.clusterId), members: host.members().map(encodeMember) };
   }
 
-  async #vote(id: bigint, known: Member | undefined): Promise<JoinAnswer> {
-    const { host } = this.#options;
+  async #vote(peerUrl: string, replaces: bigint, known: Member | undefined): Promise<JoinAnswer> {
     if (known === undefined) return { kind: "later", why: "the member that was asked does not know this one yet" };
     if (!known.isLearner) return { kind: "vote" };
-    if (!host.isLeader()) return this.#elsewhere((member) => member.id === host.leader());
-    const error = await new Promise<ErrorKind | "NotLeader" | null>((resolve) => host.promote(id, resolve));
-    if (error === null) return { kind: "vote" };
-    return { kind: "later", why: error === "NotLeader" ? "another member leads now" : ERRORS[error].message };
+    const goes = replaces === 0n ? [] : [idText(replaces)];
+    return (await this.#reshape({ comes: [peerUrl], goes })) ?? { kind: "vote" };
+  }
+
+  /** Resolves with null when the change is made, or else with whom or when to ask again. */
+  async #reshape(change: Change): Promise<JoinAnswer | null> {
+    const { host } = this.#options;
+    const outcome = await new Promise<Reshaped>((resolve) => host.reshape(change, resolve));
+    if (outcome.kind === "not leader") return this.#elsewhere((member) => member.id === host.leader());
+    return outcome.kind === "done" ? null : { kind: "later", why: outcome.why };
   }
 
   #elsewhere(isWanted: (member: Member) => boolean): JoinAnswer {
@@ -185,11 +208,6 @@ export class Reception {
     const peers = members.flatMap(({ peerUrls }) => peerUrls.map(peerOf));
     return peers.length === 0 ? { kind: "later", why: "no member leads at the moment" } : { kind: "elsewhere", peers };
   }
-}
-
-/** `host:port` of a URL. */
-export function peerOf(url: string): string {
-  return url.replace(/^[a-z]+:\/\//, "");
 }
 
 function refused(why: string): JoinAnswer {
@@ -205,7 +223,7 @@ const WANTS: readonly unknown[] = ["certificate", "place", "vote"];
 /** Null if the text is no request. */
 function joinRequestIn(text: string): JoinRequest | null {
   try {
-    const { code, peerUrl, wants, publicKey } = JSON.parse(text) as Record<string, unknown>;
+    const { code, peerUrl, wants, publicKey, nowMs } = JSON.parse(text) as Record<string, unknown>;
     const isWhole = typeof code === "string" && typeof peerUrl === "string" && WANTS.includes(wants);
     if (!isWhole || (publicKey !== undefined && typeof publicKey !== "string")) return null;
     return {
@@ -213,6 +231,7 @@ function joinRequestIn(text: string): JoinRequest | null {
       peerUrl: parseUrl(peerUrl).text,
       wants: wants as JoinRequest["wants"],
       ...(publicKey === undefined ? {} : { publicKey }),
+      ...(typeof nowMs === "number" ? { nowMs } : {}),
     };
   } catch {
     return null;

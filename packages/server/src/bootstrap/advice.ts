@@ -6,6 +6,10 @@
 import { idText, type Member } from "@quorate/membership";
 import type { ClusterMember } from "../config/bootstrap.ts";
 
+/** The way into a cluster with an authority of its own, whatever has happened to a machine. */
+export const BY_INVITATION =
+  'run "quorate cluster invite" on the machine of another member, and start this one with the --join that it prints';
+
 /** For `own`, which has run as `memberId` and has lost its data, or all but an empty log: how to replace it. */
 export function replaceAdvice(
   own: ClusterMember,
@@ -50,7 +54,11 @@ export function addAdvice(own: ClusterMember, members: readonly Member[]): strin
  * For `own`, which was removed; `others` are left: how to let it in again. Its data is of no more use if its own log has the removal,
  * which a majority has committed. Others say the same after --force-new-cluster, and then the newest writes may be here alone.
  */
-export function returnAdvice(own: ClusterMember, others: readonly Member[], toldBy: "its log" | "others"): string {
+export function returnAdvice(
+  own: ClusterMember & { readonly isInvited?: boolean },
+  others: readonly Member[],
+  toldBy: "its log" | "others",
+): string {
   const [end, clear] =
     toldBy === "its log"
       ? ["this member was removed from its cluster, so it ends", "remove its data directory"]
@@ -59,6 +67,7 @@ export function returnAdvice(own: ClusterMember, others: readonly Member[], told
             "--force-new-cluster, this one may have writes that they lack, so keep its data directory",
           "move its data directory away",
         ];
+  if (own.isInvited === true) return `${end}; to let it in again, ${BY_INVITATION}`;
   return (
     `${end}; to let it in again, ${clear}, run: ${addCommand(own, others, false)}; then start it with ` +
     `--initial-cluster-state=existing${tlsNote(others)}`

@@ -8,6 +8,7 @@
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { connect } from "node:net";
+import type { SelfReport } from "@quorate/health";
 import type { Survivor } from "@quorate/member";
 import { type Member, type Membership, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/world";
@@ -63,24 +64,36 @@ export async function findSurvivors(
 ): Promise<readonly Survivor[]> {
   for (let round = 1; ; round++) {
     const strangers = around.callers.members.filter(({ id }) => others.every((each) => each.id !== id));
-    const found = await Promise.all([...others, ...strangers].map((member) => survivorOf(member, clusterId, around)));
-    const survivors = found.filter((each) => each !== null);
+    const found = await Promise.all([...others, ...strangers].map((member) => lookFor(member, clusterId, around)));
+    const survivors = found
+      .filter((each) => each !== null)
+      .map(({ member, url, report }) => ({ member, url, revision: report?.revision ?? null }));
     if (survivors.length > 0 || round === (around.rounds ?? ROUNDS)) return survivors;
     await sleep(around.timers, PAUSE_MS);
   }
 }
 
-async function survivorOf(
+/** A member that runs. */
+export interface Sighting {
+  readonly member: Member;
+  /** Where it was found. */
+  readonly url: string;
+  /** Null if it does not tell. */
+  readonly report: SelfReport | null;
+}
+
+/** Looks once. Null if the member does not run. */
+export async function lookFor(
   member: Member,
   clusterId: bigint,
-  { client, timers, ownUrls }: Surroundings,
-): Promise<Survivor | null> {
+  { client, timers, ownUrls }: Pick<Surroundings, "client" | "timers" | "ownUrls">,
+): Promise<Sighting | null> {
   for (const url of member.peerUrls) {
     if (ownUrls.includes(url) || !(await isListening(url, timers))) continue;
     const answer = await client.members([url], ANSWER_MS);
     if (answer.kind === "answered" ? answer.clusterId !== clusterId : answer.isStranger) continue;
     const outcome = await client.report({ id: member.id, peerUrls: [url] }, clusterId, ANSWER_MS);
-    return { member, url, revision: outcome.kind === "reported" ? (outcome.report.revision ?? null) : null };
+    return { member, url, report: outcome.kind === "reported" ? outcome.report : null };
   }
   return null;
 }

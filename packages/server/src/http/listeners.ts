@@ -151,12 +151,7 @@ export class Listeners {
     for (const { traffic, listener } of this.#all) if (traffic !== "peer") listener.stop();
   }
 
-  /** Closes every connection. */
-  destroyAll(): void {
-    for (const { listener } of this.#all) listener.destroyAll();
-  }
-
-  /** Closes ports and connections at once, after a start that was refused. */
+  /** Closes all ports and connections at once. */
   abandon(): void {
     for (const { listener } of this.#all) {
       listener.stop();

@@ -85,8 +85,7 @@ export async function restoreSnapshot(options: RestoreOptions, log: Log): Promis
   try {
     log.info("restoring snapshot", fields);
     checkDigest(options);
-    await buildDatabase(`${made.directory}/member/db`, options, bootstrap, log);
-    await buildLog(made.walDirectory, bootstrap, world);
+    await buildMember(`${made.directory}/member`, made.walDirectory, options, bootstrap, world);
     made.putInPlace();
   } catch (error) {
     made.discard();
@@ -148,20 +147,37 @@ async function withFileAsync<Result>(operation: string, path: string, action: ()
   }
 }
 
-/** Makes the database from the snapshot, with the members, indexes and configuration of the new cluster. */
-async function buildDatabase(
-  directory: string,
-  { snapshotPath, bumpRevision }: RestoreOptions,
+/** What the members of a new cluster begin with. */
+interface Contents extends Pick<RestoreOptions, "snapshotPath" | "bumpRevision"> {
+  /** Ids that no member may have. Default: none. */
+  readonly removedIds?: readonly bigint[];
+  /** More rows for the small tables. Default: none. */
+  readonly rows?: readonly TableChange[];
+}
+
+/**
+ * Makes the database from the snapshot, with the members, indexes and configuration of the new cluster, and its log. Both directories
+ * must exist.
+ */
+export async function buildMember(
+  memberDirectory: string,
+  walDirectory: string,
+  { snapshotPath, bumpRevision, removedIds = [], rows = [] }: Contents,
   bootstrap: Bootstrap,
-  log: Log,
+  world: World,
 ): Promise<void> {
-  const storage = await databaseFromSnapshot(snapshotPath, directory);
+  const storage = await databaseFromSnapshot(snapshotPath, `${memberDirectory}/db`);
   try {
-    if (bumpRevision > 0) await raiseRevision(storage, bumpRevision, log);
+    if (bumpRevision > 0) await raiseRevision(storage, bumpRevision, world.log);
     await commitRows(storage, newClusterChanges(storage, bootstrap));
+    const removals = [...new Set(removedIds)].map(
+      (id): TableChange => ({ table: "members_removed", key: Buffer.from(idText(id)), value: Buffer.from("removed") }),
+    );
+    if (removals.length + rows.length > 0) await commitRows(storage, [...removals, ...rows]);
   } finally {
     await closeDatabase(storage);
   }
+  await buildLog(walDirectory, bootstrap, world);
 }
 
 /** Writes an empty record at the raised revision, and schedules a compaction up to it, which the first start carries out. */

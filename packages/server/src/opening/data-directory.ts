@@ -10,6 +10,8 @@
  *     index                  checkpoint of the key index, a cache
  *     owner                  the id of the member whose database this is
  *     forced                 the last start had --force-new-cluster, which works once
+ *     roster.json            who the members are, a cache (recovery/roster.ts)
+ *   <data-dir>/aside/        members that were here before; recovery/directories.ts has this and what a rescue leaves
  *
  * For a new member the log is made first, in one atomic step and with the member's identity, and then the database. A directory
  * belongs to a member as soon as it has a log. At a restart the log says which member this is, and the database which entries it
@@ -44,6 +46,13 @@ import { holdDatabase, LmdbDatabases } from "./lmdb-databases.ts";
 export interface OpenedMember {
   readonly parts: MemberParts;
   readonly locks: readonly DirectoryLock[];
+}
+
+const DAMAGE: readonly unknown[] = ["WalCorrupt", "WalSnapshotMissing", "StorageDamaged", "RecordCorrupt"];
+
+/** Whether {@link openDataDirectory} has failed because files are damaged, rather than misplaced, in use or of another version. */
+export function isDamage(error: unknown): error is Error {
+  return error instanceof Error && DAMAGE.includes((error as { kind?: unknown }).kind);
 }
 
 /** The directory for snapshot files while they are received or sent. */

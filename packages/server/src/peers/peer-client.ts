@@ -38,6 +38,21 @@ import type { FollowedRequests } from "./peer-observer.ts";
 /** A voter of a cluster with an authority of its own asks another one for the authority's key here. */
 export const KEY_PATH = "/members/authority";
 
+/** A member of such a cluster is told here to renew its certificate. */
+export const RENEW_PATH = "/members/renew";
+/** A member asks here whether another cluster has taken the place of its own (recovery/lineage.ts). */
+export const LINEAGE_PATH = "/members/lineage";
+
+/** The answer to that. Ids are hexadecimal. */
+export interface Supersession {
+  readonly clusterId: string;
+  readonly by: "rescue" | "restore";
+  /** Milliseconds since 1970. */
+  readonly atMs: number;
+  /** The id by which the new cluster expects the member that asks; null: it goes on without it. */
+  readonly memberId: string | null;
+}
+
 export type MembersOutcome =
   | { readonly kind: "answered"; readonly clusterId: bigint; readonly members: readonly Member[] }
   | Unreachable;
@@ -141,6 +156,31 @@ export class PeerClient {
     return this.#ask(urls, { method: "GET", path: KEY_PATH, limitMs }, ({ status, body }) =>
       status === 200 ? { kind: "answered", keyPem: body.toString("latin1") } : null,
     );
+  }
+
+  /** Has a member of a cluster with an authority of its own renew its certificate now. */
+  renew(urls: readonly string[], limitMs: number): Promise<{ readonly kind: "renewed" } | Unreachable> {
+    return this.#ask(urls, { method: "POST", path: RENEW_PATH, limitMs }, ({ status }) =>
+      status === 200 ? ({ kind: "renewed" } as const) : null,
+    );
+  }
+
+  /** Answered only by a member of a cluster that has taken the place of `clusterId`. */
+  supersession(
+    urls: readonly string[],
+    clusterId: bigint,
+    memberId: bigint,
+    limitMs: number,
+  ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | Unreachable> {
+    const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId) };
+    const ask: Ask = { method: "GET", path: LINEAGE_PATH, headers, limitMs, limitBytes: REPORT_BYTES };
+    return this.#ask(urls, ask, ({ status, body }) => {
+      const said = status === 200 ? objectIn(body) : null;
+      const isId = (text: unknown): boolean => typeof text === "string" && idOf(text) !== null;
+      if (said === null || !isId(said.clusterId) || !(said.memberId === null || isId(said.memberId))) return null;
+      if (Number.isNaN(new Date(said.atMs as number).getTime())) return null;
+      return { kind: "answered", news: said as unknown as Supersession } as const;
+    });
   }
 
   /** How a member is. One that makes no reports is asked for its version instead. */

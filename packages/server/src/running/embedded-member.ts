@@ -16,14 +16,14 @@ import { openOutputs } from "../log/outputs.ts";
 import { ZapLog } from "../log/zap-log.ts";
 import { MachineClock } from "../world/clock.ts";
 import { endOnUncaught } from "./last-resort.ts";
+import type { LastingServer } from "./lasting-server.ts";
 import { type Failure, failureOf, type MemberReport, type MemberThreadData } from "./member-thread.ts";
-import type { RunningServer } from "./running-server.ts";
 
 class EmbeddedMember {
   readonly #order: MemberThreadData;
   readonly #report: (report: MemberReport) => void;
   /** null until the member is open. */
-  #server: RunningServer | null = null;
+  #server: LastingServer | null = null;
   #phase: "starting" | "serving" | "stopping" = "starting";
 
   constructor(order: MemberThreadData, report: (report: MemberReport) => void) {
@@ -59,8 +59,8 @@ class EmbeddedMember {
 
   async #serve(config: Config, log: ZapLog): Promise<void> {
     // Loaded here, so that a missing native part is a reason like any other.
-    const { RunningServer } = await import("./running-server.ts");
-    const server = await RunningServer.open(config, log);
+    const { LastingServer } = await import("./lasting-server.ts");
+    const server = await LastingServer.open(config, log);
     this.#server = server;
     server.onFailure = (error) => {
       // serve() rejects with the same error, and the start is refused.
@@ -68,17 +68,21 @@ class EmbeddedMember {
       log.fatal("server failed", { error });
       this.#fail(failureOf(`the member ${config.name} cannot go on: ${error.message}`, error));
     };
-    server.onRemoved = () => {
-      const reason = server.isRemoved
-        ? `the member ${config.name} was removed from its cluster, and its data directory is of no more use`
-        : `the member ${config.name} was removed from its cluster, as other members say; if one of them was started with ` +
-          "--force-new-cluster, keep this one's data directory: it may have writes that they lack";
+    const end = (reason: string): void => {
       log.warn(reason);
       this.#stop(() => this.#fail(failureOf(reason, new Error(reason))));
     };
+    server.onSuperseded = (text) => end(`the member ${config.name} ends: ${text}`);
+    server.onRemoved = () => {
+      const reason = server.current.isRemoved
+        ? `the member ${config.name} was removed from its cluster, and its data directory is of no more use`
+        : `the member ${config.name} was removed from its cluster, as other members say; if one of them was started with ` +
+          "--force-new-cluster, keep this one's data directory: it may have writes that they lack";
+      end(reason);
+    };
     if (!(await server.serve()) || this.#phase !== "starting") return;
     this.#phase = "serving";
-    const { clientUrls, peerUrls } = server;
+    const { advertiseClientUrls: clientUrls, advertisePeerUrls: peerUrls } = server.current.config;
     this.#report({ kind: "serving", clientUrls, peerUrls });
   }
 

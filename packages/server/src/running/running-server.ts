@@ -49,9 +49,11 @@ import type { ZapLog } from "../log/zap-log.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
 import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } from "../opening/data-directory.ts";
 import { withKeepableQuota } from "../opening/lmdb-databases.ts";
-import { askHashOf, askVersionsOf, KEY_PATH, leaderLinkOf, PeerClient } from "../peers/peer-client.ts";
+import { askHashOf, askVersionsOf, leaderLinkOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-observer.ts";
 import { PeerTransport } from "../peers/transport.ts";
+import { answerSuperseded } from "../recovery/lineage.ts";
+import { RecoveryWatch, type Replacement } from "../recovery/watch.ts";
 import { Credentials, expiriesOf, logTls } from "../tls/credentials.ts";
 import { ensureSelfSigned } from "../tls/self-signed.ts";
 import type { Tracing } from "../tracing/tracing.ts";
@@ -106,11 +108,14 @@ export class RunningServer {
   onFailure: (error: Error) => void = () => {};
   /** Called when the member was removed from the cluster; the process should end. */
   onRemoved: () => void = () => {};
+  /** Called once when a rescue or a restore has made this member obsolete; it should be stopped. */
+  onReplaced: (replacement: Replacement) => void = () => {};
   /** Called every now and then while the start waits, with a line for people that says for what. */
   onWaiting: (text: string) => void = () => {};
   readonly #opened: Opened;
   readonly #intervals: Intervals;
-  /** The member was removed or is being stopped: a start under way ends, and no client is served. */
+  readonly #watch: RecoveryWatch;
+  /** The member was removed or replaced, or is being stopped: a start under way ends, and no client is served. */
   #isEnding = false;
   /** Settles when the member is ready, is ending, or has failed. */
   readonly #ready: Promise<void>;
@@ -204,7 +209,7 @@ export class RunningServer {
         {
           ready: () => server.#becameReady(),
           failed: (error) => server.#failed(error),
-          removed: () => server.#removed(),
+          removed: () => void server.#removed(),
           flush: () => rpc.flush(),
           resting: observers.resting ?? (() => {}),
         },
@@ -257,9 +262,8 @@ export class RunningServer {
       metrics.watch(member, { rpc, doors: Object.values(doors), features: config.features });
       const peers = (...[request, response]: Parameters<PeerTransport["handle"]>): void => {
         assert(transport !== null, "a member has its transport before its peer port opens");
-        if (duties !== null && request.url === KEY_PATH)
-          duties.answerKey(request, response, member.state.membership.voters());
-        else transport.handle(request, response);
+        if (answerSuperseded(member, request, response) || duties?.answer(member, request, response)) return;
+        transport.handle(request, response);
       };
       const handlers = trafficHandlers(config, { rpc, endpoints, web, peers }, idText(clusterId));
 
@@ -290,20 +294,26 @@ export class RunningServer {
   private constructor(opened: Opened) {
     this.#opened = opened;
     this.#intervals = new Intervals(opened.world.timers);
+    this.#watch = new RecoveryWatch({
+      member: opened.member,
+      client: opened.client,
+      dataDirectory: opened.config.dataDirectory,
+      log: opened.log.for("recovery"),
+      replaced: (replacement) => this.#end(() => this.onReplaced(replacement)),
+    });
     this.#ready = new Promise((resolve, reject) => {
       this.#becameReady = resolve;
       this.#failedStart = reject;
     });
   }
 
-  /** The URLs that clients are told to use. */
-  get clientUrls(): readonly string[] {
-    return this.#opened.config.advertiseClientUrls;
+  /** With the ports that the system has chosen. */
+  get config(): Config {
+    return this.#opened.config;
   }
 
-  /** The URLs that other members are told to use. */
-  get peerUrls(): readonly string[] {
-    return this.#opened.config.advertisePeerUrls;
+  get world(): World {
+    return this.#opened.world;
   }
 
   /** The other members of the cluster, as far as this one knows. */
@@ -343,9 +353,13 @@ export class RunningServer {
     // The other members are needed to become ready at all; clients come afterwards.
     listeners.openToPeers(handlers);
     corruption.start();
+    this.#watch.start(this.#intervals);
     const waiting = new StartWait(member, world.timers, log, (text) => this.onWaiting(text));
     await Promise.all([this.#ready, this.#warmUp()]).finally(() => waiting.end());
+    // Members that return after a rescue may have elected a leader among themselves. No client must find them.
+    if (!this.#isEnding) await this.#watch.askOthers();
     if (this.#isEnding) return false;
+    this.#watch.keepRoster();
     listeners.openToClients(handlers);
     if (duties !== null) {
       const reception = duties.reception(member, client);
@@ -385,10 +399,20 @@ export class RunningServer {
     this.onFailure(error);
   }
 
-  #removed(): void {
+  async #removed(): Promise<void> {
+    // A cluster that has taken the place of this member's says "removed", too, and may expect it under another id.
+    if (!this.isRemoved) await this.#watch.askOthers();
+    this.#end(() => {
+      if (this.isRemoved) this.#opened.duties?.removed();
+      this.onRemoved();
+    });
+  }
+
+  #end(tell: () => void): void {
+    if (this.#isEnding) return;
     this.#isEnding = true;
     this.#becameReady();
-    this.onRemoved();
+    tell();
   }
 
   /** Resolves when everything acknowledged is where the next start finds it. A start under way ends. */
@@ -403,7 +427,7 @@ export class RunningServer {
       new Promise<void>((resolve) => rpc.drain(DRAIN_MS, resolve)),
       new Promise<void>((resolve) => member.prepareStop(HAND_OVER_MS, resolve)),
     ]);
-    listeners.destroyAll();
+    listeners.abandon();
     passwords.stop();
     await tracing?.stop();
     await new Promise<void>((resolve, reject) => {

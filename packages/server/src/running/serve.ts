@@ -22,8 +22,8 @@ import { workAlone } from "../world/main-thread.ts";
 import { releaseMemory } from "../world/memory.ts";
 import { ServiceManager } from "../world/service-manager.ts";
 import { endOnUncaught } from "./last-resort.ts";
+import type { LastingServer } from "./lasting-server.ts";
 import type { ServerObservers } from "./observers.ts";
-import type { RunningServer } from "./running-server.ts";
 
 /**
  * Runs a member until the process should end. Resolves with the exit code; never resolves if a signal ends the process.
@@ -86,11 +86,11 @@ async function run(config: Config, args: readonly string[], log: ZapLog, observe
   process.on("exit", () => awaitUninterrupted(guard));
   limitExposure(log.for("main"));
   const manager = await ServiceManager.find(process.env, new MachineTimers(), log.for("main"));
-  let server: RunningServer;
+  let server: LastingServer;
   try {
     // Loaded here, so that a missing native part is a reason like any other.
-    const { RunningServer } = await import("./running-server.ts");
-    server = await RunningServer.open(config, log, { resting: releaseMemory, ...observers });
+    const { LastingServer } = await import("./lasting-server.ts");
+    server = await LastingServer.open(config, log, { resting: releaseMemory, ...observers });
   } catch (error) {
     if (error instanceof BrokenInvariant) throw error;
     const { logRefusal } = await import("./start-refusal.ts");
@@ -138,13 +138,13 @@ interface LifetimeOptions {
 class Lifetime {
   /** Resolves with the exit code; never resolves if a signal ends the process. */
   readonly ended: Promise<number>;
-  readonly #server: RunningServer;
+  readonly #server: LastingServer;
   readonly #options: LifetimeOptions;
   #end: (code: number) => void = () => {};
   #phase: "starting" | "serving" | "stopping" = "starting";
 
   /** Begins to serve. */
-  constructor(server: RunningServer, options: LifetimeOptions) {
+  constructor(server: LastingServer, options: LifetimeOptions) {
     this.#server = server;
     this.#options = options;
     this.ended = new Promise((resolve) => {
@@ -154,6 +154,11 @@ class Lifetime {
     for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => this.#signalled(signal));
     server.onWaiting = (text) => manager.status(text);
     server.onRemoved = () => this.#removed();
+    server.onSuperseded = (text) => {
+      if (this.#phase === "stopping") return;
+      log.warn(`this member ends: ${text}`);
+      this.#stop(() => this.#end(0));
+    };
     server.onFailure = (error) => {
       // serve() rejects with the same error, and the start is refused.
       if (this.#phase === "starting") return;
@@ -192,9 +197,10 @@ class Lifetime {
     if (this.#phase === "stopping") return;
     const { config, log } = this.#options;
     log.warn("server error", { error: "the member has been permanently removed from the cluster" });
-    const { peerUrls, otherMembers, isRemoved } = this.#server;
+    const { otherMembers, isRemoved, config: bound } = this.#server.current;
     if (isRemoved) log.warn("data-dir used by this member must be removed", { "data-dir": config.dataDirectory });
-    log.warn(returnAdvice({ name: config.name, peerUrls }, otherMembers, isRemoved ? "its log" : "others"));
+    const own = { name: config.name, peerUrls: bound.advertisePeerUrls, isInvited: config.authority !== null };
+    log.warn(returnAdvice(own, otherMembers, isRemoved ? "its log" : "others"));
     this.#stop(() => this.#end(0));
   }
 

@@ -1,0 +1,46 @@
+/** What the commands that change a cluster have in common: each shows its plan first, and asks before it begins. */
+import { type OptionTable, type OptionValues, UsageError } from "./usage.ts";
+
+export const CONSENT_OPTIONS: OptionTable = {
+  "dry-run": { type: "boolean", help: "Show the plan, and do nothing." },
+  yes: { type: "boolean", short: "y", help: "Do not ask." },
+};
+
+/** The command does not do what was asked, or not all of it. The message is printed, and the process exits with 1. */
+export class Refusal extends Error {
+  readonly kind = "Refusal";
+}
+
+export function say(text: string): void {
+  process.stdout.write(`${text}\n`);
+}
+
+/** Lines of a plan, numbered. */
+export function stepsText(steps: readonly string[]): string {
+  return steps.map((step, i) => `  ${i + 1}. ${step}`).join("\n");
+}
+
+/**
+ * Call when the plan has been shown. Resolves with false for --dry-run. Rejects with {@link Refusal} if the answer is no, and with
+ * {@link UsageError} if there is neither --yes nor a terminal to ask at.
+ */
+export async function isToBeDone(values: OptionValues): Promise<boolean> {
+  if (values["dry-run"] === true) return false;
+  if (values.yes === true) return true;
+  if (process.stdin.isTTY !== true) throw new UsageError("there is no terminal to ask at: --yes goes on without");
+  // Only here: completing a command in a shell loads this file, too.
+  const { createInterface } = await import("node:readline/promises");
+  const terminal = createInterface({ input: process.stdin, output: process.stdout });
+  try {
+    const closed = new Promise<string>((resolve) => terminal.once("close", () => resolve("")));
+    const answer = await Promise.race([terminal.question("Go on? [y/N] ").catch(() => ""), closed]);
+    if (!/^y(es)?$/i.test(answer.trim())) throw new Refusal("nothing was changed");
+    return true;
+  } finally {
+    terminal.close();
+  }
+}
+
+export function pause(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}

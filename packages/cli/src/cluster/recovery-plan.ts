@@ -1,0 +1,68 @@
+/** Decides which copy a rescue goes on with, and says what could be missing. Asks nobody; the result depends on the arguments alone. */
+import { nameOf } from "@quorate/health";
+import { idText, type Member } from "@quorate/membership";
+import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
+import { Refusal } from "./consent.ts";
+
+/**
+ * The best first, by raft's own rule: the later term of the last entry, then the longer log. The revision would mislead, because a
+ * deposed leader's log may be long with writes that nobody acknowledged. Throws {@link Refusal} for a copy of another cluster than `own`.
+ */
+export function ranked(copies: readonly Copy[], own: Copy): Copy[] {
+  const stranger = copies.find(({ roster, memberIds }) =>
+    roster !== null && own.roster !== null
+      ? roster.clusterId !== own.roster.clusterId
+      : !memberIds.some((id) => own.memberIds.includes(id)),
+  );
+  if (stranger !== undefined) {
+    throw new Refusal(`${stranger.path} is of another cluster than ${own.path}; "cluster restore" takes any copy`);
+  }
+  return [...copies].sort((a, b) => compare(b.lastEntry, a.lastEntry) || b.writtenMs - a.writtenMs);
+}
+
+function compare(a: Copy["lastEntry"], b: Copy["lastEntry"]): number {
+  return a.term - b.term || a.index - b.index;
+}
+
+/** Throws {@link Refusal} if a member that runs has, or may have, more than `best`. */
+export function refuseBetter(running: readonly Sighting[], best: Copy): void {
+  for (const { member, url, report } of running) {
+    const name = `${memberName(member)} at ${url}`;
+    if (report?.lastEntry === undefined)
+      throw new Refusal(`${name} runs, and does not tell how far its data goes: ${MUTE}`);
+    if (report.leader !== null) {
+      throw new Refusal(`${name} still follows a leader: if the others have failed just now, try again in a moment`);
+    }
+    if (compare(report.lastEntry, best.lastEntry) > 0) {
+      throw new Refusal(`${name} runs, and has newer data than ${best.path}: run this command on its machine`);
+    }
+  }
+}
+
+export const MUTE: string =
+  "stop it, and give a copy of its data directory. If it is a member of this release with certificates of your own, " +
+  "--cacert, --cert and --key with those of a member let it tell";
+
+/** `seenIds`: the members whose logs are known, from a copy or because they run. */
+export function missingText({ members }: Roster, seenIds: readonly bigint[], best: Copy): string {
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  const unseen = voters.filter(({ id }) => !seenIds.includes(id));
+  if (2 * unseen.length <= voters.length) {
+    return "Every majority includes a member whose data was read, so no acknowledged write is missing, unless a copy is an old one.";
+  }
+  return (
+    `What ${unseen.map(memberName).join(" and ")} acknowledged without the others after revision ${best.revision} could be ` +
+    "missing. If a disk of theirs can be read, give a copy of its data directory."
+  );
+}
+
+export function copyText({ path, roster, revision, writtenMs, lastEntry }: Copy): string {
+  const member = roster?.members.find(({ id }) => id === roster.memberId);
+  const what = roster === null ? "a snapshot" : member === undefined ? "a member that was removed" : memberName(member);
+  const written = `${new Date(writtenMs).toISOString().slice(0, 19).replace("T", " ")} UTC`;
+  return `${path} (${what}): up to revision ${revision}, last written ${written}, entry ${lastEntry.index} of term ${lastEntry.term}`;
+}
+
+export function memberName({ id, name }: Pick<Member, "id" | "name">): string {
+  return nameOf({ id: idText(id), name });
+}

@@ -1,0 +1,151 @@
+/** `quorate cluster replace` and `resize`: read what is wished, and say what has to be run on the new machines. reshaping.ts does the rest. */
+import { isIP } from "node:net";
+import { type Change, placeOf } from "@quorate/health";
+import { parseUrl } from "@quorate/membership";
+import { invite, isOfAuthority } from "@quorate/server/authority";
+import { ACCESS_OPTIONS, accessOf, authorityFileOf } from "./access.ts";
+import { CONSENT_OPTIONS, Refusal, say } from "./consent.ts";
+import { durationText, lifetimeOf } from "./invite-command.ts";
+import { directoryHere, HERE_OPTIONS } from "./member-here.ts";
+import { ownCommand, shellWord } from "./own-command.ts";
+import { type Arrivals, Reshaping, seatsIn } from "./reshaping.ts";
+import type { SurveyReport } from "./survey.ts";
+import { type OptionTable, type OptionValues, optionsText, readOptionsAndNames, textOf, UsageError } from "./usage.ts";
+import { hostOf, replacing, resizing } from "./wishes.ts";
+
+export const RESIZE_OPTIONS: OptionTable = {
+  wait: { type: "string", value: "1h", help: "How long a new member may take to be started and to catch up." },
+  ...CONSENT_OPTIONS,
+  "data-dir": HERE_OPTIONS["data-dir"]!,
+  ...ACCESS_OPTIONS,
+  help: { type: "boolean", short: "h" },
+};
+
+export const REPLACE_OPTIONS: OptionTable = {
+  with: { type: "string", value: "ADDRESS", help: "The new machine. Default: the same one, with a new disk." },
+  ...RESIZE_OPTIONS,
+};
+
+const EXIT_CODES = `It prints what to run on each new machine, and waits for that. After Ctrl-C, call it again.
+
+Exit codes: 0 the members are as wished; 1 they are not, and it says what was done; 2 arguments that make no sense.
+`;
+
+const REPLACE_HELP = `Usage:
+
+  quorate cluster replace MEMBER [--with ADDRESS] [flags]
+    Replace a member whose machine or disk is gone. MEMBER is its name, address or id. Its successor comes as a learner; when
+    that has caught up, MEMBER is removed and the successor gets its vote.
+
+Flags:
+${optionsText(REPLACE_OPTIONS)}
+${EXIT_CODES}`;
+
+const RESIZE_HELP = `Usage:
+
+  quorate cluster resize ADDRESS... [flags]
+    Go from the members that are to those that are named, one safe step after another. Members that are not named are removed.
+
+Flags:
+${optionsText(RESIZE_OPTIONS)}
+${EXIT_CODES}`;
+
+/** Both resolve with the exit code, and reject with {@link UsageError} or {@link Refusal}. */
+export async function replaceCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, REPLACE_OPTIONS);
+  if (values.help === true) return help(REPLACE_HELP);
+  const [name] = names;
+  if (name === undefined || names.length > 1) throw new UsageError("name one member; --with names its successor");
+  if (values.with === "") throw new UsageError("--with has no value");
+  return run(values, (report) => {
+    const corrupt = report.alarms.filter(({ type }) => type === "CORRUPT").map(({ memberId }) => memberId);
+    return replacing(seatsIn(report), name, textOf(values, "with"), corrupt);
+  });
+}
+
+export async function resizeCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, RESIZE_OPTIONS);
+  if (values.help === true) return help(RESIZE_HELP);
+  if (names.length === 0) throw new UsageError("name all members that the cluster should have");
+  return run(values, (report) => resizing(seatsIn(report), names));
+}
+
+function help(text: string): number {
+  process.stdout.write(text);
+  return 0;
+}
+
+async function run(values: OptionValues, wishOf: (report: SurveyReport) => Change): Promise<number> {
+  const waitMs = lifetimeOf(values, "wait");
+  const reshaping = new Reshaping(await accessOf(values));
+  const report = await reshaping.look();
+  const change = wishOf(report);
+  const authorityFile = authorityFileOf(values);
+  const isInvited =
+    authorityFile !== null &&
+    isOfAuthority(authorityFile) &&
+    report.members.every(({ peerUrls }) => peerUrls[0]!.startsWith("https:"));
+  const arrivals = isInvited ? byInvitation(change, report, values, waitMs) : byFlags(report);
+  await reshaping.make(change, report, arrivals, values, waitMs);
+  return 0;
+}
+
+/** Throws {@link Refusal} if machines are to come, and this one cannot invite them. */
+function byInvitation(
+  { comes, goes }: Change,
+  { members }: SurveyReport,
+  values: OptionValues,
+  waitMs: number,
+): Arrivals {
+  const staying = members.filter(({ id }) => !goes.includes(id));
+  const missing = comes.filter((url) => !staying.some(({ peerUrls }) => peerUrls.includes(url)));
+  const well = members
+    .filter(({ isLearner, kind }) => !isLearner && kind === "reported")
+    .flatMap(({ peerUrls }) => peerUrls);
+  // Each finishes its own replacement, also if this command is not there any more.
+  const down = members.filter(({ id, kind }) => goes.includes(id) && kind !== "reported");
+  const lines = missing.map((peerUrl, i) => {
+    const { host, port } = parseUrl(peerUrl);
+    if (isIP(host) === 0)
+      throw new UsageError(`${placeOf(peerUrl)} is no member, and a new one is named by its IP address`);
+    const ports = port === 2380 ? "" : ` --listen-peer-urls ${peerUrl} --initial-advertise-peer-urls ${peerUrl}`;
+    try {
+      const code = invite(directoryHere(values), well, Date.now() + waitMs, BigInt(`0x${down[i]?.id ?? 0}`));
+      return `On ${host}, within ${durationText(waitMs)}:  ${ownCommand()} serve --address ${host}${ports} --join ${code}`;
+    } catch (error) {
+      throw new Refusal(`new members are invited on the machine of a voter: ${(error as Error).message}`, {
+        cause: error,
+      });
+    }
+  });
+  return { areInvited: true, expect: () => lines.forEach(say) };
+}
+
+/** `before`: the members before the change, of which one may give its name and client URLs to its successor. */
+function byFlags(before: SurveyReport): Arrivals {
+  const start = (peerUrl: string, { members }: SurveyReport): void => {
+    const { host, port } = parseUrl(peerUrl);
+    const predecessor = before.members.find(({ name, peerUrls }) => name !== "" && peerUrls.includes(peerUrl));
+    const name = predecessor?.name ?? placeOf(peerUrl).replaceAll(":", "-").replace(/[[\]]/g, "");
+    const isTls = members.some(({ clientUrls }) => clientUrls.some((url) => url.startsWith("https:")));
+    const clientUrl =
+      predecessor?.clientUrls[0] ?? peerUrl.replace(/^[a-z]+/, isTls ? "https" : "http").replace(/\d+$/, `${port - 1}`);
+    // Members listen at addresses, not at names.
+    const listened = (url: string): string => (isIP(hostOf(url)) === 0 ? url.replace(hostOf(url), "0.0.0.0") : url);
+    const cluster = members.flatMap((each) =>
+      each.peerUrls.map((url) => `${url === peerUrl ? name : each.name || each.id}=${url}`),
+    );
+    const flags = [
+      ["--name", name],
+      ["--initial-cluster-state", "existing"],
+      ["--initial-cluster", cluster.join()],
+      ["--listen-peer-urls", listened(peerUrl)],
+      ["--initial-advertise-peer-urls", peerUrl],
+      ["--listen-client-urls", listened(clientUrl)],
+      ["--advertise-client-urls", clientUrl],
+    ];
+    const more = isTls || peerUrl.startsWith("https:") ? ", with the flags for certificates that the others have" : "";
+    say(`On ${host}${more}:  ${ownCommand()} serve ${flags.flat().map(shellWord).join(" ")}`);
+  };
+  return { areInvited: false, start };
+}

@@ -1,0 +1,114 @@
+/**
+ * A member whose data is of no more use gets it from the others. It never takes its old place: it may have forgotten a vote, or an entry
+ * that it has confirmed. Its files are kept aside (directories.ts), and it joins as a new member at the same address.
+ *
+ *   what is wrong           with --address or --join                          with etcd's flags
+ *   damaged files           invites itself, if most of the others are well    ┐ once the cluster awaits a new member
+ *   superseded, removed     takes the new invitation of --join                ┘ at its address: `cluster replace`
+ */
+
+import { hasMajority } from "@quorate/health";
+import { BootstrapError, type World } from "@quorate/member";
+import type { Member } from "@quorate/membership";
+import { Authority } from "../authority/authority.ts";
+import { Newcomer } from "../authority/newcomer.ts";
+import { BY_INVITATION } from "../bootstrap/advice.ts";
+import { type Config, electionMsOf } from "../config/config.ts";
+import { PeerClient } from "../peers/peer-client.ts";
+import { Credentials } from "../tls/credentials.ts";
+import { setAside } from "./directories.ts";
+import { type Roster, readRoster } from "./roster.ts";
+
+export type Trouble = "damaged" | "superseded" | "removed";
+
+const ANSWER_MS = 2000;
+const INVITED_FOR_MS = 7 * 24 * 60 * 60 * 1000;
+
+/**
+ * Resolves with the configuration to open the emptied directory with, or with null if there is no way back yet: nothing has changed
+ * then. Rejects with DirectoryLockError or the system's error.
+ */
+export async function comeBack(config: Config, trouble: Trouble, world: World): Promise<Config | null> {
+  const roster = readRoster(config.dataDirectory);
+  const isWelcome =
+    config.authority === null
+      ? await isAwaited(config, roster, world)
+      : (trouble === "damaged" && (await invitesItself(config, roster, world))) || (await isInvited(config, world));
+  if (!isWelcome) return null;
+  await setAside(config, trouble, world);
+  // The directory has the invitation now. That of --join may be the one by which this machine came long ago.
+  const authority = config.authority === null ? null : { ...config.authority, invitation: null };
+  return { ...config, authority, initialClusterState: authority === null ? "existing" : config.initialClusterState };
+}
+
+/** What an operator can do for a member that {@link comeBack} has found no way for. */
+export function comebackAdvice({ name, authority }: Config, trouble: Trouble): string {
+  const wayIn =
+    authority === null
+      ? `run "quorate cluster ${trouble === "damaged" ? `replace ${name}" against them` : 'resize" with all addresses'}, and start this one as that says`
+      : BY_INVITATION;
+  if (trouble !== "damaged") return `to let it in again, ${wayIn}; its files are kept aside then`;
+  const ifWell = authority === null ? wayIn : `start this one again, or ${wayIn}`;
+  return (
+    `if most of the other members are well, ${ifWell}: it keeps the damaged files aside and gets its data from them. If not, ` +
+    'go on with "quorate cluster rescue" where the data is whole, or with "quorate cluster restore" and a backup'
+  );
+}
+
+async function isAwaited(config: Config, roster: Roster | null, world: World): Promise<boolean> {
+  const isOwn = (url: string): boolean => config.advertisePeerUrls.includes(url);
+  const urls = [...config.initialCluster, ...(roster?.members ?? [])].flatMap(({ peerUrls }) => peerUrls);
+  const client = clientOf(config, world);
+  const lists = await Promise.all(
+    [...new Set(urls)].filter((url) => !isOwn(url)).map((url) => client.members([url], ANSWER_MS)),
+  );
+  const isSuccessor = ({ id, peerUrls, clientUrls }: Member): boolean =>
+    id !== roster?.memberId && clientUrls.length === 0 && peerUrls.some(isOwn);
+  return lists.some((list) => list.kind === "answered" && list.members.some(isSuccessor));
+}
+
+async function invitesItself(config: Config, roster: Roster | null, world: World): Promise<boolean> {
+  const authority = new Authority(config.authority!.directory);
+  if (roster === null || !authority.hasKey) return false;
+  const others = roster.members.filter(({ id }) => id !== roster.memberId);
+  const client = clientOf(config, world);
+  const list = await client.members(
+    others.flatMap(({ peerUrls }) => peerUrls),
+    ANSWER_MS,
+  );
+  // One that was removed meanwhile is not wanted back.
+  if (list.kind !== "answered" || !list.members.some(({ id }) => id === roster.memberId)) return false;
+  const seats = await Promise.all(
+    list.members.map(async (member) => {
+      const outcome = member.id === roster.memberId ? null : await client.report(member, roster.clusterId, ANSWER_MS);
+      return { ...member, answers: outcome?.kind === "reported" && outcome.report.leader !== null };
+    }),
+  );
+  if (!hasMajority(seats)) return false;
+  const well = seats.filter(({ answers }) => answers).flatMap(({ peerUrls }) => peerUrls);
+  authority.keepInvitation(authority.invite(well, world.clock.wallMs() + INVITED_FOR_MS));
+  return true;
+}
+
+async function isInvited({ authority: given, advertisePeerUrls }: Config, world: World): Promise<boolean> {
+  if (given!.invitation === null) return false;
+  try {
+    await new Newcomer(given!.invitation, advertisePeerUrls[0]!, world).introduce(new Authority(given!.directory));
+    return true;
+  } catch (error) {
+    if (!(error instanceof BootstrapError)) throw error;
+    world.log.warn("the invitation of --join does not bring this member back", { error });
+    return false;
+  }
+}
+
+/** Asks other members in the name of the one that `config` describes. Throws the reason if a file for TLS is refused. */
+export function clientOf(config: Config, { clock, timers, log }: World): PeerClient {
+  const tls = new Credentials(config.peerTls, clock, log);
+  return new PeerClient({
+    tls,
+    electionTimeoutMs: electionMsOf(config),
+    timers,
+    localAddress: config.peerLocalAddress,
+  });
+}

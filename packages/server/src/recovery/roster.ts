@@ -1,0 +1,55 @@
+/**
+ * Who a member is and whom it knows, in `member/roster.json`, for those who cannot read its log and its database: the member itself when
+ * they are damaged, and `quorate cluster restore` while it has them open. A cache, which the running member keeps up to date (watch.ts).
+ */
+import { readFileSync, renameSync, writeFileSync } from "node:fs";
+import type { MemberView } from "@quorate/member";
+import { decodeMember, encodeMember, idText, type Member } from "@quorate/membership";
+import { lineageOf } from "./lineage.ts";
+
+export interface Roster {
+  readonly clusterId: bigint;
+  readonly memberId: bigint;
+  /** This one included, unless it was removed. */
+  readonly members: readonly Member[];
+  /** The ids of the clusters whose place this one has taken, hexadecimal, the latest first. */
+  readonly replaces: readonly string[];
+}
+
+export function rosterOf({ id, state }: Pick<MemberView, "id" | "state">): Roster {
+  const { membership } = state;
+  const replaces = lineageOf(state)?.replaces ?? [];
+  return { clusterId: membership.clusterId, memberId: id, members: membership.members(), replaces };
+}
+
+export function encodeRoster({ clusterId, memberId, members, replaces }: Roster): string {
+  const ids = { clusterId: idText(clusterId), memberId: idText(memberId) };
+  return `${JSON.stringify({ ...ids, members: members.map(encodeMember), replaces })}\n`;
+}
+
+/** Not synced: every start writes it anew. Throws the system's error. */
+export function writeRoster(dataDirectory: string, encoded: string): void {
+  const path = pathIn(dataDirectory);
+  writeFileSync(`${path}.new`, encoded, { mode: 0o600 });
+  renameSync(`${path}.new`, path);
+}
+
+/** Null if there is none that can be read. */
+export function readRoster(dataDirectory: string): Roster | null {
+  try {
+    const { clusterId, memberId, members, replaces } = JSON.parse(readFileSync(pathIn(dataDirectory), "utf8")) as {
+      readonly clusterId: string;
+      readonly memberId: string;
+      readonly members: readonly string[];
+      readonly replaces: readonly string[];
+    };
+    const ids = { clusterId: BigInt(`0x${clusterId}`), memberId: BigInt(`0x${memberId}`) };
+    return { ...ids, members: members.map(decodeMember), replaces: [...replaces] };
+  } catch {
+    return null;
+  }
+}
+
+function pathIn(dataDirectory: string): string {
+  return `${dataDirectory}/member/roster.json`;
+}

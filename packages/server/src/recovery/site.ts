@@ -1,0 +1,251 @@
+/**
+ * The data directory in which `quorate cluster rescue` and `restore` begin a new cluster. The member in it may run meanwhile: nothing of
+ * its own is touched here. It finds its successor (directories.ts) and starts again as that, and the members that are taken along hear of
+ * it when they call (lineage.ts).
+ *
+ *   read copies ─▶ look for the members ─▶ build ─▶ offer ─▶ until the new cluster serves
+ *   └──────────── nothing has changed ─────────────┘
+ *
+ * Invariants:
+ *  - the cluster and all its members have new ids, so that no old member can vote in it or pass for one of it;
+ *  - its revisions begin far above all that are known, and everything before is compacted: a client that has seen later revisions than
+ *    the copy has is told to read anew, instead of missing changes in silence;
+ *  - members that are taken along vote from the start, so nothing is acknowledged by this machine alone if there are others.
+ */
+import { randomBytes } from "node:crypto";
+import { existsSync, lchownSync, readdirSync, rmSync, statSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import type { Bootstrap, World } from "@quorate/member";
+import { ascending, idText, type Member, parseUrl } from "@quorate/membership";
+import { silentLog } from "@quorate/world";
+import { Authority } from "../authority/authority.ts";
+import { callerAt } from "../authority/callers.ts";
+import { ownCertificates } from "../authority/on-this-machine.ts";
+import { sleep } from "../bootstrap/discovery-world.ts";
+import { lookFor, type Sighting } from "../bootstrap/survivors.ts";
+import { type Config, configOf } from "../config/config.ts";
+import type { Settings } from "../config/settings.ts";
+import { RefusedError } from "../offline/errors.ts";
+import { buildMember } from "../offline/restore-snapshot.ts";
+import { isInUse } from "../offline/stopped-member.ts";
+import { machineWorld } from "../offline/unfinished-member.ts";
+import { makeDurably, refuseForeign } from "../opening/data-directory.ts";
+import { holdDatabase } from "../opening/lmdb-databases.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import { DirectoryLock } from "../world/directory-lock.ts";
+import { clientOf } from "./comeback.ts";
+import { type Copy, readCopy } from "./copies.ts";
+import { buildFollower, offer, successorIn, withdraw } from "./directories.ts";
+import { type Lineage, lineageRow } from "./lineage.ts";
+import { type Roster, readRoster } from "./roster.ts";
+
+export type { Copy, Roster, Sighting };
+export { readRoster };
+
+export interface SiteOptions {
+  /** Flags of `quorate serve` without their dashes, which say where the data is and, for an empty directory, who its member will be. */
+  readonly settings: Settings;
+  /** What is shown to members at https URLs. Default: the certificates in the data directory. */
+  readonly tls: { readonly caFile: string; readonly certFile: string; readonly keyFile: string } | null;
+}
+
+export interface Founding {
+  readonly by: Lineage["by"];
+  readonly copy: Copy;
+  /** The cluster whose place is taken; null if none is known. */
+  readonly old: Roster | null;
+  /** The member here: one of `old`, or else one by the settings. */
+  readonly own: Pick<Member, "id" | "name" | "peerUrls">;
+  /** Other members of `old`. One with a `dataDirectory` is on this machine and does not run, so its directory is made ready here. */
+  readonly along: readonly (Pick<Member, "id" | "name" | "peerUrls"> & { readonly dataDirectory?: string })[];
+  /** The first revision of the new cluster; above the copy's. */
+  readonly revision: number;
+}
+
+/** So many clusters before it does a cluster remember. */
+const REPLACED_MAX = 16;
+/** A member looks for a successor twice a second, and gives its calls a second to end. */
+const TAKEN_WITHIN_MS = 20_000;
+const LOOK_EVERY_MS = 100;
+
+export class Site {
+  readonly config: Config;
+  readonly #world: World = machineWorld(silentLog);
+  readonly #client: PeerClient;
+  readonly #workplace: string;
+  #lock: DirectoryLock | null = null;
+  #copyCount = 0;
+  /** The successor that a running member has yet to take. */
+  #offered: "rescued" | "restored" | null = null;
+
+  /** Rejects with the reason if the directory cannot be used, or another such command works in it. Close it after use. */
+  static async open(options: SiteOptions): Promise<Site> {
+    const site = new Site(options);
+    refuseForeign(site.config, site.#world.disk);
+    makeDurably(site.#workplace, site.#world);
+    site.#lock = await DirectoryLock.acquire(site.#workplace);
+    rmSync(`${site.#workplace}/work`, { recursive: true, force: true });
+    return site;
+  }
+
+  private constructor({ settings, tls }: SiteOptions) {
+    this.config = configOf(settings, true);
+    const directory = resolve(this.config.dataDirectory);
+    // On the data's own disk, which has room, and from which a directory can be renamed into place.
+    this.#workplace = existsSync(directory) ? `${directory}/recovering` : `${directory}.recovering`;
+    const files = tls ?? ownCertificates(directory);
+    const peerTls = {
+      "peer-trusted-ca-file": files?.caFile,
+      "peer-cert-file": files?.certFile,
+      "peer-key-file": files?.keyFile,
+    };
+    const shown = Object.entries(peerTls).filter((each): each is [string, string] => each[1] !== undefined);
+    const listening: [string, string][] = files === null ? [] : [["listen-peer-urls", "https://localhost:2380"]];
+    this.#client = clientOf(configOf(new Map([...shown, ...listening]), true), this.#world);
+  }
+
+  get hasMember(): boolean {
+    return holdDatabase(`${this.config.dataDirectory}/member`);
+  }
+
+  /** Default: the directory here. Rejects with an Error that says what is wrong with the copy. */
+  read(path?: string): Promise<Copy> {
+    const { dataDirectory, walDirectory } = this.config;
+    const workplace = `${this.#workplace}/work/copy-${++this.#copyCount}`;
+    makeDurably(dirname(workplace), this.#world);
+    return readCopy(
+      path === undefined ? { path: dataDirectory, walDirectory, workplace } : { path, workplace },
+      this.#world,
+    );
+  }
+
+  /** The members that run, the one here included. */
+  async look({ members, clusterId }: Roster): Promise<Sighting[]> {
+    const around = { client: this.#client, timers: this.#world.timers, ownUrls: [] };
+    const found = await Promise.all(members.map((member) => lookFor(member, clusterId, around)));
+    return found.filter((each) => each !== null);
+  }
+
+  /** Listens in place of a member that does not run, for members that have joined while it was away. See `callerAt`. */
+  callerAt(peerUrl: string): Promise<string | null> {
+    return callerAt(parseUrl(peerUrl), this.#world.timers);
+  }
+
+  /**
+   * Builds the new cluster's first member. Nothing has changed before the call that it resolves with puts that in place. If the member
+   * here `isRunning`, the call waits until it has taken its successor, and rejects with RefusedError if it does not.
+   */
+  async build(founding: Founding): Promise<(isRunning: boolean) => Promise<Bootstrap>> {
+    const { by, copy, old, own, along, revision } = founding;
+    const world = this.#world;
+    const successors = new Map([own, ...along].map((member) => [member, newId()]));
+    const members = [...successors]
+      .map(([{ name, peerUrls }, id]) => ({ id, name, peerUrls, clientUrls: [], isLearner: false }))
+      .sort((a, b) => ascending(a.id, b.id));
+    const clusterId = newId();
+    const bootstrap: Bootstrap = { kind: "new", clusterId, memberId: successors.get(own)!, members, token: "" };
+    const lineage: Lineage = {
+      clusterId: idText(clusterId),
+      by,
+      atMs: world.clock.wallMs(),
+      replaces: old === null ? [] : [idText(old.clusterId), ...old.replaces].slice(0, REPLACED_MAX),
+      successors: Object.fromEntries(along.map((member) => [idText(member.id), idText(successors.get(member)!)])),
+    };
+    // As removed members they keep their invitations from being used again, and their alarms end.
+    const removedIds = [...copy.memberIds, ...(old?.members.map(({ id }) => id) ?? [])];
+    const directory = `${this.#workplace}/work/member`;
+    const contents = { snapshotPath: copy.snapshotPath, bumpRevision: revision - copy.revision, removedIds };
+    makeDurably(`${directory}/wal`, world);
+    await buildMember(directory, `${directory}/wal`, { ...contents, rows: [lineageRow(lineage)] }, bootstrap, world);
+    world.disk.syncDirectory(directory);
+
+    return async (isRunning) => {
+      const { dataDirectory } = this.config;
+      makeDurably(dataDirectory, world);
+      this.#provideAuthority(copy);
+      const kind = by === "rescue" ? "rescued" : "restored";
+      offer(handedTo(dataDirectory, directory), dataDirectory, kind, world);
+      if (isRunning) await this.#untilTaken(kind, old);
+      for (const member of along) {
+        const there = member.dataDirectory;
+        if (there === undefined) continue;
+        makeDurably(there, world);
+        const follower = buildFollower(there, { clusterId, memberId: successors.get(member)! }, world);
+        offer(handedTo(there, follower), there, "following", world);
+      }
+      return bootstrap;
+    };
+  }
+
+  async #untilTaken(kind: "rescued" | "restored", old: Roster | null): Promise<void> {
+    const { dataDirectory } = this.config;
+    this.#offered = kind;
+    for (let waitedMs = 0; successorIn(dataDirectory) !== null; waitedMs += LOOK_EVERY_MS) {
+      if (waitedMs >= TAKEN_WITHIN_MS && withdraw(dataDirectory, kind)) {
+        throw new RefusedError(
+          "the member here has not taken the new data, and goes on as it was: stop it, and try again",
+        );
+      }
+      await sleep(this.#world.timers, LOOK_EVERY_MS);
+    }
+    this.#offered = null;
+    if (old !== null && readRoster(dataDirectory)?.clusterId === old.clusterId) {
+      throw new RefusedError("the cluster has a leader again, so its member here has called the rescue off");
+    }
+  }
+
+  /** The members of the new cluster, as the one here lists them; those that serve have client URLs. Null: it does not answer yet. */
+  async membersOf({ clusterId, memberId, members }: Bootstrap): Promise<readonly Member[] | null> {
+    const list = await this.#client.members(members.find(({ id }) => id === memberId)!.peerUrls, 1000);
+    return list.kind === "answered" && list.clusterId === clusterId ? list.members : null;
+  }
+
+  /** Removes the workplace, and a successor that a running member has not taken. May be called again. */
+  close(): void {
+    if (this.#lock === null) return;
+    if (this.#offered !== null) withdraw(this.config.dataDirectory, this.#offered);
+    rmSync(this.#workplace, { recursive: true, force: true });
+    this.#lock.release();
+    this.#lock = null;
+  }
+
+  /** A new machine with --address takes the authority that came with the copy, so that clients' certificates stay good, or makes one. */
+  #provideAuthority({ path }: Copy): void {
+    const { authority: wanted, dataDirectory } = this.config;
+    if (wanted === null) return;
+    const authority = new Authority(wanted.directory);
+    if (authority.hasKey) return;
+    makeDurably(wanted.directory, this.#world);
+    const copied = new Authority(`${path}/authority`);
+    if (copied.hasKey) authority.adopt(copied);
+    else authority.create(this.#world.clock);
+    handedTo(dataDirectory, wanted.directory);
+  }
+}
+
+/** Whether a process uses the data directory. Rejects with the system's error. */
+export async function isRunningIn(dataDirectory: string): Promise<boolean> {
+  if (!existsSync(`${dataDirectory}/member/lock`)) return false;
+  try {
+    (await DirectoryLock.acquire(`${dataDirectory}/member`)).release();
+    return false;
+  } catch (error) {
+    if (isInUse(error) && (error as Error).cause === undefined) return true;
+    throw error;
+  }
+}
+
+/** What root has made for a service has to belong to the service's user. Returns `directory`. */
+function handedTo(dataDirectory: string, directory: string): string {
+  const { uid, gid } = statSync(dataDirectory);
+  if (process.getuid?.() !== 0) return directory;
+  for (const name of ["", ...readdirSync(directory, { recursive: true, encoding: "utf8" })]) {
+    lchownSync(join(directory, name), uid, gid);
+  }
+  return directory;
+}
+
+/** Never 0. */
+function newId(): bigint {
+  return randomBytes(8).readBigUInt64BE(0) | 1n;
+}

@@ -1,0 +1,85 @@
+/**
+ * A running member's part in a rescue or a restore. Twice a second it brings its roster up to date, looks for a successor in its data
+ * directory, and asks the members that it has no connection with whether another cluster has taken the place of theirs (lineage.ts).
+ */
+import type { Member } from "@quorate/member";
+import { NO_NODE } from "@quorate/raft";
+import { type Intervals, type Log, throwIfBroken } from "@quorate/world";
+import type { PeerClient, Supersession } from "../peers/peer-client.ts";
+import { successorIn, withdraw } from "./directories.ts";
+import { encodeRoster, rosterOf, writeRoster } from "./roster.ts";
+
+/** Why a member has to stop being the one that it is. */
+export type Replacement =
+  | { readonly kind: "successor" }
+  /** `peerUrl`: of the member that has told it. */
+  | ({ readonly kind: "superseded"; readonly peerUrl: string } & Supersession);
+
+const LOOK_EVERY_MS = 500;
+const ANSWER_MS = 1000;
+
+interface RecoveryWatchOptions {
+  readonly member: Member;
+  readonly client: Pick<PeerClient, "supersession">;
+  readonly dataDirectory: string;
+  readonly log: Log;
+  /** May be called more than once. */
+  readonly replaced: (replacement: Replacement) => void;
+}
+
+export class RecoveryWatch {
+  readonly #options: RecoveryWatchOptions;
+  /** The questions under way, by whom they go to. */
+  readonly #asking = new Map<bigint, Promise<void>>();
+  #writtenRoster = "";
+
+  constructor(options: RecoveryWatchOptions) {
+    this.#options = options;
+  }
+
+  start(intervals: Intervals): void {
+    void this.askOthers();
+    intervals.every(LOOK_EVERY_MS, () => {
+      this.keepRoster();
+      this.#lookForSuccessor();
+      void this.askOthers();
+    });
+  }
+
+  /** Resolves when each member without a connection has answered or failed to, within a second. */
+  async askOthers(): Promise<void> {
+    const { member, client, replaced } = this.#options;
+    const { membership } = member.state;
+    for (const { id, peerUrls } of membership.members()) {
+      if (id === member.id || member.network.activeSinceMs(id) !== null || this.#asking.has(id)) continue;
+      const asked = client.supersession(peerUrls, membership.clusterId, member.id, ANSWER_MS).then((answer) => {
+        this.#asking.delete(id);
+        if (answer.kind === "answered") replaced({ ...answer.news, kind: "superseded", peerUrl: peerUrls[0]! });
+      });
+      this.#asking.set(id, asked);
+    }
+    await Promise.all(this.#asking.values());
+  }
+
+  keepRoster(): void {
+    const { member, dataDirectory, log } = this.#options;
+    const encoded = encodeRoster(rosterOf(member));
+    if (encoded === this.#writtenRoster) return;
+    this.#writtenRoster = encoded;
+    try {
+      writeRoster(dataDirectory, encoded);
+    } catch (error) {
+      throwIfBroken(error);
+      log.warn("cannot write down who the members are", { error });
+    }
+  }
+
+  #lookForSuccessor(): void {
+    const { member, dataDirectory, log, replaced } = this.#options;
+    const kind = successorIn(dataDirectory);
+    if (kind === null) return;
+    if (kind !== "rescued" || member.consensus.leader === NO_NODE) return replaced({ kind: "successor" });
+    // The others are back, and may have acknowledged writes that the rescued copy lacks.
+    if (withdraw(dataDirectory, kind)) log.warn("the rescue is called off, because the cluster has a leader again");
+  }
+}

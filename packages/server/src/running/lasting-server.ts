@@ -1,0 +1,162 @@
+/**
+ * The member of one data directory, for as long as its process or thread lives. Mostly that is one {@link RunningServer}. But a rescue, a
+ * restore or damaged files put another member in its place (recovery/), which is opened here without anybody having to start it.
+ *
+ *   ┌▶ a successor takes over ─▶ open ─▶ serve ─┬─ a successor waits, or a new cluster expects this member ─▶ stop ─┐
+ *   │     files of no use: come back ◀┘         └─ a new cluster goes on without it: `onSuperseded`                 │
+ *   └───────────────────────────────────────────────────────────────────────────────────────────────────────────────┘
+ */
+import { existsSync, readFileSync } from "node:fs";
+import { BootstrapError, type World } from "@quorate/member";
+import { throwIfBroken } from "@quorate/world";
+import type { Config } from "../config/config.ts";
+import type { ZapLog } from "../log/zap-log.ts";
+import { isDamage } from "../opening/data-directory.ts";
+import type { Trouble } from "../recovery/comeback.ts";
+import { buildFollower, markPath, offer, takeOver } from "../recovery/directories.ts";
+import type { Replacement } from "../recovery/watch.ts";
+import { MachineClock, MachineTimers } from "../world/clock.ts";
+import { NodeDisk } from "../world/disk.ts";
+import { writePrivateFile } from "../world/private-file.ts";
+import { MachineRandom } from "../world/random.ts";
+import type { ServerObservers } from "./observers.ts";
+import { RunningServer } from "./running-server.ts";
+
+export class LastingServer {
+  /** These three are called as those of {@link RunningServer} are. */
+  onFailure: (error: Error) => void = () => {};
+  onRemoved: () => void = () => {};
+  onWaiting: (text: string) => void = () => {};
+  /** Called, with sentences for people, when another cluster has taken the place of this member's; the process should end. */
+  onSuperseded: (text: string) => void = () => {};
+  readonly #log: ZapLog;
+  readonly #observers: ServerObservers;
+  #current: RunningServer;
+  /** Settles when the next server is the current one; null while no change is under way. */
+  #reopening: Promise<void> | null = null;
+  #hasServed = false;
+  #isStopping = false;
+
+  /** Rejects with the reason if the start is refused. */
+  static async open(config: Config, log: ZapLog, observers: ServerObservers = {}): Promise<LastingServer> {
+    return new LastingServer(await openUsable(config, log, observers), log, observers);
+  }
+
+  private constructor(first: RunningServer, log: ZapLog, observers: ServerObservers) {
+    this.#log = log;
+    this.#observers = observers;
+    this.#current = this.#listenTo(first);
+  }
+
+  get current(): RunningServer {
+    return this.#current;
+  }
+
+  /** As {@link RunningServer.serve}. */
+  async serve(): Promise<boolean> {
+    for (;;) {
+      const server = this.#current;
+      const serves = await server.serve();
+      await this.#reopening;
+      if (this.#isStopping) return false;
+      if (server !== this.#current) continue;
+      this.#hasServed ||= serves;
+      return serves;
+    }
+  }
+
+  /** As {@link RunningServer.stop}. */
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    await this.#reopening;
+    await this.#current.stop();
+  }
+
+  #listenTo(server: RunningServer): RunningServer {
+    server.onFailure = (error) => this.onFailure(error);
+    server.onWaiting = (text) => this.onWaiting(text);
+    server.onRemoved = () => {
+      this.#mark("removed", "");
+      this.onRemoved();
+    };
+    server.onReplaced = (replacement) => void this.#replaced(replacement);
+    return server;
+  }
+
+  async #replaced(replacement: Replacement): Promise<void> {
+    if (replacement.kind === "superseded" && replacement.memberId === null) {
+      const { by, atMs, peerUrl } = replacement;
+      const text =
+        `the cluster was ${by === "rescue" ? "rescued" : "restored"} at ${new Date(atMs).toISOString()}, as ${peerUrl} says, and ` +
+        "goes on without this member. Keep its data directory, which may have writes that the cluster lacks";
+      this.#mark("superseded", text);
+      const { comebackAdvice } = await import("../recovery/comeback.ts");
+      return this.onSuperseded(`${text}; ${comebackAdvice(this.#current.config, "superseded")}`);
+    }
+    const isServeWaiting = !this.#hasServed;
+    this.#hasServed = false;
+    this.#reopening = this.#reopen(replacement);
+    if (isServeWaiting) return;
+    try {
+      await this.#reopening;
+      if (!this.#isStopping) await this.serve();
+    } catch (error) {
+      throwIfBroken(error);
+      this.onFailure(error as Error);
+    }
+  }
+
+  async #reopen(replacement: Replacement): Promise<void> {
+    const { config, world } = this.#current;
+    this.#log.warn("a rescue or a restore has made a new cluster; this member starts again as one of that");
+    await this.#current.stop();
+    if (replacement.kind === "superseded") {
+      const ids = { clusterId: BigInt(`0x${replacement.clusterId}`), memberId: BigInt(`0x${replacement.memberId}`) };
+      offer(buildFollower(config.dataDirectory, ids, world), config.dataDirectory, "following", world);
+    }
+    const next = await openUsable({ ...config, forceNewCluster: false }, this.#log, this.#observers);
+    this.#current = this.#listenTo(next);
+    this.#reopening = null;
+  }
+
+  #mark(mark: "superseded" | "removed", text: string): void {
+    try {
+      writePrivateFile(markPath(this.#current.config.dataDirectory, mark), text);
+    } catch (error) {
+      this.#log.warn(`cannot write down that this member was ${mark}`, { error });
+    }
+  }
+}
+
+/** Opens the member that the directory has, or the one that takes its place. */
+async function openUsable(config: Config, log: ZapLog, observers: ServerObservers): Promise<RunningServer> {
+  const world: World = {
+    disk: new NodeDisk(),
+    clock: new MachineClock(),
+    timers: new MachineTimers(),
+    random: new MachineRandom(),
+    log: log.for("recovery"),
+    raftLog: log,
+  };
+  await takeOver(config, world);
+  /** Without `problem` the member starts as it is, if there is no way back. */
+  const comingBack = async (trouble: Trouble, problem: Error | null): Promise<RunningServer> => {
+    const { comeBack, comebackAdvice } = await import("../recovery/comeback.ts");
+    const anew = await comeBack(config, trouble, world);
+    if (anew !== null) world.log.warn(`this member was ${trouble}, and joins its cluster anew`, { error: problem });
+    else if (problem !== null) {
+      const advice = `${problem.message}; ${comebackAdvice(config, trouble)}`;
+      throw new BootstrapError(problem.message, { cause: problem, advice });
+    }
+    return RunningServer.open(anew ?? config, log, observers);
+  };
+  const superseded = markPath(config.dataDirectory, "superseded");
+  if (existsSync(superseded)) return comingBack("superseded", new Error(readFileSync(superseded, "utf8")));
+  if (existsSync(markPath(config.dataDirectory, "removed"))) return comingBack("removed", null);
+  try {
+    return await RunningServer.open(config, log, observers);
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    return comingBack("damaged", error);
+  }
+}

@@ -1,0 +1,127 @@
+/** The same commands on clusters that were set up with etcd's flags: one of our members, and one of etcd's. */
+import assert from "node:assert/strict";
+import { cpSync, readdirSync, truncateSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import { withoutNamespaces } from "../harness/network.ts";
+import { pathOf, without } from "../harness/programs.ts";
+import { addressesOf, ended, type Machine, Machines, QUORATE, untilWell, Writer } from "./machines.ts";
+
+const READY = /ready to serve client requests/;
+
+/** Starts the first three as a, b and c. */
+async function begin(all: readonly Machine[], more: readonly string[] = []): Promise<Writer> {
+  const first = all.slice(0, 3);
+  const cluster = first.map(({ address }, i) => `${"abc"[i]}=http://${address}:2380`).join();
+  for (const [i, machine] of first.entries()) {
+    const [peer, client] = [2380, 2379].map((port) => `http://${machine.address}:${port}`);
+    const urls = [`--listen-peer-urls=${peer}`, `--initial-advertise-peer-urls=${peer}`];
+    urls.push(`--listen-client-urls=${client}`, `--advertise-client-urls=${client}`);
+    machine.serve([`--name=${"abc"[i]}`, `--initial-cluster=${cluster}`, ...urls, ...more]);
+  }
+  await Promise.all(first.map((machine) => machine.untilLogged(READY)));
+  const writer = new Writer(all.map(({ address }) => `http://${address}:2379`));
+  await writer.untilWritten();
+  return writer;
+}
+
+const at = ({ address }: Machine): string => `--endpoints=${address}:2379`;
+
+describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 480_000 }, () => {
+  let machines: Machines;
+  let writer: Writer;
+  let a: Machine, b: Machine, c: Machine, d: Machine;
+  before(async () => {
+    machines = new Machines();
+    [a, b, c, d] = [await machines.add(), await machines.add(), await machines.add(), await machines.add()];
+    writer = await begin([a, b, c, d], ["--wal-dir=log"]);
+  });
+  after(async () => {
+    await writer?.stop();
+    await machines.dispose();
+  });
+
+  it("names the command for a damaged database, and the member keeps its files aside when that has run", (t) =>
+    machines.during(async () => {
+      await b.member.end("SIGTERM");
+      truncateSync(join(b.dataDirectory, "member/db/data.mdb"), 9000);
+      assert.match(
+        await b.serve().untilEnded(),
+        /cannot start: .*; if most of the other members are well, run \\"quorate cluster replace b/,
+      );
+      const replace = a.type("cluster", "replace", "b", "--yes", at(a));
+      await replace.said("On ");
+      await b.serve().untilLogged(READY);
+      await ended(replace);
+      const [aside] = readdirSync(join(b.dataDirectory, "aside"));
+      assert.match(readdirSync(join(b.dataDirectory, "aside", aside!, "member/wal")).join(), /\.wal/);
+      assert.deepEqual((await untilWell(a, at(a))).voters, addressesOf([a, b, c]));
+      await writer.verify(t);
+    }));
+
+  it("takes a learner back that nobody starts, and refuses a step that would cost the majority", () =>
+    machines.during(async () => {
+      const late = await a.run(`cluster replace c --with ${d.address} --wait 1s --yes ${at(a)}`, 1);
+      assert.match(late, /did not finish in 1 s.*the learner at \S+ was removed again/);
+      await c.kill();
+      assert.match(
+        await a.run(`cluster resize a c --yes ${at(a)}`, 1),
+        /remove b: after this step 1 of 2 voters answers, and 2 are needed: refused/,
+      );
+      assert.match(await a.run(`cluster replace c --with ${d.address} ${at(a)}`, 2), /no terminal to ask at/);
+      assert.match(await a.run(`ctl member list ${at(a)}`), /^(.*, started, .*\n){3}$/);
+      await c.serve().untilLogged(READY);
+    }));
+
+  it("is restored on all machines by one command, and the files before are a way back", (t) =>
+    machines.during(async () => {
+      await a.run(`ctl snapshot save backup.db ${at(a)}`);
+      await writer.store.put("later", "yes");
+      await writer.rest(async () => void (await a.run("cluster restore backup.db --wal-dir log --yes")));
+      assert.equal(await writer.store.get("later"), undefined);
+      await writer.verify(t);
+      const aside = join("a.etcd/aside", readdirSync(join(a.dataDirectory, "aside"))[0]!);
+      await writer.rest(async () => void (await a.run(`cluster restore ${aside} --wal-dir log --yes`)));
+      assert.equal((await writer.store.get("later"))?.value, "yes");
+      assert.deepEqual((await untilWell(c, at(c))).voters, addressesOf([a, b, c]));
+    }));
+
+  it("is not rescued while the member here would make a majority", () =>
+    machines.during(async () => {
+      await Promise.all([a.kill(), b.kill()]);
+      assert.match(
+        await a.run("cluster rescue --wal-dir log --yes", 1),
+        /start the member here instead: with it 2 of 3 voters answer/,
+      );
+    }));
+});
+
+describe("a cluster of etcd members", { skip: withoutNamespaces() || without("etcd 3.6"), timeout: 300_000 }, () => {
+  it("has a burnt machine replaced, and is rescued from its files", async (t) => {
+    const machines = new Machines();
+    t.after(() => machines.dispose());
+    const [a, b, c, d] = [await machines.add(), await machines.add(), await machines.add(), await machines.add()];
+    for (const machine of [a, b, c, d]) machine.server = [pathOf("etcd")];
+    await machines.during(async () => {
+      const writer = await begin([a, b, c, d]);
+      t.after(() => writer.stop());
+      await machines.burn(b);
+      await writer.untilWritten();
+      const replace = a.type("cluster", "replace", "b", "--with", d.address, "--yes", at(a));
+      await d.serveAsTold(replace);
+      assert.match(await ended(replace), /takes no learner while a voter is down(.|\n)*Done: 3 of 3 voters answer/);
+      await writer.verify(t);
+
+      await Promise.all([a.kill(), c.kill(), d.kill()]);
+      for (const [name, machine] of Object.entries({ c, d }))
+        cpSync(machine.dataDirectory, join(a.directory, name), { recursive: true });
+      const rescue = await a.run(`cluster rescue c d --data-dir new --peer-url http://${a.address}:2380 --yes`);
+      const flags = /Start it: .* serve (.*)/.exec(rescue)![1]!.split(" ");
+      const url = `http://${a.address}:2379`;
+      a.server = QUORATE;
+      await a.serve([...flags, `--listen-client-urls=${url}`, `--advertise-client-urls=${url}`]).untilLogged(READY);
+      await writer.verify(t);
+      assert.match(await c.serve().untilEnded(), /permanently removed from the cluster/);
+    });
+  });
+});

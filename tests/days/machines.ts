@@ -1,0 +1,242 @@
+/**
+ * Machines of their own, as an operator has them: each with a network, a working directory and a terminal. A writer puts numbered keys
+ * all the while, and remembers which were acknowledged.
+ */
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { type ConnectOptions, connect, type Store } from "@quorate/client";
+import { MemberProcess } from "@quorate/local-cluster/member-process";
+import { type Host, NamespacedNetwork } from "../harness/network.ts";
+import { MAIN, NODE, RunningCommand, sleep, until } from "../harness/processes.ts";
+
+/** Only processes end here. A leader on a busy machine may be silent for a second, and tests count elections. */
+const SETTINGS = { ETCD_UNSAFE_NO_FSYNC: "true", ETCD_ELECTION_TIMEOUT: "2000" };
+export const QUORATE: readonly string[] = [NODE, MAIN, "serve"];
+const LOG_CHARACTERS_SHOWN = 2500;
+
+export class Machine {
+  readonly host: Host;
+  readonly directory: string;
+  member: MemberProcess = new MemberProcess("nobody");
+  /** The program that is started as a member. */
+  server: readonly string[] = QUORATE;
+  #flags: readonly string[] = [];
+  readonly #commands: RunningCommand[] = [];
+
+  constructor(host: Host, directory: string) {
+    this.host = host;
+    this.directory = directory;
+    mkdirSync(directory);
+  }
+
+  get address(): string {
+    return this.host.address;
+  }
+
+  get dataDirectory(): string {
+    return join(this.directory, readdirSync(this.directory).find((name) => name.endsWith(".etcd"))!);
+  }
+
+  /** Default: the flags of the start before, as a unit file has them. */
+  serve(flags: readonly string[] = this.#flags): this {
+    this.#flags = flags;
+    this.member = new MemberProcess(this.address, { keptLogCharacters: 300_000 });
+    const [program, args] = this.host.command(this.server[0]!, [...this.server.slice(1), ...flags]);
+    this.member.launch({ program, args, directory: this.directory, environment: { ...process.env, ...SETTINGS } });
+    return this;
+  }
+
+  /** Starts the member by the line that `command` prints for this machine, or for any new one. */
+  async serveAsTold(command: RunningCommand): Promise<this> {
+    const line = await command.until(`it says what to run on ${this.address}`, () =>
+      command.printed.find((each) => new RegExp(`^On (${this.address}|the new machine)[,:]`).test(each)),
+    );
+    return this.serve(line.replace(/^.* serve /, "").split(" "));
+  }
+
+  /** Waits until the member's log has this; throws if the member ends first. */
+  async untilLogged(text: RegExp): Promise<void> {
+    await until(`${this.address} logs ${text}`, () => {
+      const { hasEnded, log } = this.member;
+      if (hasEnded && !text.test(log)) throw new Error(`${this.address} has ended without logging ${text}`);
+      return text.test(log);
+    });
+  }
+
+  async untilEnded(): Promise<string> {
+    await until(`${this.address} ends`, () => this.member.hasEnded);
+    return this.member.log;
+  }
+
+  /** Types `quorate` and these words. */
+  type(...words: string[]): RunningCommand {
+    const command = new RunningCommand(...this.host.command(NODE, [MAIN, ...words]), { cwd: this.directory });
+    this.#commands.push(command);
+    return command;
+  }
+
+  /** Resolves with what the command has printed; throws unless it ends with `code`. */
+  async run(words: string, code = 0): Promise<string> {
+    return ended(this.type(...words.split(" ")), code);
+  }
+
+  async kill(): Promise<void> {
+    for (const command of this.#commands.splice(0)) await command.stop();
+    if (!this.member.hasEnded) await this.member.end("SIGKILL");
+  }
+
+  async loseDisk(): Promise<void> {
+    await this.kill();
+    rmSync(this.dataDirectory, { recursive: true });
+  }
+}
+
+/** Resolves with what the command has printed; throws unless it ends with `code`. */
+export async function ended(command: RunningCommand, code = 0): Promise<string> {
+  assert.equal((await command.end()).code, code, command.output);
+  return command.output;
+}
+
+export class Machines {
+  readonly network: NamespacedNetwork = new NamespacedNetwork();
+  readonly #root: string = mkdtempSync(join(tmpdir(), "quorate-days-"));
+  readonly #all: Machine[] = [];
+
+  async add(): Promise<Machine> {
+    const machine = new Machine(await this.network.addHost(), join(this.#root, String(this.#all.length + 1)));
+    this.#all.push(machine);
+    return machine;
+  }
+
+  /** Nothing answers at its address any more, not even with a refusal. */
+  async burn(machine: Machine): Promise<void> {
+    for (const other of this.#all) if (other !== machine) this.network.cutBothWays(machine.host, other.host);
+    await machine.kill();
+  }
+
+  /** Runs `day`; if it fails, the error says where the members' logs end. */
+  async during(day: () => Promise<void>): Promise<void> {
+    try {
+      await day();
+    } catch (error) {
+      const logs = this.#all.map(
+        ({ address, member }) => `--- ${address} wrote:\n${member.log.slice(-LOG_CHARACTERS_SHOWN)}`,
+      );
+      throw new Error(`${(error as Error).stack}\n${logs.join("\n")}`, { cause: error });
+    }
+  }
+
+  async dispose(): Promise<void> {
+    await Promise.all(this.#all.map((machine) => machine.kill()));
+    this.network.dispose();
+    rmSync(this.#root, { recursive: true, force: true });
+  }
+}
+
+/** One client, which stays connected through all days. */
+export class Writer {
+  readonly store: Store;
+  #acknowledged: string[] = [];
+  #longestPauseMs = 0;
+  #isStopped = false;
+  #isResting = false;
+  #writing: Promise<unknown> = Promise.resolve();
+
+  constructor(urls: readonly string[], options: ConnectOptions = {}) {
+    this.store = connect(urls.join(), { timeout: "2s", ...options });
+    void this.#write();
+  }
+
+  async #write(): Promise<void> {
+    for (let count = 0, lastMs = performance.now(); !this.#isStopped; count++) {
+      const key = `load/${count}`;
+      if (this.#isResting) lastMs = performance.now();
+      else {
+        this.#writing = this.store.put(key, "").then(
+          () => {
+            this.#acknowledged.push(key);
+            this.#longestPauseMs = Math.max(this.#longestPauseMs, performance.now() - lastMs);
+            lastMs = performance.now();
+          },
+          () => {},
+        );
+        await this.#writing;
+      }
+      await sleep(10);
+    }
+  }
+
+  async untilWritten(count = 20): Promise<void> {
+    const goal = this.#acknowledged.length + count;
+    await until("writes are acknowledged", () => this.#acknowledged.length >= goal);
+  }
+
+  /** Runs `work` while nothing is written. Afterwards only the keys that the store has then are expected. */
+  async rest(work: () => Promise<void>): Promise<void> {
+    this.#isResting = true;
+    await this.#writing;
+    await work();
+    this.#acknowledged = await until("the store answers", () => this.#stored().catch(() => null));
+    this.#isResting = false;
+  }
+
+  /** Writes go on, and the store has all that were acknowledged. Tells the test's reader the longest pause since the last call. */
+  async verify(t: TestContext): Promise<void> {
+    await this.untilWritten();
+    const expected = [...this.#acknowledged];
+    const stored = new Set(await until("the store answers", () => this.#stored().catch(() => null)));
+    assert.deepEqual(
+      expected.filter((key) => !stored.has(key)),
+      [],
+    );
+    t.diagnostic(
+      `${expected.length} acknowledged writes are there; the longest pause was ${Math.round(this.#longestPauseMs)} ms`,
+    );
+    this.#longestPauseMs = 0;
+  }
+
+  async #stored(): Promise<string[]> {
+    const keys: string[] = [];
+    for await (const { key } of this.store.entries("load/", { keysOnly: true })) keys.push(key);
+    return keys;
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.store.close();
+  }
+}
+
+export interface Standing {
+  /** The addresses of the voters, sorted. */
+  readonly voters: readonly string[];
+  readonly leader: string;
+  readonly term: number;
+}
+
+interface Shown {
+  readonly endpoint: string;
+  readonly role: string;
+  readonly isLearner: boolean;
+  readonly raftTerm: number;
+}
+
+/** Waits until `cluster status` on this machine finds all well. */
+export async function untilWell(machine: Machine, ...flags: string[]): Promise<Standing> {
+  const { members }: { members: Shown[] } = await until("all is well", async () => {
+    const { code, stdout } = await machine.type("cluster", "status", "-w", "json", ...flags).end();
+    return code === 0 && JSON.parse(stdout);
+  });
+  const addressOf = ({ endpoint }: Shown): string =>
+    endpoint.replace("127.0.0.1", machine.address).replace(/:\d+$/, "");
+  const leader = members.find(({ role }) => role === "leader")!;
+  const voters = members.filter(({ isLearner }) => !isLearner).map(addressOf);
+  return { voters: voters.sort(), leader: addressOf(leader), term: leader.raftTerm };
+}
+
+export function addressesOf(machines: readonly Machine[]): string[] {
+  return machines.map(({ address }) => address).sort();
+}
