@@ -44,7 +44,7 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
   it("names the command for a damaged database, and the member keeps its files aside when that has run", (t) =>
     machines.during(async () => {
       await b.member.end("SIGTERM");
-      truncateSync(join(b.dataDirectory, "member/db/data.mdb"), 9000);
+      truncateSync(join(b.dataDirectory, "member/db/db"), 9000);
       assert.match(
         await b.serve().untilEnded(),
         /cannot start: .*; if most of the other members are well, run \\"quorate cluster replace b/,
@@ -78,11 +78,11 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       await a.run(`ctl snapshot save backup.db ${at(a)}`);
       await writer.store.put("later", "yes");
       await writer.rest(async () => void (await a.run("cluster restore backup.db --wal-dir log --yes")));
-      assert.equal(await writer.store.get("later"), undefined);
+      assert.equal((await writer.store.get("later")).version, 0);
       await writer.verify(t);
       const aside = join("a.etcd/aside", readdirSync(join(a.dataDirectory, "aside"))[0]!);
       await writer.rest(async () => void (await a.run(`cluster restore ${aside} --wal-dir log --yes`)));
-      assert.equal((await writer.store.get("later"))?.value, "yes");
+      assert.equal((await writer.store.get("later")).value, "yes");
       assert.deepEqual((await untilWell(c, at(c))).voters, addressesOf([a, b, c]));
     }));
 
@@ -97,7 +97,7 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
 });
 
 describe("a cluster of etcd members", { skip: withoutNamespaces() || without("etcd 3.6"), timeout: 300_000 }, () => {
-  it("has a burnt machine replaced, and is rescued from its files", async (t) => {
+  it("has a lost member replaced, and is rescued from its files", async (t) => {
     const machines = new Machines();
     t.after(() => machines.dispose());
     const [a, b, c, d] = [await machines.add(), await machines.add(), await machines.add(), await machines.add()];
@@ -105,7 +105,7 @@ describe("a cluster of etcd members", { skip: withoutNamespaces() || without("et
     await machines.during(async () => {
       const writer = await begin([a, b, c, d]);
       t.after(() => writer.stop());
-      await machines.burn(b);
+      await b.loseDisk();
       await writer.untilWritten();
       const replace = a.type("cluster", "replace", "b", "--with", d.address, "--yes", at(a));
       await d.serveAsTold(replace);

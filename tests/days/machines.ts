@@ -15,7 +15,7 @@ import { MAIN, NODE, RunningCommand, sleep, until } from "../harness/processes.t
 /** Only processes end here. A leader on a busy machine may be silent for a second, and tests count elections. */
 const SETTINGS = { ETCD_UNSAFE_NO_FSYNC: "true", ETCD_ELECTION_TIMEOUT: "2000" };
 export const QUORATE: readonly string[] = [NODE, MAIN, "serve"];
-const LOG_CHARACTERS_SHOWN = 2500;
+const LOG_CHARACTERS_SHOWN = 1500;
 
 export class Machine {
   readonly host: Host;

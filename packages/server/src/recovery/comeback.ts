@@ -26,15 +26,21 @@ const INVITED_FOR_MS = 7 * 24 * 60 * 60 * 1000;
 
 /**
  * Resolves with the configuration to open the emptied directory with, or with null if there is no way back yet: nothing has changed
- * then. Rejects with DirectoryLockError or the system's error.
+ * then. `free` is awaited before files are moved, for a member that has them open. Rejects with DirectoryLockError or the system's error.
  */
-export async function comeBack(config: Config, trouble: Trouble, world: World): Promise<Config | null> {
+export async function comeBack(
+  config: Config,
+  trouble: Trouble,
+  world: World,
+  free?: () => Promise<void>,
+): Promise<Config | null> {
   const roster = readRoster(config.dataDirectory);
   const isWelcome =
     config.authority === null
       ? await isAwaited(config, roster, world)
       : (trouble === "damaged" && (await invitesItself(config, roster, world))) || (await isInvited(config, world));
   if (!isWelcome) return null;
+  await free?.();
   await setAside(config, trouble, world);
   // The directory has the invitation now. That of --join may be the one by which this machine came long ago.
   const authority = config.authority === null ? null : { ...config.authority, invitation: null };

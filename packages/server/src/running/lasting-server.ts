@@ -32,8 +32,10 @@ export class LastingServer {
   readonly #log: ZapLog;
   readonly #observers: ServerObservers;
   #current: RunningServer;
-  /** Settles when the next server is the current one; null while no change is under way. */
+  /** Settles when the next server is the current one, or there will be none; null while no change is under way. */
   #reopening: Promise<void> | null = null;
+  /** Null until the current one is told to stop. */
+  #stopped: Promise<void> | null = null;
   #hasServed = false;
   #isStopping = false;
 
@@ -65,20 +67,21 @@ export class LastingServer {
     }
   }
 
-  /** As {@link RunningServer.stop}. */
-  async stop(): Promise<void> {
+  /** As {@link RunningServer.stop}. The next one is not waited for: while it is being opened it has nothing to put in order. */
+  stop(): Promise<void> {
     this.#isStopping = true;
-    await this.#reopening;
-    await this.#current.stop();
+    return this.#stopCurrent();
+  }
+
+  #stopCurrent(): Promise<void> {
+    this.#stopped ??= this.#current.stop();
+    return this.#stopped;
   }
 
   #listenTo(server: RunningServer): RunningServer {
     server.onFailure = (error) => this.onFailure(error);
     server.onWaiting = (text) => this.onWaiting(text);
-    server.onRemoved = () => {
-      this.#mark("removed", "");
-      this.onRemoved();
-    };
+    server.onRemoved = () => this.#leftOut("removed", "", () => this.onRemoved());
     server.onReplaced = (replacement) => void this.#replaced(replacement);
     return server;
   }
@@ -89,9 +92,10 @@ export class LastingServer {
       const text =
         `the cluster was ${by === "rescue" ? "rescued" : "restored"} at ${new Date(atMs).toISOString()}, as ${peerUrl} says, and ` +
         "goes on without this member. Keep its data directory, which may have writes that the cluster lacks";
-      this.#mark("superseded", text);
-      const { comebackAdvice } = await import("../recovery/comeback.ts");
-      return this.onSuperseded(`${text}; ${comebackAdvice(this.#current.config, "superseded")}`);
+      return this.#leftOut("superseded", text, async () => {
+        const { comebackAdvice } = await import("../recovery/comeback.ts");
+        this.onSuperseded(`${text}; ${comebackAdvice(this.#current.config, "superseded")}`);
+      });
     }
     const isServeWaiting = !this.#hasServed;
     this.#hasServed = false;
@@ -109,22 +113,35 @@ export class LastingServer {
   async #reopen(replacement: Replacement): Promise<void> {
     const { config, world } = this.#current;
     this.#log.warn("a rescue or a restore has made a new cluster; this member starts again as one of that");
-    await this.#current.stop();
+    await this.#stopCurrent();
     if (replacement.kind === "superseded") {
       const ids = { clusterId: BigInt(`0x${replacement.clusterId}`), memberId: BigInt(`0x${replacement.memberId}`) };
       offer(buildFollower(config.dataDirectory, ids, world), config.dataDirectory, "following", world);
     }
-    const next = await openUsable({ ...config, forceNewCluster: false }, this.#log, this.#observers);
-    this.#current = this.#listenTo(next);
-    this.#reopening = null;
+    if (!this.#isStopping)
+      this.#goOnWith(await openUsable({ ...config, forceNewCluster: false }, this.#log, this.#observers));
   }
 
-  #mark(mark: "superseded" | "removed", text: string): void {
+  /** Calls `end`, unless the member hears it at its start, and was started in order to come back. */
+  #leftOut(trouble: "superseded" | "removed", text: string, end: () => void): void {
+    const { config, world } = this.#current;
     try {
-      writePrivateFile(markPath(this.#current.config.dataDirectory, mark), text);
+      writePrivateFile(markPath(config.dataDirectory, trouble), text);
     } catch (error) {
-      this.#log.warn(`cannot write down that this member was ${mark}`, { error });
+      this.#log.warn(`cannot write down that this member was ${trouble}`, { error });
     }
+    if (this.#hasServed) return end();
+    this.#reopening = import("../recovery/comeback.ts").then(async ({ comeBack }) => {
+      const anew = await comeBack(config, trouble, world, () => this.#stopCurrent());
+      if (anew === null) end();
+      else if (!this.#isStopping) this.#goOnWith(await RunningServer.open(anew, this.#log, this.#observers));
+    });
+  }
+
+  #goOnWith(next: RunningServer): void {
+    this.#current = this.#listenTo(next);
+    this.#stopped = null;
+    this.#reopening = null;
   }
 }
 
@@ -143,11 +160,11 @@ async function openUsable(config: Config, log: ZapLog, observers: ServerObserver
   const comingBack = async (trouble: Trouble, problem: Error | null): Promise<RunningServer> => {
     const { comeBack, comebackAdvice } = await import("../recovery/comeback.ts");
     const anew = await comeBack(config, trouble, world);
-    if (anew !== null) world.log.warn(`this member was ${trouble}, and joins its cluster anew`, { error: problem });
-    else if (problem !== null) {
+    if (anew === null && problem !== null) {
       const advice = `${problem.message}; ${comebackAdvice(config, trouble)}`;
       throw new BootstrapError(problem.message, { cause: problem, advice });
     }
+    if (problem !== null) world.log.warn("this member gets its data from the others", { error: problem });
     return RunningServer.open(anew ?? config, log, observers);
   };
   const superseded = markPath(config.dataDirectory, "superseded");
