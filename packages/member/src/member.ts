@@ -458,6 +458,10 @@ export class Member implements MemberView {
     if (isLate && consensus.isLeader) this.counters.heartbeatsLate += this.state.membership.members().length - 1;
     this.leadership.tick();
     this.appliedWaits.expire();
+    if (!this.#others.isRemoved) return;
+    // No entry arrives here any more. Clients are sent to the others now, not when the process ends.
+    this.proposals.stop();
+    this.#owner.flush();
   }
 
   #sweep(): void {

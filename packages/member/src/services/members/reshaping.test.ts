@@ -67,6 +67,14 @@ test("a leader that is to go hands over, and the next one removes it", async () 
   assert.ok(!voters(cluster).includes(nameOf(first)));
 });
 
+test("a member that was removed refuses writes at once, so that its clients go to the others", async () => {
+  const cluster = await healthy(3);
+  const removed = cluster.followers[0]!;
+  assert.equal(ask(cluster, { comes: [], goes: [idText(removed.id)] }), "done");
+  const write = () => cluster.call(removed, "/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("k") }, PutResponse);
+  assert.throws(write, /14: etcdserver: server stopped/);
+});
+
 test("no voter is removed without which no majority answers", async () => {
   const cluster = await healthy(3);
   const [down, up] = cluster.followers as [ClusterMachine, ClusterMachine];
