@@ -151,6 +151,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
     },
   );
 
+  // covers: MB-20
   day(
     "goes on when two are gone for good, turns them away when they return, and grows to three again",
     () => b,

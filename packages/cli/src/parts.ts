@@ -7,6 +7,7 @@ export const PARTS: readonly (readonly [words: string, does: string])[] = [
   ["serve", "run a member; clients find it at 127.0.0.1:2379"],
   ["cluster up", "run three members on this machine"],
   ["cluster invite", "print the command by which another machine joins"],
+  ["cluster help", "show the commands that replace members, and rescue or restore a cluster"],
   ["cluster status", "show a cluster's members and what is wrong with it"],
   ["ctl", "talk to a cluster: all of etcdctl's commands"],
   ["exec", "run a command while it holds a lock"],
