@@ -46,7 +46,7 @@ export interface SelfReport {
   /** The revision of its keys after the last applied entry. Earlier versions do not tell it. */
   readonly revision?: number;
   /** The end of its log, committed or not. Earlier versions do not tell it, and neither do members tell clients. */
-  readonly lastEntry?: { readonly term: number; readonly index: number };
+  readonly lastEntry?: LogEnd;
   readonly databaseBytes: number;
   /** What is left after a defragmentation. */
   readonly databaseBytesInUse: number;
@@ -56,6 +56,17 @@ export interface SelfReport {
   readonly certificates: readonly Certificate[];
   /** Only the leader knows the others' progress. */
   readonly followers: readonly FollowerProgress[];
+}
+
+/** The last entry of a log. */
+export interface LogEnd {
+  readonly term: number;
+  readonly index: number;
+}
+
+/** Positive if `a` is the newer log of one cluster, by raft's own rule: the later term, then the greater index. */
+export function compareEnds(a: LogEnd, b: LogEnd): number {
+  return a.term - b.term || a.index - b.index;
 }
 
 export interface Certificate {

@@ -209,14 +209,19 @@ function seatsOf({ members }: Roster, running: readonly Sighting[]): (Member & {
 
 /** `read`: other copies of the old cluster, whose revisions clients may have seen. Throws {@link Refusal}. */
 function foundingOf(
-  { site, local, isRunning }: Here,
+  { site, local, isRunning, roster }: Here,
   given: Pick<Founding, "by" | "copy" | "old">,
   running: readonly Sighting[],
   read: readonly Copy[],
 ): Founding {
   const { old, copy } = given;
   const { name, advertisePeerUrls: peerUrls, dataDirectory } = site.config;
-  const own = old?.members.find(({ id }) => id === old.memberId) ?? { id: 0n, name, peerUrls };
+  // A newer copy may know that the member here was removed.
+  const known = [...(old?.members ?? []), ...(roster?.members ?? [])].find(({ id }) => id === old?.memberId);
+  if (known === undefined && site.config.authority === null && existsSync(join(dataDirectory, "authority"))) {
+    throw new Refusal(`${dataDirectory} does not tell the address of its member any more: give it with --address`);
+  }
+  const own = known ?? { id: 0n, name, peerUrls };
   // Only a member that tells the end of its log knows what a successor is.
   const able = running.filter(({ report }) => report?.lastEntry !== undefined).map(({ member }) => member);
   if (isRunning && !able.some(({ id }) => id === own.id)) {

@@ -1,5 +1,5 @@
 /** Decides which copy a rescue goes on with, and says what could be missing. Asks nobody; the result depends on the arguments alone. */
-import { nameOf } from "@quorate/health";
+import { compareEnds, nameOf } from "@quorate/health";
 import { idText, type Member } from "@quorate/membership";
 import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
 import { Refusal } from "./consent.ts";
@@ -17,11 +17,7 @@ export function ranked(copies: readonly Copy[], own: Copy): Copy[] {
   if (stranger !== undefined) {
     throw new Refusal(`${stranger.path} is of another cluster than ${own.path}; "cluster restore" takes any copy`);
   }
-  return [...copies].sort((a, b) => compare(b.lastEntry, a.lastEntry) || b.writtenMs - a.writtenMs);
-}
-
-function compare(a: Copy["lastEntry"], b: Copy["lastEntry"]): number {
-  return a.term - b.term || a.index - b.index;
+  return [...copies].sort((a, b) => compareEnds(b.lastEntry, a.lastEntry) || b.writtenMs - a.writtenMs);
 }
 
 /** Throws {@link Refusal} if a member that runs has, or may have, more than `best`. */
@@ -33,7 +29,7 @@ export function refuseBetter(running: readonly Sighting[], best: Copy): void {
     if (report.leader !== null) {
       throw new Refusal(`${name} still follows a leader: if the others have failed just now, try again in a moment`);
     }
-    if (compare(report.lastEntry, best.lastEntry) > 0) {
+    if (compareEnds(report.lastEntry, best.lastEntry) > 0) {
       throw new Refusal(`${name} runs, and has newer data than ${best.path}: run this command on its machine`);
     }
   }

@@ -14,7 +14,7 @@ import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
-import type { SelfReport } from "@quorate/health";
+import type { LogEnd, SelfReport } from "@quorate/health";
 import {
   type AskHash,
   type AskVersions,
@@ -51,6 +51,8 @@ export interface Supersession {
   readonly atMs: number;
   /** The id by which the new cluster expects the member that asks; null: it goes on without it. */
   readonly memberId: string | null;
+  /** After a rescue: the end of the log that was rescued. */
+  readonly upTo?: LogEnd | undefined;
 }
 
 export type MembersOutcome =

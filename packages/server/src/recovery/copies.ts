@@ -10,6 +10,7 @@
 import { cpSync, existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { NoTokens } from "@quorate/auth";
+import type { LogEnd } from "@quorate/health";
 import { AppliedState, Member, type PeerNetwork, type World } from "@quorate/member";
 import { BboltStorage } from "@quorate/mvcc";
 import { EMPTY_HARD_STATE } from "@quorate/raft";
@@ -34,7 +35,7 @@ export interface Copy {
   readonly roster: Roster | null;
   /** The members that it knows of, those removed included. */
   readonly memberIds: readonly bigint[];
-  readonly lastEntry: { readonly term: number; readonly index: number };
+  readonly lastEntry: LogEnd;
   readonly revision: number;
   /** When its files were last written to, in milliseconds since 1970. */
   readonly writtenMs: number;

@@ -16,11 +16,7 @@ import { headerOf } from "../peers/compatibility.ts";
 import { LINEAGE_PATH, type Supersession } from "../peers/peer-client.ts";
 
 /** Ids are hexadecimal. */
-export interface Lineage {
-  readonly clusterId: string;
-  readonly by: Supersession["by"];
-  /** Milliseconds since 1970. */
-  readonly atMs: number;
+export interface Lineage extends Omit<Supersession, "memberId"> {
   /** The latest first. */
   readonly replaces: readonly string[];
   /** The new ids of the members that were taken along, by their old ones. */
@@ -58,8 +54,8 @@ export function answerSuperseded(member: MemberView, request: IncomingMessage, r
   const awaited = state.membership
     .members()
     .find(({ id, clientUrls }) => idText(id) === successor && clientUrls.length === 0);
-  const { clusterId, by, atMs } = lineage;
-  const news: Supersession = { clusterId, by, atMs, memberId: awaited === undefined ? null : idText(awaited.id) };
+  const { clusterId, by, atMs, upTo } = lineage;
+  const news: Supersession = { clusterId, by, atMs, upTo, memberId: awaited === undefined ? null : idText(awaited.id) };
   response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(news));
   return true;
 }

@@ -148,6 +148,7 @@ export class Site {
       clusterId: idText(clusterId),
       by,
       atMs: world.clock.wallMs(),
+      upTo: by === "rescue" ? copy.lastEntry : undefined,
       replaces: old === null ? [] : [idText(old.clusterId), ...old.replaces].slice(0, REPLACED_MAX),
       successors: Object.fromEntries(along.map((member) => [idText(member.id), idText(successors.get(member)!)])),
     };

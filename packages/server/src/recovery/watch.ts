@@ -2,6 +2,7 @@
  * A running member's part in a rescue or a restore. Twice a second it brings its roster up to date, looks for a successor in its data
  * directory, and asks the members that it has no connection with whether another cluster has taken the place of theirs (lineage.ts).
  */
+import { compareEnds } from "@quorate/health";
 import type { Member } from "@quorate/member";
 import { NO_NODE } from "@quorate/raft";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/world";
@@ -54,7 +55,11 @@ export class RecoveryWatch {
       if (id === member.id || member.network.activeSinceMs(id) !== null || this.#asking.has(id)) continue;
       const asked = client.supersession(peerUrls, membership.clusterId, member.id, ANSWER_MS).then((answer) => {
         this.#asking.delete(id);
-        if (answer.kind === "answered") replaced({ ...answer.news, kind: "superseded", peerUrl: peerUrls[0]! });
+        if (answer.kind !== "answered") return;
+        const { upTo, memberId } = answer.news;
+        // The old cluster has gone on since the rescue was prepared. Following would bury those writes without anybody being told.
+        const hasMore = upTo !== undefined && compareEnds(member.consensus.lastEntry, upTo) > 0;
+        replaced({ ...answer.news, memberId: hasMore ? null : memberId, kind: "superseded", peerUrl: peerUrls[0]! });
       });
       this.#asking.set(id, asked);
     }
