@@ -4,78 +4,14 @@
  * than its flags, its log and its API.
  */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { createServer } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { type TestContext, test } from "node:test";
+import { test } from "node:test";
 import { freePort, portProblem } from "@quorate/local-cluster/ports";
-import { MAIN, NODE, RunningCommand, runQuorate, until } from "./harness/processes.ts";
+import { freshDirectory, isRunning, Up } from "./harness/cluster-up.ts";
+import { MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
-
-/** `quorate cluster up` while it runs. */
-class Up extends RunningCommand {
-  constructor(directory: string, args: readonly string[]) {
-    super(NODE, [MAIN, "cluster", "up", `--data-dir=${directory}`, ...args]);
-    started.push(this);
-  }
-
-  /** Ends it and its members in whatever way. */
-  async dispose(): Promise<void> {
-    await this.stop();
-    for (const pid of this.pids()) killIfRunning(pid);
-  }
-
-  /** Process ids of all members that were ever ready, the latest last. */
-  pids(name = "m\\d+"): number[] {
-    return [...this.output.matchAll(new RegExp(`^${name} +\\| is ready on .*, pid (\\d+)$`, "gm"))].map((match) =>
-      Number(match[1]),
-    );
-  }
-
-  get endpoints(): string {
-    return /export ETCDCTL_ENDPOINTS=(\S+)/.exec(this.output)![1]!;
-  }
-
-  get firstPort(): number {
-    return Number(/:(\d+)/.exec(this.endpoints)![1]);
-  }
-
-  /** Throws with all that was printed if it ends first or takes too long. */
-  prints(text: RegExp): Promise<boolean> {
-    return this.until(`it prints ${text}`, () => text.test(this.output));
-  }
-
-  untilReady(): Promise<boolean> {
-    return this.prints(/ cluster status\n/);
-  }
-}
-
-const started: Up[] = [];
-
-/** A directory for this test's clusters. When the test ends, they are stopped and the directory is removed. */
-function freshDirectory(t: TestContext): string {
-  const directory = mkdtempSync(join(tmpdir(), "quorate-cluster-"));
-  t.after(async () => {
-    for (const up of started.splice(0)) await up.dispose();
-    rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
-  });
-  return join(directory, "c");
-}
-
-function isRunning(pid: number): boolean {
-  try {
-    process.kill(pid, 0);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-function killIfRunning(pid: number): void {
-  if (isRunning(pid)) process.kill(pid, "SIGKILL");
-}
 
 test("a cluster stops with its command and comes back with its data and its ports", async (t) => {
   const directory = freshDirectory(t);
@@ -162,7 +98,11 @@ test("members are stopped by name, restarted one after the other, and stopped al
     runQuorate(["cluster", command, `--data-dir=${directory}`, ...args]);
   const up = new Up(directory, ["--base-port=0", "--restart"]);
   await up.untilReady();
-  assert.deepEqual(await inDirectory("stop", "m2"), { code: 0, stdout: "m2 has stopped\n", stderr: "" });
+  assert.deepEqual(await inDirectory("stop", "m2"), {
+    code: 0,
+    stdout: "stop m2: after this step 2 of 3 voters answer, and 2 are needed\nm2 has stopped\n",
+    stderr: "",
+  });
 
   const own = (command: string): string => `'${NODE}' '${MAIN}' cluster ${command} {name} --data-dir='${directory}'`;
   const roll = (...args: string[]) =>
@@ -293,6 +233,7 @@ for (const [server, flags] of [
     const degraded = await statusOf();
     assert.equal(degraded.code, 1, degraded.stdout);
     assert.match(degraded.stdout, new RegExp(`Degraded: ${firstDead} at .* does not answer: .*no further failure`));
+    assert.match(degraded.stdout, new RegExp(`^ {2}.* cluster replace ${firstDead} --endpoints=${up.endpoints}$`, "m"));
 
     process.kill(up.pids(secondDead)[0]!, "SIGKILL");
     await up.prints(/1 of 3 run, 2 are needed/);

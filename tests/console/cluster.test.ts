@@ -1,7 +1,7 @@
 /** The page about the cluster, while members fail and come back. */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
-import { SharedCluster } from "../harness/cluster.ts";
+import { SharedCluster, withCluster } from "../harness/cluster.ts";
 import { without } from "../harness/programs.ts";
 import { withPage } from "./browser.ts";
 
@@ -21,6 +21,7 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
         await leader.end("SIGKILL");
         await page.untilText(`${leader.name} at ${leader.clientUrl.replace("http://", "")} does not answer`);
         await page.untilText("The cluster works, but needs your attention");
+        await page.untilText(`quorate cluster replace ${leader.name} --endpoints=`);
         const next = await cluster.leader();
         await page.untilText(`${next.name} leads 3 voting members; the cluster survives no failure.`);
         await leader.start();
@@ -50,6 +51,40 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
       assert.notEqual(await cluster.leader(), leader);
     }));
 
+  it("gives a vote and removes members after showing the arithmetic, and refuses what would leave no majority", () =>
+    withCluster({ size: 2, flags: [...FLAGS, "--strict-reconfig-check=false"] }, async (cluster) => {
+      const [leader, follower] = [await cluster.leader(), await cluster.follower()];
+      const learner = await cluster.add({ isLearner: true });
+      await withPage(async (page) => {
+        await page.open(`${leader.clientUrl}/ui/`);
+        await page.untilText(`${learner.name} is a learner`);
+        await page.click("Give it its vote", "button");
+        await page.untilText(`give ${learner.name} its vote: after this step 3 of 3 voters answer, and 2 are needed`);
+        await page.click(`Give ${learner.name} its vote`, "button");
+        await page.untilText(`${learner.name} votes now.`);
+        await page.untilText("leads 3 voting members");
+
+        await page.click(`Remove ${leader.name}`, "button");
+        await page.untilText(`hand leadership from ${leader.name} to`);
+        await page.click("First let", "button");
+        await page.untilText(`takes over from ${leader.name}`);
+        await page.click("Cancel", "button");
+
+        await learner.end("SIGKILL");
+        await page.untilText(`quorate cluster replace ${learner.name}`);
+        await page.click(`Remove ${follower.name}`, "button");
+        await page.untilText(
+          `remove ${follower.name}: after this step 1 of 2 voters answers, and 2 are needed: refused`,
+        );
+        await page.click("Close", "button");
+        await page.click(`Remove ${learner.name}`, "button");
+        await page.untilText(`remove ${learner.name}: after this step 2 of 2 voters answer, and 2 are needed`);
+        await page.click(`Remove ${learner.name}`, "button");
+        await page.untilText(`${learner.name} was removed.`);
+        await page.untilText("leads 2 voting members");
+      });
+    }));
+
   it("shows the keys that a member has when the others are gone", () =>
     shared.with(async (cluster) => {
       const asked = await cluster.leader();
@@ -60,6 +95,8 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
         await page.open(`${asked.clientUrl}/ui/`);
         await page.untilText("Everything is well");
         await Promise.all(others.map((each) => each.end("SIGKILL")));
+        await page.untilText("quorate cluster rescue");
+        await page.untilNoText("quorate cluster replace");
         await page.click("Keys", "link");
         await page.untilText("The cluster does not answer, so this is what one member has");
         await page.click("kept", "link");

@@ -94,10 +94,21 @@ test("without a quorum the cluster is down, even if members name a leader", () =
   assert.equal(leaderless.health, "down");
   assert.deepEqual(kinds(leaderless), ["no-quorum", "unreachable", "unreachable"]);
   assert.equal(titles(leaderless)[0], "Only 1 of 3 voting members answer; 2 are needed.");
-  assert.match(leaderless.findings[0]!.advice!, /until 1 more is back\.$/);
+  assert.match(leaderless.findings[0]!.advice!, /until 1 more is back\. Start the others again/);
   const led = judge([member(1), silent(2), silent(3)]);
   assert.equal(led.health, "down");
   assert.match(led.findings[0]!.advice!, /cannot be reached from here/);
+});
+
+test("findings name the command of quorate cluster that mends them, if it can work", () => {
+  const named = ({ findings }: Diagnosis) => findings.map(({ clusterCommand }) => clusterCommand);
+  assert.deepEqual(named(judge([member(1), member(2), silent(3)])), ["replace m3"]);
+  for (const name of ["m2", "-y", "it's; rm"]) {
+    assert.deepEqual(named(judge([member(1), member(2), silent(3, { name })])), ["replace a3"]);
+  }
+  assert.deepEqual(named(judge([member(1), silent(2), silent(3)])), ["rescue", undefined, undefined]);
+  const alarms = [{ memberId: "a3", type: "CORRUPT" }];
+  assert.deepEqual(named(judge([member(1), member(2), member(3)], { alarms })), ["replace m3"]);
 });
 
 test("a quorum without a leader is down", () => {

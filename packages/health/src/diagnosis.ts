@@ -45,6 +45,8 @@ export interface Finding {
   readonly advice?: string;
   /** Commands of `quorate ctl` that help, in order, as in "defrag --cluster". Words in capitals are for the operator to fill in. */
   readonly commands?: readonly string[];
+  /** A command of `quorate cluster` that helps, as in "replace m2". If there are `commands` too, they are the same by hand. */
+  readonly clusterCommand?: string;
   /** The finding is about this alarm, which can be disarmed when the rest is done. */
   readonly alarm?: Alarm;
 }
@@ -130,7 +132,7 @@ function finding(
   severity: Finding["severity"],
   kind: FindingKind,
   title: string,
-  more: Pick<Finding, "advice" | "commands" | "alarm"> = {},
+  more: Pick<Finding, "advice" | "commands" | "clusterCommand" | "alarm"> = {},
 ): Finding {
   return { kind, severity, title, ...more };
 }
@@ -147,11 +149,15 @@ function aboutQuorum(members: readonly ReportedMember[], { voters, needed, reach
   const hears = members.some(({ report }) => report !== null && report.leader !== null);
   const advice =
     "Nothing can be written, and only serializable reads are answered, until " +
-    `${missing} more ${missing === 1 ? "is" : "are"} back.${hears ? FOLLOWING : ""}`;
+    `${missing} more ${missing === 1 ? "is" : "are"} back.${hears ? FOLLOWING : ""} ${RESCUE}`;
   const title = `Only ${reachable} of ${voters} voting members answer; ${needed} are needed.`;
-  return [finding("down", "no-quorum", title, { advice })];
+  return [finding("down", "no-quorum", title, { advice, clusterCommand: "rescue" })];
 }
 
+const RESCUE =
+  "Start the others again if you can: nothing is lost then. If they are gone for good, rescue the cluster on the machine of a " +
+  "member that is left.";
+const REPLACE = "Start it again, or replace it if its machine or its data is gone for good.";
 const FOLLOWING =
   " Those that answer still follow a leader: either the others have failed just now, or they cannot be reached from here.";
 
@@ -178,7 +184,10 @@ function aboutSilent(report: ClusterReport, { needed, reachable, survives }: Quo
       const name = `${isLearner ? "The learner " : ""}${nameOf(member)}`;
       if (clientUrls.length > 0) {
         const title = `${name} at ${place} does not answer: ${problem}.`;
-        return finding("degraded", "unreachable", title, { advice: without(member) });
+        // Without a majority no member can be replaced.
+        if (!hasQuorum) return finding("degraded", "unreachable", title, { advice: "" });
+        const advice = `${without(member)} ${REPLACE}`.trim();
+        return finding("degraded", "unreachable", title, { advice, clusterCommand: replacement(member, report) });
       }
       const title = `${name} was added and has never started${isLearner ? "" : "; it counts as a voter that is down"}.`;
       const start = "Start it with --initial-cluster-state=existing and an empty data directory.";
@@ -241,7 +250,7 @@ function aboutData(members: readonly ReportedMember[]): Finding[] {
   if (!isSettled || new Set(told.map(({ revision }) => revision)).size === 1) return [];
   const views = told.map(({ name, revision }) => `${name} ${revision}`).join(", ");
   const title = `Members have applied the same entries and are at different revisions (${views}): the data of one of them is wrong.`;
-  const advice = "Compare their hashes, and replace the member that differs.";
+  const advice = 'Compare their hashes, stop the member that differs, and replace it by "quorate cluster replace".';
   return [finding("down", "different-data", title, { advice, commands: [HASHES] })];
 }
 
@@ -264,12 +273,26 @@ function aboutAlarm(alarm: Alarm, report: ClusterReport): Finding {
   if (type !== "CORRUPT") return finding("degraded", "alarm", title, { commands: ["alarm list"], alarm });
   const advice =
     "Its data differs from the others' and the cluster refuses every write. Compare the members' hashes and replace " +
-    "the member that differs: remove it, add it anew, and start it with an empty directory and " +
+    "the member that differs. By hand: remove it, add it anew, and start it with an empty directory and " +
     "--initial-cluster-state=existing. Then disarm the alarm.";
   const removal = `member remove ${member?.id ?? "ID"}`;
   const urls = asWord(member?.peerUrls.join(), "URL");
   const addition = `member add ${asWord(member?.name, "NAME")} --learner --peer-urls=${urls}`;
-  return finding("down", "alarm", title, { advice, commands: [HASHES, removal, addition, DISARM], alarm });
+  const clusterCommand = replacement(member, report);
+  return finding("down", "alarm", title, {
+    advice,
+    commands: [HASHES, removal, addition, DISARM],
+    clusterCommand,
+    alarm,
+  });
+}
+
+/** Names the member by its id if its name is not one word, could be a flag, or is another's too. */
+function replacement(member: ReportedMember | undefined, { members }: ClusterReport): string {
+  if (member === undefined) return "replace NAME";
+  const { id, name } = member;
+  const isClear = !name.startsWith("-") && members.every((each) => each.id === id || each.name !== name);
+  return `replace ${isClear ? asWord(name, id) : id}`;
 }
 
 /** Removes the history up to the revision that the report tells, and waits until it is gone: a defragmentation may follow. */
@@ -359,7 +382,7 @@ function aboutShape(members: readonly ReportedMember[], voters: number): Finding
     .filter((member) => member.isLearner && isReachable(member))
     .map((member) => {
       const title = `${nameOf(member)} is a learner: it stores everything and has no vote.`;
-      const advice = "Once it has caught up, promote it.";
+      const advice = "Once it has caught up, promote it. One that came by an invitation gets its vote by itself.";
       return finding("note", "learner", title, { advice, commands: [`member promote ${member.id}`] });
     });
   if (voters > 0 && voters % 2 === 0) {

@@ -1,4 +1,4 @@
-/** What members tell about themselves over HTTP: whether they serve, and which leader they follow. */
+/** What members tell about themselves over HTTP: whether they serve, which leader they follow, and who the members are. */
 import { get } from "node:http";
 
 /** A member that answers later is busy or about to be killed. */
@@ -43,6 +43,26 @@ export function leaderOf(
 
 export function follows({ leader, term }: Following, leading: Following): boolean {
   return leader === leading.id && term === leading.term;
+}
+
+/** A member in the cluster's own list. */
+export interface Listed {
+  /** "" until it has started. */
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+  readonly isLearner: boolean;
+}
+
+/** The members that the one at `peerUrl` knows, which it tells without a password and without a majority. Null if it does not answer. */
+export async function membersAt(peerUrl: string): Promise<readonly Listed[] | null> {
+  const answer = peerUrl.startsWith("http://") ? await ask(`${peerUrl}/members`) : null;
+  if (answer?.status !== 200) return null;
+  try {
+    const members: { name?: string; peerURLs: string[]; isLearner?: boolean }[] = JSON.parse(answer.text);
+    return members.map(({ name = "", peerURLs, isLearner = false }) => ({ name, peerUrls: [...peerURLs], isLearner }));
+  } catch {
+    return null;
+  }
 }
 
 /** Null if no answer comes in time. */

@@ -29,6 +29,16 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
     does: "Stop members of such a cluster, or all of it.",
     load: async () => (await import("./member-commands.ts")).stopCommand,
   },
+  add: {
+    operands: " [NAME] [flags]",
+    does: "Add a member to such a cluster.",
+    load: async () => (await import("./member-commands.ts")).addCommand,
+  },
+  remove: {
+    operands: " NAME [flags]",
+    does: "Remove a member from such a cluster, and keep its data aside.",
+    load: async () => (await import("./member-commands.ts")).removeCommand,
+  },
   status: {
     operands: " [flags]",
     does: "Show every member of a running cluster and say what is wrong with it.",

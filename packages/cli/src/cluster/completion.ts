@@ -6,7 +6,7 @@ import { offerForServe } from "../completion/serve.ts";
 import { OFFER } from "../parts.ts";
 import { CLIENT_OPTIONS } from "./client-command.ts";
 import { INVITE_OPTIONS } from "./invite-command.ts";
-import { MEMBER_OPTIONS } from "./member-commands.ts";
+import { ADD_OPTIONS, REMOVE_OPTIONS, START_OPTIONS, STOP_OPTIONS } from "./member-commands.ts";
 import { RECOVERY_OPTIONS } from "./recovery-commands.ts";
 import { REPLACE_OPTIONS, RESIZE_OPTIONS } from "./reshape-commands.ts";
 import { ROLL_OPTIONS } from "./roll-command.ts";
@@ -18,6 +18,8 @@ export type ClusterCommand =
   | "up"
   | "start"
   | "stop"
+  | "add"
+  | "remove"
   | "status"
   | "invite"
   | "client"
@@ -29,8 +31,10 @@ export type ClusterCommand =
 
 const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
   up: UP_OPTIONS,
-  start: MEMBER_OPTIONS,
-  stop: MEMBER_OPTIONS,
+  start: START_OPTIONS,
+  stop: STOP_OPTIONS,
+  add: ADD_OPTIONS,
+  remove: REMOVE_OPTIONS,
   status: STATUS_OPTIONS,
   invite: INVITE_OPTIONS,
   client: CLIENT_OPTIONS,

@@ -5,6 +5,9 @@
  *   GET  /ended            the names of the members that have ended
  *   POST /start/m2,m3      starts m2 and m3 again; answers when they are ready, or says why they are not
  *   POST /stop/m2,m3       stops m2 and m3, and answers when they have ended; without names it stops the cluster
+ *   POST /reserve/m4,1,2   keeps the name m4, and the ports 1 and 2, for a member that is about to be added
+ *   POST /admit/m4         starts m4 for the first time, if the cluster awaits it
+ *   POST /settle/          lets go of the members that the cluster has removed, and answers whether each of the rest runs
  *
  * A file left by a command that was killed does no harm: nobody answers at its port, or nobody who knows the secret.
  */
@@ -13,6 +16,8 @@ import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, request, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
+import { throwIfBroken } from "@quorate/world";
+import type { MemberPlan } from "./plan.ts";
 
 /** What became of a member that was to be started or stopped. */
 export interface Outcome {
@@ -29,6 +34,11 @@ export interface Controlled {
   startAgain(names: readonly string[]): Promise<readonly Outcome[]>;
   /** Likewise. Without names the cluster ends, and this command with it. */
   stopMembers(names: readonly string[]): Promise<readonly Outcome[]>;
+  /** These three reject with an Error for people if the cluster's directory cannot be written. */
+  reserve(place: MemberPlan): Promise<Outcome>;
+  admit(name: string): Promise<Outcome>;
+  /** Null if no member can say for sure who the members are. */
+  settle(): Promise<readonly Outcome[] | null>;
 }
 
 const HOST = "127.0.0.1";
@@ -83,10 +93,23 @@ async function answer(
   const wanted = Buffer.from(secret);
   if (given.length !== wanted.length || !timingSafeEqual(given, wanted)) return end(403, null);
   if (method === "GET" && url === "/ended") return end(200, controlled.endedMembers());
-  const [, order, list] = /^\/(start|stop)\/([\w,-]*)$/.exec(url) ?? [];
+  const [, order, list] = /^\/(start|stop|reserve|admit|settle)\/([\w,-]*)$/.exec(url) ?? [];
   if (method !== "POST" || list === undefined) return end(404, null);
-  const names = list === "" ? [] : list.split(",");
-  end(200, await (order === "start" ? controlled.startAgain(names) : controlled.stopMembers(names)));
+  try {
+    end(200, await carryOut(order!, list === "" ? [] : list.split(","), controlled));
+  } catch (error) {
+    throwIfBroken(error);
+    end(500, (error as Error).message);
+  }
+}
+
+function carryOut(order: string, words: readonly string[], controlled: Controlled): Promise<unknown> {
+  const [name = "", clientPort, peerPort] = words;
+  if (order === "start") return controlled.startAgain(words);
+  if (order === "stop") return controlled.stopMembers(words);
+  if (order === "reserve")
+    return controlled.reserve({ name, clientPort: Number(clientPort), peerPort: Number(peerPort) });
+  return order === "admit" ? controlled.admit(name) : controlled.settle();
 }
 
 /** Connects another command with the `quorate cluster up` that runs the directory's cluster. Resolves with null if none does. */
@@ -123,6 +146,18 @@ export class ControlClient {
     return this.#ask("POST", `/stop/${names.join()}`);
   }
 
+  reserve({ name, clientPort, peerPort }: MemberPlan): Promise<Outcome> {
+    return this.#ask("POST", `/reserve/${name},${clientPort},${peerPort}`);
+  }
+
+  admit(name: string): Promise<Outcome> {
+    return this.#ask("POST", `/admit/${name}`);
+  }
+
+  settle(): Promise<readonly Outcome[] | null> {
+    return this.#ask("POST", "/settle/");
+  }
+
   #ask<Answer>(method: string, path: string): Promise<Answer> {
     return new Promise((resolve, reject) => {
       const headers = { authorization: this.#secret };
@@ -133,8 +168,12 @@ export class ControlClient {
         response.on("data", (chunk: Buffer) => chunks.push(chunk));
         response.on("error", reject);
         response.on("end", () => {
+          const text = Buffer.concat(chunks).toString();
+          if (response.statusCode === 404)
+            return reject(new Error("it is of an earlier release: stop it, and start it again"));
+          if (response.statusCode === 500) return reject(new Error(text));
           if (response.statusCode !== 200) return reject(new Error(`status ${response.statusCode}`));
-          resolve(JSON.parse(Buffer.concat(chunks).toString()));
+          resolve(JSON.parse(text));
         });
       });
       asked.on("error", reject);

@@ -4,17 +4,34 @@
  *   starting ──all ready──▶ running ──signal──▶ stopping ──▶ over
  *      └─a member ends, or a signal──────────────▲
  *
- * If a member ends during the start, the command ends, because a wrong flag, port or directory will not mend itself. If a
- * member ends later, that is reported, and it is started again only with --restart or by `quorate cluster start`: a user who
- * kills a member wants to see what the others do.
+ * If a member ends during the start, the command ends, because a wrong flag, port or directory will not mend itself. But a cluster
+ * that has formed before goes on while a majority is left, because only a running cluster can replace a member. If a member ends
+ * later, that is reported, and it is started again only with --restart or by `quorate cluster start`: a user who kills a member
+ * wants to see what the others do.
+ *
+ * Other commands add and remove members through the cluster's API. This one asks for the cluster's list whenever that may have
+ * happened, and makes its processes and its plan agree with it (places.ts), so nothing depends on those commands coming to their end.
  */
-import { isServing } from "@quorate/local-cluster/answers";
+import { isServing, type Listed, membersAt } from "@quorate/local-cluster/answers";
 import { PLACE_FLAGS } from "@quorate/local-cluster/flags";
 import { type MemberEnd, MemberProcess, STOP_LIMIT_MS } from "@quorate/local-cluster/member-process";
+import { throwIfBroken } from "@quorate/world";
 import { ignoresHangup } from "../head.ts";
 import { type Controlled, ControlServer, type Outcome } from "./control.ts";
 import { MemberLines } from "./member-lines.ts";
-import { type ClusterPlan, clientUrl, endpointsOf, flagsOf, type MemberPlan, writePlan } from "./plan.ts";
+import { shownDirectory as shown } from "./own-command.ts";
+import { listedAt, placesOf, setAside, withMember, withVacancy } from "./places.ts";
+import {
+  type ClusterPlan,
+  clientUrl,
+  endpointsOf,
+  flagsOf,
+  hasData,
+  MEMBERS_MOST,
+  type MemberPlan,
+  peerUrl,
+  writePlan,
+} from "./plan.ts";
 
 export interface LocalClusterOptions {
   readonly plan: ClusterPlan;
@@ -35,6 +52,8 @@ export interface LocalClusterOptions {
 /** For this long a repeated signal is the same one: npm hands on the Ctrl-C that the terminal has sent to all its processes. */
 const SAME_SIGNAL_MS = 1000;
 const HEALTH_EVERY_MS = 100;
+/** An alarm is the cluster's trouble, and mending it may take the commands that need this one. */
+const DESPITE_ALARMS = "?exclude=NOSPACE&exclude=CORRUPT";
 const STILL_WAITING_EVERY_MS = 10_000;
 const RESTART_LEAST_MS = 1000;
 const RESTART_MOST_MS = 30_000;
@@ -46,17 +65,22 @@ interface Member {
   readonly plan: MemberPlan;
   readonly prefix: string;
   readonly lines: MemberLines;
-  process: MemberProcess | null;
+  process: MemberProcess;
   startedMs: number;
   restartDelayMs: number;
   isReady: boolean;
   /** It was stopped by name. */
   isHeld: boolean;
+  /** The cluster has removed it. */
+  isGone: boolean;
 }
 
 export class LocalCluster implements Controlled {
   readonly #options: LocalClusterOptions;
-  readonly #members: Member[];
+  #plan: ClusterPlan;
+  #members: Member[];
+  /** Settles when the last change of the plan that was asked for is made. */
+  #changing: Promise<unknown> = Promise.resolve();
   #control: ControlServer | null = null;
   /** Resolves when the command that has asked for the cluster's end has its answer. This one ends only then. */
   #answered: Promise<void> = Promise.resolve();
@@ -71,16 +95,8 @@ export class LocalCluster implements Controlled {
 
   constructor(options: LocalClusterOptions) {
     this.#options = options;
-    this.#members = options.plan.members.map((plan, i) => ({
-      plan,
-      prefix: prefixOf(plan.name, i),
-      lines: new MemberLines(),
-      process: null,
-      startedMs: 0,
-      restartDelayMs: RESTART_LEAST_MS,
-      isReady: false,
-      isHeld: false,
-    }));
+    this.#plan = options.plan;
+    this.#members = options.plan.members.map(memberOf);
   }
 
   /** Resolves with the exit code when every member has ended. */
@@ -95,7 +111,10 @@ export class LocalCluster implements Controlled {
     this.#say(
       `${plan.hasFormed ? "restarting" : "starting"} ${count(this.#members.length)} in ${shownDirectory}${extra}`,
     );
-    for (const member of this.#members) void this.#start(member);
+    for (const member of this.#members) {
+      if (this.#isLost(member)) this.#tell(member, this.#lostText(member));
+      else void this.#start(member);
+    }
     this.#sayWhileWaiting();
     await this.#over;
     await this.#answered;
@@ -103,14 +122,14 @@ export class LocalCluster implements Controlled {
   }
 
   endedMembers(): readonly string[] {
-    return this.#members.filter((member) => member.process!.hasEnded).map((member) => member.plan.name);
+    return this.#members.filter((member) => member.process.hasEnded).map((member) => member.plan.name);
   }
 
   async startAgain(names: readonly string[]): Promise<readonly Outcome[]> {
     const asked = this.#members.filter(({ plan }) => names.includes(plan.name));
     // All are started before the first is waited for, because they may need each other for a majority.
     const starts = asked.map((member) => {
-      if (this.#state !== "running" || !member.process!.hasEnded) return null;
+      if (this.#state !== "running" || !member.process.hasEnded || this.#isLost(member)) return null;
       this.#tell(member, "is started again");
       return this.#start(member);
     });
@@ -128,19 +147,134 @@ export class LocalCluster implements Controlled {
     return Promise.all(
       asked.map(async (member) => {
         const { name } = member.plan;
-        if (!isAll && member.process!.hasEnded) return { name, isDone: true, text: "has ended already" };
+        if (!isAll && member.process.hasEnded) return { name, isDone: true, text: "has ended already" };
         member.isHeld = true;
-        await (isAll ? member.process!.ended() : this.#stopOne(member));
+        await (isAll ? member.process.ended() : this.#stopOne(member));
         return { name, isDone: true, text: "has stopped" };
       }),
     );
   }
 
+  reserve(place: MemberPlan): Promise<Outcome> {
+    const { name } = place;
+    return this.#inTurn(async () => {
+      const member = this.#plan.members.find((each) => each.name === name);
+      if (member === undefined) {
+        // A directory of this name is not the new member's, whoever has put it there.
+        setAside(this.#options.directory, name);
+        this.#keep(withVacancy(this.#plan, place));
+      }
+      const isDone = member === undefined || member.peerPort === place.peerPort;
+      return { name, isDone, text: isDone ? "is expected" : "was added by another command meanwhile" };
+    });
+  }
+
+  admit(name: string): Promise<Outcome> {
+    return this.#inTurn(async () => {
+      const listed = await this.#follow();
+      const place = placesOf(this.#plan).find((each) => each.name === name);
+      const seat = listed === null || place === undefined ? undefined : listedAt(listed, place);
+      let member = this.#members.find(({ plan }) => plan.name === name);
+      if (member?.process.hasEnded === false) return { name, isDone: true, text: "runs already" };
+      const isFull = member === undefined && this.#members.length === MEMBERS_MOST;
+      if (!this.#isRunning() || seat?.name !== "" || isFull) {
+        return { name, isDone: false, text: "cannot start: the cluster does not await it" };
+      }
+      this.#keep(withMember(this.#plan, place!, seat.isLearner));
+      if (member === undefined) {
+        member = memberOf(place!, this.#members.length);
+        this.#members.push(member);
+      }
+      this.#tell(member, "joins the cluster");
+      void this.#start(member, listed!);
+      return { name, isDone: true, text: "is started" };
+    });
+  }
+
+  settle(): Promise<readonly Outcome[] | null> {
+    return this.#inTurn(async () => {
+      if ((await this.#follow()) === null) return null;
+      return this.#members.map(({ plan: { name }, process: { hasEnded, lastWords } }) => {
+        return { name, isDone: !hasEnded, text: hasEnded ? `has ended: ${lastWords}` : "runs" };
+      });
+    });
+  }
+
+  #inTurn<Result>(change: () => Promise<Result>): Promise<Result> {
+    const result = this.#changing.then(change);
+    this.#changing = result.catch(() => {});
+    return result;
+  }
+
+  /** As {@link settle}, when no command has asked for it. */
+  async #settleAlone(): Promise<void> {
+    await this.settle().catch((error: Error) => {
+      throwIfBroken(error);
+      this.#say(`cannot write down who the members are: ${error.message}`);
+    });
+  }
+
+  /** Makes the members and the plan agree with the cluster's list, and resolves with that; with null if there is none to be had. */
+  async #follow(): Promise<readonly Listed[] | null> {
+    const listed = await this.#list();
+    if (listed === null || this.#state === "stopping") return null;
+    for (const member of this.#members) {
+      // Somebody may have given it another peer URL, which is no removal.
+      const seat = listedAt(listed, member.plan) ?? listed.find(({ name }) => name === member.plan.name);
+      if (seat === undefined) await this.#letGo(member);
+      else if (seat.isLearner !== this.#isLearner(member)) {
+        this.#keep(withMember(this.#plan, member.plan, seat.isLearner));
+        if (!seat.isLearner) this.#tell(member, "votes now");
+      }
+    }
+    return listed;
+  }
+
+  /** A member that has just served a read has applied every change that was made before, so its list is not an old one. */
+  async #list(): Promise<readonly Listed[] | null> {
+    const lists = this.#members
+      .filter(({ isReady }) => isReady)
+      .map(async ({ plan }) => {
+        const listed = (await isServing(clientUrl(plan), DESPITE_ALARMS)) ? await membersAt(peerUrl(plan)) : null;
+        if (listed === null || listedAt(listed, plan) === undefined) throw new Error("no list");
+        return listed;
+      });
+    return Promise.any(lists).catch(() => null);
+  }
+
+  async #letGo(member: Member): Promise<void> {
+    member.isGone = true;
+    await this.#stopOne(member);
+    const kept = setAside(this.#options.directory, member.plan.name);
+    this.#keep(withVacancy(this.#plan, member.plan));
+    this.#members = this.#members.filter((each) => each !== member);
+    this.#tell(member, `was removed from the cluster${kept === null ? "" : `; its data is kept in ${shown(kept)}`}`);
+  }
+
+  #keep(plan: ClusterPlan): void {
+    writePlan(this.#options.directory, plan);
+    this.#plan = plan;
+  }
+
+  #isLearner({ plan }: Member): boolean {
+    return this.#plan.members.some(({ name, isLearner }) => name === plan.name && isLearner === true);
+  }
+
+  #isLost({ plan }: Member): boolean {
+    return this.#plan.hasFormed && !hasData(this.#options.directory, plan);
+  }
+
+  #lostText({ plan: { name } }: Member): string {
+    const replace = this.#options.commandFor(`cluster replace ${name}`);
+    return `cannot start: its data is gone. Put its directory back, or let it get the data from the others: ${replace}`;
+  }
+
   /** `start`: as {@link #start} answered; null if it was not called. */
   async #outcomeOf(member: Member, start: Promise<boolean> | null): Promise<Outcome> {
     const { name } = member.plan;
-    const { pid } = member.process!;
+    const { pid } = member.process;
     if (this.#state !== "running") return { name, isDone: false, text: "cannot start: the cluster is stopping" };
+    if (start === null && member.process.hasEnded) return { name, isDone: false, text: this.#lostText(member) };
     if (start === null) return { name, isDone: true, text: `runs already, pid ${pid}` };
     const { running, needed, all } = this.#counts();
     if (running < needed) {
@@ -151,9 +285,9 @@ export class LocalCluster implements Controlled {
     return { name, isDone: false, text: "has ended again; the terminal of quorate cluster up shows why" };
   }
 
-  /** Resolves with whether the member has become ready; if not, it has ended, or the cluster stops. */
-  #start(member: Member): Promise<boolean> {
-    const { plan, directory, program, programArgs, serveFlags } = this.#options;
+  /** Resolves with whether the member has become ready; if not, it has ended, or the cluster stops. `listed`: for one that joins. */
+  #start(member: Member, listed?: readonly Listed[]): Promise<boolean> {
+    const { directory, program, programArgs, serveFlags } = this.#options;
     const started = new MemberProcess(member.plan.name, {
       onLine: (line) => this.#line(member, line),
       onEnd: (end) => this.#ended(member, end),
@@ -161,7 +295,7 @@ export class LocalCluster implements Controlled {
     member.process = started;
     started.launch({
       program,
-      args: [...programArgs, ...flagsOf(plan, member.plan, directory), ...serveFlags],
+      args: [...programArgs, ...flagsOf(this.#plan, member.plan, directory, listed), ...serveFlags],
       environment: environmentOfMembers(),
       // Ctrl-C in the terminal reaches this command alone, which then stops the members.
       hasOwnSession: true,
@@ -173,7 +307,7 @@ export class LocalCluster implements Controlled {
   }
 
   async #awaitReady(member: Member, started: MemberProcess): Promise<boolean> {
-    while (!(await isServing(clientUrl(member.plan)))) {
+    while (!(await isServing(clientUrl(member.plan), DESPITE_ALARMS))) {
       if (started.hasEnded || this.#state === "stopping") return false;
       await new Promise((resolve) => setTimeout(resolve, HEALTH_EVERY_MS));
     }
@@ -181,14 +315,21 @@ export class LocalCluster implements Controlled {
     if (started.hasEnded || this.#state === "stopping") return false;
     member.isReady = true;
     this.#tell(member, readyText(member));
-    if (this.#state === "starting" && this.#members.every((each) => each.isReady)) await this.#formed();
+    await this.#formIfReady();
     return true;
   }
 
-  async #formed(): Promise<void> {
+  async #formIfReady(): Promise<void> {
+    // A change of members may have been cut short when the cluster last ran.
+    if (this.#state === "starting" && this.#plan.hasFormed) await this.#settleAlone();
+    const running = this.#members.filter((each) => !each.process.hasEnded);
+    if (this.#state !== "starting" || running.length === 0 || !running.every(({ isReady }) => isReady)) return;
     this.#state = "running";
-    const { plan, directory, shownDirectory, commandFor } = this.#options;
-    if (!plan.hasFormed) writePlan(directory, { ...plan, hasFormed: true });
+    const { directory, shownDirectory, commandFor } = this.#options;
+    if (!this.#plan.hasFormed) this.#keep({ ...this.#plan, hasFormed: true });
+    for (const member of running.filter((each) => this.#isLearner(each))) {
+      this.#tell(member, `has no vote yet; in another terminal: ${commandFor(`cluster add ${member.plan.name}`)}`);
+    }
     try {
       const control = await ControlServer.open(directory, this);
       if (this.#isRunning()) this.#control = control;
@@ -197,9 +338,10 @@ export class LocalCluster implements Controlled {
       this.#say(`other commands cannot reach this one, so members that end stay away: ${(error as Error).message}`);
     }
     const seconds = ((performance.now() - this.#startedMs) / 1000).toFixed(1);
-    const endpoints = endpointsOf(plan);
+    const endpoints = endpointsOf(this.#plan);
+    const some = running.length < this.#members.length ? `${running.length} of ` : "";
     process.stdout.write(
-      `\n${count(this.#members.length)} ready after ${seconds} s. Ctrl-C stops them; the data stays in ${shownDirectory}.\n\n` +
+      `\n${some}${count(this.#members.length)} ready after ${seconds} s. Ctrl-C stops them; the data stays in ${shownDirectory}.\n\n` +
         `  export ETCDCTL_ENDPOINTS=${endpoints}\n` +
         `  ${commandFor("put greeting hello")}\n` +
         `  ${commandFor("cluster status")}\n\n`,
@@ -212,7 +354,9 @@ export class LocalCluster implements Controlled {
 
   #sayWhileWaiting(): void {
     const timer = setInterval(() => {
-      const waiting = this.#members.filter((member) => !member.isReady).map((member) => member.plan.name);
+      const waiting = this.#members
+        .filter((each) => !each.isReady && !each.process.hasEnded)
+        .map((each) => each.plan.name);
       if (this.#state === "starting")
         this.#say(`still waiting for ${waiting.join(", ")}; --verbose shows all they log`);
       else clearInterval(timer);
@@ -235,11 +379,16 @@ export class LocalCluster implements Controlled {
     member.isReady = false;
     switch (this.#state) {
       case "starting":
-        this.#tell(member, `ENDED before the cluster was ready: ${reason}`);
-        this.#stop(1);
+        if (!member.isGone) this.#endedEarly(member, code, reason);
         break;
       case "running":
-        this.#endedAlone(member, reason);
+        if (member.isGone) break;
+        // A member that has heard of its removal ends in order, and is no loss.
+        if (code === 0 && !member.isHeld && this.#members.some(({ isReady }) => isReady)) {
+          void this.#settleAlone().then(() => {
+            if (!member.isGone && this.#isRunning() && member.process.hasEnded) this.#endedAlone(member, reason);
+          });
+        } else this.#endedAlone(member, reason);
         break;
       case "stopping":
         this.#tell(member, isClean ? "stopped" : `ended: ${reason}`);
@@ -248,7 +397,7 @@ export class LocalCluster implements Controlled {
       default:
         this.#state satisfies never;
     }
-    if (this.#members.every((each) => each.process!.hasEnded) && !this.#awaitsRestart()) {
+    if (this.#members.every((each) => each.process.hasEnded) && !this.#awaitsRestart()) {
       if (this.#state === "running") {
         this.#say("no member is left; the data stays, and the same command starts the cluster again");
         void this.#control?.close();
@@ -258,8 +407,29 @@ export class LocalCluster implements Controlled {
     }
   }
 
+  #endedEarly(member: Member, code: MemberEnd["code"], reason: string): void {
+    const { name } = member.plan;
+    const { commandFor } = this.#options;
+    this.#tell(member, `ENDED before the cluster was ready: ${reason}`);
+    const { running, needed } = this.#counts();
+    // One that ends in order was removed, so the others may need fewer than the plan says.
+    if (!this.#plan.hasFormed || running < (code === 0 ? 1 : needed)) {
+      if (this.#plan.hasFormed)
+        this.#say(`too few members are left; if their data is damaged: ${commandFor("cluster rescue")}`);
+      this.#stop(1);
+      return;
+    }
+    if (code !== 0)
+      this.#tell(member, `if its data is damaged, when the others are ready: ${commandFor(`cluster replace ${name}`)}`);
+    void this.#formIfReady();
+  }
+
   #endedAlone(member: Member, reason: string): void {
     this.#tell(member, `ENDED: ${reason}. ${this.#outlook()}`);
+    if (this.#isLost(member)) {
+      this.#tell(member, this.#lostText(member));
+      return;
+    }
     if (!this.#options.restarts || member.isHeld) {
       const { name } = member.plan;
       if (this.#counts().running > 0 && this.#control !== null) {
@@ -276,7 +446,9 @@ export class LocalCluster implements Controlled {
     this.#tell(member, `is started again in ${delayMs / 1000} s`);
     setTimeout(() => {
       // `quorate cluster start` may have been quicker.
-      if (this.#state === "running" && member.process!.hasEnded && !member.isHeld) void this.#start(member);
+      if (this.#state !== "running" || !member.process.hasEnded || member.isHeld || member.isGone) return;
+      if (this.#isLost(member)) this.#tell(member, this.#lostText(member));
+      else void this.#start(member);
     }, delayMs);
   }
 
@@ -297,8 +469,9 @@ export class LocalCluster implements Controlled {
   }
 
   #counts(): { readonly running: number; readonly needed: number; readonly all: number } {
-    const all = this.#members.length;
-    return { running: all - this.endedMembers().length, needed: Math.floor(all / 2) + 1, all };
+    const voters = this.#members.filter((member) => !this.#isLearner(member));
+    const running = voters.filter((member) => !member.process.hasEnded).length;
+    return { running, needed: Math.floor(voters.length / 2) + 1, all: voters.length };
   }
 
   #signalled(signal: NodeJS.Signals): void {
@@ -311,7 +484,7 @@ export class LocalCluster implements Controlled {
     if (performance.now() - this.#signalledMs < SAME_SIGNAL_MS) return;
     this.#say(`${signal} again: killing what still runs`);
     this.#exitCode = 1;
-    for (const member of this.#members) void member.process!.end("SIGKILL");
+    for (const member of this.#members) void member.process.end("SIGKILL");
   }
 
   #stop(exitCode = 0): void {
@@ -320,11 +493,11 @@ export class LocalCluster implements Controlled {
     this.#answered = this.#control?.close() ?? this.#answered;
     this.#exitCode = exitCode;
     for (const member of this.#members) void this.#stopOne(member);
-    if (this.#members.every((member) => member.process!.hasEnded)) this.#end();
+    if (this.#members.every((member) => member.process.hasEnded)) this.#end();
   }
 
   #stopOne(member: Member): Promise<void> {
-    return member.process!.stop(() => {
+    return member.process.stop(() => {
       this.#tell(member, `DID NOT STOP within ${STOP_LIMIT_MS / 1000} s: KILLED (SIGKILL)`);
     });
   }
@@ -347,12 +520,27 @@ export class LocalCluster implements Controlled {
   }
 }
 
+/** `i`: for its colour. */
+function memberOf(plan: MemberPlan, i: number): Member {
+  return {
+    plan,
+    prefix: prefixOf(plan.name, i),
+    lines: new MemberLines(),
+    process: new MemberProcess(plan.name),
+    startedMs: 0,
+    restartDelayMs: RESTART_LEAST_MS,
+    isReady: false,
+    isHeld: false,
+    isGone: false,
+  };
+}
+
 function count(members: number): string {
   return members === 1 ? "1 member" : `${members} members`;
 }
 
 function readyText({ plan, process: started }: Member): string {
-  return `is ready on ${clientUrl(plan)}, pid ${started!.pid}`;
+  return `is ready on ${clientUrl(plan)}, pid ${started.pid}`;
 }
 
 function prefixOf(name: string, i: number): string {

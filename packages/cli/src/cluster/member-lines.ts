@@ -16,7 +16,11 @@ const EXPECTED: ReadonlySet<string> = new Set([
   "serving client traffic insecurely; this is strongly discouraged!",
   "Failed to detect schema version",
   "failed to update storage version",
+  // `cluster up` keeps the data of a removed member aside, and says so.
+  "data-dir used by this member must be removed",
 ]);
+/** The advice that follows is for a member that somebody runs by hand. */
+const REMOVED = "this member was removed from its cluster";
 const LEADER_CHANGE =
   /^raft\.node: ([0-9a-f]+) (?:elected leader|changed leader from [0-9a-f]+ to) ([0-9a-f]+)(?: at term (\d+))?/;
 const LEADER_LOSS = /^raft\.node: [0-9a-f]+ lost leader [0-9a-f]+(?: at term (\d+))?/;
@@ -49,7 +53,7 @@ export class MemberLines {
     const id = entry["local-member-id"];
     if (typeof id === "string" && id !== "") this.#memberId = id;
     if (level === "info" || level === "debug") return eventOf(msg);
-    if (EXPECTED.has(msg)) return null;
+    if (EXPECTED.has(msg) || msg.startsWith(REMOVED)) return null;
     const count = this.#count(msg, nowMs);
     if (count === 0) return null;
     const label = level === "warn" ? "warning" : level;

@@ -95,11 +95,16 @@ export function followUp(
   endpoints: string | null,
   program: string = ownCommand(),
 ): string {
+  return [program, "ctl", ...accessFlags(values, endpoints), words].join(" ");
+}
+
+/** The flags of {@link followUp}. */
+export function accessFlags(values: OptionValues, endpoints: string | null): string[] {
   const flags = ["endpoints", "cacert", "cert", "key", "user"].flatMap((name) => {
     const value = textOf(values, name) ?? (name === "endpoints" ? endpoints : null);
     if (value === null) return [];
     return [`--${name}=${shellWord(name === "user" ? value.split(":")[0]! : value)}`];
   });
   if (values["insecure-skip-tls-verify"] === true) flags.push("--insecure-skip-tls-verify");
-  return [program, "ctl", ...flags, words].join(" ");
+  return flags;
 }

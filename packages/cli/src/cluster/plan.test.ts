@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { PLACE_FLAGS } from "@quorate/local-cluster/flags";
+import { nextName, withMember, withVacancy } from "./places.ts";
 import {
   checkAgainst,
   endpointsOf,
@@ -86,13 +87,28 @@ test("another number of members or other ports than the cluster has are refused"
   assert.throws(() => check(3, 5000), /ports from 4000 on, not from 5000/);
 });
 
-test("a member whose data is gone does not come back, but one that never started may start", (t) => {
+test("a cluster starts while a majority has its data, or if it has never formed", (t) => {
   const directory = freshDirectory(t);
   const plan = newPlan(2, 4000);
-  mkdirSync(join(directory, "m1"));
+  mkdirSync(join(directory, "m1/member"), { recursive: true });
   const asked = { memberCount: undefined, basePort: undefined };
   checkAgainst(plan, directory, asked);
-  assert.throws(() => checkAgainst({ ...plan, hasFormed: true }, directory, asked), /the data of m2 is gone/);
+  assert.throws(
+    () => checkAgainst({ ...plan, hasFormed: true }, directory, asked),
+    /the data of m2 is gone.* cluster rescue /,
+  );
+  checkAgainst(withMember({ ...plan, hasFormed: true }, plan.members[1]!, true), directory, asked);
+});
+
+test("a member that has gone leaves its name and ports, in a file that has only members as members", (t) => {
+  const directory = freshDirectory(t);
+  const plan = newPlan(3, 4000);
+  writePlan(directory, withVacancy(plan, plan.members[0]!));
+  const read = readPlan(directory)!;
+  assert.deepEqual([read.members, read.vacancies], [plan.members.slice(1), plan.members.slice(0, 1)]);
+  assert.equal(nextName(read), "m1");
+  checkAgainst(read, directory, { memberCount: 2, basePort: 4000 });
+  assert.deepEqual(withMember(read, plan.members[0]!, false), { ...plan, vacancies: [] });
 });
 
 test("a member gets exactly the flags that the user may not set", () => {

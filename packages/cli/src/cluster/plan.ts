@@ -6,6 +6,7 @@
  *     cluster.json      this file
  *     control.json      how to reach the command while it runs (control.ts)
  *     m1/ m2/ m3/       the members' data directories
+ *     aside/            those of members that were removed (places.ts)
  *
  * Invariants:
  * - Ports never change once the cluster has formed: the members know each other by their peer URLs.
@@ -15,12 +16,17 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { arithmetic, hasMajority } from "@quorate/health";
+import type { Listed } from "@quorate/local-cluster/answers";
 import { initialClusterOf, placeFlags } from "@quorate/local-cluster/flags";
+import { directoryFlag, ownCommand } from "./own-command.ts";
 
 export interface MemberPlan {
   readonly name: string;
   readonly clientPort: number;
   readonly peerPort: number;
+  /** It has no vote yet. Default false. */
+  readonly isLearner?: boolean;
 }
 
 export interface ClusterPlan {
@@ -28,6 +34,8 @@ export interface ClusterPlan {
   readonly members: readonly MemberPlan[];
   /** Whether all members have been ready at once. */
   readonly hasFormed: boolean;
+  /** Names and ports of members that have gone, or are about to come. Default: none. */
+  readonly vacancies?: readonly MemberPlan[];
 }
 
 /** The directory's cluster cannot be started as asked; the message says what to do. */
@@ -43,7 +51,7 @@ const HOST = "127.0.0.1";
  * The ports in etcd's Procfile, continued in the same way. The seventh is 12379, because there is no port 72379. The peer port is
  * always the next one.
  */
-const CUSTOMARY_CLIENT_PORTS = [2379, 22379, 32379, 42379, 52379, 62379, 12379] as const;
+export const CUSTOMARY_CLIENT_PORTS: readonly number[] = [2379, 22379, 32379, 42379, 52379, 62379, 12379];
 
 /** A new cluster with pairs of ports from `basePort` on, which is not 0; undefined: with the customary ports. */
 export function newPlan(memberCount: number, basePort: number | undefined): ClusterPlan {
@@ -80,10 +88,10 @@ export function readPlan(directory: string): ClusterPlan | null {
     return null;
   }
   try {
-    return planOf(JSON.parse(readFileSync(file, "utf8")));
+    return planOf(JSON.parse(readFileSync(file, "utf8").replace(/^\uFEFF/, "")));
   } catch (error) {
     const problem = (error as Error).message;
-    throw new PlanRefused(`cannot read ${file} (${problem}); repair it, or remove ${directory} to start anew`, {
+    throw new PlanRefused(`cannot read ${file} (${problem}); repair it, or choose another --data-dir`, {
       cause: error,
     });
   }
@@ -107,48 +115,81 @@ function makeDirectory(directory: string): void {
   mkdirSync(directory, { mode: 0o700 });
 }
 
-/** Throws {@link PlanRefused} if the flags contradict the existing cluster, or a member's data is missing. */
+/** Throws {@link PlanRefused} if the flags contradict the existing cluster, or the members that have their data are no majority. */
 export function checkAgainst(
   plan: ClusterPlan,
   directory: string,
   asked: { readonly memberCount: number | undefined; readonly basePort: number | undefined },
 ): void {
   const count = plan.members.length;
-  const instead = `leave the flag out, choose another --data-dir, or remove ${directory} to start anew`;
+  const instead = "leave the flag out, or choose another --data-dir";
   if (asked.memberCount !== undefined && asked.memberCount !== count) {
-    throw new PlanRefused(`the cluster in ${directory} has ${count} members, not ${asked.memberCount}: ${instead}`);
+    const change = '"cluster add" and "cluster remove" change that while it runs';
+    throw new PlanRefused(
+      `the cluster in ${directory} has ${count} members, not ${asked.memberCount}: ${instead}; ${change}`,
+    );
   }
-  const first = plan.members[0]!.clientPort;
+  const places = [...plan.members, ...(plan.vacancies ?? [])];
+  const first = (places.find(({ name }) => name === "m1") ?? places[0]!).clientPort;
   if (asked.basePort !== undefined && asked.basePort !== 0 && asked.basePort !== first) {
     throw new PlanRefused(
       `the cluster in ${directory} has its ports from ${first} on, not from ${asked.basePort}: ${instead}`,
     );
   }
   if (!plan.hasFormed) return;
-  for (const { name } of plan.members) {
-    if (existsSync(join(directory, name))) continue;
-    throw new PlanRefused(
-      `the data of ${name} is gone from ${directory}. A member that has forgotten what it promised must not come back ` +
-        `as if nothing had happened; put its directory back, or remove ${directory} to start anew`,
-    );
+  const seats = plan.members.map((each) => ({
+    ...each,
+    isLearner: each.isLearner === true,
+    answers: hasData(directory, each),
+  }));
+  if (hasMajority(seats)) return;
+  const lost = seats.filter(({ answers }) => !answers).map(({ name }) => name);
+  const command = (words: string): string => `${ownCommand()} cluster ${words}${directoryFlag(directory)}`;
+  const way =
+    lost.length < count
+      ? `go on with the data that is left: ${command("rescue")}`
+      : `choose another --data-dir, or go back to a backup: ${command("restore BACKUP")}`;
+  throw new PlanRefused(
+    `the data of ${lost.join(" and ")} is gone from ${directory}, so ${arithmetic(seats)}. Put it back, or ${way}`,
+  );
+}
+
+/** A rescue or a restore leaves a successor beside `member`, which the next start puts in its place. */
+export function hasData(directory: string, { name }: MemberPlan): boolean {
+  try {
+    return readdirSync(join(directory, name)).some((entry) => entry.startsWith("member"));
+  } catch (error) {
+    // The member itself says what is wrong with a directory that cannot be read.
+    return (error as NodeJS.ErrnoException).code !== "ENOENT";
   }
 }
 
-/** The flags of `quorate serve` (and of etcd) that make `member` part of `plan`. */
-export function flagsOf(plan: ClusterPlan, member: MemberPlan, directory: string): string[] {
-  const places = plan.members.map((each) => ({
-    name: each.name,
-    dataDirectory: join(directory, each.name),
-    clientUrl: clientUrl(each),
-    peerUrl: `http://${HOST}:${each.peerPort}`,
-  }));
-  const own = places.find(({ name }) => name === member.name)!;
-  const flags = placeFlags(own, initialClusterOf(places), plan.hasFormed ? "existing" : "new");
+/**
+ * The flags of `quorate serve` (and of etcd) that make `member` part of `plan`. `listed`: the cluster's own list, with which the flags
+ * of a member that joins have to agree.
+ */
+export function flagsOf(
+  plan: ClusterPlan,
+  member: MemberPlan,
+  directory: string,
+  listed?: readonly Listed[],
+): string[] {
+  const { name } = member;
+  const own = { name, dataDirectory: join(directory, name), clientUrl: clientUrl(member), peerUrl: peerUrl(member) };
+  const planned = plan.members.map((each) => ({ name: each.name, peerUrl: peerUrl(each) }));
+  const all = listed?.flatMap(({ peerUrls }, i) =>
+    peerUrls.map((url) => planned.find((each) => each.peerUrl === url) ?? { name: `other.${i}`, peerUrl: url }),
+  );
+  const flags = placeFlags(own, initialClusterOf(all ?? planned), plan.hasFormed ? "existing" : "new");
   return [...flags, `--initial-cluster-token=${plan.token}`];
 }
 
 export function clientUrl(member: MemberPlan): string {
   return `http://${HOST}:${member.clientPort}`;
+}
+
+export function peerUrl(member: MemberPlan): string {
+  return `http://${HOST}:${member.peerPort}`;
 }
 
 /** The client addresses as etcdctl's --endpoints takes them. */
@@ -162,20 +203,22 @@ function planFile(directory: string): string {
 
 /** Throws a plain Error that says what is wrong with the file's content. */
 function planOf(content: unknown): ClusterPlan {
-  const { format, token, members, hasFormed } = (content ?? {}) as Record<string, unknown>;
+  const { format, token, members, hasFormed, vacancies } = (content ?? {}) as Record<string, unknown>;
   if (format !== 1) throw new Error(`format is ${JSON.stringify(format)}, not 1`);
   if (typeof token !== "string" || token === "") throw new Error("token is missing");
   if (typeof hasFormed !== "boolean") throw new Error("hasFormed is missing");
   if (!Array.isArray(members) || members.length < 1 || members.length > MEMBERS_MOST) {
     throw new Error(`members is not a list of 1 to ${MEMBERS_MOST}`);
   }
-  return { token, hasFormed, members: members.map(memberOf) };
+  if (vacancies !== undefined && !Array.isArray(vacancies)) throw new Error("vacancies is not a list");
+  const plan = { token, hasFormed, members: members.map(memberOf) };
+  return vacancies === undefined ? plan : { ...plan, vacancies: vacancies.map(memberOf) };
 }
 
 function memberOf(content: unknown): MemberPlan {
-  const { name, clientPort, peerPort } = (content ?? {}) as Record<string, unknown>;
+  const { name, clientPort, peerPort, isLearner } = (content ?? {}) as Record<string, unknown>;
   if (typeof name !== "string" || !/^[\w-]+$/.test(name)) throw new Error("a member has no name");
   const isPort = (port: unknown): port is number => Number.isInteger(port) && Number(port) > 0 && Number(port) < 65536;
   if (!isPort(clientPort) || !isPort(peerPort)) throw new Error(`the ports of ${name} are no ports`);
-  return { name, clientPort, peerPort };
+  return { name, clientPort, peerPort, ...(isLearner === true ? { isLearner } : {}) };
 }

@@ -10,8 +10,9 @@ import type { Member } from "@quorate/membership";
 import { directoryWithData } from "@quorate/server/authority";
 import type { Copy, Founding, Roster, Sighting, Site } from "@quorate/server/recovery";
 import { CONSENT_OPTIONS, isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
+import { type ControlClient, controlOf } from "./control.ts";
 import { DIRECTORY_DEFAULT, directoryFlag, ownCommand, shellWord } from "./own-command.ts";
-import { readPlan } from "./plan.ts";
+import { peerUrl as peerUrlOf, readPlan } from "./plan.ts";
 import { copyText, MUTE, memberName, missingText, ranked, refuseBetter } from "./recovery-plan.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptionsAndNames, textOf, UsageError } from "./usage.ts";
 
@@ -75,7 +76,12 @@ interface Here {
   /** What the member here last wrote down; null if there is none. */
   readonly roster: Roster | null;
   /** For a cluster of `cluster up`: its folder, and the data directories of all its members by their peer URLs. */
-  readonly local: { readonly directory: string; readonly members: ReadonlyMap<string, LocalMember> } | null;
+  readonly local: {
+    readonly directory: string;
+    readonly members: ReadonlyMap<string, LocalMember>;
+    /** Null if `cluster up` does not run. */
+    readonly control: ControlClient | null;
+  } | null;
 }
 
 interface LocalMember {
@@ -121,7 +127,8 @@ async function rescue(here: Here, paths: readonly string[]): Promise<void> {
   // The newest list of members, with the id of the one here.
   const listed = order.find(({ roster }) => roster !== null)?.roster ?? here.roster;
   const old = listed === null ? null : { ...listed, memberId: (own?.roster ?? here.roster)?.memberId ?? 0n };
-  if (old !== null && (await hasLeaderStill(here, old, own !== null))) return;
+  if (old !== null && (await hasLeaderStill(here, old, own !== null && here.local === null))) return;
+  if (old !== null && here.local !== null) refuseIfStartable(here.local, old, copies);
   const running = old === null ? [] : await site.look(old);
   refuseBetter(running, best);
   const founding = foundingOf(here, { by: "rescue", copy: best, old }, running, copies);
@@ -171,6 +178,26 @@ async function hasLeaderStill({ site }: Here, roster: Roster, canStart = false):
       throw new Refusal(`start the member here instead: with it ${arithmetic(withOwn)}`);
     return false;
   }
+}
+
+/** Throws {@link Refusal} if most members of a local cluster have whole data in their own directories: they are only stopped. */
+function refuseIfStartable(local: NonNullable<Here["local"]>, { members }: Roster, copies: readonly Copy[]): void {
+  const seats = members.map((each) => {
+    const own = local.members.get(each.peerUrls[0]!)?.dataDirectory;
+    return {
+      ...each,
+      answers: copies.some(({ path, roster }) => resolve(path) === own && roster?.memberId === each.id),
+    };
+  });
+  if (!hasMajority(seats)) return;
+  const start = `${ownCommand()} cluster ${local.control === null ? "up" : "start"}${directoryFlag(local.directory)}`;
+  const whole = seats
+    .filter(({ answers }) => answers)
+    .map(memberName)
+    .sort();
+  throw new Refusal(
+    `the data of ${whole.join(", ")} is whole, and with that ${arithmetic(seats)}. Start the cluster instead: ${start}`,
+  );
 }
 
 async function restore(here: Here, [path]: readonly string[]): Promise<void> {
@@ -229,7 +256,12 @@ function foundingOf(
   }
   const isOther = (member: Pick<Member, "peerUrls">): boolean => member.peerUrls[0] !== own.peerUrls[0];
   const stopped = [...(local?.members ?? [])]
-    .map(([url, member]) => ({ id: 0n, peerUrls: [url], ...member }))
+    // By its old id a member finds its place in the new cluster, also if this command ends before its directory is ready.
+    .map(([url, member]) => ({
+      id: old?.members.find((each) => each.peerUrls.includes(url))?.id ?? 0n,
+      peerUrls: [url],
+      ...member,
+    }))
     .filter(({ peerUrls: [url] }) => !able.some((member) => member.peerUrls.includes(url!)));
   const revisions = [copy, ...read, ...running.map(({ report }) => report)].map((each) => each?.revision ?? 0);
   return { ...given, own, along: [...able, ...stopped].filter(isOther), revision: Math.max(...revisions) + RAISED_BY };
@@ -257,11 +289,10 @@ async function carryOut(here: Here, founding: Founding, lastLook: () => Promise<
   const putInPlace = await site.build(founding);
   await lastLook();
   const founded = await putInPlace(isRunning);
-  if (!isRunning) return say(`The data is ready. Start it:  ${startCommand(here)}`);
-  if (along.some(({ dataDirectory }) => dataDirectory !== undefined)) {
-    return say(
-      `The data is ready. Start the other members:  ${ownCommand()} cluster start${directoryFlag(local!.directory)}`,
-    );
+  if (local?.control) await startAll(local.control);
+  else if (!isRunning) return say(`The data is ready. Start it:  ${startCommand(here)}`);
+  else if (along.some(({ dataDirectory }) => dataDirectory !== undefined)) {
+    return say(`The data is ready. End the members that run, and start all:  ${startCommand(here)}`);
   }
   for (const endMs = performance.now() + SERVING_WITHIN_MS; ; await pause(LOOK_EVERY_MS)) {
     const members = await site.membersOf(founded);
@@ -284,9 +315,14 @@ async function carryOut(here: Here, founding: Founding, lastLook: () => Promise<
   say(`To have ${taken.length + left.length} members again, ${which}:  ${ownCommand()} cluster resize ${all}`);
 }
 
+/** Has `cluster up` start the members that do not run. Rejects with {@link Refusal}. */
+async function startAll(control: ControlClient): Promise<void> {
+  const failed = (await control.startAgain(await control.endedMembers())).find(({ isDone }) => !isDone);
+  if (failed !== undefined) throw new Refusal(`the new cluster was begun, but ${failed.name} ${failed.text}`);
+}
+
 function startCommand({ site, values, local, roster }: Here): string {
-  if (local !== null)
-    return `${ownCommand()} cluster up${directoryFlag(local.directory)}, or cluster start where that runs`;
+  if (local !== null) return `${ownCommand()} cluster up${directoryFlag(local.directory)}`;
   if (site.hasMember || roster !== null) return "the command by which the member here is always started";
   const peerUrl = textOf(values, "peer-url");
   const flags = {
@@ -348,7 +384,12 @@ async function openHere(values: OptionValues): Promise<Here> {
   const given = textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
   const address = textOf(values, "address");
   const found = given ?? (address === undefined ? directoryWithData(process.cwd()) : undefined);
-  const local = localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));
+  const local = await localCluster(given ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));
+  if (local !== null && given === undefined && found !== undefined) {
+    throw new Refusal(
+      `there are several data directories, of which --data-dir has to name one: ${found}, ${local.directory}`,
+    );
+  }
   let dataDirectory = found;
   let peerUrl = textOf(values, "peer-url");
   if (local !== null) {
@@ -359,7 +400,9 @@ async function openHere(values: OptionValues): Promise<Here> {
     [peerUrl, { dataDirectory }] = members[runs.indexOf(true)] ?? withData ?? members[0]!;
   }
   const walDirectory = textOf(values, "wal-dir") ?? (process.env.ETCD_WAL_DIR || undefined);
+  const name = local?.members.get(peerUrl!)?.name;
   const settings = {
+    name,
     address,
     "data-dir": dataDirectory,
     "wal-dir": walDirectory,
@@ -372,11 +415,11 @@ async function openHere(values: OptionValues): Promise<Here> {
 }
 
 /** Throws PlanRefused. */
-function localCluster(given: string | undefined): Here["local"] {
+async function localCluster(given: string | undefined): Promise<Here["local"]> {
   if (given === undefined || !existsSync(join(given, "cluster.json"))) return null;
   const directory = resolve(given);
   const members = readPlan(directory)!.members.map(
-    ({ name, peerPort }) => [`http://127.0.0.1:${peerPort}`, { name, dataDirectory: join(directory, name) }] as const,
+    (each) => [peerUrlOf(each), { name: each.name, dataDirectory: join(directory, each.name) }] as const,
   );
-  return { directory, members: new Map(members) };
+  return { directory, members: new Map(members), control: await controlOf(directory) };
 }

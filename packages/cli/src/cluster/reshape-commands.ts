@@ -5,7 +5,10 @@ import { parseUrl } from "@quorate/membership";
 import { invite, isOfAuthority } from "@quorate/server/authority";
 import { ACCESS_OPTIONS, accessOf, authorityFileOf } from "./access.ts";
 import { CONSENT_OPTIONS, Refusal, say } from "./consent.ts";
+import { controlOf } from "./control.ts";
 import { durationText, lifetimeOf } from "./invite-command.ts";
+import { type LocalView, type LocalWish, localDirectoryOf, notRunning, reshapeLocally } from "./local-reshaping.ts";
+import { replacingLocally, resizingLocally } from "./local-wishes.ts";
 import { directoryHere, HERE_OPTIONS } from "./member-here.ts";
 import { ownCommand, shellWord } from "./own-command.ts";
 import { type Arrivals, Reshaping, seatsIn } from "./reshaping.ts";
@@ -16,7 +19,10 @@ import { hostOf, replacing, resizing } from "./wishes.ts";
 export const RESIZE_OPTIONS: OptionTable = {
   wait: { type: "string", value: "1h", help: "How long a new member may take to be started and to catch up." },
   ...CONSENT_OPTIONS,
-  "data-dir": HERE_OPTIONS["data-dir"]!,
+  "data-dir": {
+    ...HERE_OPTIONS["data-dir"]!,
+    help: "The data directory of the member on this machine, or that of cluster up. Default: $ETCD_DATA_DIR, or the one that is found.",
+  },
   ...ACCESS_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
@@ -26,7 +32,8 @@ export const REPLACE_OPTIONS: OptionTable = {
   ...RESIZE_OPTIONS,
 };
 
-const EXIT_CODES = `It prints what to run on each new machine, and waits for that. After Ctrl-C, call it again.
+const EXIT_CODES = `It prints what to run on each new machine, and waits for that. After Ctrl-C, call it again. In a cluster of
+quorate cluster up, members have names instead of addresses, and new ones are started by that command.
 
 Exit codes: 0 the members are as wished; 1 they are not, and it says what was done; 2 arguments that make no sense.
 `;
@@ -57,7 +64,8 @@ export async function replaceCommand(args: readonly string[]): Promise<number> {
   const [name] = names;
   if (name === undefined || names.length > 1) throw new UsageError("name one member; --with names its successor");
   if (values.with === "") throw new UsageError("--with has no value");
-  return run(values, (report) => {
+  const locally = (view: LocalView): LocalWish => replacingLocally(view, name, textOf(values, "with"));
+  return run(values, locally, (report) => {
     const corrupt = report.alarms.filter(({ type }) => type === "CORRUPT").map(({ memberId }) => memberId);
     return replacing(seatsIn(report), name, textOf(values, "with"), corrupt);
   });
@@ -67,7 +75,8 @@ export async function resizeCommand(args: readonly string[]): Promise<number> {
   const { values, names } = readOptionsAndNames(args, RESIZE_OPTIONS);
   if (values.help === true) return help(RESIZE_HELP);
   if (names.length === 0) throw new UsageError("name all members that the cluster should have");
-  return run(values, (report) => resizing(seatsIn(report), names));
+  const locally = (view: LocalView): LocalWish => resizingLocally(view, names);
+  return run(values, locally, (report) => resizing(seatsIn(report), names));
 }
 
 function help(text: string): number {
@@ -75,10 +84,22 @@ function help(text: string): number {
   return 0;
 }
 
-async function run(values: OptionValues, wishOf: (report: SurveyReport) => Change): Promise<number> {
+async function run(
+  values: OptionValues,
+  localWishOf: (view: LocalView) => LocalWish,
+  wishOf: (report: SurveyReport) => Change,
+): Promise<number> {
+  const local = localDirectoryOf(values);
+  // A directory that nobody has named may be left from a trial, beside a real member.
+  if (local !== null && (textOf(values, "data-dir") !== undefined || (await controlOf(local)) !== null)) {
+    await reshapeLocally({ wait: "1h", ...values }, localWishOf);
+    return 0;
+  }
   const waitMs = lifetimeOf(values, "wait");
   const reshaping = new Reshaping(await accessOf(values));
-  const report = await reshaping.look();
+  const report = await reshaping.look().catch((error: Refusal) => {
+    throw local === null ? error : new Refusal(`${error.message} And ${notRunning(local).message}`, { cause: error });
+  });
   const change = wishOf(report);
   const authorityFile = authorityFileOf(values);
   const isInvited =

@@ -42,8 +42,12 @@ import type { OptionValues } from "./usage.ts";
 export interface Arrivals {
   /** A newcomer adds itself as a learner, and takes the place of a member that had its address. */
   readonly areInvited: boolean;
+  /** Lines that are shown below the plan. */
+  readonly remarks?: readonly string[];
   /** Called once, before the first step. */
-  expect?(change: Change, report: SurveyReport): void;
+  expect?(change: Change, report: SurveyReport): void | Promise<void>;
+  /** Called after each look at the cluster, before the step that follows from it. Rejects with {@link Refusal}. */
+  follow?(): Promise<void>;
   /** Called for each learner of the change that has never started: once, when it is in `report`. Rejects with {@link Refusal}. */
   start?(peerUrl: string, report: SurveyReport): void | Promise<void>;
 }
@@ -111,8 +115,9 @@ export class Reshaping {
     if (steps.length > 0) say(`Now ${arithmetic(seats)}.\n${stepsText(steps.map(({ text }) => text))}`);
     if (refusal !== null) throw new Refusal(refusal);
     if (steps.length > 0) {
+      arrivals.remarks?.forEach(say);
       if (!(await isToBeDone(values))) return false;
-      arrivals.expect?.(change, report);
+      await arrivals.expect?.(change, report);
       await this.#carryOut(change, arrivals, waitMs);
     }
     const after = steps.length > 0 ? await this.look() : report;
@@ -130,6 +135,7 @@ export class Reshaping {
       const report = await this.look().catch((error: Refusal) => error);
       const step = report instanceof Error ? null : nextStep(seatsIn(report), change);
       if (step?.kind === "done") return;
+      await arrivals.follow?.().catch((error: Error) => this.#goBack(change, error.message));
       if (step === null) problem = (report as Error).message;
       else if (step.kind === "refused") problem = step.why;
       else {

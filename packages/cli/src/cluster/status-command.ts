@@ -3,9 +3,9 @@
 import { type Diagnosis, entriesBehind, type Finding, type Health, leaderOf } from "@quorate/health";
 import { sizeText } from "../commands/printer.ts";
 import { ACCESS_OPTIONS, ASKING, accessOf } from "./access.ts";
-import { followUp } from "./own-command.ts";
+import { accessFlags, followUp, ownCommand } from "./own-command.ts";
 import { diagnoseSurvey, type SurveyedMember, type SurveyReport, survey } from "./survey.ts";
-import { type OptionTable, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
+import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
 
 export const STATUS_OPTIONS: OptionTable = {
   ...ACCESS_OPTIONS,
@@ -42,22 +42,35 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
   const { addresses, credentials, local } = await accessOf(values);
   const seen = await survey({ addresses, credentials, ...ASKING });
   const diagnosis = diagnoseSurvey(seen, Date.now());
-  const typed = (command: string): string => followUp(command, values, local);
+  const typed: Typed = {
+    ctl: (words) => followUp(words, values, local),
+    cluster: (words) => clusterFollowUp(words, values),
+  };
   process.stdout.write((format === "json" ? jsonText : text)(seen.report, diagnosis, typed));
   return EXIT_CODES[diagnosis.health];
 }
 
-/** What has to be typed for a command of `quorate ctl`. */
-type Typed = (command: string) => string;
+/** What has to be typed for a command of `quorate ctl`, and for one of `quorate cluster`. */
+type Typed = Readonly<Record<"ctl" | "cluster", (words: string) => string>>;
+
+/** A rescue works on the files of its machine, and takes no endpoints. The commands of `quorate cluster` ask for no password. */
+function clusterFollowUp(words: string, values: OptionValues): string {
+  const flags = words === "rescue" ? [] : accessFlags(values, null);
+  const lacksPassword = flags.some((flag) => flag.startsWith("--user=")) && !process.env.ETCDCTL_PASSWORD;
+  return [ownCommand(), "cluster", words, ...flags, ...(lacksPassword ? ["--password=PASSWORD"] : [])].join(" ");
+}
 
 function text(report: SurveyReport | null, { health, findings, leadership }: Diagnosis, typed: Typed): string {
   const lines = report === null ? [] : [tableText(report), ""];
   for (const [i, finding] of findings.entries()) {
-    const { severity, commands = [] } = finding;
+    const { severity, commands = [], clusterCommand } = finding;
     lines.push(`${SEVERITIES[severity]}: ${sentencesOf(finding)}`);
+    if (clusterCommand !== undefined) lines.push(`  ${typed.cluster(clusterCommand)}`);
     // What helps several members is said once, after the last of them.
     const isSaidNext = String(commands) === String(findings[i + 1]?.commands);
-    if (!isSaidNext) lines.push(...commands.map((command) => `  ${typed(command)}`));
+    if (isSaidNext) continue;
+    if (clusterCommand !== undefined && commands.length > 0) lines.push("Or by hand:");
+    lines.push(...commands.map((command) => `  ${typed.ctl(command)}`));
   }
   if (health === "healthy") lines.push(`Everything is well: ${leadership}`);
   return `${lines.join("\n")}\n`;
@@ -154,7 +167,8 @@ function jsonText(report: SurveyReport | null, { health, quorum, findings }: Dia
       kind: finding.kind,
       severity: finding.severity,
       text: sentencesOf(finding),
-      commands: (finding.commands ?? []).map(typed),
+      commands: (finding.commands ?? []).map(typed.ctl),
+      clusterCommand: finding.clusterCommand === undefined ? null : typed.cluster(finding.clusterCommand),
     })),
   };
   return `${JSON.stringify(shown, null, 2)}\n`;

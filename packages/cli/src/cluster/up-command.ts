@@ -61,6 +61,7 @@ const HELP = `Usage:
   quorate cluster up [flags] [-- serve flags]
     Run a cluster on this machine, all members under this one command, until Ctrl-C. The data stays; the same command
     brings the same cluster back. A single member that has ended comes back by: quorate cluster start
+    While it runs, quorate cluster add, remove and replace change its members.
 
 Flags:
 ${optionsText(UP_OPTIONS)}
@@ -99,7 +100,8 @@ export async function upCommand(args: readonly string[]): Promise<number> {
     plan,
     directory,
     shownDirectory: shownDirectory(directory),
-    commandFor: (words) => `${command} ${words}${words.startsWith("cluster start") ? directoryFlag(directory) : ""}`,
+    commandFor: (words) =>
+      `${command} ${words}${/^cluster (start|add|replace|rescue)/.test(words) ? directoryFlag(directory) : ""}`,
     program: server ?? process.execPath,
     programArgs: isOwn ? [...process.execArgv, process.argv[1]!, "cluster", "member"] : [],
     serveFlags,
@@ -121,8 +123,8 @@ async function planFor(
 ): Promise<ClusterPlan> {
   const found = readPlan(directory);
   if (found !== null) {
-    checkAgainst(found, directory, { memberCount, basePort });
     await refuseIfRunning(directory);
+    checkAgainst(found, directory, { memberCount, basePort });
     await refuseTakenPorts(
       found,
       `they are the ports of the cluster in ${shownDirectory(directory)}; is it running already? `,

@@ -1,31 +1,48 @@
 /** Asks for a second look before something is done to the cluster: says what it does, and to whom. */
 import { type Alarm, type ClusterReport, leaderOf, nameOf, type ReportedMember } from "@quorate/health";
-import type { ComponentChildren } from "preact";
 import type { Member } from "../member/member.ts";
-import { useSession } from "../page.ts";
-import { Command, ctl, userOfCommands } from "../parts/command.tsx";
-import { Confirmation, Dialog } from "../parts/dialog.tsx";
+import { Confirmation } from "../parts/dialog.tsx";
 import { sizeText } from "../parts/figures.ts";
+import { ChangeDialog } from "./change-dialog.tsx";
+import { decimalOf, OnlyAt } from "./only-at.tsx";
 
 export type Action =
-  | { readonly kind: "lead" | "defragment"; readonly member: ReportedMember }
+  | { readonly kind: "lead" | "defragment" | "promote" | "remove"; readonly member: ReportedMember }
   | { readonly kind: "disarm"; readonly alarms: readonly Alarm[] };
 
-interface ActionDialogProps {
-  readonly action: Action;
+interface DialogProps {
   readonly report: ClusterReport;
   /** Called with what was done, or null if nothing was. */
   readonly onClose: (done: string | null) => void;
 }
 
-export function ActionDialog({ action, report, onClose }: ActionDialogProps) {
+interface ActionDialogProps extends DialogProps {
+  readonly action: Action;
+  /** A report of a moment before. */
+  readonly earlier: ClusterReport;
+  /** Called to go on with another action instead. */
+  readonly onAction: (action: Action) => void;
+}
+
+export function ActionDialog({ action, report, earlier, onAction, onClose }: ActionDialogProps) {
   if (action.kind === "disarm") return <Disarm alarms={action.alarms} report={report} onClose={onClose} />;
   const { member } = action;
   if (action.kind === "lead") return <Lead member={member} report={report} onClose={onClose} />;
-  return <Defragment member={member} report={report} onClose={onClose} />;
+  if (action.kind === "defragment") return <Defragment member={member} report={report} onClose={onClose} />;
+  const onLead = (next: ReportedMember): void => onAction({ kind: "lead", member: next });
+  return (
+    <ChangeDialog
+      kind={action.kind}
+      member={member}
+      report={report}
+      earlier={earlier}
+      onLead={onLead}
+      onClose={onClose}
+    />
+  );
 }
 
-interface MemberActionProps extends Omit<ActionDialogProps, "action"> {
+interface MemberActionProps extends DialogProps {
   readonly member: ReportedMember;
 }
 
@@ -78,54 +95,7 @@ function Defragment({ member, report, onClose }: MemberActionProps) {
   );
 }
 
-interface OnlyAtProps {
-  readonly title: string;
-  /** The member that can do it; undefined: there is none at the moment. */
-  readonly at: ReportedMember | undefined;
-  /** The member that this page talks to. */
-  readonly askedId: string;
-  /** Why that member cannot do it for another one. */
-  readonly why: string;
-  /** The command of `quorate ctl` that does the same. */
-  readonly words: string;
-  readonly run: (caller: Member) => Promise<string>;
-  readonly onClose: (done: string | null) => void;
-  readonly children: ComponentChildren;
-}
-
-/** A page can ask only its own member. If that is another one, this says how to get there, and which command does the same. */
-function OnlyAt({ title, at, askedId, why, words, run, onClose, children }: OnlyAtProps) {
-  const user = userOfCommands(useSession());
-  if (at?.id === askedId) {
-    return (
-      <Confirmation title={title} button={title} run={run} onClose={onClose}>
-        {children}
-      </Confirmation>
-    );
-  }
-  const url = at?.clientUrls[0];
-  return (
-    <Dialog title={title} onClose={() => onClose(null)}>
-      {children}
-      <p>{why}</p>
-      {at !== undefined && url !== undefined && (
-        <>
-          {/* An etcd member has no console. */}
-          {at.kind === "reported" ? (
-            <p>
-              Go on <a href={`${url}/ui/`}>at the console of {nameOf(at)}</a>, or run:
-            </p>
-          ) : (
-            <p>Run this instead:</p>
-          )}
-          <Command text={ctl([at], words, user)} />
-        </>
-      )}
-    </Dialog>
-  );
-}
-
-interface DisarmProps extends Omit<ActionDialogProps, "action"> {
+interface DisarmProps extends DialogProps {
   /** All are of one type. */
   readonly alarms: readonly Alarm[];
 }
@@ -155,11 +125,6 @@ function Disarm({ alarms, report, onClose }: DisarmProps) {
       )}
     </Confirmation>
   );
-}
-
-/** Ids in requests to the API are decimal. */
-function decimalOf(id: string): string {
-  return BigInt(`0x${id}`).toString();
 }
 
 function usedText(member: ReportedMember): string {

@@ -14,7 +14,7 @@ import {
 import { shownText } from "../member/bytes.ts";
 import { isUnanswered } from "../member/member.ts";
 import { useLive, usePage, useSession } from "../page.ts";
-import { Command, ctl, userOfCommands } from "../parts/command.tsx";
+import { Command, clusterCommand, ctl, userOfCommands } from "../parts/command.tsx";
 import { useDeed } from "../parts/dialog.tsx";
 import { Notice, Trouble } from "../parts/notice.tsx";
 import type { PageProps } from "../place.ts";
@@ -84,7 +84,9 @@ export function ClusterPage(_: PageProps) {
           />
         ))}
       </div>
-      {deed.asked !== null && <ActionDialog action={deed.asked} report={report} onClose={deed.close} />}
+      {deed.asked !== null && (
+        <ActionDialog action={deed.asked} report={report} earlier={earlier} onAction={deed.ask} onClose={deed.close} />
+      )}
     </div>
   );
 }
@@ -108,7 +110,9 @@ function shown(report: ClusterReport): ClusterReport {
 
 /** All members store the same, so mostly several have the same trouble at once. What helps against it is said once. */
 function cardsOf(findings: readonly Finding[]): readonly (readonly Finding[])[] {
-  return [...Map.groupBy(findings, ({ kind, advice, commands }) => `${kind} ${advice} ${commands}`).values()];
+  return [
+    ...Map.groupBy(findings, (each) => `${each.kind} ${each.advice} ${each.commands} ${each.clusterCommand}`).values(),
+  ];
 }
 
 const BADGES = {
@@ -127,15 +131,15 @@ interface FindingCardProps {
 }
 
 function FindingCard({ findings, members, user, onAction }: FindingCardProps) {
-  const { severity, advice = "", commands = [] } = findings[0]!;
+  const { severity, advice = "", commands = [], clusterCommand: words } = findings[0]!;
   const [color, label] = BADGES[severity];
   const alarms = findings.flatMap(({ alarm = [] }) => alarm);
   const others = members.filter(
     ({ id }) => !alarms.some(({ type, memberId }) => type === "CORRUPT" && memberId === id),
   );
-  const lines = commands.map((words) => ctl(others, words, user));
+  const lines = commands.map((each) => ctl(others, each, user));
   // An alarm, and this advice with it, ends when its member is removed, so what is left to do stands beside the removal.
-  const removal = commands.findIndex((words) => words.startsWith("member remove"));
+  const removal = commands.findIndex((each) => each.startsWith("member remove"));
   const blocks = removal < 0 ? lines : [...lines.slice(0, removal), lines.slice(removal).join(" &&\n")];
   return (
     <section class="card finding">
@@ -148,6 +152,8 @@ function FindingCard({ findings, members, user, onAction }: FindingCardProps) {
         <span class={`badge push ${color}`}>{label}</span>
       </header>
       {advice !== "" && <p>{advice}</p>}
+      {words !== undefined && <Command text={clusterCommand(others, words, user)} />}
+      {words !== undefined && blocks.length > 0 && <p>Or by hand:</p>}
       {blocks.map((text) => (
         <Command key={text} text={text} />
       ))}

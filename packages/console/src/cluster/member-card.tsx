@@ -18,6 +18,7 @@ interface MemberCardProps {
 export function MemberCard({ member, isLeader, isAsked, behind, onAction }: MemberCardProps) {
   const { report, clientUrls, kind, roundTripMs } = member;
   const isSilent = kind === "silent";
+  const isVoting = kind === "reported" && !member.isLearner;
   return (
     <section class={`card member ${isSilent && member.name !== "" ? "silent" : ""}`} aria-label={nameOf(member)}>
       <header>
@@ -48,12 +49,18 @@ export function MemberCard({ member, isLeader, isAsked, behind, onAction }: Memb
           <span class="mono">{member.id}</span>
         </Fact>
       </dl>
-      {kind === "reported" && !member.isLearner && (
-        <footer class="row">
-          {!isLeader && <Button text="Let it lead …" onClick={() => onAction({ kind: "lead", member })} />}
-          <Button text="Defragment …" onClick={() => onAction({ kind: "defragment", member })} />
-        </footer>
-      )}
+      <footer class="row">
+        {isVoting && !isLeader && <Button text="Let it lead …" onClick={() => onAction({ kind: "lead", member })} />}
+        {isVoting && <Button text="Defragment …" onClick={() => onAction({ kind: "defragment", member })} />}
+        {member.isLearner && !isSilent && (
+          <Button text="Give it its vote …" onClick={() => onAction({ kind: "promote", member })} />
+        )}
+        <Button
+          text="Remove …"
+          aria-label={`Remove ${nameOf(member)} …`}
+          onClick={() => onAction({ kind: "remove", member })}
+        />
+      </footer>
     </section>
   );
 }

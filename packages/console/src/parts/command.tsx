@@ -16,6 +16,19 @@ export function ctl(members: readonly ReportedMember[], words: string, user: str
   return `quorate ctl --endpoints=${urls.map(quoted).join(",")}${authority}${caller} ${words}`;
 }
 
+/**
+ * A command of `quorate cluster`, as in "replace m2", for the machine of a member: there it finds the cluster's own certificates. A
+ * rescue works on the files of that machine, and asks nobody.
+ */
+export function clusterCommand(members: readonly ReportedMember[], words: string, user: string | null): string {
+  if (words === "rescue") return "quorate cluster rescue";
+  const urls = members.flatMap(({ clientUrls, isLearner, kind }) =>
+    isLearner || kind === "silent" ? [] : clientUrls.slice(0, 1),
+  );
+  const caller = user === null ? "" : ` --user=${quoted(user)} --password=PASSWORD`;
+  return `quorate cluster ${words} --endpoints=${urls.map(quoted).join(",")}${caller}`;
+}
+
 /** `flags`: curl's own, as in "-T FILE". */
 export function curl(flags: string, url: string, user: string | null): string {
   const authority = isSecure(url) ? " --cacert CA-FILE" : "";

@@ -18,9 +18,18 @@ test("a lost learner is added as a learner", () => {
   );
 });
 
+test("the one command comes before the way by hand", () => {
+  const others = [member(1n), member(2n)];
+  assert.match(
+    replaceAdvice(own, 3n, [...others, member(3n)]),
+    /run: quorate cluster replace 3 --endpoints=http:\/\/h1:2379,http:\/\/h2:2379; .* member remove/,
+  );
+  assert.match(returnAdvice(own, others, "its log"), /"quorate cluster resize" .* member add/);
+});
+
 test("where the others are no majority, no command is named that could not work", () => {
   const advice = replaceAdvice(own, 3n, [member(1n), member(3n)]);
-  assert.match(advice, /--force-new-cluster/);
+  assert.match(advice, /"quorate cluster rescue" .* --force-new-cluster/);
   assert.doesNotMatch(advice, /member remove/);
 });
 

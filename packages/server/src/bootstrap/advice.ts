@@ -10,6 +10,8 @@ import type { ClusterMember } from "../config/bootstrap.ts";
 export const BY_INVITATION =
   'run "quorate cluster invite" on the machine of another member, and start this one with the --join that it prints';
 
+const RESIZE = '"quorate cluster resize" with the addresses of all members';
+
 /** For `own`, which has run as `memberId` and has lost its data, or all but an empty log: how to replace it. */
 export function replaceAdvice(
   own: ClusterMember,
@@ -19,18 +21,20 @@ export function replaceAdvice(
 ): string {
   const what = has === "nothing" ? "this member's data is gone" : "this member's log is empty, as in an old copy";
   const lost = `${what}, but the cluster knows it as one that has been running`;
-  const clear = has === "nothing" ? "" : "remove what is in its data directory and ";
+  const clear = has === "nothing" ? "" : "move its data directory away and ";
   const isLearner = members.some((each) => each.id === memberId && each.isLearner);
   const voterCount = members.filter((each) => !each.isLearner).length;
   if (!isLearner && voterCount === 2) {
     return (
-      `${lost}, and the other voter alone is no majority that could replace it: bring its data directory back, or start ` +
-      "the other once with --force-new-cluster while this one is stopped, and then add this one anew"
+      `${lost}, and the other voter alone is no majority that could replace it: bring its data directory back, or run ` +
+      '"quorate cluster rescue" on the machine of the other, and then "quorate cluster resize" with both addresses. With etcd\'s ' +
+      "means: start the other once with --force-new-cluster while this one is stopped, and then add this one anew"
     );
   }
   const others = members.filter((each) => each.id !== memberId);
   return (
-    `${lost}: bring its data directory back, or replace it by running: ${ctl(others)} member remove ${idText(memberId)} ` +
+    `${lost}: bring its data directory back, or run: quorate cluster replace ${idText(memberId)} ${endpoints(others)}; then start ` +
+    `it as that says. Or by hand, replace it by running: ${ctl(others)} member remove ${idText(memberId)} ` +
     `&& ${addCommand(own, others, isLearner)}; then ${clear}start it with --initial-cluster-state=existing${tlsNote(others)}`
   );
 }
@@ -40,7 +44,7 @@ export function addAdvice(own: ClusterMember, members: readonly Member[]): strin
   const isOwn = ({ peerUrls }: Member): boolean => own.peerUrls.some((url) => peerUrls.includes(url));
   if (!members.some(isOwn)) {
     return (
-      `the cluster has no member at ${own.peerUrls.join(",")}: it was removed, or has yet to be added, by running: ` +
+      `the cluster has no member at ${own.peerUrls.join(",")}: it was removed, or has yet to be added, by ${RESIZE}, or by running: ` +
       `${addCommand(own, members, false)}; then start it with the ETCD_INITIAL_CLUSTER that this prints${tlsNote(members)}`
     );
   }
@@ -69,8 +73,8 @@ export function returnAdvice(
         ];
   if (own.isInvited === true) return `${end}; to let it in again, ${BY_INVITATION}`;
   return (
-    `${end}; to let it in again, ${clear}, run: ${addCommand(own, others, false)}; then start it with ` +
-    `--initial-cluster-state=existing${tlsNote(others)}`
+    `${end}; to let it in again, run ${RESIZE}, and start it as that says, which keeps its files aside. Or by hand, ${clear}, ` +
+    `run: ${addCommand(own, others, false)}; then start it with --initial-cluster-state=existing${tlsNote(others)}`
   );
 }
 
@@ -81,15 +85,19 @@ function addCommand({ name, peerUrls }: ClusterMember, others: readonly Member[]
   return `${ctl(others)} member add${learner} --peer-urls=${word(peerUrls.join(","))} ${named}`;
 }
 
-/** A member that was removed before the leader could tell it of the others does not know where they serve clients. */
 function ctl(members: readonly Member[]): string {
+  return `quorate ctl ${endpoints(members)}`;
+}
+
+/** A member that was removed before the leader could tell it of the others does not know where they serve clients. */
+function endpoints(members: readonly Member[]): string {
   const urls = members.flatMap((each) => each.clientUrls);
-  return `quorate ctl --endpoints=${urls.length === 0 ? "ANOTHER-MEMBER:2379" : word(urls.join(","))}`;
+  return `--endpoints=${urls.length === 0 ? "ANOTHER-MEMBER:2379" : word(urls.join(","))}`;
 }
 
 function tlsNote(members: readonly Member[]): string {
   const isSecure = members.some(({ clientUrls }) => clientUrls.some((url) => url.startsWith("https:")));
-  return isSecure ? " (quorate ctl needs the cluster's --cacert, and perhaps --cert, --key and --user)" : "";
+  return isSecure ? " (these commands need the cluster's --cacert, and perhaps --cert, --key and --user)" : "";
 }
 
 /** Quoted as one word of a shell command, if it needs quotes. */

@@ -351,7 +351,7 @@ test("a member that has been running does not go on from an empty log, also if t
   world.clock.after(5000, () => world.fakePeers.set(B, { clusterId: 0xcafen, members }));
   await assert.rejects(world.run(discoverAgain(stored, config(joining), world)), {
     message: "member d has already been bootstrapped",
-    advice: /^this member's log is empty, as in an old copy, .* then remove what is in its data directory and start it/,
+    advice: /^this member's log is empty, as in an old copy, .* then move its data directory away and start it/,
   });
 });
 

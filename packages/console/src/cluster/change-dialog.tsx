@@ -1,0 +1,74 @@
+/** Gives a learner its vote, or removes a member. The steps, their arithmetic and the refusals are those of the commands. */
+import { arithmetic, type ClusterReport, nameOf, planOf, type ReportedMember, seatsOf } from "@quorate/health";
+import type { Member } from "../member/member.ts";
+import { Button } from "../parts/controls.tsx";
+import { Dialog } from "../parts/dialog.tsx";
+import { Notice } from "../parts/notice.tsx";
+import { decimalOf, OnlyAt } from "./only-at.tsx";
+
+interface ChangeDialogProps {
+  readonly kind: "promote" | "remove";
+  readonly member: ReportedMember;
+  /** The plan follows the reports while the dialog is open. */
+  readonly report: ClusterReport;
+  readonly earlier: ClusterReport;
+  /** Asks for the step that comes before a leader's removal. */
+  readonly onLead: (member: ReportedMember) => void;
+  readonly onClose: (done: string | null) => void;
+}
+
+export function ChangeDialog({ kind, member, report, earlier, onLead, onClose }: ChangeDialogProps) {
+  const name = nameOf(member);
+  const isRemoval = kind === "remove";
+  const title = isRemoval ? `Remove ${name}` : `Give ${name} its vote`;
+  const seats = seatsOf(report, earlier);
+  const isListed = seats.some(({ id }) => id === member.id);
+  const change = isRemoval ? { comes: [], goes: [member.id] } : { comes: isListed ? member.peerUrls : [], goes: [] };
+  const { steps, refusal } = planOf(seats, change);
+  const first = steps[0]?.step;
+  const plan = (
+    <>
+      <p>Now {arithmetic(seats)}.</p>
+      {steps.length > 0 && (
+        <ol>
+          {steps.map(({ text }) => (
+            <li key={text}>{text}</li>
+          ))}
+        </ol>
+      )}
+    </>
+  );
+  if (refusal !== null || first?.kind !== kind) {
+    const successor = first?.kind === "hand-over" ? report.members.find(({ id }) => id === first.to.id) : undefined;
+    return (
+      <Dialog title={title} onClose={() => onClose(null)}>
+        {plan}
+        {refusal !== null && <Notice kind="error">{refusal}</Notice>}
+        {refusal === null && first === undefined && <p>Nothing is left to do.</p>}
+        {refusal === null && successor !== undefined && (
+          <Button text={`First let ${nameOf(successor)} lead …`} onClick={() => onLead(successor)} />
+        )}
+      </Dialog>
+    );
+  }
+  const able = report.members.filter((each) => each.kind !== "silent" && !each.isLearner && each.id !== member.id);
+  const run = async (caller: Member): Promise<string> => {
+    await caller.call(`/v3/cluster/member/${kind}`, { ID: decimalOf(member.id) });
+    return isRemoval ? `${name} was removed.` : `${name} votes now.`;
+  };
+  return (
+    <OnlyAt
+      title={title}
+      at={able.find(({ id }) => id === report.askedId) ?? able[0]}
+      askedId={report.askedId}
+      why="That takes a voter that stays, and this page talks to another member."
+      words={`member ${kind} ${member.id}`}
+      isDangerous={isRemoval}
+      run={run}
+      onClose={onClose}
+    >
+      {plan}
+      {isRemoval && <p>A member that was removed ends and keeps its files. It can come back only as a new one.</p>}
+    </OnlyAt>
+  );
+}

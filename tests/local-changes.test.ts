@@ -1,0 +1,175 @@
+/** The cluster of `quorate cluster up` gains and loses members, is rescued and restored: real processes, as a user runs them. */
+import assert from "node:assert/strict";
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { freePort } from "@quorate/local-cluster/ports";
+import { freshDirectory, Up } from "./harness/cluster-up.ts";
+import { MAIN, NODE, RunningCommand, runQuorate, until } from "./harness/processes.ts";
+import { pathOf, without } from "./harness/programs.ts";
+
+/** The check would ask for seconds of patience before each change. */
+const QUICK = ["--", "--strict-reconfig-check=false", "--heartbeat-interval=50", "--election-timeout=500"];
+
+/** A cluster in the default directory below `cwd`, so that commands find it without flags. */
+function place(t: TestContext) {
+  const cwd = dirname(freshDirectory(t));
+  const directory = join(cwd, "quorate-cluster.etcd");
+  const file = join(directory, "cluster.json");
+  const members = (): { name: string; clientPort: number }[] => JSON.parse(readFileSync(file, "utf8")).members;
+  const ends = async (code: number, ...args: string[]): Promise<string> => {
+    const end = await runQuorate(args, { cwd });
+    assert.equal(end.code, code, `${args.join(" ")}\n${end.stdout}${end.stderr}`);
+    return end.stdout + end.stderr;
+  };
+  const endpoint = (name: string): string => `127.0.0.1:${members().find((each) => each.name === name)!.clientPort}`;
+  return {
+    cwd,
+    directory,
+    file,
+    endpoint,
+    names: () => members().map(({ name }) => name),
+    lose: (...names: string[]) => {
+      for (const name of names) rmSync(join(directory, name), { recursive: true });
+    },
+    up: async (...flags: string[]): Promise<Up> => {
+      const up = new Up(directory, ["--base-port=0", ...flags, ...(flags.includes("--") ? [] : QUICK)]);
+      await up.untilReady();
+      return up;
+    },
+    does: (...args: string[]) => ends(0, "cluster", ...args),
+    refuses: (code: number, ...args: string[]) => ends(code, "cluster", ...args),
+    ctl: (name: string, ...args: string[]) => ends(0, "ctl", `--endpoints=${endpoint(name)}`, ...args),
+  };
+}
+
+for (const [server, flags] of [
+  ["quorate", []],
+  ["etcd", [`--server=${pathOf("etcd")}`]],
+] as const) {
+  test(`members of ${server} are added, removed and replaced, and the cluster comes back as it was left`, {
+    skip: server === "etcd" && without("etcd"),
+  }, async (t) => {
+    const { directory, file, names, lose, up, does, refuses, ctl } = place(t);
+    const first = await up("--members=2", "--restart", ...flags);
+    await ctl("m1", "put", "k", "v");
+    const before = readFileSync(file, "utf8");
+    assert.match(
+      await does("add", "--dry-run"),
+      /its vote: after this step 3 of 3 voters answer, and 2 are needed\nm3 gets port/,
+    );
+    assert.equal(readFileSync(file, "utf8"), before);
+    assert.match(await does("add", "--yes"), /Done: 3 of 3 voters answer/);
+    assert.match(await does("add", "fourth", "--yes"), /Done: 4 of 4 voters answer, and 3 are needed/);
+    const kept = /The old data of m1 is kept in \.\/quorate-cluster\.etcd\/(aside\/\S+),/.exec(
+      await does("remove", "m1", "--yes"),
+    );
+    assert.ok(existsSync(join(directory, kept![1]!, "member/wal")));
+    assert.match(await does("remove", "m1"), /Nothing is left to do/);
+    assert.deepEqual(names(), ["fourth", "m2", "m3"]);
+    assert.equal((await first.stop("SIGTERM")).code, 0, first.output);
+    assert.doesNotMatch(first.output, /ENDED/);
+
+    lose("m2");
+    const second = await up(...flags);
+    assert.match(
+      second.output,
+      /m2 +\| cannot start: its data is gone\. .* cluster replace m2 (.|\n)*2 of 3 members ready/,
+    );
+    assert.match(await refuses(1, "start", "m2"), /its data is gone/);
+    assert.match(
+      await refuses(1, "remove", "m3", "--yes"),
+      /remove m3: after this step 1 of 2 voters answers, and 2 are needed: refused/,
+    );
+    assert.match(await does("replace", "m2", "--yes"), /Done: 3 of 3 voters answer/);
+    assert.equal(await ctl("m2", "get", "k"), "k\nv\n");
+  });
+}
+
+test("a change that was cut short is finished by the same command, also after the cluster was killed", async (t) => {
+  const { cwd, directory, file, names, up, does, ctl } = place(t);
+  const first = await up("--members=1");
+  const adding = new RunningCommand(NODE, [MAIN, "cluster", "add", "--yes"], { cwd });
+  await first.prints(/m2 +\| joins the cluster/);
+  await adding.stop("SIGKILL");
+  await first.prints(/m2 +\| is ready on/);
+  await first.kill();
+  const second = await up();
+  assert.match(second.output, /m2 +\| has no vote yet; .* cluster add m2/);
+  assert.match(await does("add", "--yes"), /1\. give m2 its vote(.|\n)*Done: 2 of 2/);
+
+  // The cluster removes a member that cannot hear of it, and nobody tells `cluster up`.
+  assert.match(await does("resize", "m1,m2", "m3", "--yes"), /Done: 3 of 3/);
+  await does("stop", "m3");
+  const id = /^(\w+), started, m3,/m.exec(await ctl("m1", "member", "list"))![1]!;
+  await until("m3 is removed", () => ctl("m1", "member", "remove", id).then(Boolean, () => false));
+  await second.kill();
+  assert.deepEqual(names(), ["m1", "m2", "m3"]);
+  writeFileSync(file, `\uFEFF${readFileSync(file, "utf8").replaceAll("\n", "\r\n")}`);
+  assert.match((await up()).output, /m3 +\| was removed from the cluster; its data is kept in /);
+  assert.deepEqual(names(), ["m1", "m2"]);
+  assert.equal(readdirSync(join(directory, "aside")).length, 1);
+});
+
+test("a new member that cannot start is taken back, and names that are none change nothing", async (t) => {
+  const { names, up, does, refuses } = place(t);
+  // The second member finds this port taken by the first.
+  await up("--members=1", ...QUICK, `--listen-metrics-urls=http://127.0.0.1:${await freePort()}`);
+  assert.match(await refuses(1, "add", "--yes"), /m2 has ended: .*; the learner at \S+ was removed again/);
+  assert.match(await refuses(2, "add"), /no terminal to ask at/);
+  assert.match(await refuses(2, "add", "../x", "--yes"), /no name for one/);
+  assert.match(await refuses(2, "add", "aside", "--yes"), /is taken/);
+  assert.match(await refuses(2, "resize", "m1", "10.0.0.2", "--yes"), /"cluster add" and "cluster remove" take names/);
+  assert.match(await refuses(2, "remove", "m7"), /no member "m7"; its members are m1$/m);
+  assert.match(await refuses(1, "remove", "m1", "--yes"), /no voter is left: refused/);
+  assert.deepEqual(names(), ["m1"]);
+  assert.match(await does("status"), /Everything is well: m1 leads alone/);
+});
+
+test("a cluster is rescued only if most of its data is gone, whether it runs or not", async (t) => {
+  const { lose, up, does, refuses, ctl } = place(t);
+  const first = await up();
+  await ctl("m1", "put", "k", "v");
+  assert.match(await does("rescue"), /nothing to rescue/);
+  await does("stop", "m1");
+  assert.match(
+    await does("stop", "m2", "--dry-run"),
+    /^stop m2: after this step 1 of 3 voters answers, and 2 are needed: nothing can be written\n$/,
+  );
+  assert.match(await refuses(2, "stop", "m2"), /no terminal to ask at: --yes/);
+  await does("stop", "m2", "--yes");
+  assert.match(await refuses(2, "status"), /rescue the cluster .*\n {2}.* cluster rescue\n/);
+  assert.match(await refuses(1, "rescue", "--yes"), /the data of m1, m2, m3 is whole, .* cluster start$/m);
+  lose("m1", "m2");
+  assert.match(await does("rescue", "--yes"), /Done: 3 of 3 voters answer/);
+  assert.equal(await ctl("m1", "get", "k"), "k\nv\n");
+  await ctl("m2", "get", "k");
+  await first.dispose();
+
+  assert.match(await refuses(1, "rescue", "--yes"), /is whole, .* cluster up$/m);
+  lose("m1", "m3");
+  assert.match(await refuses(1, "up"), /the data of m1 and m3 is gone .* cluster rescue$/m);
+  assert.match(await does("rescue", "--yes"), /The data is ready\. Start it: .* cluster up$/m);
+  await up();
+  assert.equal(await ctl("m3", "get", "k"), "k\nv\n");
+});
+
+test("a backup is put on a cluster that runs, is partly stopped, is stopped, or has lost all its data", async (t) => {
+  const { lose, up, does, ctl } = place(t);
+  let running = await up();
+  await ctl("m1", "put", "k", "saved");
+  await ctl("m1", "snapshot", "save", "backup.db");
+  for (const state of ["running", "partly stopped", "stopped", "lost"]) {
+    await ctl("m2", "put", "k", state);
+    const isStopped = state === "stopped" || state === "lost";
+    if (state === "partly stopped") await does("stop", "m1");
+    if (isStopped) await running.dispose();
+    if (state === "lost") lose("m1", "m2", "m3");
+    assert.match(
+      await does("restore", "backup.db", "--yes"),
+      isStopped ? /The data is ready/ : /Done: 3 of 3 voters answer/,
+    );
+    if (isStopped) running = await up();
+    for (const name of ["m1", "m3"]) assert.equal(await ctl(name, "get", "k"), "k\nsaved\n", state);
+  }
+});
