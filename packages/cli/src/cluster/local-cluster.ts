@@ -370,8 +370,8 @@ export class LocalCluster implements Controlled {
       return;
     }
     const told = member.lines.read(line, performance.now());
-    // While all members stop, their warnings about each other are of no use.
-    if (told !== null && this.#state !== "stopping") this.#tell(member, this.#withNames(told));
+    // While all members stop, their warnings about each other are of no use, and neither are those of one that was removed.
+    if (told !== null && this.#state !== "stopping" && !member.isGone) this.#tell(member, this.#withNames(told));
   }
 
   #ended(member: Member, { code, reason }: MemberEnd): void {
