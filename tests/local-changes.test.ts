@@ -155,7 +155,7 @@ test("a cluster is rescued only if most of its data is gone, whether it runs or 
 });
 
 test("a backup is put on a cluster that runs, is partly stopped, is stopped, or has lost all its data", async (t) => {
-  const { lose, up, does, ctl } = place(t);
+  const { directory, lose, up, does, ctl } = place(t);
   let running = await up();
   await ctl("m1", "put", "k", "saved");
   await ctl("m1", "snapshot", "save", "backup.db");
@@ -165,6 +165,16 @@ test("a backup is put on a cluster that runs, is partly stopped, is stopped, or 
     if (state === "partly stopped") await does("stop", "m1");
     if (isStopped) await running.dispose();
     if (state === "lost") lose("m1", "m2", "m3");
+    if (state === "stopped") {
+      // Only the others can tell then how far two restores have raised the revision.
+      const log = join(directory, "m1/member/wal");
+      for (const name of readdirSync(log).filter((each) => each.endsWith(".wal")))
+        writeFileSync(join(log, name), "damaged".repeat(1000));
+      assert.match(
+        await does("restore", "backup.db", "--dry-run"),
+        /m1 is left out(.|\n)*raise the revision to 3\d{9} /,
+      );
+    }
     assert.match(
       await does("restore", "backup.db", "--yes"),
       isStopped ? /The data is ready/ : /Done: 3 of 3 voters answer/,

@@ -278,10 +278,13 @@ function aboutAlarm(alarm: Alarm, report: ClusterReport): Finding {
   const removal = `member remove ${member?.id ?? "ID"}`;
   const urls = asWord(member?.peerUrls.join(), "URL");
   const addition = `member add ${asWord(member?.name, "NAME")} --learner --peer-urls=${urls}`;
+  const commands = [HASHES, removal, addition, DISARM];
+  // The alarm of a member that was replaced already stays for a moment, and with etcd until it is disarmed.
+  if (member === undefined && memberId !== "0") return finding("down", "alarm", title, { advice, commands, alarm });
   const clusterCommand = replacement(member, report);
   return finding("down", "alarm", title, {
     advice,
-    commands: [HASHES, removal, addition, DISARM],
+    commands,
     clusterCommand,
     alarm,
   });

@@ -206,14 +206,25 @@ async function restore(here: Here, [path]: readonly string[]): Promise<void> {
     throw new Refusal(`cannot read ${path}: ${error.message}`, { cause: error });
   });
   const own = site.hasMember && !here.isRunning ? await readOrTell(site) : null;
+  const known = own ?? (here.isRunning ? null : await otherLocalCopy(here));
   const old = own?.roster ?? here.roster;
   const running = old === null ? [] : await site.look(old);
-  const founding = foundingOf(here, { by: "restore", copy, old }, running, own === null ? [] : [own]);
+  const founding = foundingOf(here, { by: "restore", copy, old }, running, known === null ? [] : [known]);
   say(`The backup is ${copyText(copy)}.`);
   const latest = founding.revision - RAISED_BY;
   if (latest > copy.revision)
     say(`The cluster has come to revision ${latest}. What it has beyond the backup is given up.`);
   await carryOut(here, founding, () => Promise.resolve());
+}
+
+/** The data of any other member of a local cluster that can be read: it tells which revisions clients may have seen. */
+async function otherLocalCopy({ site, local }: Here): Promise<Copy | null> {
+  for (const { dataDirectory } of local?.members.values() ?? []) {
+    if (dataDirectory === site.config.dataDirectory || !existsSync(join(dataDirectory, "member"))) continue;
+    const copy = await readOrTell(site, dataDirectory);
+    if (copy !== null) return copy;
+  }
+  return null;
 }
 
 /** Null, and a line that says why, if it cannot be read. */
@@ -384,10 +395,11 @@ async function openHere(values: OptionValues): Promise<Here> {
   const given = textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
   const address = textOf(values, "address");
   const found = given ?? (address === undefined ? directoryWithData(process.cwd()) : undefined);
-  const local = await localCluster(given ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));
-  if (local !== null && given === undefined && found !== undefined) {
+  const local = await localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));
+  // The directory of a local cluster that does not run may be left from a trial.
+  if (given === undefined && found !== undefined && (await controlOf(resolve(DIRECTORY_DEFAULT))) !== null) {
     throw new Refusal(
-      `there are several data directories, of which --data-dir has to name one: ${found}, ${local.directory}`,
+      `there are several data directories, of which --data-dir has to name one: ${found}, ${DIRECTORY_DEFAULT}`,
     );
   }
   let dataDirectory = found;
