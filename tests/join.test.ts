@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -76,8 +76,8 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
 
     // A program elsewhere. Here the members themselves are reached without TLS, but the file is read.
     const printed = await quorate(3, "cluster", "client", "app", "--days", "7");
-    assert.match(printed, /^Wrote app\.pem and app-ca\.pem, good for 7 days/);
-    assert.match(readFileSync(join(directory, "app.pem"), "latin1"), /PRIVATE KEY(.|\n)*(CERTIFICATE(.|\n)*){4}/);
+    assert.match(printed, /^Wrote app\.pem, good for 7 days/);
+    assert.equal(await quorate(3, "get", "greeting", "--client-file", "app.pem"), "greeting\nhello\n");
 
     // Any voter can invite, and no invitation lets in two.
     assert.notEqual(await invitation(3), used);

@@ -6,9 +6,12 @@ import type { X509Certificate } from "node:crypto";
  * as well. A BEGIN line behind a mark or blanks would not be seen, and its certificate be missing without a word.
  */
 export function pemText(file: Uint8Array | string): string {
-  const isWide = typeof file !== "string" && file[0] === 0xff && file[1] === 0xfe;
-  const text = typeof file === "string" ? file : new TextDecoder(isWide ? "utf-16le" : "utf-8").decode(file);
-  return text.replace(/^[\ufeff \t]+/gm, "");
+  return (typeof file === "string" ? file : decoded(file)).replace(/^[\ufeff \t]+/gm, "");
+}
+
+function decoded(bytes: Uint8Array): string {
+  if (bytes[0] === 0xfe && bytes[1] === 0xff) return decoded(Uint8Array.from(bytes, (_, i) => bytes[i ^ 1] ?? 0));
+  return new TextDecoder(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf-16le" : "utf-8").decode(bytes);
 }
 
 /** The certificates in a {@link pemText}, each from its BEGIN line up to the next one's. */

@@ -351,7 +351,7 @@ const AUDIENCES = { clients: "clients", members: "other members" } as const;
 function aboutCertificates(members: readonly ReportedMember[], nowMs: number): Finding[] {
   const ending = toldBy(members)
     .flatMap(({ name, certificates }) => certificates.map((each) => ({ ...each, name })))
-    .filter(({ untilMs }) => untilMs - nowMs < CERTIFICATE_WARNING_MS)
+    .filter(({ untilMs }) => endsSoon(untilMs, nowMs))
     .sort((a, b) => a.untilMs - b.untilMs);
   const renewal = "Put the new files in place of the old ones. They are read within a second, without a restart.";
   return [true, false].flatMap((haveExpired) => {
@@ -371,6 +371,11 @@ function aboutCertificates(members: readonly ReportedMember[], nowMs: number): F
     });
     return finding("degraded", "certificate", title, { advice: shown.join("") + renewal });
   });
+}
+
+/** Whether it is time to renew a certificate that ends then, or has ended. */
+export function endsSoon(untilMs: number, nowMs: number): boolean {
+  return untilMs - nowMs < CERTIFICATE_WARNING_MS;
 }
 
 /** "in 12 days". `untilMs` lies ahead. */

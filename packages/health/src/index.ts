@@ -1,4 +1,12 @@
-export { type Diagnosis, diagnose, FAR_BEHIND_ENTRIES, type Finding, type Health, remainingText } from "./diagnosis.ts";
+export {
+  type Diagnosis,
+  diagnose,
+  endsSoon,
+  FAR_BEHIND_ENTRIES,
+  type Finding,
+  type Health,
+  remainingText,
+} from "./diagnosis.ts";
 export {
   arithmetic,
   type Change,

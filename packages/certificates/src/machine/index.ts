@@ -9,4 +9,5 @@ export {
   SECURITY_LEVEL,
   shownBy,
 } from "./dial.ts";
+export { glanceAt } from "./glance.ts";
 export { SystemTrust } from "./trust.ts";

@@ -1,11 +1,14 @@
 /**
- * Finds the members that a command about a running cluster asks, and the credentials that it shows them. Flags come first, then etcdctl's
- * variables, then what is on this machine: the cluster of `quorate cluster up`, or the certificates of a member that was started with
- * --address or --join.
+ * Finds the members that a command about a running cluster asks, and the credentials that it shows them. Flags, variables and the client
+ * file come first, in the order of ctl/client-file.ts, then what is on this machine: the cluster of `quorate cluster up`, or the
+ * certificates of a member that was started with --address or --join.
  */
 import { resolve } from "node:path";
+import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
+import { TlsDialler } from "@quorate/client/machine";
 import { directoryWithAuthority, ownCertificates } from "@quorate/server/authority";
 import { ClientTls } from "@quorate/server/client-tls";
+import { type ClientFileChoice, chooseClientFile } from "../ctl/client-file.ts";
 import { controlOf } from "./control.ts";
 import { type Address, BadAddress, type Credentials, parseAddress } from "./endpoint.ts";
 import { DIRECTORY_DEFAULT } from "./own-command.ts";
@@ -13,6 +16,11 @@ import { endpointsOf, readPlan } from "./plan.ts";
 import { type OptionTable, type OptionValues, textOf, UsageError } from "./usage.ts";
 
 export const ACCESS_OPTIONS: OptionTable = {
+  "client-file": {
+    type: "string",
+    value: "FILE",
+    help: "Endpoints and certificates in one file, from quorate cluster client. Default: $QUORATE_CLIENT_FILE.",
+  },
   endpoints: {
     type: "string",
     value: "127.0.0.1:2379",
@@ -43,6 +51,8 @@ export const ACCESS_OPTIONS: OptionTable = {
 export interface Access {
   /** At least one. */
   readonly addresses: readonly Address[];
+  /** False: they are those of this machine, because nobody has named any. */
+  readonly areGiven: boolean;
   readonly credentials: Credentials;
   /** The endpoints of the cluster that runs from this directory, if they were taken. */
   readonly local: string | null;
@@ -51,17 +61,24 @@ export interface Access {
 /** How long members may take to answer. */
 export const ASKING = { limitMs: 2000, secondLookMs: 1000 } as const;
 
-/** Rejects with {@link UsageError}. */
-export async function accessOf(values: OptionValues): Promise<Access> {
-  const credentials = credentialsOf(values);
-  const given = setting(values, "endpoints");
+/** Rejects with {@link UsageError}, also for a client file that has ended, unless the command `takesEnded`. */
+export async function accessOf(
+  values: OptionValues,
+  { takesEnded = false }: { readonly takesEnded?: boolean } = {},
+): Promise<Access> {
+  const source = clientFileOf(values);
+  const credentials = {
+    ...credentialsOf(values),
+    ...(source === null ? {} : { tls: tlsBy(source, values, takesEnded) }),
+  };
+  const given = setting(values, "endpoints") ?? source?.file.endpoints.join();
   const local = given === undefined ? await endpointsOfLocalCluster() : null;
   const addresses = (given ?? local ?? "127.0.0.1:2379")
     .split(",")
     .filter((text) => text !== "")
     .map((text) => addressOf(text, values));
   if (addresses.length === 0) throw new UsageError("--endpoints names no endpoint");
-  return { addresses, credentials, local };
+  return { addresses, areGiven: given !== undefined, credentials, local };
 }
 
 /** With these a killed member is one of several; asked alone, it would make the cluster look down. */
@@ -71,7 +88,7 @@ async function endpointsOfLocalCluster(): Promise<string | null> {
   return endpointsOf(readPlan(directory)!);
 }
 
-/** Throws {@link UsageError}. */
+/** Those of flags, variables and the member here, without a client file. Throws {@link UsageError}. */
 export function credentialsOf(values: OptionValues): Credentials {
   const user = setting(values, "user");
   const colon = user?.indexOf(":") ?? -1;
@@ -84,7 +101,46 @@ export function credentialsOf(values: OptionValues): Credentials {
   };
 }
 
-function tlsOf(values: OptionValues): ClientTls {
+/** For members whose certificates have ended: they are judged as of `wallMs`, and get no password. Throws {@link UsageError}. */
+export function credentialsAsOf(values: OptionValues, wallMs: number): Credentials {
+  return { tls: tlsOf(values, () => wallMs), user: undefined };
+}
+
+function tlsBy(source: ClientFileSource, values: OptionValues, takesEnded: boolean): Credentials["tls"] {
+  const [ca, cert, key] = ["cacert", "cert", "key"].map((name) => setting(values, name));
+  const given = { ca, cert, key, insecureSkipVerify: values["insecure-skip-tls-verify"] === true };
+  const dialler = new TlsDialler(asUsage(() => source.tls(given, takesEnded)));
+  return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
+}
+
+/** It belongs to the process, because the file may be a pipe, which can be read only once. */
+const CLIENT_FILES: WeakMap<OptionValues, ClientFileSource> = new WeakMap();
+
+/** Null if none is named. Throws {@link UsageError}. */
+export function clientFileOf(values: OptionValues): ClientFileSource | null {
+  const { given } = choiceOf(values);
+  if (given === undefined) return null;
+  if (!CLIENT_FILES.has(values))
+    CLIENT_FILES.set(
+      values,
+      asUsage(() => new ClientFileSource(given)),
+    );
+  return CLIENT_FILES.get(values)!;
+}
+
+function choiceOf(values: OptionValues): ClientFileChoice {
+  return chooseClientFile(values["client-file"] as string | undefined, process.env);
+}
+
+function asUsage<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new UsageError((error as Error).message, { cause: error });
+  }
+}
+
+function tlsOf(values: OptionValues, wallMs: () => number = Date.now): ClientTls {
   const file = (name: string): string | null => setting(values, name) ?? null;
   if ((file("cert") === null) !== (file("key") === null)) {
     throw new UsageError("--cert and --key belong together: give both, or none");
@@ -93,7 +149,7 @@ function tlsOf(values: OptionValues): ClientTls {
     return new ClientTls({
       ...tlsFilesOf(values),
       checksServer: values["insecure-skip-tls-verify"] !== true,
-      wallMs: Date.now,
+      wallMs,
     });
   } catch (error) {
     const { message } = error as Error;
@@ -102,9 +158,10 @@ function tlsOf(values: OptionValues): ClientTls {
   }
 }
 
-/** The file of the authorities that are trusted; null: those of this machine. */
+/** The authorities that are trusted: the path of their file, or the PEM of those in a client file; null: those of this machine. */
 export function authorityFileOf(values: OptionValues): string | null {
-  return tlsFilesOf(values).caFile;
+  const source = setting(values, "cacert") === undefined ? clientFileOf(values) : null;
+  return source === null ? tlsFilesOf(values).caFile : pemsOf(source.file).ca;
 }
 
 /** On the machine of a member that was started with --address or --join, its certificates lead to the others, unless some are given. */
@@ -118,13 +175,13 @@ function tlsFilesOf(values: OptionValues): Record<"caFile" | "certFile" | "keyFi
 }
 
 /** The value of a flag, or of etcdctl's environment variable for it. */
-function setting(values: OptionValues, name: string): string | undefined {
-  return textOf(values, name) ?? (process.env[`ETCDCTL_${name.toUpperCase()}`] || undefined);
+export function setting(values: OptionValues, name: string): string | undefined {
+  return textOf(values, name) ?? (choiceOf(values).environment[`ETCDCTL_${name.toUpperCase()}`] || undefined);
 }
 
 /** `text`: one endpoint. Throws {@link UsageError}. */
 export function addressOf(text: string, values: OptionValues): Address {
-  const isTls = setting(values, "cacert") !== undefined || setting(values, "cert") !== undefined;
+  const isTls = (setting(values, "cacert") ?? setting(values, "cert") ?? choiceOf(values).given) !== undefined;
   try {
     return parseAddress(text.trim(), isTls);
   } catch (error) {

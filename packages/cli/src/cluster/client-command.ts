@@ -1,11 +1,29 @@
 /** `quorate cluster client`: writes what a program on another machine needs to reach the cluster of the member on this one. */
-import { existsSync, writeFileSync } from "node:fs";
-import { identify } from "@quorate/server/authority";
-import { directoryHere, HERE_OPTIONS, membersHere } from "./member-here.ts";
-import { type OptionTable, optionsText, readOptionsAndNames, UsageError, wholeNumber } from "./usage.ts";
+import { existsSync, fchmodSync, fstatSync, readFileSync, writeFileSync } from "node:fs";
+import { CLIENT_FILE_VARIABLE, ClientFileSource, pemsOf } from "@quorate/client/client-file";
+import { DAYS_MOST, newClientFile } from "./client-files.ts";
+import { say } from "./consent.ts";
+import { directoryHere, endpointsHere, HERE_OPTIONS } from "./member-here.ts";
+import { ownCommand, shellWord } from "./own-command.ts";
+import {
+  type OptionTable,
+  type OptionValues,
+  optionsText,
+  readOptionsAndNames,
+  textOf,
+  UsageError,
+  wholeNumber,
+} from "./usage.ts";
 
 export const CLIENT_OPTIONS: OptionTable = {
+  out: {
+    type: "string",
+    short: "o",
+    value: "FILE",
+    help: "Where to write it; - is the standard output. Default: NAME.pem.",
+  },
   days: { type: "string", value: "365", help: "How long the certificate is good." },
+  split: { type: "string", value: "FILE", help: "Write the authority of this client file into a file of its own." },
   ...HERE_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
@@ -13,15 +31,16 @@ export const CLIENT_OPTIONS: OptionTable = {
 const HELP = `Usage:
 
   quorate cluster client NAME [flags]
-    Write the two files by which a program or a person on another machine reaches the cluster: NAME.pem, a key and a certificate
-    for it, and NAME-ca.pem, by which they know the cluster. While authentication is on, they are the user NAME.
+    Write the one file by which a program or a person on another machine reaches the cluster. It has the members' addresses, their
+    authority, a key and a certificate. While authentication is on, whoever has it is the user NAME.
+
+  quorate cluster client --split FILE
+    On any machine: for etcdctl and the clients of other languages, which want the authority apart.
 
 Flags:
 ${optionsText(CLIENT_OPTIONS)}
-Exit codes: 0 the files are written; 1 they are not; 2 arguments that make no sense.
+Exit codes: 0 the file is written; 1 it is not; 2 arguments that make no sense.
 `;
-
-const DAY_MS = 24 * 60 * 60 * 1000;
 
 /** Resolves with the exit code. Throws {@link UsageError}. */
 export async function clientCommand(args: readonly string[]): Promise<number> {
@@ -30,24 +49,15 @@ export async function clientCommand(args: readonly string[]): Promise<number> {
     process.stdout.write(HELP);
     return 0;
   }
-  const [name] = names;
-  if (name === undefined || names.length > 1) throw new UsageError("give one name, that of the program or the person");
-  if (!/^[\w@][\w.@-]{0,62}$/.test(name)) {
-    throw new UsageError(`${JSON.stringify(name)} cannot be a name: letters, digits and . @ - _ can be in one`);
+  const empty = ["out", "split"].find((each) => values[each] === "");
+  if (empty !== undefined) throw new UsageError(`--${empty} has no value`);
+  const whole = textOf(values, "split");
+  if (whole !== undefined && (names.length > 0 || values.out !== undefined || values.days !== undefined)) {
+    throw new UsageError("--split takes a client file that is there already, and nothing else");
   }
-  const days = wholeNumber(values, "days", 1, 36_500) ?? 365;
-  // etcdctl refuses a file of authorities that has a key in it.
-  const [file, authorityFile] = [`${name}.pem`, `${name}-ca.pem`];
   try {
-    // The second may be the key of a client with such a name.
-    const present = [file, authorityFile].find((each) => existsSync(each));
-    if (present !== undefined) throw new Error(`${present} is there already: remove it first, or choose another name`);
-    const directory = directoryHere(values);
-    const endpoints = (await membersHere(values)).flatMap(({ clientURLs }) => clientURLs).join();
-    const { own, authority } = identify(directory, name, days * DAY_MS);
-    writeFileSync(file, own, { mode: 0o600, flag: "wx" });
-    writeFileSync(authorityFile, authority);
-    process.stdout.write(textAbout(file, authorityFile, endpoints, days));
+    if (whole === undefined) await write(nameIn(names), values);
+    else split(whole);
     return 0;
   } catch (error) {
     if (error instanceof UsageError) throw error;
@@ -56,14 +66,56 @@ export async function clientCommand(args: readonly string[]): Promise<number> {
   }
 }
 
-function textAbout(file: string, authorityFile: string, endpoints: string, days: number): string {
-  return `Wrote ${file} and ${authorityFile}, good for ${days} days. Whoever has ${file} can use the cluster, so keep it secret.
+function nameIn(names: readonly string[]): string {
+  const [name] = names;
+  if (name === undefined || names.length > 1) throw new UsageError("give one name, that of the program or the person");
+  if (!/^[\w@][\w.@-]{0,62}$/.test(name)) {
+    throw new UsageError(`${JSON.stringify(name)} cannot be a name: letters, digits and . @ - _ can be in one`);
+  }
+  if (name.endsWith(".pem"))
+    throw new UsageError(`give the name without .pem: it is the user's, and --out names the file`);
+  return name;
+}
 
-For quorate ctl and etcdctl:
-  export ETCDCTL_ENDPOINTS=${endpoints}
-  export ETCDCTL_CACERT=${authorityFile} ETCDCTL_CERT=${file} ETCDCTL_KEY=${file}
+async function write(name: string, values: OptionValues): Promise<void> {
+  const days = wholeNumber(values, "days", 1, DAYS_MOST) ?? 365;
+  const path = textOf(values, "out") ?? `${name}.pem`;
+  const directory = directoryHere(values);
+  const text = newClientFile(directory, { name, days, endpoints: await endpointsHere(directory, values) });
+  if (path === "-") {
+    // A shell makes files that everybody may read.
+    const output = fstatSync(1);
+    if (output.isFile() && output.uid === process.getuid?.()) fchmodSync(1, 0o600);
+    process.stdout.write(text);
+    return;
+  }
+  try {
+    writeFileSync(path, text, { mode: 0o600, flag: "wx" });
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    const renewal = `"${ownCommand()} cluster certificates --renew ${shellWord(path)}" renews it`;
+    const why = code === "EEXIST" ? `${path} is there already: ${renewal}` : message;
+    throw new Error(`${why}; --out names another file, and --out - prints it`, { cause: error });
+  }
+  say(`Wrote ${path}, good for ${days} ${days === 1 ? "day" : "days"}. Whoever has it can use the cluster, so keep it secret.
 
-For a program:
-  connect("${endpoints}", { tls: { ca: "${authorityFile}", cert: "${file}", key: "${file}" } })
-`;
+  commands:                  export ${CLIENT_FILE_VARIABLE}=${shellWord(path)}
+  a program:                 connect({ file: ${JSON.stringify(path)} })
+  etcdctl, other languages:  ${ownCommand()} cluster client --split ${shellWord(path)}`);
+}
+
+/** etcdctl refuses a file of authorities that has a key in it. Key and certificate stay in the client file, where they are renewed. */
+function split(path: string): void {
+  const source = new ClientFileSource(path);
+  if (source.path === null) throw new UsageError("--split takes the path of a client file");
+  const { ca } = pemsOf(source.file);
+  const authorityPath = `${path.replace(/\.pem$/, "")}-ca.pem`;
+  if (!existsSync(authorityPath)) writeFileSync(authorityPath, ca, { flag: "wx" });
+  else if (readFileSync(authorityPath, "latin1") !== ca) {
+    throw new Error(`${authorityPath} is there already, with something else in it: remove it first`);
+  }
+  const [own, authority] = [path, authorityPath].map(shellWord);
+  say(`# ${authorityPath} has the authority. ${path} is both the certificate and the key.
+export ETCDCTL_ENDPOINTS=${shellWord(source.file.endpoints.join())}
+export ETCDCTL_CACERT=${authority} ETCDCTL_CERT=${own} ETCDCTL_KEY=${own}`);
 }

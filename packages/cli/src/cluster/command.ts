@@ -54,6 +54,11 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
     does: "Write what a program on another machine needs to reach the cluster of this one.",
     load: async () => (await import("./client-command.ts")).clientCommand,
   },
+  certificates: {
+    operands: " [--renew] [FILE...] [flags]",
+    does: "Show until when the certificates of members and clients are good, or renew them.",
+    load: async () => (await import("./certificates-command.ts")).certificatesCommand,
+  },
   replace: {
     operands: " MEMBER [--with ADDRESS] [flags]",
     does: "Replace a member whose machine or disk is gone.",

@@ -4,6 +4,7 @@ import type { Flag } from "../commands/flags.ts";
 import { answersShell, type Offered } from "../completion/offers.ts";
 import { offerForServe } from "../completion/serve.ts";
 import { OFFER } from "../parts.ts";
+import { CERTIFICATES_OPTIONS } from "./certificates-command.ts";
 import { CLIENT_OPTIONS } from "./client-command.ts";
 import { INVITE_OPTIONS } from "./invite-command.ts";
 import { ADD_OPTIONS, REMOVE_OPTIONS, START_OPTIONS, STOP_OPTIONS } from "./member-commands.ts";
@@ -23,6 +24,7 @@ export type ClusterCommand =
   | "status"
   | "invite"
   | "client"
+  | "certificates"
   | "replace"
   | "resize"
   | "rescue"
@@ -38,6 +40,7 @@ const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
   status: STATUS_OPTIONS,
   invite: INVITE_OPTIONS,
   client: CLIENT_OPTIONS,
+  certificates: CERTIFICATES_OPTIONS,
   replace: REPLACE_OPTIONS,
   resize: RESIZE_OPTIONS,
   rescue: RECOVERY_OPTIONS,

@@ -15,7 +15,7 @@ export interface Address {
 }
 
 export interface Credentials {
-  readonly tls: ClientTls;
+  readonly tls: Pick<ClientTls, "connect">;
   readonly user: { readonly name: string; readonly password: string } | undefined;
 }
 

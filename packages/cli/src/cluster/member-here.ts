@@ -3,7 +3,7 @@ import { type Member, MemberListRequest, MemberListResponse } from "@quorate/api
 import { closedDirectory, directoryWithAuthority } from "@quorate/server/authority";
 import { ACCESS_OPTIONS, addressOf, credentialsOf } from "./access.ts";
 import { Endpoint, parseAddress } from "./endpoint.ts";
-import { type OptionTable, type OptionValues, textOf } from "./usage.ts";
+import { type OptionTable, type OptionValues, textOf, UsageError } from "./usage.ts";
 
 export const HERE_OPTIONS: OptionTable = {
   "data-dir": {
@@ -17,9 +17,14 @@ export const HERE_OPTIONS: OptionTable = {
 
 const ANSWER_MS = 5_000;
 
+/** The data directory that a flag or a variable names. */
+export function givenDirectory(values: OptionValues): string | undefined {
+  return textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
+}
+
 /** Throws an Error for people if there is no member that could sign. */
 export function directoryHere(values: OptionValues): string {
-  const given = textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
+  const given = givenDirectory(values);
   const directory = directoryWithAuthority(given, process.cwd());
   if (directory !== null) return directory;
   const closed = closedDirectory(given, process.cwd());
@@ -51,4 +56,24 @@ export async function membersHere(values: OptionValues): Promise<readonly Member
   } finally {
     endpoint.close();
   }
+}
+
+/**
+ * Where clients find the voters of the cluster in `directory`, sorted. Its roster tells if the member does not: because it is down, has no
+ * majority or wants a user, or because a member of another cluster answers. Rejects as {@link membersHere} does.
+ */
+export async function endpointsHere(directory: string, values: OptionValues): Promise<string[]> {
+  // Only here: it loads much of the server, and completing a command in a shell loads this file.
+  const roster = (await import("@quorate/server/certificates")).readRoster(directory);
+  const told = await membersHere(values).catch((error: Error) => {
+    if (roster === null || error instanceof UsageError) throw error;
+    return [];
+  });
+  const isOwn = roster === null || told.some(({ ID }) => ID === roster.memberId);
+  const members = isOwn
+    ? told.map(({ isLearner, clientURLs }) => ({ isLearner, clientUrls: clientURLs }))
+    : roster.members;
+  const endpoints = members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls));
+  if (endpoints.length === 0) throw new Error("no member has told its address yet: try again when the one here serves");
+  return endpoints.sort();
 }

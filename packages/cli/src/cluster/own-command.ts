@@ -100,7 +100,7 @@ export function followUp(
 
 /** The flags of {@link followUp}. */
 export function accessFlags(values: OptionValues, endpoints: string | null): string[] {
-  const flags = ["endpoints", "cacert", "cert", "key", "user"].flatMap((name) => {
+  const flags = ["client-file", "endpoints", "cacert", "cert", "key", "user"].flatMap((name) => {
     const value = textOf(values, name) ?? (name === "endpoints" ? endpoints : null);
     if (value === null) return [];
     return [`--${name}=${shellWord(name === "user" ? value.split(":")[0]! : value)}`];

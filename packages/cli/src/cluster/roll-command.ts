@@ -198,7 +198,9 @@ function saveSnapshot(
 ): Promise<number | string> {
   const address = addresses.find((each) => silent.every(({ endpoint }) => endpoint !== addressText(each)));
   const endpoint = `${address!.isTls ? "https" : "http"}://${addressText(address!)}`;
-  const given = ["cacert", "cert", "key", "user", "password"].filter((name) => textOf(values, name) !== undefined);
+  const given = ["client-file", "cacert", "cert", "key", "user", "password"].filter(
+    (name) => textOf(values, name) !== undefined,
+  );
   const environment = { ...process.env };
   // A variable beside its flag would be refused.
   for (const name of ["endpoints", ...given]) delete environment[`ETCDCTL_${name.toUpperCase()}`];

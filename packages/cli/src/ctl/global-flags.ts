@@ -1,7 +1,8 @@
-/** The flags that every command of `quorate ctl` takes, with those of etcdctl as names, defaults and, but for one, words. */
+/** The flags that every command of `quorate ctl` takes: those of etcdctl, with their defaults and, but for one, words; and one of ours. */
 import { type Flag, flag, WRITE_OUT } from "../commands/flags.ts";
 
-export const GLOBAL_FLAGS: readonly Flag[] = [
+/** Each has a variable that begins with ETCDCTL_. */
+export const SHARED_FLAGS: readonly Flag[] = [
   flag("endpoints", "strings", "gRPC endpoints", "127.0.0.1:2379"),
   flag("debug", "bool", "enable client-side debug logging", "false"),
   WRITE_OUT,
@@ -43,8 +44,17 @@ export const GLOBAL_FLAGS: readonly Flag[] = [
   flag("discovery-srv-name", "string", "service name to query when using DNS discovery"),
 ];
 
+export const GLOBAL_FLAGS: readonly Flag[] = [
+  ...SHARED_FLAGS,
+  flag(
+    "client-file",
+    "string",
+    'endpoints and certificates in one file, from "quorate cluster client" (default $QUORATE_CLIENT_FILE)',
+  ),
+];
+
 /** In the words of etcdctl throughout, for where that is our name. */
-export const ETCDCTL_FLAGS: readonly Flag[] = GLOBAL_FLAGS.map((each) => {
+export const ETCDCTL_FLAGS: readonly Flag[] = SHARED_FLAGS.map((each) => {
   const help = "client-side request send limit in bytes (if 0, it defaults to 2.0 MiB (2 * 1024 * 1024).)";
   return each.name === "max-request-bytes" ? { ...each, help } : each;
 });

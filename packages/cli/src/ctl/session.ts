@@ -5,15 +5,17 @@
 import type { Readable } from "node:stream";
 import type { Init, ResponseHeader } from "@quorate/api/messages";
 import type { Store } from "@quorate/client";
+import type { ClientFileSource } from "@quorate/client/client-file";
 import type { CallLimits, Cluster, IssuedToken, Method, User } from "@quorate/client/cluster";
 import { storeOn } from "@quorate/client/on-cluster";
 import { parseDurationMs } from "@quorate/world";
 import { CommandError, EXIT, type Output } from "../commands/command-tree.ts";
 import { type Flag, type FlagValues, readFlags } from "../commands/flags.ts";
 import { messageResult, Printer, type Result } from "../commands/printer.ts";
+import { chooseClientFile } from "./client-file.ts";
 import type { Screen } from "./commands/progress-bar.ts";
-import { GLOBAL_FLAGS } from "./global-flags.ts";
-import { clusterAt, inFlags } from "./transport.ts";
+import { SHARED_FLAGS } from "./global-flags.ts";
+import { clientFileAt, clusterAt, inFlags } from "./transport.ts";
 
 /** The outside of a command. */
 export interface Surroundings {
@@ -44,6 +46,8 @@ export class Session {
   readonly #variables: readonly string[];
   #values: FlagValues;
   #user: User | IssuedToken | null = null;
+  #clientFile: ClientFileSource | null = null;
+  #hasEndpointsOfFile = false;
   #connection: Connection | null = null;
   #endLooks: () => void = () => {};
 
@@ -58,15 +62,25 @@ export class Session {
     return this.#values;
   }
 
+  /** Null if there is none. Only after `connect`. */
+  get clientFile(): ClientFileSource | null {
+    return this.#clientFile;
+  }
+
+  /** Nobody has chosen the endpoints: they are all that the client file has. Only after `connect`. */
+  get hasEndpointsOfFile(): boolean {
+    return this.#hasEndpointsOfFile;
+  }
+
   /**
    * `timeoutMs`: how long calls may take that do not say; Infinity for no limit. Default: what --command-timeout says. Throws
    * CommandError for flags and variables that cannot be used.
    */
   async connect(timeoutMs?: number): Promise<Connection> {
     if (this.#connection !== null) return this.#connection;
-    const { environment, err, out } = this.surroundings;
-    this.#values = withEnvironment(GLOBAL_FLAGS, this.#values, environment, this.#variables, err);
-    if (this.#values.isTrue("debug")) err(variablesOf(GLOBAL_FLAGS, this.#values));
+    const { err, out } = this.surroundings;
+    this.#readSettings();
+    if (this.#values.isTrue("debug")) err(variablesOf(SHARED_FLAGS, this.#values));
     const printer = new Printer(this.#values.text("write-out"), this.#values.isTrue("hex"), out);
     this.#user = await this.#askUser();
     const cluster = this.#clusterAt(this.#values.text("endpoints"), timeoutMs);
@@ -109,8 +123,25 @@ export class Session {
     return new Connection(this.#clusterAt(endpoint), printer);
   }
 
+  /** Fills in the flags that were not given, from variables and from the client file. */
+  #readSettings(): void {
+    const flag = this.#values.isSet("client-file") ? this.#values.text("client-file") : undefined;
+    const { given, environment } = chooseClientFile(flag, this.surroundings.environment);
+    this.#values = withEnvironment(SHARED_FLAGS, this.#values, environment, this.#variables, this.surroundings.err);
+    if (given === undefined) return;
+    this.#clientFile = clientFileAt(given);
+    this.#hasEndpointsOfFile = !this.#values.isSet("endpoints");
+    const endpoints = `--endpoints=${this.#clientFile.file.endpoints.join()}`;
+    this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, [endpoints]).values);
+  }
+
   #clusterAt(endpoints: string, timeoutMs: number = parseDurationMs(this.#values.text("command-timeout"))!): Cluster {
-    return clusterAt(endpoints, this.#values, { flagPrefix: "", user: this.#user, timeoutMs });
+    return clusterAt(endpoints, this.#values, {
+      flagPrefix: "",
+      user: this.#user,
+      timeoutMs,
+      clientFile: this.#clientFile,
+    });
   }
 
   close(): void {

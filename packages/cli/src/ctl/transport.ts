@@ -3,6 +3,7 @@
  * member is asked.
  */
 import { readFileSync } from "node:fs";
+import { ClientFileSource, UnusableClientFile } from "@quorate/client/client-file";
 import {
   type ClientWorld,
   Cluster,
@@ -21,18 +22,29 @@ export interface ClusterAccess {
   readonly flagPrefix: FlagPrefix;
   readonly user: User | IssuedToken | null;
   readonly timeoutMs: number;
+  /** Has the certificates that no flag names. Default: none. */
+  readonly clientFile?: ClientFileSource | null;
+}
+
+/** Throws CommandError if it cannot be used. */
+export function clientFileAt(given: string): ClientFileSource {
+  try {
+    return new ClientFileSource(given);
+  } catch (error) {
+    throw new CommandError(EXIT.badArguments, (error as Error).message, { cause: error });
+  }
 }
 
 /** A connection that is made with the first call. Throws CommandError for addresses and certificates that cannot be used. */
 export function clusterAt(endpoints: string, values: FlagValues, access: ClusterAccess): Cluster {
-  const { flagPrefix, user, timeoutMs } = access;
-  const scheme = tlsOf(values, flagPrefix) === undefined ? "http" : "https";
+  const { flagPrefix, user, timeoutMs, clientFile = null } = access;
+  const scheme = tlsOf(values, flagPrefix) === undefined && clientFile === null ? "http" : "https";
   const [requestBytesMax, answerBytesMax] = [limitOf(values, "max-request-bytes"), limitOf(values, "max-recv-bytes")];
   if (requestBytesMax !== undefined && answerBytesMax !== undefined && requestBytesMax > answerBytesMax) {
     const text = `gRPC message recv limit (${answerBytesMax} bytes) must be greater than send limit (${requestBytesMax} bytes)`;
     throw new CommandError(EXIT.badConnection, text);
   }
-  return new Cluster(worldOf(values, flagPrefix), {
+  return new Cluster(worldOf(values, flagPrefix, clientFile), {
     endpoints: endpointsIn(endpoints, scheme),
     user,
     discovers: false,
@@ -88,14 +100,15 @@ export function tlsOf(values: FlagValues, prefix: FlagPrefix): TlsOptions | unde
 }
 
 /** The machine, with connections as the flags want them. Throws CommandError for flags and files that cannot be used. */
-function worldOf(values: FlagValues, prefix: FlagPrefix): ClientWorld {
+function worldOf(values: FlagValues, prefix: FlagPrefix, clientFile: ClientFileSource | null): ClientWorld {
   for (const name of ["cert", "key", "cacert"]) {
     if (prefix === "" && values.isSet(name) && values.text(name) === "") {
       throw new CommandError(EXIT.badArguments, `empty string is passed to --${name} option`);
     }
   }
-  const tls = tlsOf(values, prefix);
-  if (tls === undefined) return machineWorld();
+  const given = tlsOf(values, prefix);
+  if (given === undefined && clientFile === null) return machineWorld();
+  const tls = given ?? {};
   const [cert = "", key = "", ca = ""] = [tls.cert, tls.key, tls.ca] as (string | undefined)[];
   if ((cert === "") !== (key === "")) {
     const cause = new Error(inFlags("--cert and --key belong together: the certificate, and its key", prefix));
@@ -105,8 +118,9 @@ function worldOf(values: FlagValues, prefix: FlagPrefix): ClientWorld {
   checkPair(textIn(cert, `${prefix}cert`), textIn(key, `${prefix}key`), prefix);
   textIn(ca, `${prefix}cacert`);
   try {
-    return machineWorld(tls);
+    return machineWorld(clientFile === null ? tls : () => clientFile.tls(tls));
   } catch (error) {
+    if (error instanceof UnusableClientFile) throw new CommandError(EXIT.badArguments, error.message, { cause: error });
     if (!(error instanceof TypeError)) throw error;
     throw refused(error.message, prefix);
   }

@@ -7,12 +7,12 @@ import { Duplex } from "node:stream";
 import type { Endpoint } from "../cluster/endpoints.ts";
 import type { ClientWorld } from "../cluster/world.ts";
 import { REAL_TIMERS } from "./real-timers.ts";
-import { TlsDialler, type TlsOptions } from "./tls.ts";
+import { TlsDialler, type TlsOptions, type TlsSource } from "./tls.ts";
 
-export { TlsDialler, type TlsOptions } from "./tls.ts";
+export { TlsDialler, type TlsOptions, type TlsSource } from "./tls.ts";
 
 /** Throws TypeError if `tls` cannot be used. */
-export function machineWorld(tls?: TlsOptions): ClientWorld {
+export function machineWorld(tls?: TlsSource): ClientWorld {
   const secure = new TlsDialler(tls ?? {});
   // Mistakes are told at once, not as a member that cannot be reached.
   if (tls !== undefined) secure.read();

@@ -36,19 +36,25 @@ export interface TlsOptions {
   readonly insecureSkipVerify?: boolean | undefined;
 }
 
+/** Options, or a function that is asked for them before each connection, and may throw TypeError. */
+export type TlsSource = TlsOptions | (() => TlsOptions);
+
 /** Opens TLS connections with the same options. */
 export class TlsDialler {
-  readonly #options: TlsOptions;
+  readonly #source: TlsSource;
+  /** As they were last read. */
+  #options: TlsOptions = {};
   readonly #system = new SystemTrust();
   /** The authorities of `ca`, and the text that they were read from. */
   #trusted: { readonly pem: string; readonly authorities: Authorities } | null = null;
 
-  constructor(options: TlsOptions) {
-    this.#options = options;
+  constructor(source: TlsSource) {
+    this.#source = source;
   }
 
   /** Reads the options' files. Throws TypeError for what is no certificate or key, or cannot be read; it names the option. */
   read(): SecureContext {
+    this.#options = typeof this.#source === "function" ? this.#source() : this.#source;
     const { cert, key, passphrase } = this.#options;
     if ((cert === undefined) !== (key === undefined)) {
       throw new TypeError(

@@ -9,6 +9,8 @@ import { join } from "node:path";
 import { MachineClock } from "../world/clock.ts";
 import { Authority, isOwnAuthority } from "./authority.ts";
 
+export { isOwnAuthority };
+
 /** Where packages and containers keep the data. */
 const INSTALLED = "/var/lib/quorate/data";
 
@@ -43,10 +45,13 @@ export function directoryWithData(workingDirectory: string): string | undefined 
   return here[0] ?? (existsSync(`${INSTALLED}/member`) ? INSTALLED : undefined);
 }
 
-/** Whether the file has the certificate of an authority that a member has made, so that new members come by invitation. */
+/**
+ * Whether the file has the certificate of an authority that a member has made, so that new members come by invitation. `caFile`: its path,
+ * or its PEM.
+ */
 export function isOfAuthority(caFile: string): boolean {
   try {
-    return isOwnAuthority(readFileSync(caFile, "latin1"));
+    return isOwnAuthority(caFile.includes("-----BEGIN") ? caFile : readFileSync(caFile, "latin1"));
   } catch {
     return false;
   }
@@ -107,6 +112,11 @@ function signingAuthority(dataDirectory: string): Authority {
       cause: error,
     });
   }
+}
+
+/** The certificate of the authority. Throws an Error for people if this machine, or this user, cannot sign. */
+export function signingCertificate(dataDirectory: string): X509Certificate {
+  return new X509Certificate(signingAuthority(dataDirectory).certificatePem);
 }
 
 /** The code for `quorate serve --join`, as `Authority.invite` makes it. Throws an Error for people if this machine, or this user, cannot sign. */

@@ -4,7 +4,7 @@ import { StoreError } from "@quorate/client";
 import { methods, readEndpoints } from "@quorate/client/cluster";
 import { TlsDialler } from "@quorate/client/machine";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
-import { type Flag, type FlagValues, flag } from "../../commands/flags.ts";
+import { type Flag, flag } from "../../commands/flags.ts";
 import { quoted } from "../../commands/go.ts";
 import { type CtlCommand, type CtlGroup, textOf } from "../command.ts";
 import type { Session } from "../session.ts";
@@ -177,7 +177,7 @@ const datascale: CtlCommand = {
 async function memoryOf(session: Session, when: "before" | "after"): Promise<number> {
   const [endpoint] = await endpointsOf(session, false);
   try {
-    return await residentBytes(endpoint!, session.values);
+    return await residentBytes(endpoint!, session);
   } catch (error) {
     say(session, (error as Error).message);
     say(session, `FAIL: Could not read process_resident_memory_bytes ${when} the put operations.`);
@@ -189,9 +189,10 @@ const METRIC = "process_resident_memory_bytes";
 const TIMEOUT_MS = 10_000;
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
 
-/** How much memory a member uses, which its metrics tell. `values`: the flags with certificates. Rejects with an Error in etcdctl's words. */
-export async function residentBytes(endpoint: string, values: FlagValues): Promise<number> {
-  const tls = tlsOf(values, "");
+/** How much memory a member uses, which its metrics tell. Rejects with an Error in etcdctl's words. */
+export async function residentBytes(endpoint: string, { values, clientFile }: Session): Promise<number> {
+  const given = tlsOf(values, "");
+  const tls = clientFile?.tls(given) ?? given;
   const { url, host, port, isSecure } = readEndpoints(endpoint, tls === undefined ? "http" : "https")[0]!;
   const createConnection = (): Socket => new TlsDialler(tls ?? {}).connect({ host, port }, host, ["http/1.1"]);
   let text: string;

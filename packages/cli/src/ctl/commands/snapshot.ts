@@ -8,6 +8,7 @@ import { type Cluster, methods } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { reasonOf } from "../../commands/go.ts";
 import { badArguments, type CtlGroup, LATE, streamText } from "../command.ts";
+import type { Connection, Session } from "../session.ts";
 
 const EXAMPLES = `# Save snapshot to a given file
 quorate ctl snapshot save /backup/etcd-snapshot.db
@@ -41,21 +42,36 @@ export const snapshot: CtlGroup = {
         const [path] = operands;
         if (path === undefined || operands.length > 1)
           throw badArguments("snapshot save expects one argument <filename>");
-        const { cluster } = await session.connect();
+        const any = await session.connect();
         const endpoints = session.values.text("endpoints").split(",");
-        if (endpoints.length > 1) {
+        if (endpoints.length > 1 && !session.hasEndpointsOfFile) {
           const message = `snapshot must be requested to one selected node, not multiple [${endpoints.join(" ")}]`;
           const advice = `ask one of them, by --endpoints ${endpoints[0]} or in ETCDCTL_ENDPOINTS, whichever names them`;
           throw new CommandError(EXIT.interrupted, message, { cause: new Error(advice) });
         }
+        const chosen = endpoints.length > 1 ? await withLeader(session, endpoints) : null;
+        const { cluster } = chosen ?? any;
         const timeoutMs = session.values.isSet("command-timeout") ? cluster.timeoutMs : Number.POSITIVE_INFINITY;
-        const version = await saveSnapshot(cluster, path, timeoutMs);
+        const version = await saveSnapshot(cluster, path, timeoutMs).finally(() => chosen?.cluster.close());
         const server = version === "" ? "" : `Server version ${version}\n`;
         session.surroundings.out(Buffer.from(`Snapshot saved at ${path}\n${server}`));
       },
     },
   ],
 };
+
+/** A connection to a voter that has a leader, since one that is cut off may have old data. Null if there is none; the caller closes it. */
+async function withLeader(session: Session, endpoints: readonly string[]): Promise<Connection | null> {
+  const all = await Promise.all(endpoints.map((endpoint) => session.connectTo(endpoint)));
+  const asked = all.map(async (connection) => {
+    const { leader, isLearner } = await connection.call(methods.status, {});
+    if (leader === 0n || isLearner) throw new Error("it has no leader, or no vote");
+    return connection;
+  });
+  const chosen = await Promise.any(asked).catch(() => null);
+  for (const each of all) if (each !== chosen) each.cluster.close();
+  return chosen;
+}
 
 /** How often a member that sends nothing is asked whether it lives. */
 const LOOK_MS = 5_000;

@@ -1,0 +1,56 @@
+/** Makes client files on the machine of a voter: new ones for `quorate cluster client`, and the successors of those that end. */
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import {
+  closeSync,
+  fchmodSync,
+  fchownSync,
+  fsyncSync,
+  openSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { type ClientFile, encodeClientFile } from "@quorate/client/client-file";
+import { identify } from "@quorate/server/authority";
+
+export const DAY_MS: number = 24 * 60 * 60 * 1000;
+export const DAYS_MOST = 36_500;
+
+export interface ClientOrder {
+  readonly name: string;
+  readonly days: number;
+  readonly endpoints: readonly string[];
+}
+
+/** The text of a client file with a new key. Throws an Error for people if this machine, or this user, cannot sign. */
+export function newClientFile(dataDirectory: string, { name, days, endpoints }: ClientOrder): string {
+  const { own, authority } = identify(dataDirectory, name, days * DAY_MS);
+  const [key, certificate] = [createPrivateKey(own), new X509Certificate(own)];
+  return encodeClientFile({ endpoints, key, certificate, authorities: [new X509Certificate(authority)] });
+}
+
+/** The name and the days with which a file was made. A certificate begins a day before it is made, because clocks differ. */
+export function orderOf({ certificate }: ClientFile): Pick<ClientOrder, "name" | "days"> {
+  const days = Math.round((Date.parse(certificate.validTo) - Date.parse(certificate.validFrom)) / DAY_MS) - 1;
+  return { name: /^CN=(.*)$/m.exec(certificate.subject)?.[1] ?? "", days: Math.max(1, days) };
+}
+
+/** A program that reads the file meanwhile sees the old one or the new. Owner, mode and links to it stay. Throws the system's error. */
+export function replaceFile(path: string, text: string): void {
+  const real = realpathSync(path);
+  const { mode, uid, gid } = statSync(real);
+  const temporary = `${real}.${process.pid}.new`;
+  const file = openSync(temporary, "wx", 0o600);
+  try {
+    writeFileSync(file, text);
+    fchownSync(file, uid, gid);
+    fchmodSync(file, mode & 0o777);
+    fsyncSync(file);
+    renameSync(temporary, real);
+  } finally {
+    closeSync(file);
+    rmSync(temporary, { force: true });
+  }
+}

@@ -1,0 +1,55 @@
+/** What `quorate cluster certificates` asks of running members: which certificates they show, and to make new ones. */
+import type { X509Certificate } from "node:crypto";
+import { connect } from "node:net";
+import { certificatesIn, pemText } from "@quorate/certificates";
+import { glanceAt } from "@quorate/certificates/machine";
+import { silentLog } from "@quorate/world";
+import { configOf } from "../config/config.ts";
+import { PeerClient } from "../peers/peer-client.ts";
+import type { ServerAddress } from "../tls/client-tls.ts";
+import { Credentials } from "../tls/credentials.ts";
+import { causeOf } from "../tls/files.ts";
+import { MachineClock, MachineTimers } from "../world/clock.ts";
+import { ownCertificates } from "./on-this-machine.ts";
+
+export { readRoster } from "../recovery/roster.ts";
+
+/** What is shown there, good or not, the server's own certificate first. Rejects with an Error for people. */
+export async function certificatesAt(to: ServerAddress, limitMs: number): Promise<readonly X509Certificate[]> {
+  const socket = connect(to);
+  const timer = setTimeout(() => socket.destroy(new Error(`no answer within ${limitMs / 1000} s`)), limitMs);
+  try {
+    return await glanceAt(socket, "host" in to ? to.host : "localhost");
+  } catch (error) {
+    // The error for a name with several addresses has no message.
+    throw new Error(causeOf(error) || (error as NodeJS.ErrnoException).code, { cause: error });
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** The certificates in a PEM file. Throws an Error that says what is wrong with "it". */
+export function certificatesInFile(contents: Uint8Array | string): X509Certificate[] {
+  return certificatesIn(pemText(contents));
+}
+
+/**
+ * Tells a member, in the name of the one in `dataDirectory`, to renew its certificate. Resolves with what went wrong, or with null. Throws
+ * if the certificates in that directory cannot be used.
+ */
+export async function askToRenew(
+  dataDirectory: string,
+  peerUrls: readonly string[],
+  limitMs: number,
+): Promise<string | null> {
+  const { caFile, certFile, keyFile } = ownCertificates(dataDirectory)!;
+  const flags = { "peer-trusted-ca-file": caFile, "peer-cert-file": certFile, "peer-key-file": keyFile };
+  const { peerTls } = configOf(
+    new Map(Object.entries({ ...flags, "listen-peer-urls": "https://localhost:2380" })),
+    true,
+  );
+  const tls = new Credentials(peerTls, new MachineClock(), silentLog);
+  const client = new PeerClient({ tls, electionTimeoutMs: limitMs, timers: new MachineTimers() });
+  const outcome = await client.renew(peerUrls, limitMs);
+  return outcome.kind === "renewed" ? null : outcome.message;
+}
