@@ -4,10 +4,11 @@
  */
 import type { X509Certificate } from "node:crypto";
 import type { ClientFileSource } from "@quorate/client/client-file";
+import { endsSoon } from "@quorate/health";
 import { signingCertificate } from "@quorate/server/authority";
 import { askToRenew } from "@quorate/server/certificates";
 import { ASKING } from "./access.ts";
-import { adviceFor, isSignedBy, renewerOf, type Sight } from "./certificate-report.ts";
+import { adviceFor, isSignedBy, renewerOf, type Sight, untilMsOf } from "./certificate-report.ts";
 import { lookAt } from "./certificate-survey.ts";
 import { newClientFile, orderOf, replaceFile } from "./client-files.ts";
 import { isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
@@ -63,11 +64,11 @@ export async function renewMembers(sights: readonly Sight[], values: OptionValue
   return true;
 }
 
-/** `before`: what one member has shown. Resolves with null when it shows another certificate everywhere, or with why it does not. */
+/** `before`: what one member has shown. Resolves with null when it shows a fresh certificate everywhere, or with why it does not. */
 async function renew(before: readonly Sight[], directory: string): Promise<string | null> {
   const peerUrls = before.filter(({ shownTo }) => shownTo === "members").map(({ url }) => url);
   const isNew = ({ shown: [own] }: Sight, i: number): boolean =>
-    own !== undefined && !own.raw.equals(before[i]!.shown[0]!.raw);
+    own !== undefined && !own.raw.equals(before[i]!.shown[0]!.raw) && !endsSoon(untilMsOf(own), Date.now());
   const endMs = performance.now() + RENEWAL_MS;
   let problem: string | null = "it was not asked";
   while (performance.now() < endMs) {
@@ -78,7 +79,7 @@ async function renew(before: readonly Sight[], directory: string): Promise<strin
     say(`... ${before[0]!.member} shows its new certificate`);
     return null;
   }
-  return problem ?? "it goes on showing the old one";
+  return problem ?? "it shows no fresh one; is its clock right?";
 }
 
 /** `days`: default, as many as each had. Resolves with false for --dry-run. Rejects with {@link Refusal} or {@link UsageError}. */
