@@ -94,6 +94,42 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
         /start the member here instead: with it 2 of 3 voters answer/,
       );
     }));
+
+  it("calls a rescue off that was prepared before the others returned", (t) =>
+    machines.during(async () => {
+      await c.kill();
+      assert.match(await a.run("cluster rescue --wal-dir log --yes"), /The data is ready/);
+      await Promise.all([b.serve().untilLogged(READY), c.serve().untilLogged(READY)]);
+      await writer.untilWritten();
+      await a.serve().untilLogged(READY);
+      assert.match(a.member.log, /the rescue that was prepared here is called off/);
+      await writer.verify(t);
+    }));
+
+  it("takes back a restart that fails, although that member is the only one it was told of", () =>
+    machines.during(async () => {
+      await untilWell(a, at(a));
+      const down = `test {name} != a || { kill -9 ${a.member.pid}; }`;
+      const roll = a.type(
+        "cluster",
+        "roll",
+        "--run",
+        down,
+        "--undo",
+        "true",
+        "--wait=1s",
+        "--yes",
+        "--no-snapshot",
+        at(a),
+      );
+      assert.match(await ended(roll, 1), /Going back\.\n\na: true\n[^\n]*after the restart of a/);
+    }));
+
+  it("is not restored on a machine that has only lost its disk", () =>
+    machines.during(async () => {
+      const words = `cluster restore backup.db --data-dir empty --peer-url http://${a.address}:2380 --yes`;
+      assert.match(await a.run(words, 1), /a member at \S+ calls this machine as one of its cluster/);
+    }));
 });
 
 describe("a cluster of etcd members", { skip: withoutNamespaces() || without("etcd 3.6"), timeout: 300_000 }, () => {
@@ -121,6 +157,8 @@ describe("a cluster of etcd members", { skip: withoutNamespaces() || without("et
       a.server = QUORATE;
       await a.serve([...flags, `--listen-client-urls=${url}`, `--advertise-client-urls=${url}`]).untilLogged(READY);
       await writer.verify(t);
+      // Nobody could tell the latest revision, so the clock has.
+      assert.ok((await writer.store.put("k", "")).revision > 1e15);
       assert.match(await c.serve().untilEnded(), /permanently removed from the cluster/);
     });
   });

@@ -182,6 +182,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
         assert.doesNotMatch(log, /ready to serve client requests/);
       }
       assert.match(await d.serve().untilEnded(), /cannot start: the cluster was rescued/);
+      assert.match(await d.run("cluster rescue --yes", 1), /was rescued or restored already, and goes on at/);
 
       const resize = b.type("cluster", "resize", ...addressesOf([b, c, e]), "--yes");
       await Promise.all([c.serveAsTold(resize), e.serveAsTold(resize)]);

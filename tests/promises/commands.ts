@@ -17,10 +17,10 @@ const RUNS: readonly (readonly string[])[] = [
 ];
 
 /** Pages that list flags; `quorate utl` is asked for its pages one by one. */
-const PAGES: readonly (readonly string[])[] = [
-  ["cluster", "up", "--help"],
-  ["cluster", "status", "--help"],
-];
+const PAGES: readonly (readonly string[])[] =
+  "up status start stop add remove invite client certificates replace resize rescue restore roll"
+    .split(" ")
+    .map((command) => ["cluster", command, "--help"]);
 
 /** Runs of `quorate utl` that end by themselves and touch nothing. */
 const UTL_RUNS: readonly (readonly string[])[] = [

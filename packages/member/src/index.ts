@@ -27,7 +27,7 @@ export {
   DiscoveryError,
   type LogIdentity,
 } from "./opening/bootstrap.ts";
-export type { FindSurvivors, Survivor } from "./opening/forced-start.ts";
+export { type FindSurvivors, ForcedMark, type Survivor } from "./opening/forced-start.ts";
 export {
   createLog,
   DataDirectoryError,

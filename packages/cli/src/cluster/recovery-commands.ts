@@ -63,6 +63,8 @@ ${REST}`;
 
 /** More than a cluster writes between two backups. */
 const RAISED_BY = 1_000_000_000;
+/** More than any cluster writes, and few enough to stay below 2^53 for two centuries. */
+const REVISIONS_PER_MS = 1000;
 const SERVING_WITHIN_MS = 10 * 60_000;
 /** Members that have lost their majority know it after an election timeout. */
 const LEADERLESS_WITHIN_MS = 10_000;
@@ -127,6 +129,12 @@ async function rescue(here: Here, paths: readonly string[]): Promise<void> {
   // The newest list of members, with the id of the one here.
   const listed = order.find(({ roster }) => roster !== null)?.roster ?? here.roster;
   const old = listed === null ? null : { ...listed, memberId: (own?.roster ?? here.roster)?.memberId ?? 0n };
+  await refuseSecondSuccessor(site, old);
+  if (site.isSuperseded) {
+    throw new Refusal(
+      `another cluster has gone on without ${ownPath}; if that one is lost as well, "cluster restore" takes this data`,
+    );
+  }
   if (old !== null && (await hasLeaderStill(here, old, own !== null && here.local === null))) return;
   if (old !== null && here.local !== null) refuseIfStartable(here.local, old, copies);
   const running = old === null ? [] : await site.look(old);
@@ -208,13 +216,32 @@ async function restore(here: Here, [path]: readonly string[]): Promise<void> {
   const own = site.hasMember && !here.isRunning ? await readOrTell(site) : null;
   const known = own ?? (here.isRunning ? null : await otherLocalCopy(here));
   const old = own?.roster ?? here.roster;
+  await refuseSecondSuccessor(site, old);
   const running = old === null ? [] : await site.look(old);
   const founding = foundingOf(here, { by: "restore", copy, old }, running, known === null ? [] : [known]);
+  // Without data this machine cannot tell the others that they are replaced.
+  const caller = old === null && here.local === null ? await site.callerAt(founding.own.peerUrls[0]!) : null;
+  if (caller !== null) {
+    throw new Refusal(
+      `a member at ${caller} calls this machine as one of its cluster, which would go on beside the new one: run this command ` +
+        'there, or "cluster replace" if only this disk was lost',
+    );
+  }
   say(`The backup is ${copyText(copy)}.`);
-  const latest = founding.revision - RAISED_BY;
+  const latest = Math.max(known?.revision ?? 0, ...running.map(({ report }) => report?.revision ?? 0));
   if (latest > copy.revision)
     say(`The cluster has come to revision ${latest}. What it has beyond the backup is given up.`);
   await carryOut(here, founding, () => Promise.resolve());
+}
+
+/** Two successors of one cluster would know nothing of each other. Rejects with {@link Refusal} if one runs. */
+async function refuseSecondSuccessor(site: Site, old: Roster | null): Promise<void> {
+  const url = old === null ? null : await site.successorOf(old);
+  if (url === null) return;
+  throw new Refusal(
+    `the cluster was rescued or restored already, and goes on at ${url}: "cluster resize" there lets this machine in, and ` +
+      '"cluster restore" there takes a copy of this data',
+  );
 }
 
 /** The data of any other member of a local cluster that can be read: it tells which revisions clients may have seen. */
@@ -275,7 +302,10 @@ function foundingOf(
     }))
     .filter(({ peerUrls: [url] }) => !able.some((member) => member.peerUrls.includes(url!)));
   const revisions = [copy, ...read, ...running.map(({ report }) => report)].map((each) => each?.revision ?? 0);
-  return { ...given, own, along: [...able, ...stopped].filter(isOther), revision: Math.max(...revisions) + RAISED_BY };
+  // Files may be old ones, from which a cluster has been begun before. The clock is ahead of that cluster, too.
+  const floor = able.length === 0 ? Date.now() * REVISIONS_PER_MS : 0;
+  const revision = Math.max(Math.max(...revisions) + RAISED_BY, floor);
+  return { ...given, own, along: [...able, ...stopped].filter(isOther), revision };
 }
 
 /** Shows the plan and asks. `lastLook` may call it off by rejecting, when everything is ready. */
@@ -300,6 +330,11 @@ async function carryOut(here: Here, founding: Founding, lastLook: () => Promise<
   const putInPlace = await site.build(founding);
   await lastLook();
   const founded = await putInPlace(isRunning);
+  if (!isRunning && left.length > 0) {
+    say(
+      `Do not run this on the other machines: when the member here runs, "${ownCommand()} cluster resize" lets them in.`,
+    );
+  }
   if (local?.control) await startAll(local.control);
   else if (!isRunning) return say(`The data is ready. Start it:  ${startCommand(here)}`);
   else if (along.some(({ dataDirectory }) => dataDirectory !== undefined)) {

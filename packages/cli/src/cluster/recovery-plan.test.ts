@@ -14,6 +14,7 @@ const copy = (path: string, term: number, index: number, more: Partial<Copy> = {
   return {
     path,
     snapshotPath: path,
+    foundedAs: null,
     roster: roster(3),
     memberIds: [1n, 2n, 3n],
     lastEntry: { term, index },
@@ -24,10 +25,10 @@ const copy = (path: string, term: number, index: number, more: Partial<Copy> = {
 };
 
 test("a later term goes before a longer log, whose last writes nobody may have acknowledged", () => {
-  const copies = [copy("deposed", 2, 900), copy("backup", 3, 50, { roster: null }), copy("newest", 3, 60)];
+  const copies = [copy("deposed", 2, 900), copy("older", 3, 50), copy("newest", 3, 60)];
   assert.deepEqual(
     ranked(copies, copies[0]!).map(({ path }) => path),
-    ["newest", "backup", "deposed"],
+    ["newest", "older", "deposed"],
   );
 });
 
@@ -41,6 +42,16 @@ test("a copy of another cluster is not compared", () => {
     () => ranked([own, copy("y", 9, 9, { roster: null, memberIds: [9n] })], own),
     /y is of another cluster/,
   );
+});
+
+test("a backup from before a restore is not taken for newer, although its log was longer", () => {
+  const backup = copy("backup", 4, 48, { roster: null });
+  const restored = copy("own", 2, 17, { revision: 1_000_000_051 });
+  for (const own of [restored, { ...restored, revision: 20, foundedAs: "8" }]) {
+    assert.throws(() => ranked([own, backup], own), /backup is of another cluster than own, or from before a restore/);
+  }
+  const behind = copy("own", 4, 30);
+  assert.equal(ranked([behind, backup], behind)[0], backup);
 });
 
 test("no copy is taken while a member runs that has more, may have more, or follows a leader", () => {

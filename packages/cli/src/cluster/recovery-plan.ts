@@ -9,15 +9,17 @@ import { Refusal } from "./consent.ts";
  * deposed leader's log may be long with writes that nobody acknowledged. Throws {@link Refusal} for a copy of another cluster than `own`.
  */
 export function ranked(copies: readonly Copy[], own: Copy): Copy[] {
-  const stranger = copies.find(({ roster, memberIds }) =>
-    roster !== null && own.roster !== null
-      ? roster.clusterId !== own.roster.clusterId
-      : !memberIds.some((id) => own.memberIds.includes(id)),
+  const order = [...copies].sort((a, b) => compareEnds(b.lastEntry, a.lastEntry) || b.writtenMs - a.writtenMs);
+  const stranger = order.find(({ roster, memberIds, foundedAs, revision }, place) => {
+    if (roster !== null && own.roster !== null) return roster.clusterId !== own.roster.clusterId;
+    // A snapshot names no cluster. One from before a restore by etcd's tools has later entries than the log, and older revisions.
+    const isOutOfOrder = order.slice(place).some((each) => each.revision > revision);
+    return foundedAs !== own.foundedAs || !memberIds.some((id) => own.memberIds.includes(id)) || isOutOfOrder;
+  });
+  if (stranger === undefined) return order;
+  throw new Refusal(
+    `${stranger.path} is of another cluster than ${own.path}, or from before a restore of it: leave it out, or take it by "cluster restore"`,
   );
-  if (stranger !== undefined) {
-    throw new Refusal(`${stranger.path} is of another cluster than ${own.path}; "cluster restore" takes any copy`);
-  }
-  return [...copies].sort((a, b) => compareEnds(b.lastEntry, a.lastEntry) || b.writtenMs - a.writtenMs);
 }
 
 /** Throws {@link Refusal} if a member that runs has, or may have, more than `best`. */

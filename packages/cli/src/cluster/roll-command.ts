@@ -11,7 +11,7 @@ import { spawn } from "node:child_process";
 import { arithmetic, hasMajority, leaderOf, nameOf } from "@quorate/health";
 import { ACCESS_OPTIONS, type Access, ASKING, accessOf } from "./access.ts";
 import { CONSENT_OPTIONS, isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
-import { addressText } from "./endpoint.ts";
+import { addressText, parseAddress } from "./endpoint.ts";
 import { lifetimeOf } from "./invite-command.ts";
 import { shellWord } from "./own-command.ts";
 import { seatsIn } from "./reshaping.ts";
@@ -52,7 +52,7 @@ const LOOK_EVERY_MS = 1_000;
 /** A command may return before its member has gone down. */
 const LOOKS_IN_A_ROW = 3;
 /** These do not make a restart less safe, and a restart may be what mends them. */
-const HARMLESS: readonly string[] = ["certificate", "database-nearly-full"];
+const HARMLESS: readonly string[] = ["certificate", "database-nearly-full", "silent-endpoint"];
 
 /** Resolves with the exit code. Rejects with {@link UsageError} or {@link Refusal}. */
 export async function rollCommand(args: readonly string[]): Promise<number> {
@@ -65,8 +65,8 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
   if (template === undefined)
     throw new UsageError("--run says how to restart a member: 'ssh {host} systemctl restart quorate'");
   const waitMs = lifetimeOf({ wait: "5m", ...values }, "wait");
-  const access = await accessOf(values);
-  const seen = await look(access);
+  const given = await accessOf(values);
+  const seen = await look(given);
   const { report } = seen;
   const problems = problemsOf(seen, report?.members ?? []);
   if (report === null || problems.length > 0)
@@ -74,40 +74,50 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
   const snapshot = values["no-snapshot"] === true ? null : snapshotName(new Date());
   say(planText(report, template, snapshot));
   if (!(await isToBeDone(values))) return 0;
-  if (snapshot !== null && (await saveSnapshot(snapshot, access, seen, values)) !== 0) {
+  if (snapshot !== null && (await saveSnapshot(snapshot, given, seen, values)) !== 0) {
     throw new Refusal("nothing was restarted, because the snapshot failed; --no-snapshot goes without");
   }
 
+  // The member at the given address is down in its turn, and perhaps for longer.
+  const advertised = report.members
+    .flatMap(({ clientUrls }) => clientUrls.slice(0, 1))
+    .map((url) => parseAddress(url, false));
+  const others = advertised.filter((each) =>
+    given.addresses.every((known) => addressText(known) !== addressText(each)),
+  );
+  const rolling = { access: { ...given, addresses: [...given.addresses, ...others] }, waitMs };
   const touched: SurveyedMember[] = [];
-  const failure = await roll(report.members, template, access, waitMs, touched);
+  const failure = await roll(report.members, template, rolling, touched);
   if (failure === null) return 0;
   const undo = textOf(values, "undo");
   if (undo === undefined || touched.length === 0) throw failure;
   say(`\n${failure.message}\nGoing back.`);
   throw (
-    (await roll(touched, undo, access, waitMs, [])) ??
+    (await roll(touched.reverse(), undo, rolling, null)) ??
     new Refusal("a member did not come back, so all is as before again")
   );
 }
 
-/** Resolves with what has stopped it, or with null. Each member is added to `touched` before its command runs. */
+/** Resolves with what has stopped it, or with null. Each member is added to `touched` before its command runs; null: on the way back. */
 async function roll(
   members: readonly SurveyedMember[],
   template: string,
-  access: Access,
-  waitMs: number,
-  touched: SurveyedMember[],
+  { access, waitMs }: { readonly access: Access; readonly waitMs: number },
+  touched: SurveyedMember[] | null,
 ): Promise<Refusal | null> {
   let left = members;
   // Time has passed since the plan, and who leads or is down may have changed.
   for (let seen = await look(access); left.length > 0; ) {
     const [member, ...rest] = rollOrder(left, seen.report) as [SurveyedMember, ...SurveyedMember[]];
+    // If nobody answers, only the member that has failed is touched again.
     const isDown =
-      seen.report === null || seen.report.members.some(({ id, kind }) => id === member.id && kind === "silent");
+      seen.report === null
+        ? touched === null && left === members
+        : seen.report.members.some(({ id, kind }) => id === member.id && kind === "silent");
     const before = isDown ? [] : problemsOf(seen, []);
     if (before.length > 0) return refusal(`not all is well before the restart of ${nameOf(member)}`, before);
     left = rest;
-    touched.push(member);
+    touched?.push(member);
     const command = commandFor(template, member);
     say(`\n${nameOf(member)}: ${command}`);
     const code = await run("sh", ["-c", command], process.env);

@@ -24,6 +24,7 @@ import { SnapshotSource } from "../offline/snapshot-source.ts";
 import { closeDatabase } from "../offline/stopped-member.ts";
 import { configOfDirectory } from "../offline/unfinished-member.ts";
 import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";
+import { storedLineage } from "./lineage.ts";
 import { type Roster, rosterOf } from "./roster.ts";
 
 export interface Copy {
@@ -35,6 +36,8 @@ export interface Copy {
   readonly roster: Roster | null;
   /** The members that it knows of, those removed included. */
   readonly memberIds: readonly bigint[];
+  /** The cluster that the last rescue or restore of this data has made, in which terms and indexes began anew; null: none has. */
+  readonly foundedAs: string | null;
   readonly lastEntry: LogEnd;
   readonly revision: number;
   /** When its files were last written to, in milliseconds since 1970. */
@@ -80,7 +83,7 @@ function readSnapshot(path: string, { clock, log }: World): Copy {
     const options = { ...configOfDirectory(path), clusterId: 0n, clock, log };
     const state = AppliedState.open(new BboltStorage(path, source), options);
     const { appliedTerm: term, appliedIndex: index } = state.backend;
-    const known = { memberIds: idsIn(state), revision: state.store.revision, lastEntry: { term, index } };
+    const known = { ...knownOf(state), lastEntry: { term, index } };
     return { path, snapshotPath: path, roster: null, writtenMs: statSync(path).mtimeMs, ...known };
   } finally {
     source.close();
@@ -132,7 +135,7 @@ async function applyAll(config: Config, world: World): Promise<Omit<Copy, "path"
       look();
     });
     const { state } = member;
-    const known = { roster: rosterOf(member), memberIds: idsIn(state), revision: state.store.revision };
+    const known = { roster: rosterOf(member), ...knownOf(state) };
     await settled((done) => state.backend.storage.writeSnapshot(snapshotPath, done));
     await settled((done) => member.stop(done));
     return { snapshotPath, lastEntry, ...known };
@@ -156,8 +159,12 @@ async function commitAll({ parts: { raft, wal, logStorage, state }, locks }: Ope
   }
 }
 
-function idsIn({ membership }: Pick<AppliedState, "membership">): bigint[] {
-  return [...membership.members().map(({ id }) => id), ...membership.removedIds()];
+function knownOf(
+  state: Pick<AppliedState, "backend" | "membership" | "store">,
+): Pick<Copy, "memberIds" | "foundedAs" | "revision"> {
+  const { membership, store } = state;
+  const memberIds = [...membership.members().map(({ id }) => id), ...membership.removedIds()];
+  return { memberIds, foundedAs: storedLineage(state)?.clusterId ?? null, revision: store.revision };
 }
 
 function settled(begin: (done: (error: Error | null) => void) => void): Promise<void> {

@@ -76,6 +76,13 @@ for (const isLogElsewhere of [false, true]) {
   });
 }
 
+test("--force-new-cluster has done its work for the successor, too", async () => {
+  const at = place(false);
+  fs.writeFileSync(`${at.dataDirectory}/member/forced`, "");
+  await takeOver(at, world);
+  assert.ok(fs.existsSync(`${at.dataDirectory}/member/forced`));
+});
+
 test("a member that runs is not touched, and its successor can be withdrawn", async () => {
   const at = place(false);
   const lock = await DirectoryLock.acquire(`${at.dataDirectory}/member`);

@@ -13,7 +13,7 @@
  */
 import { closeSync, copyFileSync, existsSync, fsyncSync, openSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { createLog, type LogIdentity, type World } from "@quorate/member";
+import { createLog, ForcedMark, type LogIdentity, type World } from "@quorate/member";
 import { silentLog } from "@quorate/world";
 import { makeDurably } from "../opening/data-directory.ts";
 import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
@@ -83,6 +83,8 @@ export async function takeOver(place: Place, world: FileWorld): Promise<void> {
   await whileLocked(place, world, () => {
     if (!existsSync(successor)) return;
     if (successor !== claimed) renameSync(successor, claimed);
+    // A --force-new-cluster that was forgotten in a unit file stays disarmed.
+    if (new ForcedMark(`${dataDirectory}/member`, world).exists()) new ForcedMark(claimed, world).write();
     moveAside(
       place,
       kind === "rescued" ? "before-rescue" : kind === "restored" ? "before-restore" : "superseded",

@@ -30,10 +30,15 @@ export function lineageRow(lineage: Lineage): TableChange {
 }
 
 /** Null for a cluster that has taken the place of none. */
-export function lineageOf({ backend, membership }: MemberView["state"]): Lineage | null {
+export function lineageOf(state: Pick<MemberView["state"], "backend" | "membership">): Lineage | null {
+  const lineage = storedLineage(state);
+  return lineage?.clusterId === idText(state.membership.clusterId) ? lineage : null;
+}
+
+/** The record of the last rescue or restore that this data has been through, in whichever cluster. */
+export function storedLineage({ backend }: Pick<MemberView["state"], "backend">): Lineage | null {
   const row = backend.storage.get("cluster", KEY);
-  const lineage = row === undefined ? null : (JSON.parse(Buffer.from(row).toString()) as Lineage);
-  return lineage?.clusterId === idText(membership.clusterId) ? lineage : null;
+  return row === undefined ? null : (JSON.parse(Buffer.from(row).toString()) as Lineage);
 }
 
 /** Answers a request to the peer port if it is by a member of a cluster that was replaced. False: it is not, and has no answer yet. */

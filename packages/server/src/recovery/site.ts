@@ -35,7 +35,7 @@ import type { PeerClient } from "../peers/peer-client.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
 import { clientOf } from "./comeback.ts";
 import { type Copy, readCopy } from "./copies.ts";
-import { buildFollower, offer, successorIn, withdraw } from "./directories.ts";
+import { buildFollower, markPath, offer, successorIn, withdraw } from "./directories.ts";
 import { type Lineage, lineageRow } from "./lineage.ts";
 import { type Roster, readRoster } from "./roster.ts";
 
@@ -66,6 +66,7 @@ export interface Founding {
 const REPLACED_MAX = 16;
 /** A member looks for a successor twice a second, and gives its calls a second to end. */
 const TAKEN_WITHIN_MS = 20_000;
+const ANSWER_MS = 2000;
 const LOOK_EVERY_MS = 100;
 
 export class Site {
@@ -124,6 +125,20 @@ export class Site {
     const around = { client: this.#client, timers: this.#world.timers, ownUrls: [] };
     const found = await Promise.all(members.map((member) => lookFor(member, clusterId, around)));
     return found.filter((each) => each !== null);
+  }
+
+  /** The peer URL at which a cluster answers that has taken the place of this one already; null if none does. */
+  async successorOf({ members, clusterId, memberId }: Roster): Promise<string | null> {
+    const urls = members.flatMap(({ peerUrls }) => peerUrls);
+    const answers = await Promise.all(
+      urls.map((url) => this.#client.supersession([url], clusterId, memberId, ANSWER_MS)),
+    );
+    return urls[answers.findIndex(({ kind }) => kind === "answered")] ?? null;
+  }
+
+  /** The member here has heard of such a cluster. */
+  get isSuperseded(): boolean {
+    return existsSync(markPath(this.config.dataDirectory, "superseded"));
   }
 
   /** Listens in place of a member that does not run, for members that have joined while it was away. See `callerAt`. */
@@ -197,7 +212,7 @@ export class Site {
 
   /** The members of the new cluster, as the one here lists them; those that serve have client URLs. Null: it does not answer yet. */
   async membersOf({ clusterId, memberId, members }: Bootstrap): Promise<readonly Member[] | null> {
-    const list = await this.#client.members(members.find(({ id }) => id === memberId)!.peerUrls, 1000);
+    const list = await this.#client.members(members.find(({ id }) => id === memberId)!.peerUrls, ANSWER_MS);
     return list.kind === "answered" && list.clusterId === clusterId ? list.members : null;
   }
 

@@ -13,7 +13,7 @@ import type { Config } from "../config/config.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { isDamage } from "../opening/data-directory.ts";
 import type { Trouble } from "../recovery/comeback.ts";
-import { buildFollower, markPath, offer, takeOver } from "../recovery/directories.ts";
+import { buildFollower, markPath, offer, successorIn, takeOver } from "../recovery/directories.ts";
 import type { Replacement } from "../recovery/watch.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { NodeDisk } from "../world/disk.ts";
@@ -118,8 +118,7 @@ export class LastingServer {
       const ids = { clusterId: BigInt(`0x${replacement.clusterId}`), memberId: BigInt(`0x${replacement.memberId}`) };
       offer(buildFollower(config.dataDirectory, ids, world), config.dataDirectory, "following", world);
     }
-    if (!this.#isStopping)
-      this.#goOnWith(await openUsable({ ...config, forceNewCluster: false }, this.#log, this.#observers));
+    if (!this.#isStopping) this.#goOnWith(await openUsable(config, this.#log, this.#observers));
   }
 
   /** Calls `end`, unless the member hears it at its start, and was started in order to come back. */
@@ -155,6 +154,10 @@ async function openUsable(config: Config, log: ZapLog, observers: ServerObserver
     log: log.for("recovery"),
     raftLog: log,
   };
+  if (successorIn(config.dataDirectory) === "rescued") {
+    const { callOffIfObsolete } = await import("../recovery/late-rescue.ts");
+    await callOffIfObsolete(config, world);
+  }
   await takeOver(config, world);
   /** Without `problem` the member starts as it is, if there is no way back. */
   const comingBack = async (trouble: Trouble, problem: Error | null): Promise<RunningServer> => {
