@@ -8,13 +8,24 @@ export type Duration = number | string;
  * process's working directory.
  */
 export interface MemberFlags {
-  /** IP address of this machine. Stands for the URLs below, and for certificates. */
+  /** IP address or DNS name of this machine. Stands for the URLs below, and for certificates. */
   readonly address?: string | undefined;
-  /** Invitation to a cluster, as quorate cluster invite prints it; for the first start. */
+  /** Invitation by quorate cluster invite, or names under which all members are found: a,b:2380. */
   readonly join?: string | undefined;
+  /** With names to join: lets in whoever knows it. At least 16 characters. */
+  readonly joinSecret?: string | undefined;
+  /** With names to join: machines without data that it takes to begin a cluster. Default: `3`. */
+  readonly joinCount?: number | undefined;
+  /** With names to join: members leave when their StatefulSet shrinks. Default: `false`. */
+  readonly followStatefulSet?: boolean | undefined;
+  /** More names for the certificate of a member that makes its own. */
+  readonly certificateNames?: readonly string[] | undefined;
   /** Human-readable name for this member. Default: `"default"`. */
   readonly name?: string | undefined;
-  /** Directory of all data. Default: a temporary one, which is removed when the member is closed. */
+  /**
+   * Directory of all data. Default: a temporary one, which is removed when the member is closed; with `address` or
+   * `join`, `<name>.etcd`.
+   */
   readonly dataDir?: string | undefined;
   /** Path to a dedicated directory for the log. */
   readonly walDir?: string | undefined;

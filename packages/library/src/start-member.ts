@@ -9,7 +9,7 @@ export interface MemberOptions extends MemberFlags {
   /**
    * The data lies in a directory of its own among the system's temporary files, and is removed when the member is closed. Nothing
    * is forced to the disk then. It is removed at the end of the process, too, unless that
-   * is killed. Default: true without `dataDir`.
+   * is killed. Default: true without `dataDir`, `address` and `join`.
    */
   readonly temporary?: boolean | undefined;
   /**
@@ -33,6 +33,11 @@ export interface LogEntry {
 export interface Member extends AsyncDisposable {
   /** Where clients reach it, such as `["http://127.0.0.1:40123"]`: its `advertiseClientUrls` with the real port in place of 0. */
   readonly clientUrls: readonly string[];
+  /**
+   * Where this program reaches it: the URL on this machine that needs no certificate, or else the first of `clientUrls`. With `address`
+   * those ask for one.
+   */
+  readonly localUrl: string;
   /** Where other members reach it: its `initialAdvertisePeerUrls`, likewise. */
   readonly peerUrls: readonly string[];
   /** The directory with its data, as an absolute path. */
@@ -55,7 +60,7 @@ export interface Member extends AsyncDisposable {
 
 /**
  * Starts a member in this process, in a thread of its own. Resolves when it serves clients. For a member of a cluster of several that
- * is when a majority runs, so start those together.
+ * is when a majority runs, so start those together. With `join` it is when the member has its vote.
  *
  * Rejects with an Error of one sentence if the start is refused: an option is wrong, a port is taken, the data directory cannot be
  * used. Its `cause` is the system's error, if there is one. Nothing is left open then.
@@ -72,23 +77,23 @@ export async function startMember(options: MemberOptions = {}): Promise<Member> 
   Error.captureStackTrace(site, startMember);
   const { settings, isTemporary, log, signal } = checked(options, site);
   signal?.throwIfAborted();
-  const dataDir = isTemporary ? await temporaryDirectory(site) : resolve(settings.get("data-dir")!);
-  settings.set("data-dir", dataDir);
+  const dataDir = isTemporary ? await temporaryDirectory(site) : settings.get("data-dir");
+  if (dataDir !== undefined) settings.set("data-dir", resolve(dataDir));
   return new Promise((started, refused) => {
     let member: ThreadMember | null = null;
     const thread = new MemberThread(
       { settings, isTemporary, isHeard: log !== undefined },
       {
         logged: (line) => log?.(entryOf(line)),
-        serving: (clientUrls, peerUrls) => {
+        serving: (place) => {
           signal?.removeEventListener("abort", giveUp);
-          member = new ThreadMember(thread, { clientUrls, peerUrls, dataDir });
+          member = new ThreadMember(thread, place);
           started(member);
         },
         ended: async (failure) => {
           signal?.removeEventListener("abort", giveUp);
           // A folder that cannot be removed stays, and the caller hears of the end all the same.
-          if (isTemporary) await rm(dataDir, { recursive: true, force: true }).catch(() => {});
+          if (isTemporary) await rm(dataDir!, { recursive: true, force: true }).catch(() => {});
           const error = failure === null ? null : errorAt(site, withFieldNames(failure.reason), causeOf(failure));
           if (member === null) refused(error ?? signal?.reason);
           else member.ended(error);
@@ -113,6 +118,7 @@ async function temporaryDirectory(site: Error): Promise<string> {
 
 class ThreadMember implements Member {
   readonly clientUrls: readonly string[];
+  readonly localUrl: string;
   readonly peerUrls: readonly string[];
   readonly dataDir: string;
   readonly closed: Promise<void>;
@@ -122,9 +128,10 @@ class ThreadMember implements Member {
 
   constructor(
     thread: MemberThread,
-    { clientUrls, peerUrls, dataDir }: Pick<Member, "clientUrls" | "peerUrls" | "dataDir">,
+    { clientUrls, localUrl, peerUrls, dataDir }: Pick<Member, "clientUrls" | "localUrl" | "peerUrls" | "dataDir">,
   ) {
     this.clientUrls = clientUrls;
+    this.localUrl = localUrl;
     this.peerUrls = peerUrls;
     this.dataDir = dataDir;
     this.#thread = thread;
@@ -163,14 +170,16 @@ function checked(options: MemberOptions, site: Error): CheckedOptions {
   if (typeof options !== "object" || options === null) refuse("startMember takes an object with options");
   const { temporary, log, signal, ...flags } = options;
   const { dataDir, logOutputs } = flags;
-  const isTemporary = temporary ?? dataDir === undefined;
+  // Other machines count on this member to remember its votes and entries, so it has the command's default.
+  const isAmongOthers = flags.address !== undefined || flags.join !== undefined;
+  const isTemporary = temporary ?? (dataDir === undefined && !isAmongOthers);
   if (typeof isTemporary !== "boolean") refuse("temporary has to be true or false");
   if (log !== undefined && typeof log !== "function") refuse("log has to be a function");
   if (signal !== undefined && !(signal instanceof AbortSignal)) refuse("signal has to be an AbortSignal");
   if (log !== undefined && logOutputs !== undefined) refuse("log and logOutputs exclude each other");
   if (dataDir === "") refuse("dataDir must not be empty; leave it out for a temporary directory");
   if (isTemporary && dataDir !== undefined) refuse("dataDir and temporary exclude each other");
-  if (!isTemporary && dataDir === undefined) refuse("a member that is not temporary needs a dataDir");
+  if (!isTemporary && dataDir === undefined && !isAmongOthers) refuse("a member that is not temporary needs a dataDir");
   try {
     return { settings: settingsOfFields({ ...flags }), isTemporary, log, signal };
   } catch (error) {

@@ -55,7 +55,8 @@ const OTHER_DEFAULTS: Readonly<Record<string, string>> = {
 
 /** Texts that stand in place of the flag's own. */
 const OTHER_TEXTS: Readonly<Record<string, string>> = {
-  "data-dir": "Directory of all data. Default: a temporary one, which is removed when the member is closed.",
+  "data-dir":
+    "Directory of all data. Default: a temporary one, which is removed when the member is closed; with `address` or `join`, `<name>.etcd`.",
   "feature-gates": "Features to turn on or off: `A=true,B=false`.",
   "log-rotation-config-json": "When to do so and which old files to keep, as JSON; see `quorate serve --help`.",
 };

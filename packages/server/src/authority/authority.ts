@@ -21,6 +21,7 @@ import {
   X509Certificate,
 } from "node:crypto";
 import { existsSync, readFileSync, rmSync } from "node:fs";
+import { isIP } from "node:net";
 import type { Clock } from "@quorate/world";
 import { MEMBER_NAME } from "../config/own-address.ts";
 import { issue, KeyUsage, type Name, NEVER_MS, Purpose } from "../tls/issue.ts";
@@ -126,9 +127,9 @@ export class Authority {
     this.#write("authority.pem", other.certificatePem);
   }
 
-  /** A certificate of a member at `host`, followed by the authority's. */
-  certify(publicKey: KeyObject, host: string, clock: Clock): string {
-    const hosts = [...new Set([host, "127.0.0.1", "::1", "localhost"])];
+  /** A certificate of a member at `host`, which is good for `names` too, followed by the authority's. */
+  certify(publicKey: KeyObject, host: string, clock: Clock, names: readonly string[] = []): string {
+    const hosts = [...new Set([host, ...names, "127.0.0.1", "::1", "localhost"])];
     return this.#sign(publicKey, MEMBER_NAME, hosts, clock.wallMs(), VALID_MS);
   }
 
@@ -159,19 +160,19 @@ export class Authority {
   }
 
   /**
-   * Makes this member's certificate, or another one when half of its time has passed, it is not good yet, `host` is another, or it
-   * `isDue` anyway. Does nothing without the authority's key.
+   * Makes this member's certificate, or another one when half of its time has passed, it is not good yet, it lacks `host` or one of
+   * `names`, or it `isDue` anyway. Does nothing without the authority's key.
    */
-  renew(host: string, clock: Clock, isDue = false): "renewed" | "still good" | "no key" {
+  renew(host: string, clock: Clock, isDue = false, names: readonly string[] = []): "renewed" | "still good" | "no key" {
     if (this.hasMemberCertificate && !isDue) {
       const own = new X509Certificate(this.#read("member.pem"));
       const nowMs = clock.wallMs();
       const isFresh = Date.parse(own.validFrom) <= nowMs && Date.parse(own.validTo) - nowMs > VALID_MS / 2;
-      if (own.checkIP(host) !== undefined && isFresh) return "still good";
+      if (isFresh && [host, ...names].every((each) => isFor(own, each))) return "still good";
     }
     if (!this.hasKey) return "no key";
     const key = this.memberKey();
-    this.#write("member.pem", this.certify(createPublicKey(key), host, clock));
+    this.#write("member.pem", this.certify(createPublicKey(key), host, clock, names));
     return "renewed";
   }
 
@@ -217,6 +218,11 @@ export class Authority {
 /** Whether `pem` begins with the certificate of an authority that a member has made. */
 export function isOwnAuthority(pem: string): boolean {
   return new X509Certificate(pem).subject.startsWith(`O=${ORGANIZATION}\nCN=${ORGANIZATION} `);
+}
+
+/** `host`: an IP address or a DNS name. */
+export function isFor(certificate: X509Certificate, host: string): boolean {
+  return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
 }
 
 function newKeys(): { readonly publicKey: KeyObject; readonly privateKey: KeyObject } {

@@ -2,10 +2,12 @@
  * What a member with --address or --join does for its certificates, from before its ports are bound until it ends:
  *
  *   first start ─┬─ --join ──▶ a certificate from the cluster ─▶ learner ─▶ voter ─▶ the authority's key from another voter
+ *                ├─ --join-secret ─▶ an invitation, or the others' word to begin the cluster (gathering/)
  *                └─ without ─▶ a new authority, unless members call this machine as one of theirs
  *   later        ─ renews its certificate when half of its time has passed
  */
-import type { X509Certificate } from "node:crypto";
+
+import { existsSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { dirname } from "node:path";
 import type { TLSSocket } from "node:tls";
@@ -23,9 +25,12 @@ import type { Clock, Disk, Intervals, Log, Timers } from "@quorate/world";
 import { BY_INVITATION } from "../bootstrap/advice.ts";
 import { sleep } from "../bootstrap/discovery-world.ts";
 import type { Config } from "../config/config.ts";
+import type { GatheringConfig } from "../config/gathering.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
-import { KEY_PATH, type PeerClient, RENEW_PATH } from "../peers/peer-client.ts";
-import { Authority } from "./authority.ts";
+import type { Greetings } from "../gathering/greeting.ts";
+import type { Shrinking } from "../gathering/shrinking.ts";
+import { KEY_PATH, LEAVE_PATH, type PeerClient, RENEW_PATH } from "../peers/peer-client.ts";
+import { Authority, isFor } from "./authority.ts";
 import { callerAt } from "./callers.ts";
 import { codeIn, decodeInvitation } from "./invitation.ts";
 import { Newcomer } from "./newcomer.ts";
@@ -48,6 +53,12 @@ export class AuthorityDuties {
   readonly #peerUrl: string;
   readonly #world: DutiesWorld;
   #hasWarned = false;
+  #isServing = false;
+  /** Null, and not loaded, without --join-secret. */
+  #greetings: Greetings | null = null;
+  /** The same without --follow-stateful-set, and until the member starts. */
+  #makeShrinking: ((member: Member, client: PeerClient) => Shrinking) | null = null;
+  #shrinking: Shrinking | null = null;
 
   private constructor(authority: Authority, config: AuthorityConfig, peerUrl: string, world: DutiesWorld) {
     this.#authority = authority;
@@ -61,15 +72,11 @@ export class AuthorityDuties {
    * BootstrapError if the start is refused; the cluster has not changed then.
    */
   static async begin(
-    {
-      walDirectory,
-      advertisePeerUrls,
-      listenPeerUrls,
-      authority: config,
-    }: Config & { readonly authority: AuthorityConfig },
+    all: Config & { readonly authority: AuthorityConfig },
     makePrivate: (directory: string) => void,
     world: DutiesWorld & { readonly disk: Disk },
   ): Promise<AuthorityDuties> {
+    const { walDirectory, advertisePeerUrls, listenPeerUrls, authority: config } = all;
     const authority = new Authority(config.directory);
     const duties = new AuthorityDuties(authority, config, advertisePeerUrls[0]!, world);
     const hasBegun = Wal.exists({ disk: world.disk, directory: walDirectory });
@@ -78,7 +85,17 @@ export class AuthorityDuties {
         "--address and --join are for a member's first start, and this one has begun without them: start it with the flags that it had",
       );
     }
-    const { invitation } = config;
+    const { invitation, gathering } = config;
+    const introduce = (code: string): Promise<void> => {
+      makePrivate(config.directory);
+      return duties.#newcomer(code).introduce(authority);
+    };
+    const create = (): void => {
+      if (authority.hasKey) return;
+      makePrivate(config.directory);
+      authority.create(world.clock);
+      world.log.info("made an authority for this cluster's certificates", { directory: config.directory });
+    };
     if (hasBegun) {
       // The same command brings a member back, so an invitation by its own cluster is no mistake.
       if (invitation !== null && !decodeInvitation(invitation).authority.equals(authority.fingerprint)) {
@@ -89,8 +106,12 @@ export class AuthorityDuties {
       }
     } else if (invitation !== null && authority.invitation !== codeIn(invitation)) {
       // What an earlier attempt has left, with another invitation or as a cluster of its own, has no data yet.
-      makePrivate(config.directory);
-      await duties.#newcomer(invitation).introduce(authority);
+      await introduce(invitation);
+    } else if (invitation === null && gathering !== null) {
+      const { gather } = await import("../gathering/gather.ts");
+      // It was let into a cluster, or has put the files of one aside.
+      const knowsCluster = (authority.exists && !authority.hasKey) || existsSync(`${all.dataDirectory}/aside`);
+      if ((await gather(all, { gathering, knowsCluster, introduce }, world)) === null) create();
     } else if (authority.invitation === null) {
       const caller = await callerAt(listenPeerUrls[0]!, world.timers);
       if (caller !== null) {
@@ -99,14 +120,19 @@ export class AuthorityDuties {
             "A new cluster can begin here when the members of that one are stopped",
         );
       }
-      if (!authority.hasKey) {
-        makePrivate(config.directory);
-        authority.create(world.clock);
-        world.log.info("made an authority for this cluster's certificates", { directory: config.directory });
-      }
+      create();
     }
     duties.#renew();
+    if (gathering !== null) await duties.#load(gathering);
     return duties;
+  }
+
+  async #load({ secret, pod, followsStatefulSet }: GatheringConfig): Promise<void> {
+    const { Greetings } = await import("../gathering/greeting.ts");
+    this.#greetings = await Greetings.of(secret, this.#world.timers);
+    if (!followsStatefulSet) return;
+    const { Shrinking } = await import("../gathering/shrinking.ts");
+    this.#makeShrinking = (member, client) => new Shrinking(member, client, pod!.set, this.#world);
   }
 
   /** Resolves with what an invited member has to know of the cluster, and with null for a member that was not invited. */
@@ -117,14 +143,35 @@ export class AuthorityDuties {
     return { ...(await this.#newcomer(invitation).enter()), ...stored };
   }
 
-  /** Lets newcomers in, once the member serves. */
+  /** Lets newcomers in, once the member serves. Before that it tells those who greet that a cluster exists. */
   reception(member: Member, client: PeerClient): Reception {
     const { clock, log } = this.#world;
-    return new Reception({ authority: this.#authority, host: hostOf(member), client, clock, log });
+    return new Reception({
+      authority: this.#authority,
+      host: hostOf(member),
+      client,
+      clock,
+      log,
+      names: this.#config.names,
+      greetings: this.#greetings,
+      isServing: () => this.#isServing,
+    });
+  }
+
+  /** Call when the member has started, which may be long before it serves. */
+  start(member: Member, client: PeerClient, intervals: Intervals): void {
+    this.#shrinking = this.#makeShrinking?.(member, client) ?? null;
+    this.#shrinking?.start(intervals);
+  }
+
+  /** Call before the member stops for good. Resolves with whether it has left its cluster. */
+  async leave(): Promise<boolean> {
+    return (await this.#shrinking?.leave()) ?? false;
   }
 
   /** Begins what lasts as long as the member runs. */
   serve(member: Member, client: PeerClient, intervals: Intervals): void {
+    this.#isServing = true;
     intervals.every(RENEW_EVERY_MS, () => this.#renew());
     if (!this.#authority.hasKey || this.#authority.invitation !== null) void this.#becomeVoter(member, client);
   }
@@ -137,6 +184,8 @@ export class AuthorityDuties {
   /** Answers a request to the peer port if it is about certificates. False: it is not, and has no answer yet. */
   answer(member: Member, request: IncomingMessage, response: ServerResponse): boolean {
     if (request.url === KEY_PATH) this.#answerKey(member, request, response);
+    else if (request.url === LEAVE_PATH && request.method === "POST" && this.#shrinking !== null)
+      this.#shrinking.answer(request, response);
     else if (request.url !== RENEW_PATH || request.method !== "POST") return false;
     else response.writeHead(this.#renew(true) ? 200 : 409).end();
     return true;
@@ -150,21 +199,22 @@ export class AuthorityDuties {
     const voters = member.state.membership.voters();
     const { socket } = request;
     const shown = "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
-    const isVoter = voters.some(({ peerUrls }) => peerUrls.some((url) => isFor(shown, parseUrl(url).host)));
+    const isVoter =
+      shown !== undefined && voters.some(({ peerUrls }) => peerUrls.some((url) => isFor(shown, parseUrl(url).host)));
     if (!isVoter || request.method !== "GET") response.writeHead(403).end();
     else if (this.#authority.hasKey) response.writeHead(200).end(this.#authority.keyPem);
     else response.writeHead(404).end();
   }
 
   #newcomer(code: string): Newcomer {
-    return new Newcomer(code, this.#peerUrl, this.#world);
+    return new Newcomer(code, this.#peerUrl, { ...this.#world, isPatient: this.#config.gathering !== null });
   }
 
   /** Returns whether there is a new certificate. */
   #renew(isDue = false): boolean {
     const { clock, log } = this.#world;
     try {
-      const isRenewed = this.#authority.renew(this.#config.host, clock, isDue) === "renewed";
+      const isRenewed = this.#authority.renew(this.#config.host, clock, isDue, this.#config.names) === "renewed";
       if (isRenewed) log.info("made this member's certificate", { directory: this.#config.directory });
       this.#hasWarned = false;
       return isRenewed;
@@ -194,6 +244,7 @@ export class AuthorityDuties {
           : await client.authorityKey(urls, KEY_MS);
         if (answer.kind === "answered") {
           this.#authority.becomeVoter(answer.keyPem);
+          this.#renew();
           log.info("this member votes now, and can invite others");
           return;
         }
@@ -203,10 +254,6 @@ export class AuthorityDuties {
       if (!member.isStopping) log.warn("this member stays without a vote", { error });
     }
   }
-}
-
-function isFor(certificate: X509Certificate | undefined, host: string): boolean {
-  return certificate !== undefined && (certificate.checkIP(host) ?? certificate.checkHost(host)) !== undefined;
 }
 
 function hostOf(member: Member): Host {

@@ -54,7 +54,9 @@ export function encodeInvitation(
   head.writeBigUInt64BE(memberId, 0);
   head.writeBigUInt64BE(replaces, 8);
   head.writeUInt32BE(Math.floor(untilMs / 1000), 16);
-  const addresses = peers.slice(0, PEERS_MAX).map((peer) => Buffer.from(`${String.fromCharCode(peer.length)}${peer}`));
+  const addresses = peers
+    .slice(0, PEERS_MAX)
+    .map((peer) => Buffer.from(`${String.fromCharCode(peer.length)}${peer}`, "latin1"));
   const proof = proofOf(Buffer.concat([head, authority, ...addresses]), secret);
   return PREFIX + Buffer.concat([head, authority, proof, ...addresses]).toString("base64url");
 }

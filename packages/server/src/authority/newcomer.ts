@@ -19,12 +19,20 @@ interface NewcomerWorld {
   readonly log: Log;
   /** True ends all asking, with a BootstrapError. Default: never. */
   readonly isStopping?: () => boolean;
+  /** Nobody watches this start, and the members' names may take a while to resolve. Default false. */
+  readonly isPatient?: boolean;
 }
 
 const AGAIN_MS = 500;
 const ANSWER_MS = 10_000;
 /** Before anything has changed, silence ends the start: a wrong address will not mend itself. */
 const SILENT_ROUNDS_MAX = 20;
+const PATIENT_ROUNDS_MAX = 240;
+
+/** The member of the invitation was removed before it had any data. */
+export class RemovedNewcomer extends BootstrapError {
+  readonly wasRemoved = true;
+}
 
 type Wanted<Kind extends JoinAnswer["kind"]> = Extract<JoinAnswer, { readonly kind: Kind }>;
 
@@ -75,7 +83,7 @@ export class Newcomer {
   async #ask<Kind extends JoinRequest["wants"]>(
     wants: Kind,
     more: Partial<JoinRequest> = {},
-    silentRoundsMax = SILENT_ROUNDS_MAX,
+    silentRoundsMax = this.#world.isPatient === true ? PATIENT_ROUNDS_MAX : SILENT_ROUNDS_MAX,
   ): Promise<Wanted<Kind>> {
     const { clock, timers, log } = this.#world;
     let told = "";
@@ -84,7 +92,8 @@ export class Newcomer {
       const answer = await this.#answerOf(asked);
       if (this.#world.isStopping?.() === true) throw new BootstrapError("the member has stopped");
       if (answer.kind === wants) return answer as Wanted<Kind>;
-      if (answer.kind === "refused") throw new BootstrapError(answer.why);
+      if (answer.kind === "refused")
+        throw new (answer.isRemoved === true ? RemovedNewcomer : BootstrapError)(answer.why);
       if (answer.kind === "elsewhere") this.#peers = answer.peers;
       const why = "why" in answer ? answer.why : `${this.#peers.join()} can tell`;
       silent = answer.kind === "silence" ? silent + 1 : 0;

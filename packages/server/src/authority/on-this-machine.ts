@@ -75,6 +75,8 @@ export function closedDirectory(given: string | undefined, workingDirectory: str
 function isOfThisMachine(directory: string): boolean {
   try {
     const certificate = new X509Certificate(readFileSync(`${directory}/authority/member.pem`));
+    // A member with a name listens on whatever addresses the machine has.
+    if (/^DNS:(?!localhost,)/.test(certificate.subjectAltName ?? "")) return true;
     const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
     return addresses.some(({ internal, address }) => !internal && certificate.checkIP(address) !== undefined);
   } catch {

@@ -9,9 +9,12 @@
  * A member that had the newcomer's address is removed before the place is given: that the newcomer answers there shows that it is gone.
  *
  * Before it has a place nothing has changed, so whatever is wrong with it is said before.
+ *
+ * With --join-secret a machine may also greet (gathering/greeting.ts), and is given an invitation in return.
  */
 import { createPublicKey } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { Change } from "@quorate/health";
@@ -19,6 +22,7 @@ import type { Reshaped } from "@quorate/member";
 import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
 import { type Clock, type Log, throwIfBroken } from "@quorate/world";
 import { BY_INVITATION } from "../bootstrap/advice.ts";
+import type { Greetings, Standing } from "../gathering/greeting.ts";
 import { MemberRequests } from "../http/member-requests.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
@@ -47,7 +51,7 @@ export type JoinAnswer =
   /** Ask one of these, `host:port`. */
   | { readonly kind: "elsewhere"; readonly peers: readonly string[] }
   /** For people, one sentence. Asking again is of no use. */
-  | { readonly kind: "refused"; readonly why: string };
+  | { readonly kind: "refused"; readonly why: string; readonly isRemoved?: boolean };
 
 /** What the reception needs of its member. */
 export interface Host {
@@ -69,11 +73,18 @@ interface ReceptionOptions {
   readonly client: Pick<PeerClient, "members">;
   readonly clock: Clock;
   readonly log: Log;
+  /** What members' certificates are good for besides their addresses. Default: nothing. */
+  readonly names?: readonly string[];
+  /** Default: nobody is greeted. */
+  readonly greetings?: Greetings | null;
+  /** False while the member starts, when it may know its cluster as it was long ago. Default: true. */
+  readonly isServing?: () => boolean;
 }
 
 const SILENCE_MS = 5_000;
 const HEAD_MS = 5_000;
 const REACH_MS = 3_000;
+const INVITED_FOR_MS = 24 * 60 * 60_000;
 /** Voters decide by their own clocks when invitations end. */
 const CLOCKS_APART_MS = 10 * 60_000;
 const NO_MAJORITY =
@@ -99,6 +110,9 @@ export class Reception {
     };
     request.on("error", () => {});
     response.on("error", () => {});
+    const { greetings = null } = this.#options;
+    if (greetings !== null && request.url !== "/join")
+      return greetings.answer(request, response, () => this.#standing());
     if (request.method !== "POST" || request.url !== "/join") return respond(403, "");
     readSmallBody(request, { silenceMs: SILENCE_MS }, (body) => {
       const asked = body === null ? null : joinRequestIn(body.toString("utf8"));
@@ -107,15 +121,28 @@ export class Reception {
     });
   }
 
+  #standing(): Standing {
+    const { host, authority, clock, isServing } = this.#options;
+    const voters = host.members().filter(({ id, isLearner }) => !isLearner && host.isConnected(id));
+    const urls = voters.flatMap(({ peerUrls }) => peerUrls);
+    const canInvite = isServing?.() !== false && authority.hasKey && host.leader() !== 0n && urls.length > 0;
+    return { kind: "cluster", invitation: canInvite ? authority.invite(urls, clock.wallMs() + INVITED_FOR_MS) : null };
+  }
+
   async answer(asked: JoinRequest): Promise<JoinAnswer> {
     const { host, authority, clock, log } = this.#options;
+    if (this.#options.isServing?.() === false) return { kind: "later", why: "the member that was asked is starting" };
     if (!authority.hasKey) return this.#elsewhere((member) => !member.isLearner);
     if (!isGenuine(asked.code, authority.invitationSecret)) {
       return refused("the invitation is not by a member of this cluster, or was changed on its way");
     }
     const { memberId, replaces, untilMs } = decodeInvitation(asked.code);
     if (host.isRemoved(memberId))
-      return refused("the member of this invitation was removed from the cluster; make a new one");
+      return {
+        kind: "refused",
+        why: "the member of this invitation was removed from the cluster; make a new one",
+        isRemoved: true,
+      };
     const known = host.members().find(({ id }) => id === memberId);
     if (known === undefined && clock.wallMs() > untilMs) {
       return refused(`the invitation was good until ${new Date(untilMs).toISOString()}; make a new one`);
@@ -158,7 +185,10 @@ export class Reception {
         `this machine's clock is ${minutes} minutes off the cluster's, which says ${theirs}: set the one that is wrong`,
       );
     }
-    const certificate = authority.certify(createPublicKey(publicKey), parseUrl(peerUrl).host, clock);
+    // A certificate with the name of a voter would get the authority's key.
+    const taken = host.members().flatMap(({ peerUrls }) => peerUrls.map((url) => parseUrl(url).host));
+    const names = this.#options.names?.filter((name) => !taken.includes(name));
+    const certificate = authority.certify(createPublicKey(publicKey), parseUrl(peerUrl).host, clock, names);
     return { kind: "certificate", certificate, authority: authority.certificatePem, version: host.clusterVersion() };
   }
 
@@ -167,7 +197,9 @@ export class Reception {
     if (known === undefined) {
       const reached = await client.members([peerUrl], REACH_MS);
       if (reached.kind === "unreachable" && reached.isStranger !== true) {
-        return refused(`the cluster cannot reach this machine at ${peerUrl}: ${reached.message}`);
+        const why = `the cluster cannot reach this machine at ${peerUrl}: ${reached.message}`;
+        // A new name, or its new address, takes a while to get around.
+        return isIP(parseUrl(peerUrl).host) === 0 ? { kind: "later", why } : refused(why);
       }
       if (host.leader() === 0n) return { kind: "later", why: NO_MAJORITY };
       if (there !== undefined) {

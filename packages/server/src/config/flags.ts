@@ -55,8 +55,22 @@ const NEVER_DIALS_ITSELF = "the server never dials its own port";
 
 export const FLAGS: readonly Flag[] = [
   // Member
-  own("address", "string", "", "IP address of this machine. Stands for the URLs below, and for certificates."),
-  own("join", "string", "", "Invitation to a cluster, as quorate cluster invite prints it; for the first start."),
+  own(
+    "address",
+    "string",
+    "",
+    "IP address or DNS name of this machine. Stands for the URLs below, and for certificates.",
+  ),
+  own(
+    "join",
+    "string",
+    "",
+    "Invitation by quorate cluster invite, or names under which all members are found: a,b:2380.",
+  ),
+  own("join-secret", "string", "", "With names to join: lets in whoever knows it. At least 16 characters."),
+  own("join-count", "unsigned", "3", "With names to join: machines without data that it takes to begin a cluster."),
+  own("follow-stateful-set", "boolean", "false", "With names to join: members leave when their StatefulSet shrinks."),
+  own("certificate-names", "list", "", "More names for the certificate of a member that makes its own."),
   flag("name", "string", "default", "Human-readable name for this member."),
   flag("data-dir", "string", "", "Directory of all data; <name>.etcd if empty."),
   flag("wal-dir", "string", "", "Path to a dedicated directory for the log."),

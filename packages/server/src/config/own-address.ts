@@ -4,42 +4,64 @@
  *   members          https://ADDRESS:2380
  *   clients          https://ADDRESS:2379, with a certificate, and http://127.0.0.1:2379 on this machine
  *
+ * The address may be a DNS name. What that resolves to may change, or not be known yet, so the member listens on all addresses then.
+ *
  * It only fills in flags that were not given, so that everything else knows nothing of it. An address that only this machine can reach
  * has no certificates for clients.
  */
 import { isIP } from "node:net";
-import { parseUrl } from "@quorate/membership";
-import { decodeInvitation } from "../authority/invitation.ts";
+
 import { isLoopback } from "./addresses.ts";
-import { ConfigError, refusing, type Settings } from "./settings.ts";
+import {
+  certificateNamesOf,
+  type GatheringConfig,
+  gatheringOf,
+  hostIn,
+  invitationOf,
+  PEER_PORT,
+  placesOf,
+} from "./gathering.ts";
+import { ConfigError, type Settings, SettingValues } from "./settings.ts";
 
 export interface AuthorityConfig {
   readonly directory: string;
   /** This member's address, for its certificate. */
   readonly host: string;
+  /** What else the certificate is good for. */
+  readonly names: readonly string[];
   /** The code of --join; null: not given. */
   readonly invitation: string | null;
+  /** Null without --join-secret. */
+  readonly gathering: GatheringConfig | null;
 }
 
 /** The common name in members' certificates, which the peer port asks for. */
 export const MEMBER_NAME = "quorate-member";
 const CLIENT_PORT = 2379;
-const PEER_PORT = 2380;
 
 /** `ownAddress` finds this machine's address on the way to another one. Throws {@link ConfigError}. */
 export function withAddress(
   settings: Settings,
   ownAddress: (towards: string) => string | null,
 ): { readonly settings: Settings; readonly authority: AuthorityConfig | null } {
-  const given = settings.get("address") ?? "";
-  const code = settings.get("join") ?? "";
+  const values = new SettingValues(settings);
+  const given = values.text("address");
+  const more = certificateNamesOf(values);
   // Perhaps a shell variable that is not set. Without this the member would begin a cluster of its own.
   const empty = ["address", "join"].find((each) => settings.get(each) === "");
   if (empty !== undefined) throw new ConfigError(`--${empty} has no value`);
-  if (given === "" && code === "") return { settings, authority: null };
-  const host = given === "" ? ownHostFor(code, ownAddress) : given.replace(/^\[(.*)\]$/, "$1");
-  if (isIP(host) === 0) {
-    throw new ConfigError(`--address=${given} is not an IP address: it takes that of this machine, without a port`);
+  if (given === "" && !values.isSet("join")) {
+    if (more.length > 0) throw new ConfigError("--certificate-names is for the certificates that --address makes");
+    // This refuses the flags that need --join.
+    gatheringOf(values, { name: "", host: "" });
+    return { settings, authority: null };
+  }
+  const invitation = invitationOf(values);
+  const host = given === "" ? ownHostFor(values, ownAddress) : hostIn(given);
+  if (host === null) {
+    throw new ConfigError(
+      `--address=${given} is not an IP address or a DNS name: it takes that of this machine, without a port`,
+    );
   }
   if (/^[0:.]+$/.test(host)) {
     throw new ConfigError(
@@ -54,7 +76,9 @@ export function withAddress(
     );
   }
   const isLocal = isLoopback({ host });
-  const name = settings.get("name") ?? host;
+  const isName = isIP(host) === 0;
+  const name = settings.get("name") ?? (isName ? host.split(".")[0]! : host);
+  const gathering = gatheringOf(values, { name, host });
   const directory = `${settings.get("data-dir") || `${name}.etcd`}/authority`;
   const shownHost = isIP(host) === 6 ? `[${host}]` : host;
   const url = (scheme: string, port: number): string => `${scheme}://${shownHost}:${port}`;
@@ -71,11 +95,12 @@ export function withAddress(
     [`${prefix}client-cert-auth`, "true"],
   ];
   const clientUrl = url(isLocal ? "http" : "https", CLIENT_PORT);
+  const listened = (port: number): string => (isName && !isLocal ? `https://0.0.0.0:${port}` : url("https", port));
   const filled = new Map([
     ["name", name],
-    ["listen-peer-urls", url("https", PEER_PORT)],
+    ["listen-peer-urls", listened(PEER_PORT)],
     ["initial-advertise-peer-urls", url("https", PEER_PORT)],
-    ["listen-client-urls", isLocal ? clientUrl : `${clientUrl},http://127.0.0.1:${CLIENT_PORT}`],
+    ["listen-client-urls", isLocal ? clientUrl : `${listened(CLIENT_PORT)},http://127.0.0.1:${CLIENT_PORT}`],
     ["advertise-client-urls", clientUrl],
     ...(isLocal || settings.has("cert-file") || settings.has("auto-tls") ? [] : tls("")),
     ...tls("peer-"),
@@ -84,12 +109,14 @@ export function withAddress(
     ["peer-skip-client-san-verification", "true"],
     ...settings,
   ] as [string, string][]);
-  return { settings: filled, authority: { directory, host, invitation: code === "" ? null : code } };
+  const found = invitation === null ? (gathering?.places ?? []).map((place) => hostIn(place.host)!) : [];
+  const names = [...found.filter((each) => isIP(each) === 0), ...more];
+  return { settings: filled, authority: { directory, host, names, invitation, gathering } };
 }
 
-function ownHostFor(code: string, ownAddress: (towards: string) => string | null): string {
-  const { peers } = refusing(() => decodeInvitation(code));
-  const own = ownAddress(parseUrl(`https://${peers[0]!}`).host);
+function ownHostFor(values: SettingValues, ownAddress: (towards: string) => string | null): string {
+  const { host } = placesOf(values)[0]!;
+  const own = ownAddress(isIP(host) === 0 ? "0.0.0.0" : host);
   if (own === null) throw new ConfigError("this machine's address is not known here: give it with --address");
   return own;
 }

@@ -3,11 +3,13 @@ import { HIDDEN, withoutUrlPasswords } from "../log/zap-log.ts";
 import { environmentName } from "./flags.ts";
 
 /** Flags whose whole value is secret. Whoever knows a discovery token or an invitation can join the cluster. */
-const SECRETS: ReadonlySet<string> = new Set(["discovery-password", "discovery-token", "join"]);
+const SECRETS: ReadonlySet<string> = new Set(["discovery-password", "discovery-token", "join", "join-secret"]);
 
 /** A flag's value with its secret part hidden. */
 export function shownValue(name: string, text: string): string {
   if (text === "") return text;
+  // Names are no secret. An invitation is longer than a label of one, also if its beginning is missing.
+  if (name === "join" && !/q1-|[\w-]{64}/.test(text)) return text;
   if (SECRETS.has(name)) return HIDDEN;
   // user:password
   return name === "discovery-user" ? text.replace(/:.*$/s, `:${HIDDEN}`) : withoutUrlPasswords(text);

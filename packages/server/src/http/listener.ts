@@ -19,7 +19,7 @@ import type { AcceptedHttp1, ConnectionUse } from "@quorate/rpc";
 import type { Log } from "@quorate/world";
 import type { TlsAcceptor } from "../tls/acceptor.ts";
 import { speaksOnlyHttp2 } from "../tls/client-hello.ts";
-import { keepAlive } from "../world/sockets.ts";
+import { keepAlive, plainAddress } from "../world/sockets.ts";
 import type { Door } from "./door.ts";
 import { type MemberHandlers, MemberRequests } from "./member-requests.ts";
 
@@ -69,12 +69,17 @@ export class Listener {
   readonly #door: Door | null;
   readonly #tls: TlsAcceptor | null;
   readonly #allowsPlain: boolean;
+  /** Plain text is served to those who have called this address, though the listener has all; null: no such exception. */
+  readonly #plainHost: string | null;
   readonly #log: Log;
   readonly #decideMs: number;
   readonly #beside: readonly ServiceUrl[];
   readonly #reusePort: boolean;
 
-  /** `urls` all name one address; TLS is offered if one of them asks for it, plain text likewise. */
+  /**
+   * `urls` all name one address; TLS is offered if one of them asks for it, plain text likewise. Only if the first stands for all
+   * addresses, a plain one may name one of them.
+   */
   constructor(urls: readonly ServiceUrl[], tls: TlsAcceptor | null, log: Log, options: ListenerOptions = {}) {
     const { decideMs = DECIDE_MS, door = null, beside = [], reusePort = false } = options;
     this.#reusePort = reusePort;
@@ -83,7 +88,9 @@ export class Listener {
     this.#decideMs = decideMs;
     this.#door = door;
     this.#tls = urls.some(isTls) ? tls : null;
-    this.#allowsPlain = urls.some((url) => !isTls(url));
+    const plain = urls.find((url) => !isTls(url));
+    this.#allowsPlain = plain !== undefined && plain.host === urls[0]!.host;
+    this.#plainHost = plain === undefined || this.#allowsPlain ? null : plain.host;
     this.#log = log;
     this.#server = createServer({ noDelay: true }, (socket) => this.#accept(socket));
   }
@@ -177,7 +184,8 @@ export class Listener {
   }
 
   #serve(socket: Socket): void {
-    this.#decide(socket, socket, this.#tls, this.#allowsPlain);
+    const isAtPlainHost = this.#plainHost !== null && plainAddress(socket.localAddress ?? "") === this.#plainHost;
+    this.#decide(socket, socket, this.#tls, this.#allowsPlain || isAtPlainHost);
   }
 
   /** Waits until enough bytes show the protocol, and hands the socket on. `socket` is `connection` or the TLS on it. */

@@ -6,7 +6,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { parseUrl, type ServiceUrl } from "@quorate/membership";
+import { isTls, parseUrl, type ServiceUrl } from "@quorate/membership";
 import type { AcceptedSocket, ConnectionUse, HttpHandler, RpcServer } from "@quorate/rpc";
 import type { Clock, Log, Timers } from "@quorate/world";
 import type { Config } from "../config/config.ts";
@@ -17,6 +17,7 @@ import type { Web } from "../web/web.ts";
 import type { Doors } from "./door.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { type ClientHandlers, DECIDE_MS, Listener, type ListenerHandlers } from "./listener.ts";
+import { answerProbe } from "./probes.ts";
 import { text } from "./responses.ts";
 
 /** What an address is for, by the flag that names it: --listen-client-urls, -client-http-, -metrics- and -peer-urls. */
@@ -63,7 +64,7 @@ export class Listeners {
         log,
         ...this.#whoHearsRefused(traffic, config, world),
       });
-      return byAddress(urls[traffic]).map((group) => ({
+      return byAddress(urls[traffic], config.authority !== null).map((group) => ({
         traffic,
         listener: new Listener(group, acceptor, log, {
           door: doors[traffic === "http" ? "client" : traffic],
@@ -85,6 +86,11 @@ export class Listeners {
   /** Lets other members ask while this one finds out who it is. The requests that it cannot answer wait for {@link openToPeers}. */
   openToEarlyPeers(): void {
     this.#openEarly((request, response) => this.#early.handle(request, response));
+  }
+
+  /** Tells probes that this machine lives, while it waits for its place in a cluster. */
+  openToEarlyProbes(): void {
+    this.#open("metrics", { raw: answerProbe });
   }
 
   /** Tells `heard` who asks while this member looks for others. All requests wait for {@link openToPeers}. */
@@ -160,12 +166,16 @@ export class Listeners {
   }
 }
 
-/** URLs grouped by the address they are bound to, so that http and https may name the same one. */
-function byAddress(urls: readonly ServiceUrl[]): ServiceUrl[][] {
+/**
+ * URLs grouped by the address they are bound to, so that http and https may name the same one. `sharesLoopback`: a port that is bound on
+ * all addresses cannot be bound again on 127.0.0.1, so plain text there is left to the same listener, as a name for --address needs it.
+ */
+function byAddress(urls: readonly ServiceUrl[], sharesLoopback: boolean): ServiceUrl[][] {
   const groups = new Map<string, ServiceUrl[]>();
   for (const url of urls) {
     const address = url.path === "" ? `${url.host}:${url.port}` : url.path;
-    const group = groups.get(address);
+    const isShared = sharesLoopback && url.host === "127.0.0.1" && url.port !== 0 && !isTls(url);
+    const group = (isShared ? groups.get(`0.0.0.0:${url.port}`) : undefined) ?? groups.get(address);
     if (group === undefined) groups.set(address, [url]);
     else group.push(url);
   }

@@ -40,6 +40,8 @@ export const KEY_PATH = "/members/authority";
 
 /** A member of such a cluster is told here to renew its certificate. */
 export const RENEW_PATH = "/members/renew";
+/** A member whose StatefulSet has shrunk asks the leader here to remove it (gathering/shrinking.ts). */
+export const LEAVE_PATH = "/members/leave";
 /** A member asks here whether another cluster has taken the place of its own (recovery/lineage.ts). */
 export const LINEAGE_PATH = "/members/lineage";
 
@@ -164,6 +166,19 @@ export class PeerClient {
   renew(urls: readonly string[], limitMs: number): Promise<{ readonly kind: "renewed" } | Unreachable> {
     return this.#ask(urls, { method: "POST", path: RENEW_PATH, limitMs }, ({ status }) =>
       status === 200 ? ({ kind: "renewed" } as const) : null,
+    );
+  }
+
+  /** Asks the leader to remove the member `id`, whose StatefulSet has `replicas`. */
+  leave(
+    urls: readonly string[],
+    id: bigint,
+    replicas: number,
+    limitMs: number,
+  ): Promise<{ readonly kind: "left" } | Failed | Unreachable> {
+    const headers = { "X-Server-From": idText(id), "X-Quorate-Replicas": replicas };
+    return this.#ask(urls, { method: "POST", path: LEAVE_PATH, headers, limitMs }, ({ status, body }) =>
+      status === 200 ? ({ kind: "left" } as const) : ({ kind: "failed", message: textOf(body) } as const),
     );
   }
 

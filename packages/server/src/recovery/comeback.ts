@@ -5,6 +5,8 @@
  *   what is wrong           with --address or --join                          with etcd's flags
  *   damaged files           invites itself, if most of the others are well    ┐ once the cluster awaits a new member
  *   superseded, removed     takes the new invitation of --join                ┘ at its address: `cluster replace`
+ *
+ * With --join-secret it waits in each case until a voter gives it an invitation, and its files stay where they are until then.
  */
 
 import { hasMajority } from "@quorate/health";
@@ -35,6 +37,8 @@ export async function comeBack(
   free?: () => Promise<void>,
 ): Promise<Config | null> {
   const roster = readRoster(config.dataDirectory);
+  // The wait for an invitation needs the peer port, and ends only with one.
+  if (config.authority?.gathering) await free?.();
   const isWelcome =
     config.authority === null
       ? await isAwaited(config, roster, world)
@@ -43,7 +47,9 @@ export async function comeBack(
   await free?.();
   await setAside(config, trouble, world);
   // The directory has the invitation now. That of --join may be the one by which this machine came long ago.
-  const authority = config.authority === null ? null : { ...config.authority, invitation: null };
+  // Without any, a machine with a secret would look for the others once more.
+  const invitation = config.authority?.gathering ? new Authority(config.authority.directory).invitation : null;
+  const authority = config.authority === null ? null : { ...config.authority, invitation };
   return { ...config, authority, initialClusterState: authority === null ? "existing" : config.initialClusterState };
 }
 
@@ -96,10 +102,18 @@ async function invitesItself(config: Config, roster: Roster | null, world: World
   return true;
 }
 
-async function isInvited({ authority: given, advertisePeerUrls }: Config, world: World): Promise<boolean> {
-  if (given!.invitation === null) return false;
+async function isInvited(config: Config, world: World): Promise<boolean> {
+  const { directory, invitation, gathering } = config.authority!;
+  const introduce = (code: string): Promise<void> =>
+    new Newcomer(code, config.advertisePeerUrls[0]!, world).introduce(new Authority(directory));
+  if (gathering !== null) {
+    const { gather } = await import("../gathering/gather.ts");
+    await gather(config, { gathering, knowsCluster: true, introduce }, world);
+    return true;
+  }
+  if (invitation === null) return false;
   try {
-    await new Newcomer(given!.invitation, advertisePeerUrls[0]!, world).introduce(new Authority(given!.directory));
+    await introduce(invitation);
     return true;
   } catch (error) {
     if (!(error instanceof BootstrapError)) throw error;

@@ -6,10 +6,11 @@
  *   starting ──▶ serving ──── the program's order, removal ──▶ stopping ──▶ the thread ends
  *       └──────── the same, at any moment ────────────▲
  */
+import { resolve } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
-import { parseUrls, type ServiceUrl } from "@quorate/membership";
+import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { awaitUninterrupted, useThreadGuard } from "@quorate/mvcc/lmdb-guard";
-import { defaultHost } from "../config/addresses.ts";
+import { defaultHost, isLoopback } from "../config/addresses.ts";
 import { type Config, configOf } from "../config/config.ts";
 import { refusing, type Settings } from "../config/settings.ts";
 import { openOutputs } from "../log/outputs.ts";
@@ -69,6 +70,8 @@ class EmbeddedMember {
       this.#fail(failureOf(`the member ${config.name} cannot go on: ${error.message}`, error));
     };
     const end = (reason: string): void => {
+      // A member that leaves at its stop hears that it was removed.
+      if (this.#phase === "stopping") return;
       log.warn(reason);
       this.#stop(() => this.#fail(failureOf(reason, new Error(reason))));
     };
@@ -82,8 +85,20 @@ class EmbeddedMember {
     };
     if (!(await server.serve()) || this.#phase !== "starting") return;
     this.#phase = "serving";
-    const { advertiseClientUrls: clientUrls, advertisePeerUrls: peerUrls } = server.current.config;
-    this.#report({ kind: "serving", clientUrls, peerUrls });
+    // The program is about to write, which a learner refuses.
+    await server.current.untilVoter();
+    if (this.#phase !== "serving") return;
+    const {
+      advertiseClientUrls: clientUrls,
+      advertisePeerUrls: peerUrls,
+      listenClientUrls,
+      dataDirectory: dataDir,
+    } = server.current.config;
+    const plain = listenClientUrls.find((url) => !isTls(url) && isLoopback(url));
+    this.#report({
+      kind: "serving",
+      place: { clientUrls, peerUrls, localUrl: plain?.text ?? clientUrls[0]!, dataDir },
+    });
   }
 
   /** Stops in order. A member that is not open yet has answered nobody, and ends at once. */
@@ -149,7 +164,11 @@ const FREE_PORT = "http://127.0.0.1:0";
  */
 export function embeddedConfig(given: Settings): Config {
   // These stand for fixed ports, by which other machines find the member.
-  if (given.has("address") || given.has("join")) return configOf(given, false, defaultHost);
+  if (given.has("address") || given.has("join")) {
+    // The program may change its working directory later.
+    const directory = resolve(configOf(given, false, defaultHost).dataDirectory);
+    return configOf(new Map([...given, ["data-dir", directory]]), false, defaultHost);
+  }
   const settings: Settings = new Map([["listen-client-urls", FREE_PORT], ["listen-peer-urls", FREE_PORT], ...given]);
   for (const [listened, advertised] of [
     ["listen-client-urls", "advertise-client-urls"],

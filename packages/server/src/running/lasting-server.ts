@@ -9,6 +9,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { BootstrapError, type World } from "@quorate/member";
 import { throwIfBroken } from "@quorate/world";
+import type { RemovedNewcomer } from "../authority/newcomer.ts";
 import type { Config } from "../config/config.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { isDamage } from "../opening/data-directory.ts";
@@ -68,8 +69,9 @@ export class LastingServer {
   }
 
   /** As {@link RunningServer.stop}. The next one is not waited for: while it is being opened it has nothing to put in order. */
-  stop(): Promise<void> {
+  async stop(): Promise<void> {
     this.#isStopping = true;
+    await this.#current.leave();
     return this.#stopCurrent();
   }
 
@@ -129,7 +131,7 @@ export class LastingServer {
     } catch (error) {
       this.#log.warn(`cannot write down that this member was ${trouble}`, { error });
     }
-    if (this.#hasServed) return end();
+    if (this.#hasServed || this.#isStopping) return end();
     this.#reopening = import("../recovery/comeback.ts").then(async ({ comeBack }) => {
       const anew = await comeBack(config, trouble, world, () => this.#stopCurrent());
       if (anew === null) end();
@@ -162,6 +164,13 @@ async function openUsable(config: Config, log: ZapLog, observers: ServerObserver
   /** Without `problem` the member starts as it is, if there is no way back. */
   const comingBack = async (trouble: Trouble, problem: Error | null): Promise<RunningServer> => {
     const { comeBack, comebackAdvice } = await import("../recovery/comeback.ts");
+    // With a secret the machine waits for its cluster instead of ending, so this is the time to tell.
+    if (problem !== null && config.authority?.gathering) {
+      world.log.warn(
+        `this member was ${trouble}, and waits to be let in anew; if no cluster is left, "quorate cluster rescue" or "restore" makes one`,
+        { error: problem },
+      );
+    }
     const anew = await comeBack(config, trouble, world);
     if (anew === null && problem !== null) {
       const advice = `${problem.message}; ${comebackAdvice(config, trouble)}`;
@@ -176,6 +185,8 @@ async function openUsable(config: Config, log: ZapLog, observers: ServerObserver
   try {
     return await RunningServer.open(config, log, observers);
   } catch (error) {
+    if (config.authority?.gathering && (error as Partial<RemovedNewcomer>).wasRemoved)
+      return comingBack("removed", null);
     if (!isDamage(error)) throw error;
     return comingBack("damaged", error);
   }

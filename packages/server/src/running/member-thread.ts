@@ -8,11 +8,19 @@ import { Worker } from "node:worker_threads";
 import { awaitUninterrupted, makeThreadGuard, type ThreadGuard } from "@quorate/mvcc/lmdb-guard";
 import type { Settings } from "../config/settings.ts";
 
+/** Where a member that serves is found. */
+interface MemberPlace {
+  readonly clientUrls: readonly string[];
+  readonly peerUrls: readonly string[];
+  readonly localUrl: string;
+  readonly dataDir: string;
+}
+
 interface MemberThreadOwner {
   /** A line of the log, in etcd's JSON. */
   logged(line: string): void;
   /** Clients may come. */
-  serving(clientUrls: readonly string[], peerUrls: readonly string[]): void;
+  serving(place: MemberPlace): void;
   /** The thread is gone, with everything that it had open. null: the member has stopped because it was told to. */
   ended(failure: Failure | null): void;
 }
@@ -46,7 +54,7 @@ export class MemberThread {
     this.#worker.on("message", (report: MemberReport) => {
       if (report.kind === "failed") this.#failure = report;
       else if (report.kind === "logged") owner.logged(report.line);
-      else owner.serving(report.clientUrls, report.peerUrls);
+      else owner.serving(report.place);
     });
     // What the thread itself could not report: it has no memory left, or its code cannot be loaded.
     this.#worker.on("error", (error) => {
@@ -108,7 +116,7 @@ export type MemberReport =
   /** A line of the log, in etcd's JSON. */
   | { readonly kind: "logged"; readonly line: string }
   /** Clients may come. */
-  | { readonly kind: "serving"; readonly clientUrls: readonly string[]; readonly peerUrls: readonly string[] }
+  | { readonly kind: "serving"; readonly place: MemberPlace }
   | Failure;
 
 /** The start is refused, or the member has ended by itself. */

@@ -79,6 +79,7 @@ const WARM_UP_MS = 300;
 const UNSYNCED_SEGMENT_BYTES = 4 * 1024 * 1024;
 /** A leader that stops waits no longer than this for another member to lead. */
 const HAND_OVER_MS = 1000;
+const VOTE_LOOK_MS = 50;
 /** A message has room for a request of the greatest size and what is around it. */
 const MESSAGE_EXTRA_BYTES = 512 * 1024;
 
@@ -154,6 +155,7 @@ export class RunningServer {
 
       const discoverOthers = async (stored: LogIdentity | null): Promise<Bootstrap> => {
         listeners.openToEarlyPeers();
+        if (duties !== null) listeners.openToEarlyProbes();
         const entered = (await duties?.enter(stored)) ?? null;
         if (entered !== null) return entered;
         const { discover } = await import("../bootstrap/discover-cluster.ts");
@@ -352,6 +354,8 @@ export class RunningServer {
     member.start();
     // The other members are needed to become ready at all; clients come afterwards.
     listeners.openToPeers(handlers);
+    duties?.start(member, client, this.#intervals);
+    if (config.authority?.gathering) this.#openToNewcomers();
     corruption.start();
     this.#watch.start(this.#intervals);
     const waiting = new StartWait(member, world.timers, log, (text) => this.onWaiting(text));
@@ -361,14 +365,35 @@ export class RunningServer {
     if (this.#isEnding) return false;
     this.#watch.keepRoster();
     listeners.openToClients(handlers);
-    if (duties !== null) {
-      const reception = duties.reception(member, client);
-      listeners.openToNewcomers((socket) => reception.accept(socket));
-      duties.serve(member, client, this.#intervals);
-    }
+    if (!config.authority?.gathering) this.#openToNewcomers();
+    duties?.serve(member, client, this.#intervals);
     logReady(config, log);
     nowServing();
     return true;
+  }
+
+  #openToNewcomers(): void {
+    const { member, listeners, duties, client } = this.#opened;
+    const reception = duties?.reception(member, client);
+    if (reception !== undefined) listeners.openToNewcomers((socket) => reception.accept(socket));
+  }
+
+  /** Resolves when a member that has come by an invitation has its vote, and so takes writes, or is ending. */
+  async untilVoter(): Promise<void> {
+    const { member, duties, world } = this.#opened;
+    const isVoter = (): boolean => member.state.membership.voters().some(({ id }) => id === member.id);
+    while (duties !== null && !this.#isEnding && !isVoter()) {
+      await new Promise<void>((resolve) => world.timers.after(VOTE_LOOK_MS, resolve));
+    }
+  }
+
+  /** Call before the last {@link stop}. Leaves the cluster if the member's StatefulSet has shrunk; `onRemoved` is called then. */
+  async leave(): Promise<void> {
+    const { duties, log } = this.#opened;
+    if (this.#isEnding || duties === null || !(await duties.leave())) return;
+    log.info("this member has left the cluster");
+    duties.removed();
+    this.#end(() => this.onRemoved());
   }
 
   /** Rejects if this member's keys differ from those of the other members. */

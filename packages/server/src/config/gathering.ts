@@ -1,0 +1,132 @@
+/** The flags by which identical copies find each other and become one cluster, with nobody passing invitations (gathering/). */
+import { isIP } from "node:net";
+import { decodeInvitation } from "../authority/invitation.ts";
+import { ConfigError, refusing, type SettingValues } from "./settings.ts";
+
+export interface GatheringConfig {
+  /** Where the members' peer ports are found. A name may stand for many of them. */
+  readonly places: readonly Place[];
+  readonly secret: string;
+  /** So many machines without data have to find each other before a cluster begins. */
+  readonly count: number;
+  /** Null unless the name or the flags show that this member is a pod of a StatefulSet. */
+  readonly pod: Pod | null;
+  /** The members follow the number of replicas of that StatefulSet. */
+  readonly followsStatefulSet: boolean;
+}
+
+export interface Place {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** A StatefulSet calls its pods SET-0, SET-1 and so on. */
+export interface Pod {
+  readonly set: string;
+  readonly ordinal: number;
+}
+
+export const PEER_PORT = 2380;
+const SECRET_CHARACTERS_MIN = 16;
+const WITH_SECRET = ["join-secret", "join-count", "follow-stateful-set"] as const;
+
+/** The code in --join; null if it has names, or is not given. Throws {@link ConfigError}. */
+export function invitationOf(values: SettingValues): string | null {
+  const text = values.text("join");
+  if (text === "") return null;
+  if (values.isSet("join-secret")) {
+    // The name of a service may begin as an invitation does.
+    return text.includes("q1-") && !listOf(text).every((each) => placeIn(each) !== null) ? text : null;
+  }
+  if (text.includes("q1-")) return text;
+  throw new ConfigError(
+    '--join takes an invitation, which begins with q1- and which "quorate cluster invite" prints, or names together with --join-secret',
+  );
+}
+
+/** Null without --join-secret. `own`: this member's name and address. Throws {@link ConfigError}. */
+export function gatheringOf(
+  values: SettingValues,
+  own: { readonly name: string; readonly host: string },
+): GatheringConfig | null {
+  const secret = values.text("join-secret").trim();
+  const count = values.number("join-count");
+  const followsStatefulSet = values.truth("follow-stateful-set");
+  if (!values.isSet("join") || !values.isSet("join-secret")) {
+    // With --join missing by mistake, each copy would begin a cluster of its own.
+    const stray = WITH_SECRET.find((name) =>
+      name === "follow-stateful-set" ? followsStatefulSet : values.isSet(name),
+    );
+    if (stray === undefined) return null;
+    const needed = stray === "join-secret" ? "" : ", and --join-secret";
+    throw new ConfigError(`--${stray} needs --join with the names under which the members are found${needed}`);
+  }
+  if (secret.length < SECRET_CHARACTERS_MIN) {
+    throw new ConfigError(
+      `--join-secret needs at least ${SECRET_CHARACTERS_MIN} characters, best random ones: whoever guesses it can become a member`,
+    );
+  }
+  if (count === 0) throw new ConfigError("--join-count has to be at least 1");
+  const places = placesOf(values);
+  if (followsStatefulSet && podOf(own.name) === null) {
+    throw new ConfigError(
+      `--follow-stateful-set needs a member with the name of its pod, such as quorate-0, and not ${own.name}`,
+    );
+  }
+  // The address of such a pod is its own name before that of its service.
+  const [, service] = own.host.split(".");
+  const isPod = followsStatefulSet || places.some(({ host }) => isIP(host) === 0 && host.split(".")[0] === service);
+  return { places, secret, count, pod: isPod ? podOf(own.name) : null, followsStatefulSet };
+}
+
+/** What --join names, or the members that its invitation does. Throws {@link ConfigError}. */
+export function placesOf(values: SettingValues): Place[] {
+  const code = invitationOf(values);
+  const texts = code === null ? listOf(values.text("join")) : refusing(() => decodeInvitation(code)).peers;
+  if (texts.length === 0) throw new ConfigError("--join has no value");
+  return texts.map((text) => {
+    const place = placeIn(text);
+    if (place !== null) return place;
+    throw new ConfigError(
+      `--join takes names or addresses, each perhaps with a port, and ${JSON.stringify(text)} is none`,
+    );
+  });
+}
+
+/** What --certificate-names lists. Throws {@link ConfigError}. */
+export function certificateNamesOf(values: SettingValues): string[] {
+  return listOf(values.text("certificate-names")).map((text) => {
+    const host = hostIn(text);
+    if (host !== null) return host;
+    throw new ConfigError(
+      `--certificate-names takes names or addresses without ports, and ${JSON.stringify(text)} is none`,
+    );
+  });
+}
+
+/** Null if a StatefulSet calls no pod so. */
+export function podOf(name: string): Pod | null {
+  const [, set, ordinal] = /^(.+)-(0|[1-9]\d{0,8})$/.exec(name) ?? [];
+  return set === undefined ? null : { set, ordinal: Number(ordinal) };
+}
+
+/** An IP address or a DNS name, as a certificate has it; null if the text is neither. */
+export function hostIn(text: string): string | null {
+  const address = text.replace(/^\[(.*)\]$/, "$1");
+  if (isIP(address) !== 0) return address;
+  const name = text.toLowerCase().replace(/\.$/, "");
+  // A number at the end is what is left of a mistyped address. An invitation has room for 255 characters, the port's included.
+  return /^([\w-]{1,63}\.)*(?!\d+$)[\w-]{1,63}$/.test(name) && name.length < 250 ? name : null;
+}
+
+function placeIn(text: string): Place | null {
+  const [, before = text, digits = PEER_PORT] = isIP(text) === 0 ? (/^(.*):(\d+)$/.exec(text) ?? []) : [];
+  const [host, port] = [hostIn(before), Number(digits)];
+  if (host === null || port === 0 || port > 65535) return null;
+  // A dot at the end tells the resolver not to search.
+  return { host: before.endsWith(".") ? `${host}.` : host, port };
+}
+
+function listOf(text: string): string[] {
+  return text.split(/[\s,]+/).filter((each) => each !== "");
+}

@@ -1,0 +1,116 @@
+/**
+ * Two machines that know --join-secret tell each other how they stand, by POST /greet on the peer port. One of them may have no
+ * certificate yet, so certificates prove nothing here. Each message carries a proof instead:
+ *
+ *   HMAC-SHA-256(scrypt(secret), "asks" or "answers" │ keying material of this TLS connection (RFC 5705) │ body)
+ *
+ * Somebody in between has two connections with different material, so no proof of one is good on the other. Who asks proves first: a
+ * stranger who calls gets nothing to try guesses on. A stranger who is called does, which is why the secret is long and guessing slow.
+ */
+import { createHmac, scrypt, timingSafeEqual } from "node:crypto";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { connect } from "node:net";
+import type { TLSSocket } from "node:tls";
+import { clientContext, connectVerified } from "@quorate/certificates/machine";
+import type { Timers } from "@quorate/world";
+import type { Place } from "../config/gathering.ts";
+import { readSmallBody } from "../peers/dialer.ts";
+
+/** How a machine stands. */
+export type Standing =
+  /** It has data, or knows that a cluster exists. `invitation`: null if it cannot let anybody in now. */
+  { readonly kind: "cluster"; readonly invitation: string | null } | Empty;
+
+/** A machine without data; founding.ts explains the fields. */
+export interface Empty {
+  readonly kind: "empty";
+  readonly name: string;
+  readonly peerUrl: string;
+  /** Random, and another at each start. */
+  readonly run: string;
+  readonly candidacy: string | null;
+  readonly backs: string | null;
+}
+
+export const GREETING_PATH = "/greet";
+const PROOF_HEADER = "x-quorate-proof";
+const ANSWER_MS = 3000;
+const PURPOSE = "EXPORTER-quorate-greeting";
+const NOTHING: Buffer = Buffer.alloc(0);
+
+export class Greetings {
+  readonly #key: Buffer;
+  readonly #timers: Timers;
+
+  static of(secret: string, timers: Timers): Promise<Greetings> {
+    return new Promise((resolve, reject) => {
+      scrypt(secret, PURPOSE, 32, (error, key) =>
+        error === null ? resolve(new Greetings(key, timers)) : reject(error),
+      );
+    });
+  }
+
+  private constructor(key: Buffer, timers: Timers) {
+    this.#key = key;
+    this.#timers = timers;
+  }
+
+  /** Rejects with an Error for people unless a machine with the same secret answers. */
+  ask({ host, port }: Place): Promise<Standing> {
+    const raw = connect({ host, port });
+    const secure = connectVerified({ socket: raw, context: clientContext({}), host }, () => null);
+    const answered = new Promise<Standing>((resolve, reject) => {
+      const limit = this.#timers.after(ANSWER_MS, () => reject(new Error("no answer in time")));
+      raw.on("error", reject).on("close", () => limit.cancel());
+      secure.on("error", reject).on("close", () => reject(new Error("connection closed")));
+      secure.once("secureConnect", () => {
+        const material = materialOf(secure);
+        const headers = { [PROOF_HEADER]: this.#proof("asks", material, NOTHING), "content-length": 0 };
+        const { request } = process.getBuiltinModule("node:http");
+        const asked = request({
+          method: "POST",
+          path: GREETING_PATH,
+          host,
+          port,
+          headers,
+          createConnection: () => secure,
+        });
+        asked.on("error", reject).end();
+        asked.on("response", (response) => {
+          readSmallBody(response, { silenceMs: ANSWER_MS }, (body) => {
+            if (body === null) reject(new Error("its answer is cut off"));
+            else if (this.#isProven(response, "answers", material, body)) resolve(JSON.parse(body.toString("utf8")));
+            else reject(new Error("it has another --join-secret, or none"));
+          });
+        });
+      });
+    });
+    return answered.finally(() => secure.destroy());
+  }
+
+  /** Answers a request that has come over TLS. `standing` is asked only if the other side knows the secret. */
+  answer(request: IncomingMessage, response: ServerResponse, standing: () => Standing): void {
+    if (request.socket.destroyed) return;
+    const material = materialOf(request.socket as TLSSocket);
+    if (request.url !== GREETING_PATH || !this.#isProven(request, "asks", material, NOTHING)) {
+      response.writeHead(403, { connection: "close" }).end();
+      return;
+    }
+    const body = Buffer.from(JSON.stringify(standing()));
+    response.writeHead(200, { [PROOF_HEADER]: this.#proof("answers", material, body), connection: "close" }).end(body);
+  }
+
+  #proof(role: "asks" | "answers", material: Buffer, body: Buffer): string {
+    return createHmac("sha256", this.#key).update(role).update(material).update(body).digest("hex");
+  }
+
+  #isProven({ headers }: IncomingMessage, role: "asks" | "answers", material: Buffer, body: Buffer): boolean {
+    const shown = Buffer.from(String(headers[PROOF_HEADER]));
+    const right = Buffer.from(this.#proof(role, material, body));
+    return shown.length === right.length && timingSafeEqual(shown, right);
+  }
+}
+
+function materialOf(secure: TLSSocket): Buffer {
+  return secure.exportKeyingMaterial(32, PURPOSE, Buffer.from(GREETING_PATH));
+}

@@ -1,0 +1,164 @@
+/**
+ * With --follow-stateful-set the cluster shrinks with its StatefulSet. A member is surplus if its pod's ordinal is not below the
+ * number of replicas; with 0 replicas none is, because the cluster only rests.
+ *
+ *   a surplus member is told to stop ─▶ hands over, if it leads ─▶ asks the leader to remove it, and votes until that is done
+ *   a surplus member is gone already ─▶ the leader removes it
+ *
+ * The leader makes one change at a time, by the plan that never gives up the majority (health/src/plan.ts). Kubernetes is asked only at a
+ * start, at a stop, and by a leader that misses a member.
+ */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { type Member, reshape } from "@quorate/member";
+import { type Member as ClusterMember, idText, parseUrl } from "@quorate/membership";
+import type { Clock, Intervals, Log, Timers } from "@quorate/world";
+import { sleep } from "../bootstrap/discovery-world.ts";
+import { podOf } from "../config/gathering.ts";
+import { headerOf } from "../peers/compatibility.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import { StatefulSet } from "./stateful-set.ts";
+
+interface ShrinkingWorld {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+}
+
+const LOOK_EVERY_MS = 2000;
+/** Kubernetes kills a pod 30 seconds after it has told it to stop, unless it is told otherwise. */
+const LEAVE_MS = 20_000;
+const AGAIN_MS = 200;
+const ANSWER_MS = 2000;
+/** A proposal that is lost in an election never has an outcome. */
+const CHANGE_MS = 5000;
+
+export class Shrinking {
+  readonly #member: Member;
+  readonly #client: Pick<PeerClient, "leave">;
+  readonly #set: StatefulSet;
+  readonly #world: ShrinkingWorld;
+  #isChanging = false;
+  #isLooking = false;
+
+  constructor(member: Member, client: Pick<PeerClient, "leave">, setName: string, world: ShrinkingWorld) {
+    this.#member = member;
+    this.#client = client;
+    this.#set = new StatefulSet(setName, world);
+    this.#world = world;
+  }
+
+  start(intervals: Intervals): void {
+    // A missing right is in the log long before it is needed.
+    void this.#set.replicas();
+    intervals.every(LOOK_EVERY_MS, () => void this.#removeGone());
+  }
+
+  /** Call before the member stops. Resolves with whether it has left the cluster. */
+  async leave(): Promise<boolean> {
+    const { clock, timers, log } = this.#world;
+    const member = this.#member;
+    const untilMs = clock.monotonicMs() + LEAVE_MS;
+    const replicas = await this.#set.replicas();
+    const own = member.state.membership.members().find(({ id }) => id === member.id);
+    if (replicas === null || own === undefined || !this.#isSurplus(own, replicas)) return false;
+    log.info("this member leaves the cluster, because its StatefulSet has shrunk", { replicas });
+    let why = "";
+    for (; clock.monotonicMs() < untilMs; await sleep(timers, AGAIN_MS)) {
+      const refusal = member.state.membership.isRemoved(member.id) ? null : await this.#askToLeave(replicas);
+      if (refusal === null) return true;
+      why = refusal;
+    }
+    log.warn("this member stops without having left; the leader removes it as soon as that is safe", { why });
+    return false;
+  }
+
+  /** Answers a member that asks to leave. */
+  answer(request: IncomingMessage, response: ServerResponse): void {
+    const id = headerOf(request.headers, "x-server-from");
+    const replicas = Number(headerOf(request.headers, "x-quorate-replicas"));
+    response.on("error", () => {});
+    void this.#remove([id, ...this.#gone(replicas)]).then((why) =>
+      response.writeHead(why === null ? 200 : 409).end(why ?? ""),
+    );
+  }
+
+  /** Resolves with why this member has not left yet; null if it has. */
+  async #askToLeave(replicas: number): Promise<string | null> {
+    const member = this.#member;
+    const { membership } = member.state;
+    const others = membership.voters().filter(({ id }) => id !== member.id);
+    if (member.consensus.isLeader) {
+      const heir = others.find((each) => this.#isConnected(each) && !this.#isSurplus(each, replicas));
+      if (heir === undefined) return "no voter that stays answers";
+      await new Promise((resolve) => {
+        member.leadership.transfer(heir.id, ANSWER_MS, resolve);
+        member.flush();
+      });
+      return "this member leads";
+    }
+    // A member that was removed and has missed the answer knows no leader, but the others know that it has left.
+    const leader = others.find(({ id }) => id === member.consensus.leader);
+    let why = "no member leads";
+    for (const { peerUrls } of leader === undefined
+      ? others.filter((each) => !this.#isSurplus(each, replicas))
+      : [leader]) {
+      const answer = await this.#client.leave(peerUrls, member.id, replicas, ANSWER_MS);
+      if (answer.kind === "left") return null;
+      why = answer.message;
+    }
+    return why;
+  }
+
+  async #removeGone(): Promise<void> {
+    const member = this.#member;
+    // Whoever would be surplus with more replicas is so with one.
+    if (this.#isLooking || !member.consensus.isLeader || this.#gone(1).length === 0) return;
+    this.#isLooking = true;
+    const replicas = await this.#set.replicas();
+    const gone = replicas === null || member.isStopping ? [] : this.#gone(replicas);
+    if (gone.length > 0 && (await this.#remove(gone)) === null) {
+      this.#world.log.info("removed members that are gone, because the StatefulSet has shrunk", {
+        ids: gone,
+        replicas,
+      });
+    }
+    this.#isLooking = false;
+  }
+
+  /** Resolves with why some of them are still members; null if none is. */
+  async #remove(goes: readonly string[]): Promise<string | null> {
+    const member = this.#member;
+    if (goes.every((id) => /^[\da-f]+$/.test(id) && member.state.membership.isRemoved(BigInt(`0x${id}`)))) return null;
+    if (member.isStopping) return "the member that was asked stops";
+    // Two removals that are each safe need not be so together.
+    if (this.#isChanging) return "another member is being removed";
+    this.#isChanging = true;
+    const why = await new Promise<string | null>((resolve) => {
+      const limit = this.#world.timers.after(CHANGE_MS, () => resolve("the removal is not committed yet"));
+      reshape(member, { comes: [], goes }, (outcome) => {
+        limit.cancel();
+        resolve(outcome.kind === "done" ? null : outcome.kind === "not yet" ? outcome.why : "no member leads");
+      });
+    });
+    this.#isChanging = false;
+    return why;
+  }
+
+  /** The ids of the surplus members that do not answer. */
+  #gone(replicas: number): string[] {
+    const members = this.#member.state.membership.members();
+    return members
+      .filter((each) => !this.#isConnected(each) && this.#isSurplus(each, replicas))
+      .map(({ id }) => idText(id));
+  }
+
+  #isConnected({ id }: ClusterMember): boolean {
+    return id === this.#member.id || this.#member.network.activeSinceMs(id) !== null;
+  }
+
+  #isSurplus({ name, peerUrls }: ClusterMember, replicas: number): boolean {
+    // A member has no name until it has started, but a pod's address begins with it.
+    const pod = podOf(name || parseUrl(peerUrls[0]!).host.split(".")[0]!);
+    return replicas > 0 && pod?.set === this.#set.name && pod.ordinal >= replicas;
+  }
+}

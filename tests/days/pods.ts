@@ -1,0 +1,149 @@
+/**
+ * A StatefulSet without Kubernetes. Each start of a pod has a network of its own with a new address, a file /etc/hosts that stands for the
+ * cluster's DNS, and a service account for a server of this test that answers for the API.
+ */
+import { createPublicKey } from "node:crypto";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type Server } from "node:https";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { MemberProcess } from "@quorate/local-cluster/member-process";
+import { Authority } from "../../packages/server/src/authority/authority.ts";
+import { MachineClock } from "../../packages/server/src/world/clock.ts";
+import { type Host, NamespacedNetwork } from "../harness/network.ts";
+import { MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";
+
+export const SERVICE = "db-members.shop.svc";
+export const SECRET = "a secret of the tests alone";
+const TOKEN = "token-of-the-test";
+const SCALE_PATH = "/apis/apps/v1/namespaces/shop/statefulsets/db/scale";
+/** Takes the folder with the pods' files, then the command. */
+const IN_POD = `mount --bind "$0/hosts" /etc/hosts && mount -t tmpfs tmpfs /var/run && mkdir -p /var/run/secrets/kubernetes.io &&
+  ln -s "$0/account" /var/run/secrets/kubernetes.io/serviceaccount && exec "$@"`;
+
+export interface Pod {
+  readonly name: string;
+  readonly host: Host;
+  readonly process: MemberProcess;
+}
+
+export class Pods {
+  /** What the API says; null: it fails. */
+  replicas: number | null = 3;
+  readonly root: string = mkdtempSync(join(tmpdir(), "quorate-pods-"));
+  readonly #network = new NamespacedNetwork();
+  readonly #pods = new Map<number, Pod>();
+  #api: Promise<Server> | null = null;
+
+  at(ordinal: number): Pod {
+    return this.#pods.get(ordinal)!;
+  }
+
+  volumeOf(ordinal: number): string {
+    return join(this.root, `db-${ordinal}`);
+  }
+
+  async start(...ordinals: number[]): Promise<void> {
+    for (const ordinal of ordinals) {
+      const [name, host] = [`db-${ordinal}`, await this.#network.addHost()];
+      const bridge = host.address.replace(/\d+$/, "254");
+      this.#api ??= this.#openApi(bridge);
+      const { port } = (await this.#api).address() as AddressInfo;
+      const pod = { name, host, process: new MemberProcess(name, { keptLogCharacters: 300_000 }) };
+      this.#pods.set(ordinal, pod);
+      const flags = [
+        `--address=${name}.${SERVICE}`,
+        `--join=${SERVICE}`,
+        "--follow-stateful-set",
+        "--certificate-names=db.shop.svc",
+        `--data-dir=${this.volumeOf(ordinal)}`,
+        "--listen-metrics-urls=http://0.0.0.0:2381",
+        "--unsafe-no-fsync",
+      ];
+      const [program, args] = this.#inPod(host, ["serve", ...flags]);
+      const api = { KUBERNETES_SERVICE_HOST: bridge, KUBERNETES_SERVICE_PORT: String(port) };
+      this.#publish([pod]);
+      pod.process.launch({ program, args, environment: { ...process.env, ...api, ETCD_JOIN_SECRET: SECRET } });
+    }
+  }
+
+  /** All at once. Their names resolve until they have ended. */
+  async end(signal: NodeJS.Signals, ...ordinals: number[]): Promise<void> {
+    await Promise.all(ordinals.map((ordinal) => this.at(ordinal).process.end(signal)));
+    this.#publish([]);
+  }
+
+  /** Resolves with what `quorate` and these words print in a pod; null if that fails. */
+  async run(ordinal: number, ...words: string[]): Promise<string | null> {
+    const { code, stdout } = await new RunningCommand(...this.#inPod(this.at(ordinal).host, words)).end();
+    return code === 0 ? stdout : null;
+  }
+
+  async untilLogged(ordinal: number, text: RegExp): Promise<void> {
+    const { name, process } = this.at(ordinal);
+    await until(`${name} logs ${text}`, () => {
+      if (process.hasEnded && !text.test(process.log)) throw new Error(`${name} has ended without logging ${text}`);
+      return text.test(process.log);
+    });
+  }
+
+  /** Runs `day`; if it fails, the error says where the pods' logs end. */
+  async during(day: () => Promise<void>): Promise<void> {
+    try {
+      await day();
+    } catch (error) {
+      const logs = [...this.#pods.values()].map(
+        ({ name, process }) => `--- ${name} wrote:\n${process.log.slice(-2500)}`,
+      );
+      throw new Error(`${(error as Error).stack}\n${logs.join("\n")}`, { cause: error });
+    }
+  }
+
+  async dispose(): Promise<void> {
+    await this.end("SIGKILL", ...this.#pods.keys());
+    (await this.#api)?.close().closeAllConnections();
+    this.#network.dispose();
+    rmSync(this.root, { recursive: true, force: true });
+  }
+
+  #inPod(host: Host, words: readonly string[]): [string, readonly string[]] {
+    return host.command("unshare", ["--mount", "sh", "-c", IN_POD, this.root, NODE, MAIN, ...words]);
+  }
+
+  #publish(coming: readonly Pod[]): void {
+    const there = [...this.#pods.values()].filter((pod) => !pod.process.hasEnded || coming.includes(pod));
+    const lines = there.map(({ name, host }) => `${host.address} ${name}.${SERVICE}\n${host.address} ${SERVICE}\n`);
+    // The pods have this very file mounted, so it is overwritten in place, and never shorter than before.
+    const text = `127.0.0.1 localhost\n${lines.join("")}`.padEnd(2048, "\n");
+    writeFileSync(join(this.root, "hosts"), text, { flag: this.#pods.size > 1 ? "r+" : "w" });
+  }
+
+  async #openApi(address: string): Promise<Server> {
+    const account = join(this.root, "account");
+    mkdirSync(account);
+    const [authority, clock] = [new Authority(account), new MachineClock()];
+    authority.create(clock);
+    for (const [name, text] of Object.entries({
+      "ca.crt": authority.certificatePem,
+      token: TOKEN,
+      namespace: "shop",
+    })) {
+      writeFileSync(join(account, name), text);
+    }
+    const key = authority.memberKey();
+    const tls = {
+      cert: authority.certify(createPublicKey(key), address, clock),
+      key: key.export({ type: "pkcs8", format: "pem" }),
+    };
+    const server = createServer(tls, ({ url, headers }, response) => {
+      const { replicas } = this;
+      if (replicas === null || url !== SCALE_PATH || headers.authorization !== `Bearer ${TOKEN}`)
+        response.writeHead(503).end();
+      else response.end(JSON.stringify({ kind: "Scale", spec: replicas === 0 ? {} : { replicas } }));
+    });
+    await once(server.listen(0, address), "listening");
+    return server;
+  }
+}
