@@ -84,7 +84,8 @@ export class Pods {
   async untilLogged(ordinal: number, text: RegExp): Promise<void> {
     const { name, process } = this.at(ordinal);
     await until(`${name} logs ${text}`, () => {
-      if (process.hasEnded && !text.test(process.log)) throw new Error(`${name} has ended without logging ${text}`);
+      const fallen = [...this.#pods.values()].find((pod) => pod.process.state === "fallen");
+      if (fallen !== undefined) throw new Error(`${fallen.name} has ended by itself`);
       return text.test(process.log);
     });
   }

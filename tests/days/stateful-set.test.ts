@@ -13,7 +13,13 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
     pods = new Pods();
   });
   after(() => pods.dispose());
-  const day = (claim: string, run: () => Promise<void>) => it(claim, () => pods.during(run));
+  let isSpoilt = false;
+  const day = (claim: string, run: () => Promise<void>) => it(claim, async (t) => {
+    if (isSpoilt) return t.skip("the day before has failed");
+    isSpoilt = true;
+    await pods.during(run);
+    isSpoilt = false;
+  });
 
   const statusOf = (ordinal: number, port: number, path: string): Promise<number | null> =>
     fetch(`http://${pods.at(ordinal).host.address}:${port}${path}`).then(

@@ -24,7 +24,7 @@ test("a name as the address is advertised, and the member listens everywhere, in
   assert.deepEqual(config.advertisePeerUrls, ["https://db-1.db.shop.svc:2380"]);
   assert.deepEqual(
     [...config.listenPeerUrls, ...config.listenClientUrls].map(({ text }) => text),
-    ["https://0.0.0.0:2380", "https://0.0.0.0:2379", "http://127.0.0.1:2379"],
+    ["https://0.0.0.0:2380", "http://127.0.0.1:2379", "https://0.0.0.0:2379"],
   );
   assert.deepEqual(config.authority!.names, ["db.shop.svc", "store", "10.9.0.1"]);
   assert.deepEqual(config.authority!.gathering!.pod, { set: "db", ordinal: 1 });

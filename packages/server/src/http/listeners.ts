@@ -174,10 +174,16 @@ function byAddress(urls: readonly ServiceUrl[], sharesLoopback: boolean): Servic
   const groups = new Map<string, ServiceUrl[]>();
   for (const url of urls) {
     const address = url.path === "" ? `${url.host}:${url.port}` : url.path;
-    const isShared = sharesLoopback && url.host === "127.0.0.1" && url.port !== 0 && !isTls(url);
-    const group = (isShared ? groups.get(`0.0.0.0:${url.port}`) : undefined) ?? groups.get(address);
+    const group = groups.get(address);
     if (group === undefined) groups.set(address, [url]);
     else group.push(url);
+  }
+  for (const [address, group] of sharesLoopback ? groups : []) {
+    const { host, port } = group[0]!;
+    const wider = groups.get(`0.0.0.0:${port}`);
+    if (host !== "127.0.0.1" || port === 0 || wider === undefined || group.some(isTls)) continue;
+    wider.push(...group);
+    groups.delete(address);
   }
   return [...groups.values()];
 }
