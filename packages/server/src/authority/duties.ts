@@ -40,6 +40,8 @@ import { type Host, Reception } from "./reception.ts";
 const RENEW_EVERY_MS = 5_000;
 const KEY_MS = 5_000;
 const AGAIN_MS = 200;
+/** A member that starts has mostly heard of a leader by then. */
+const LOST_MS = 3_000;
 
 interface DutiesWorld {
   readonly clock: Clock;
@@ -158,10 +160,21 @@ export class AuthorityDuties {
     });
   }
 
-  /** Call when the member has started, which may be long before it serves. */
-  start(member: Member, client: PeerClient, intervals: Intervals): void {
+  /** Call when the member has started, which may be long before it serves. `removed`: it never will, because it is no member any more. */
+  start(member: Member, client: PeerClient, intervals: Intervals, removed: () => void): void {
+    if (this.#config.gathering !== null) void this.#askIfRemoved(member, this.#config.gathering, removed);
     this.#shrinking = this.#makeShrinking?.(member, client) ?? null;
     this.#shrinking?.start(intervals);
+  }
+
+  async #askIfRemoved(member: Member, { places }: GatheringConfig, removed: () => void): Promise<void> {
+    const { wasRemoved } = await import("../gathering/gather.ts");
+    const isStarting = (): boolean => !this.#isServing && !member.isStopping;
+    const isLost = (): boolean => isStarting() && member.consensus.leader === 0n;
+    while (isStarting()) {
+      await sleep(this.#world.timers, LOST_MS);
+      if (isLost() && (await wasRemoved(member.id, this.#authority.fingerprint, places, this.#greetings!)) && isLost()) return removed();
+    }
   }
 
   /** Call before the member stops for good. Resolves with whether it has left its cluster. */

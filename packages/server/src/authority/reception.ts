@@ -112,7 +112,7 @@ export class Reception {
     response.on("error", () => {});
     const { greetings = null } = this.#options;
     if (greetings !== null && request.url !== "/join")
-      return greetings.answer(request, response, () => this.#standing());
+      return greetings.answer(request, response, (id) => this.#standing(id));
     if (request.method !== "POST" || request.url !== "/join") return respond(403, "");
     readSmallBody(request, { silenceMs: SILENCE_MS }, (body) => {
       const asked = body === null ? null : joinRequestIn(body.toString("utf8"));
@@ -121,12 +121,12 @@ export class Reception {
     });
   }
 
-  #standing(): Standing {
+  #standing(asker: bigint): Standing {
     const { host, authority, clock, isServing } = this.#options;
     const voters = host.members().filter(({ id, isLearner }) => !isLearner && host.isConnected(id));
     const urls = voters.flatMap(({ peerUrls }) => peerUrls);
     const canInvite = isServing?.() !== false && authority.hasKey && host.leader() !== 0n && urls.length > 0;
-    return { kind: "cluster", invitation: canInvite ? authority.invite(urls, clock.wallMs() + INVITED_FOR_MS) : null };
+    return { kind: "cluster", invitation: canInvite ? authority.invite(urls, clock.wallMs() + INVITED_FOR_MS) : null, hasRemoved: host.isRemoved(asker) };
   }
 
   async answer(asked: JoinRequest): Promise<JoinAnswer> {

@@ -8,6 +8,7 @@
 import { randomUUID } from "node:crypto";
 import { BootstrapError } from "@quorate/member";
 import type { Clock, Log, Timers } from "@quorate/world";
+import { decodeInvitation } from "../authority/invitation.ts";
 import { machineNames, sleep } from "../bootstrap/discovery-world.ts";
 import type { Config } from "../config/config.ts";
 import type { GatheringConfig, Place } from "../config/gathering.ts";
@@ -81,6 +82,18 @@ export async function gather(config: Config, options: GatherOptions, world: Gath
   }
 }
 
+/**
+ * Whether a voter that knows a leader says that the member `id` was removed from the cluster with this `authority`. A member believes its
+ * peers only if most of them say so, and after a cluster has shrunk most of those that an old volume knows are gone.
+ */
+export async function wasRemoved(id: bigint, authority: Buffer, places: readonly Place[], greetings: Greetings): Promise<boolean> {
+  const { standings } = await greetAll(places, greetings, id);
+  return standings.some((each) => {
+    if (each.kind !== "cluster" || each.invitation === null || each.hasRemoved !== true) return false;
+    return decodeInvitation(each.invitation).authority.equals(authority);
+  });
+}
+
 /** A StatefulSet that grows has new pods enough for a cluster of their own. Those with the data are the first. */
 export function neededBy({ count, pod }: GatheringConfig, replicas: number | null): Pick<Round, "count" | "names"> {
   const length = pod === null ? 0 : Math.max(count, replicas ?? 0);
@@ -89,13 +102,12 @@ export function neededBy({ count, pod }: GatheringConfig, replicas: number | nul
 
 async function greetAll(
   places: readonly Place[],
-  greetings: Greetings,
-): Promise<{ standings: Standing[]; doubts: string[] }> {
+  greetings: Greetings, id = 0n): Promise<{ standings: Standing[]; doubts: string[] }> {
   const standings: Standing[] = [];
   const doubts: string[] = [];
   const greet = async (place: Place): Promise<void> => {
     try {
-      standings.push(await greetings.ask(place));
+      standings.push(await greetings.ask(place, id));
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException;
       doubts.push(`${place.host}, port ${place.port}: ${code ?? message}`);

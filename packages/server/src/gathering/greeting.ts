@@ -2,7 +2,7 @@
  * Two machines that know --join-secret tell each other how they stand, by POST /greet on the peer port. One of them may have no
  * certificate yet, so certificates prove nothing here. Each message carries a proof instead:
  *
- *   HMAC-SHA-256(scrypt(secret), "asks" or "answers" │ keying material of this TLS connection (RFC 5705) │ body)
+ *   HMAC-SHA-256(scrypt(secret), "asks" or "answers" │ keying material of this TLS connection (RFC 5705) │ the asker's id, or the answer)
  *
  * Somebody in between has two connections with different material, so no proof of one is good on the other. Who asks proves first: a
  * stranger who calls gets nothing to try guesses on. A stranger who is called does, which is why the secret is long and guessing slow.
@@ -12,14 +12,24 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { connect } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { clientContext, connectVerified } from "@quorate/certificates/machine";
+import { idText } from "@quorate/membership";
+import { headerOf, idOf } from "../peers/compatibility.ts";
 import type { Timers } from "@quorate/world";
 import type { Place } from "../config/gathering.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 
 /** How a machine stands. */
 export type Standing =
-  /** It has data, or knows that a cluster exists. `invitation`: null if it cannot let anybody in now. */
-  { readonly kind: "cluster"; readonly invitation: string | null } | Empty;
+  InCluster | Empty;
+
+/** A machine that has data, or knows that a cluster exists. */
+interface InCluster {
+  readonly kind: "cluster";
+  /** Null if it cannot let anybody in now. */
+  readonly invitation: string | null;
+  /** The member that asks was removed from this cluster. Default false. */
+  readonly hasRemoved?: boolean;
+}
 
 /** A machine without data; founding.ts explains the fields. */
 export interface Empty {
@@ -36,7 +46,7 @@ export const GREETING_PATH = "/greet";
 const PROOF_HEADER = "x-quorate-proof";
 const ANSWER_MS = 3000;
 const PURPOSE = "EXPORTER-quorate-greeting";
-const NOTHING: Buffer = Buffer.alloc(0);
+const ID_HEADER = "x-server-from";
 
 export class Greetings {
   readonly #key: Buffer;
@@ -55,8 +65,8 @@ export class Greetings {
     this.#timers = timers;
   }
 
-  /** Rejects with an Error for people unless a machine with the same secret answers. */
-  ask({ host, port }: Place): Promise<Standing> {
+  /** Rejects with an Error for people unless a machine with the same secret answers. `id`: of the member that asks; 0n: it is none. */
+  ask({ host, port }: Place, id = 0n): Promise<Standing> {
     const raw = connect({ host, port });
     const secure = connectVerified({ socket: raw, context: clientContext({}), host }, () => null);
     const answered = new Promise<Standing>((resolve, reject) => {
@@ -65,7 +75,7 @@ export class Greetings {
       secure.on("error", reject).on("close", () => reject(new Error("connection closed")));
       secure.once("secureConnect", () => {
         const material = materialOf(secure);
-        const headers = { [PROOF_HEADER]: this.#proof("asks", material, NOTHING), "content-length": 0 };
+        const headers = { [PROOF_HEADER]: this.#proof("asks", material, Buffer.from(idText(id))), [ID_HEADER]: idText(id), "content-length": 0 };
         const { request } = process.getBuiltinModule("node:http");
         const asked = request({
           method: "POST",
@@ -89,14 +99,15 @@ export class Greetings {
   }
 
   /** Answers a request that has come over TLS. `standing` is asked only if the other side knows the secret. */
-  answer(request: IncomingMessage, response: ServerResponse, standing: () => Standing): void {
+  answer(request: IncomingMessage, response: ServerResponse, standing: (id: bigint) => Standing): void {
     if (request.socket.destroyed) return;
     const material = materialOf(request.socket as TLSSocket);
-    if (request.url !== GREETING_PATH || !this.#isProven(request, "asks", material, NOTHING)) {
+    const id = headerOf(request.headers, ID_HEADER);
+    if (request.url !== GREETING_PATH || !this.#isProven(request, "asks", material, Buffer.from(id))) {
       response.writeHead(403, { connection: "close" }).end();
       return;
     }
-    const body = Buffer.from(JSON.stringify(standing()));
+    const body = Buffer.from(JSON.stringify(standing(idOf(id) ?? 0n)));
     response.writeHead(200, { [PROOF_HEADER]: this.#proof("answers", material, body), connection: "close" }).end(body);
   }
 

@@ -354,7 +354,7 @@ export class RunningServer {
     member.start();
     // The other members are needed to become ready at all; clients come afterwards.
     listeners.openToPeers(handlers);
-    duties?.start(member, client, this.#intervals);
+    duties?.start(member, client, this.#intervals, () => void this.#removed());
     if (config.authority?.gathering) this.#openToNewcomers();
     corruption.start();
     this.#watch.start(this.#intervals);
