@@ -11,9 +11,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { Authority } from "../../packages/server/src/authority/authority.ts";
+import { settingsOfFields } from "../../packages/server/src/config/fields.ts";
 import { MachineClock } from "../../packages/server/src/world/clock.ts";
 import { type Host, NamespacedNetwork } from "../harness/network.ts";
-import { MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";
+import { libraryModule, MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";
 
 export const SERVICE = "db-members.shop.svc";
 export const SECRET = "a secret of the tests alone";
@@ -22,6 +23,15 @@ const SCALE_PATH = "/apis/apps/v1/namespaces/shop/statefulsets/db/scale";
 /** Takes the folder with the pods' files, then the command. */
 const IN_POD = `mount --bind "$0/hosts" /etc/hosts && mount -t tmpfs tmpfs /var/run && mkdir -p /var/run/secrets/kubernetes.io &&
   ln -s "$0/account" /var/run/secrets/kubernetes.io/serviceaccount && exec "$@"`;
+
+/** The pod with this ordinal is a program that starts its member itself. */
+const PROGRAM_ORDINAL = 3;
+const PROGRAM = `
+  const { startMember } = await import(${JSON.stringify(libraryModule("index"))});
+  const options = { ...JSON.parse(process.argv[1]), joinSecret: process.env.ETCD_JOIN_SECRET, logOutputs: ["stderr"] };
+  const starting = startMember(options);
+  process.on("SIGTERM", async () => (await starting).close());
+`;
 
 export interface Pod {
   readonly name: string;
@@ -53,16 +63,21 @@ export class Pods {
       const { port } = (await this.#api).address() as AddressInfo;
       const pod = { name, host, process: new MemberProcess(name, { keptLogCharacters: 300_000 }) };
       this.#pods.set(ordinal, pod);
-      const flags = [
-        `--address=${name}.${SERVICE}`,
-        `--join=${SERVICE}`,
-        "--follow-stateful-set",
-        "--certificate-names=db.shop.svc",
-        `--data-dir=${this.volumeOf(ordinal)}`,
-        "--listen-metrics-urls=http://0.0.0.0:2381",
-        "--unsafe-no-fsync",
-      ];
-      const [program, args] = this.#inPod(host, ["serve", ...flags]);
+      const options = {
+        address: `${name}.${SERVICE}`,
+        join: SERVICE,
+        followStatefulSet: true,
+        certificateNames: ["db.shop.svc"],
+        dataDir: this.volumeOf(ordinal),
+        listenMetricsUrls: ["http://0.0.0.0:2381"],
+        unsafeNoFsync: true,
+      };
+      const flags = [...settingsOfFields(options)].map(([flag, value]) => `--${flag}=${value}`);
+      const isProgram = ordinal === PROGRAM_ORDINAL;
+      const [program, args] = this.#inPod(
+        host,
+        isProgram ? ["--input-type=module", "-e", PROGRAM, JSON.stringify(options)] : [MAIN, "serve", ...flags],
+      );
       const api = { KUBERNETES_SERVICE_HOST: bridge, KUBERNETES_SERVICE_PORT: String(port) };
       this.#publish([pod]);
       pod.process.launch({ program, args, environment: { ...process.env, ...api, ETCD_JOIN_SECRET: SECRET } });
@@ -77,7 +92,7 @@ export class Pods {
 
   /** Resolves with what `quorate` and these words print in a pod; null if that fails. */
   async run(ordinal: number, ...words: string[]): Promise<string | null> {
-    const { code, stdout } = await new RunningCommand(...this.#inPod(this.at(ordinal).host, words)).end();
+    const { code, stdout } = await new RunningCommand(...this.#inPod(this.at(ordinal).host, [MAIN, ...words])).end();
     return code === 0 ? stdout : null;
   }
 
@@ -110,7 +125,7 @@ export class Pods {
   }
 
   #inPod(host: Host, words: readonly string[]): [string, readonly string[]] {
-    return host.command("unshare", ["--mount", "sh", "-c", IN_POD, this.root, NODE, MAIN, ...words]);
+    return host.command("unshare", ["--mount", "sh", "-c", IN_POD, this.root, NODE, ...words]);
   }
 
   #publish(coming: readonly Pod[]): void {

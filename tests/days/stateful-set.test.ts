@@ -14,12 +14,13 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
   });
   after(() => pods.dispose());
   let isSpoilt = false;
-  const day = (claim: string, run: () => Promise<void>) => it(claim, async (t) => {
-    if (isSpoilt) return t.skip("the day before has failed");
-    isSpoilt = true;
-    await pods.during(run);
-    isSpoilt = false;
-  });
+  const day = (claim: string, run: () => Promise<void>) =>
+    it(claim, async (t) => {
+      if (isSpoilt) return t.skip("the day before has failed");
+      isSpoilt = true;
+      await pods.during(run);
+      isSpoilt = false;
+    });
 
   const statusOf = (ordinal: number, port: number, path: string): Promise<number | null> =>
     fetch(`http://${pods.at(ordinal).host.address}:${port}${path}`).then(
@@ -69,8 +70,15 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
     pods.replicas = 1;
     await pods.end("SIGKILL", 4);
     await assertMembers(0, 1, 2, 3);
+    const [, id] = /^(\w+), started, db-2,/m.exec((await pods.run(0, "ctl", "member", "list"))!)!;
+    await until("one that is about to leave leads", async () => {
+      for (const ordinal of [0, 1, 2, 3])
+        if ((await pods.run(ordinal, "ctl", "move-leader", id!)) !== null) return true;
+      return false;
+    });
     await pods.end("SIGTERM", 1, 2, 3);
-    for (const ordinal of [1, 2, 3]) assert.doesNotMatch(pods.at(ordinal).process.log, /stops without having left/);
+    for (const ordinal of [1, 2, 3]) assert.match(pods.at(ordinal).process.log, /this member has left the cluster/);
+    assert.equal((await pods.at(3).process.ended()).code, 0, "close() resolves");
     await assertMembers(0);
   });
 

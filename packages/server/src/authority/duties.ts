@@ -173,7 +173,8 @@ export class AuthorityDuties {
     const isLost = (): boolean => isStarting() && member.consensus.leader === 0n;
     while (isStarting()) {
       await sleep(this.#world.timers, LOST_MS);
-      if (isLost() && (await wasRemoved(member.id, this.#authority.fingerprint, places, this.#greetings!)) && isLost()) return removed();
+      if (isLost() && (await wasRemoved(member.id, this.#authority.fingerprint, places, this.#greetings!)) && isLost())
+        return removed();
     }
   }
 

@@ -126,7 +126,11 @@ export class Reception {
     const voters = host.members().filter(({ id, isLearner }) => !isLearner && host.isConnected(id));
     const urls = voters.flatMap(({ peerUrls }) => peerUrls);
     const canInvite = isServing?.() !== false && authority.hasKey && host.leader() !== 0n && urls.length > 0;
-    return { kind: "cluster", invitation: canInvite ? authority.invite(urls, clock.wallMs() + INVITED_FOR_MS) : null, hasRemoved: host.isRemoved(asker) };
+    return {
+      kind: "cluster",
+      invitation: canInvite ? authority.invite(urls, clock.wallMs() + INVITED_FOR_MS) : null,
+      hasRemoved: host.isRemoved(asker),
+    };
   }
 
   async answer(asked: JoinRequest): Promise<JoinAnswer> {

@@ -86,7 +86,12 @@ export async function gather(config: Config, options: GatherOptions, world: Gath
  * Whether a voter that knows a leader says that the member `id` was removed from the cluster with this `authority`. A member believes its
  * peers only if most of them say so, and after a cluster has shrunk most of those that an old volume knows are gone.
  */
-export async function wasRemoved(id: bigint, authority: Buffer, places: readonly Place[], greetings: Greetings): Promise<boolean> {
+export async function wasRemoved(
+  id: bigint,
+  authority: Buffer,
+  places: readonly Place[],
+  greetings: Greetings,
+): Promise<boolean> {
   const { standings } = await greetAll(places, greetings, id);
   return standings.some((each) => {
     if (each.kind !== "cluster" || each.invitation === null || each.hasRemoved !== true) return false;
@@ -102,7 +107,9 @@ export function neededBy({ count, pod }: GatheringConfig, replicas: number | nul
 
 async function greetAll(
   places: readonly Place[],
-  greetings: Greetings, id = 0n): Promise<{ standings: Standing[]; doubts: string[] }> {
+  greetings: Greetings,
+  id = 0n,
+): Promise<{ standings: Standing[]; doubts: string[] }> {
   const standings: Standing[] = [];
   const doubts: string[] = [];
   const greet = async (place: Place): Promise<void> => {

@@ -13,14 +13,13 @@ import { connect } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { clientContext, connectVerified } from "@quorate/certificates/machine";
 import { idText } from "@quorate/membership";
-import { headerOf, idOf } from "../peers/compatibility.ts";
 import type { Timers } from "@quorate/world";
 import type { Place } from "../config/gathering.ts";
+import { headerOf, idOf } from "../peers/compatibility.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 
 /** How a machine stands. */
-export type Standing =
-  InCluster | Empty;
+export type Standing = InCluster | Empty;
 
 /** A machine that has data, or knows that a cluster exists. */
 interface InCluster {
@@ -75,7 +74,11 @@ export class Greetings {
       secure.on("error", reject).on("close", () => reject(new Error("connection closed")));
       secure.once("secureConnect", () => {
         const material = materialOf(secure);
-        const headers = { [PROOF_HEADER]: this.#proof("asks", material, Buffer.from(idText(id))), [ID_HEADER]: idText(id), "content-length": 0 };
+        const headers = {
+          [PROOF_HEADER]: this.#proof("asks", material, Buffer.from(idText(id))),
+          [ID_HEADER]: idText(id),
+          "content-length": 0,
+        };
         const { request } = process.getBuiltinModule("node:http");
         const asked = request({
           method: "POST",

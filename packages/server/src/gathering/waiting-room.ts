@@ -9,7 +9,7 @@ import type { TLSSocket } from "node:tls";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import type { Clock } from "@quorate/world";
 import type { Addresses } from "../config/addresses.ts";
-import { MEMBER_NAME } from "../config/own-address.ts";
+
 import { ListenError } from "../http/listener.ts";
 import { answerProbe } from "../http/probes.ts";
 import { issue, KeyUsage, NEVER_MS, Purpose } from "../tls/issue.ts";
@@ -19,7 +19,7 @@ const SILENCE_MS = 5000;
 const CONNECTIONS_MAX = 256;
 
 export class WaitingRoom {
-  /** The last who has called with a member's certificate, and when (monotonic): a cluster takes this machine for one of its own. */
+  /** The last who has hung up on seeing our certificate, as members do, and when (monotonic): a cluster takes this machine for one of its own. */
   lastCall: { readonly from: string; readonly atMs: number } | null = null;
   readonly #servers: Server[] = [];
   readonly #clock: Clock;
@@ -33,8 +33,14 @@ export class WaitingRoom {
     const https = process.getBuiltinModule("node:https");
     const tls = { ...passingCertificate(), handshakeTimeout: SILENCE_MS };
     for (const url of listenPeerUrls.filter(isTls)) {
-      const server = https.createServer({ ...tls, requestCert: true, rejectUnauthorized: false }, greeted);
-      server.on("secureConnection", (secure) => this.#connected(secure));
+      const server = https.createServer(tls, greeted);
+      // Node tells of a handshake that has begun by no other event. Probes that only connect have none.
+      const callers = new WeakMap<TLSSocket, string>();
+      server.on("keylog", (_line, secure) => callers.set(secure, plainAddress(secure.remoteAddress ?? "")));
+      server.on("tlsClientError", (_error, secure) => {
+        const from = callers.get(secure);
+        if (from !== undefined) this.lastCall = { from, atMs: this.#clock.monotonicMs() };
+      });
       await this.#listen(server, url);
     }
     for (const url of listenMetricsUrls) {
@@ -46,11 +52,6 @@ export class WaitingRoom {
   /** The ports are free when it returns. */
   close(): void {
     for (const server of this.#servers.splice(0)) server.close().closeAllConnections();
-  }
-
-  #connected(secure: TLSSocket): void {
-    if (secure.getPeerX509Certificate()?.subject.endsWith(`CN=${MEMBER_NAME}`) !== true) return;
-    this.lastCall = { from: plainAddress(secure.remoteAddress ?? "another machine"), atMs: this.#clock.monotonicMs() };
   }
 
   async #listen(server: Server, url: ServiceUrl): Promise<void> {
