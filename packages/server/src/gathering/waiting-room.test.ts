@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { connect } from "node:net";
+import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { freePort } from "@quorate/local-cluster/ports";
+
 import { silentLog } from "@quorate/world";
 import { Authority } from "../authority/authority.ts";
 import { configOf } from "../config/config.ts";
@@ -18,7 +18,10 @@ test("a machine that waits notices a member that calls it, though the member han
   const [clock, timers] = [new MachineClock(), new MachineTimers()];
   const directory = mkdtempSync(join(tmpdir(), "waiting-room-"));
   t.after(() => rmSync(directory, { recursive: true }));
-  const url = `https://127.0.0.1:${await freePort()}`;
+  const free = createServer().listen(0, "127.0.0.1");
+  await once(free, "listening");
+  const url = `https://127.0.0.1:${(free.address() as AddressInfo).port}`;
+  free.close();
   const settings = { address: "127.0.0.1", "data-dir": directory, "listen-peer-urls": url };
   const config = configOf(new Map(Object.entries(settings)), false);
   const authority = new Authority(config.authority!.directory);
