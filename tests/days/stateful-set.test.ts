@@ -47,7 +47,7 @@ describe("the pods of a StatefulSet", { skip: withoutNamespaces() }, () => {
     await untilVote(0, 1, 2);
     await until("a write", () => pods.run(2, "ctl", "put", "greeting", "hello"));
     await assertMembers(0, 1, 2);
-    await until("all is well", () => pods.run(2, "cluster", "status", "--data-dir", pods.volumeOf(2)));
+    await until("all is well", () => pods.run(2, "cluster", "status"));
     assert.equal(await statusOf(1, 2381, "/readyz"), 200);
     assert.equal(await statusOf(1, 2379, "/version"), null, "plain HTTP is for the pod itself");
     const certificate = new X509Certificate(readFileSync(`${pods.volumeOf(1)}/authority/member.pem`));
