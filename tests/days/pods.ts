@@ -93,7 +93,9 @@ export class Pods {
   /** Resolves with what `quorate` and these words print in a pod; null if that fails. */
   async run(ordinal: number, ...words: string[]): Promise<string | null> {
     const env = { ...process.env, ETCD_DATA_DIR: this.volumeOf(ordinal) };
-    const { code, stdout } = await new RunningCommand(...this.#inPod(this.at(ordinal).host, [MAIN, ...words]), { env }).end();
+    const { code, stdout } = await new RunningCommand(...this.#inPod(this.at(ordinal).host, [MAIN, ...words]), {
+      env,
+    }).end();
     return code === 0 ? stdout : null;
   }
 

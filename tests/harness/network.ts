@@ -168,7 +168,8 @@ export class NamespacedNetwork implements Network {
     this.#name = `qf${process.pid.toString(36)}x${number}`;
     this.#subnet = `10.${200 + (process.pid % 50)}.${number % 250}`;
     process.once("exit", this.#atExit);
-    ip("link", "add", this.#name, "type", "bridge");
+    // Otherwise a bridge takes the lowest hardware address of its cables, and a new host can cut the others off from the test.
+    ip("link", "add", this.#name, "address", "02:00:00:00:00:fe", "type", "bridge");
     ip("addr", "add", `${this.#subnet}.254/24`, "dev", this.#name);
     ip("link", "set", this.#name, "up");
   }

@@ -26,8 +26,8 @@ interface NewcomerWorld {
 const AGAIN_MS = 500;
 const ANSWER_MS = 10_000;
 /** Before anything has changed, silence ends the start: a wrong address will not mend itself. */
-const SILENT_ROUNDS_MAX = 20;
-const PATIENT_ROUNDS_MAX = 240;
+const SILENCE_MS = 10_000;
+const PATIENT_SILENCE_MS = 120_000;
 
 /** The member of the invitation was removed before it had any data. */
 export class RemovedNewcomer extends BootstrapError {
@@ -83,11 +83,11 @@ export class Newcomer {
   async #ask<Kind extends JoinRequest["wants"]>(
     wants: Kind,
     more: Partial<JoinRequest> = {},
-    silentRoundsMax = this.#world.isPatient === true ? PATIENT_ROUNDS_MAX : SILENT_ROUNDS_MAX,
+    silenceMs = this.#world.isPatient === true ? PATIENT_SILENCE_MS : SILENCE_MS,
   ): Promise<Wanted<Kind>> {
     const { clock, timers, log } = this.#world;
     let told = "";
-    for (let silent = 0; ; ) {
+    for (let heardMs = clock.monotonicMs(); ; ) {
       const asked = { code: this.#code, peerUrl: this.#peerUrl, wants, nowMs: clock.wallMs(), ...more };
       const answer = await this.#answerOf(asked);
       if (this.#world.isStopping?.() === true) throw new BootstrapError("the member has stopped");
@@ -96,8 +96,9 @@ export class Newcomer {
         throw new (answer.isRemoved === true ? RemovedNewcomer : BootstrapError)(answer.why);
       if (answer.kind === "elsewhere") this.#peers = answer.peers;
       const why = "why" in answer ? answer.why : `${this.#peers.join()} can tell`;
-      silent = answer.kind === "silence" ? silent + 1 : 0;
-      if (silent === silentRoundsMax) throw new BootstrapError(`no member of the invitation answers: ${why}`);
+      if (answer.kind !== "silence") heardMs = clock.monotonicMs();
+      else if (clock.monotonicMs() - heardMs >= silenceMs)
+        throw new BootstrapError(`no member of the invitation answers: ${why}`);
       // The next one may answer at once.
       if (answer.kind === "elsewhere" && why !== told) {
         told = why;

@@ -28,6 +28,7 @@ const LOOK_EVERY_MS = 2000;
 /** Kubernetes kills a pod 30 seconds after it has told it to stop, unless it is told otherwise. */
 const LEAVE_MS = 20_000;
 const AGAIN_MS = 200;
+const ASK_ATTEMPTS = 3;
 const ANSWER_MS = 2000;
 /** A proposal that is lost in an election never has an outcome. */
 const CHANGE_MS = 5000;
@@ -58,7 +59,12 @@ export class Shrinking {
     const { clock, timers, log } = this.#world;
     const member = this.#member;
     const untilMs = clock.monotonicMs() + LEAVE_MS;
-    const replicas = await this.#set.replicas();
+    let replicas: number | null = null;
+    // A voter that stays a member by mistake may take the majority with it.
+    for (let attempt = 0; replicas === null && attempt < ASK_ATTEMPTS; attempt++) {
+      if (attempt > 0) await sleep(timers, AGAIN_MS);
+      replicas = await this.#set.replicas();
+    }
     const own = member.state.membership.members().find(({ id }) => id === member.id);
     if (replicas === null || own === undefined || !this.#isSurplus(own, replicas)) return false;
     log.info("this member leaves the cluster, because its StatefulSet has shrunk", { replicas });
