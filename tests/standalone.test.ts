@@ -95,6 +95,14 @@ describe("the folder to unpack", { skip: !isPossible || without("tar"), timeout:
       assert.equal(settings(["quorate", "serve"], { ETCD_DATA_DIR: "/etcd" }).get("data-dir"), "/etcd");
     });
 
+    it("opens no port without certificates to other machines for a member that has --address", () => {
+      for (const own of [settings(["quorate", "serve", "--address=10.0.0.1"]), settings(["quorate", "serve"], { ETCD_ADDRESS: "10.0.0.1" })]) {
+        assert.doesNotMatch([...own.values()].join(), /http:\/\/0\.0\.0\.0/);
+        assert.notEqual(own.get("advertise-client-urls"), "http://127.0.0.1:2379");
+        assert.equal(own.get("data-dir"), join(volumes, "quorate/data"));
+      }
+    });
+
     it("looks for the data where etcd's image has it, if a volume stands there", () => {
       mkdirSync(join(volumes, "etcd"));
       try {
