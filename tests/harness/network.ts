@@ -170,8 +170,13 @@ export class NamespacedNetwork implements Network {
     process.once("exit", this.#atExit);
     // Otherwise a bridge takes the lowest hardware address of its cables, and a new host can cut the others off from the test.
     ip("link", "add", this.#name, "address", "02:00:00:00:00:fe", "type", "bridge");
-    ip("addr", "add", `${this.#subnet}.254/24`, "dev", this.#name);
+    ip("addr", "add", `${this.ownAddress}/24`, "dev", this.#name);
     ip("link", "set", this.#name, "up");
+  }
+
+  /** Where hosts reach the test. */
+  get ownAddress(): string {
+    return `${this.#subnet}.254`;
   }
 
   async addHost(): Promise<NamespacedHost> {

@@ -37,6 +37,10 @@ export type ProgramName =
   | "go"
   | "h2load"
   | "haproxy"
+  | "helm"
+  | "kube-apiserver"
+  | "kube-controller-manager"
+  | "kubectl"
   | "nghttp"
   | "openssl"
   | "pgrep"
@@ -57,6 +61,9 @@ const SEARCHES: Readonly<Partial<Record<ProgramName, Search>>> = {
   etcdutl: { variable: "ETCDUTL", ask: ["version"] },
   go: { ask: ["version"] },
   haproxy: { ask: ["-v"] },
+  helm: { ask: ["version"] },
+  "kube-apiserver": { variable: "KUBE_APISERVER" },
+  kubectl: { ask: ["version", "--client"] },
   openssl: { ask: ["version"] },
   "python3-etcd3gw": { places: PYTHONS, ask: ["-c", "import etcd3gw"] },
   "python3-patroni": { places: PYTHONS, ask: ["-c", "import patroni.dcs.etcd3"] },

@@ -1,0 +1,123 @@
+{{- $name := include "quorate.name" . -}}
+{{- $service := printf "%s.%s" $name .Release.Namespace -}}
+{{- $names := list $name $service (printf "%s.svc" $service) (printf "%s.svc.%s" $service .Values.clusterDomain) -}}
+{{- $members := printf "%s-members.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ $name }}-members
+  replicas: {{ include "quorate.replicas" . }}
+  # All start at once, since the first would wait for a second. Updates still go one by one, and wait until each is ready again.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "quorate.selector" . | nindent 6 }}
+  # Nothing in here depends on the number of replicas, so that scaling restarts no member.
+  template:
+    metadata:
+      labels: {{- include "quorate.selector" . | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      serviceAccountName: {{ $name }}
+      enableServiceLinks: false
+      # Members that are scaled away leave the cluster one after the other before they end.
+      terminationGracePeriodSeconds: 60
+      {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" "affinity" }}
+      {{- with get $.Values $key }}
+      {{ $key }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
+      {{- if not .Values.affinity }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "quorate.selector" . | nindent 20 }}
+      {{- end }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 2379
+        runAsGroup: 2379
+        fsGroup: 2379
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: quorate
+          image: {{ .Values.image | quote }}
+          imagePullPolicy: {{ .Values.imagePullPolicy }}
+          env:
+            - name: ETCD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: ETCD_ADDRESS
+              value: $(ETCD_NAME).{{ $members }}
+            - name: ETCD_JOIN
+              value: {{ $members }}
+            - name: ETCD_JOIN_SECRET
+              valueFrom:
+                secretKeyRef: { name: {{ .Values.existingSecret | default (printf "%s-join" $name) | quote }}, key: secret }
+            - name: ETCD_JOIN_COUNT
+              valueFrom:
+                configMapKeyRef: { name: {{ $name }}-join, key: count }
+            - name: ETCD_FOLLOW_STATEFUL_SET
+              value: "true"
+            {{- if .Values.clients.tls }}
+            - name: ETCD_CERTIFICATE_NAMES
+              value: {{ concat $names .Values.clients.names | join "," | quote }}
+            {{- else }}
+            - name: ETCD_LISTEN_CLIENT_URLS
+              value: http://0.0.0.0:2379
+            - name: ETCD_ADVERTISE_CLIENT_URLS
+              value: http://$(ETCD_ADDRESS):2379
+            {{- end }}
+            - name: ETCD_LISTEN_METRICS_URLS
+              value: http://0.0.0.0:2381
+            - name: ETCD_DATA_DIR
+              value: /var/lib/quorate/data
+            {{- range $key, $value := .Values.env }}
+            - name: {{ $key | quote }}
+              {{- /* Helm would write a large number as 8.589934592e+09. */}}
+              value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+            {{- end }}
+          ports:
+            - { name: client, containerPort: 2379 }
+            - { name: peer, containerPort: 2380 }
+            - { name: metrics, containerPort: 2381 }
+          # Ten minutes to read a large log.
+          startupProbe:
+            httpGet: { path: /livez, port: metrics }
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 120
+          livenessProbe:
+            httpGet: { path: /livez, port: metrics }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # Includes a read that needs the leader and a majority, so an update goes on only when the member is back among them.
+          readinessProbe:
+            httpGet: { path: /readyz, port: metrics }
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources: {{ toJson .Values.resources }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/quorate }
+  # Kubernetes keeps the volumes of pods that are scaled away. If it deleted them, scaling to 0 would delete the cluster.
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources: { requests: { storage: {{ .Values.storage.size | quote }} } }

@@ -1,0 +1,54 @@
+/** What the Helm chart makes of its values, without a cluster. scaling.test.ts runs it. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { devNull } from "node:os";
+import { join } from "node:path";
+import { describe, it, test } from "node:test";
+import { pathOf, without } from "../harness/programs.ts";
+
+const ROOT = join(import.meta.dirname, "../..");
+const CHART = join(ROOT, "packaging/helm/quorate");
+
+function helm(words: readonly string[], code = 0): string {
+  const env = { ...process.env, KUBECONFIG: devNull };
+  const { status, stdout, stderr } = spawnSync(pathOf("helm"), words, { encoding: "utf8", env });
+  assert.equal(status, code, stdout + stderr);
+  return code === 0 ? stdout : stderr;
+}
+
+function statefulSet(...flags: string[]): string {
+  return helm(["template", "quorate", CHART, "--show-only=templates/stateful-set.yaml", ...flags]);
+}
+
+test("the chart has the version of the package", () => {
+  const { version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
+  const versions = readFileSync(join(CHART, "Chart.yaml"), "utf8").match(/^(version|appVersion): .*/gm);
+  assert.deepEqual(versions, [`version: ${version}`, `appVersion: ${version}`]);
+});
+
+describe("the chart", { skip: without("helm") }, () => {
+  it("passes helm lint", () => {
+    helm(["lint", "--strict", CHART]);
+  });
+
+  it("has the same pods for any number of replicas", () => {
+    assert.equal(statefulSet("--set=replicas=1").replace("replicas: 1\n", "replicas: 3\n"), statefulSet());
+  });
+
+  it("passes large numbers on as they were written", () => {
+    assert.match(statefulSet('--set-json=env={"ETCD_QUOTA_BACKEND_BYTES":8589934592}'), /value: "8589934592"\n/);
+  });
+
+  it("makes no secret if it is given one", () => {
+    const objects = helm(["template", "quorate", CHART, "--set=existingSecret=ours"]);
+    assert.doesNotMatch(objects, /kind: Secret/);
+    assert.match(objects, /secretKeyRef: { name: "ours"/);
+  });
+
+  it("refuses a value that it does not know, too many members, and a name that pods cannot have", () => {
+    assert.match(helm(["template", "quorate", CHART, "--set=replicaCount=5"], 1), /replicaCount/);
+    assert.match(helm(["template", "quorate", CHART, "--set=replicas=8"], 1), /replicas/);
+    assert.match(helm(["template", "my.store", CHART], 1), /my.store-quorate cannot be the name of the pods/);
+  });
+});

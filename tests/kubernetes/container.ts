@@ -1,0 +1,99 @@
+/**
+ * Stands in for a container of packaging/Dockerfile's image: process 1 of spaces of its own, with the pod's user, network, name and
+ * volumes, below a root to which it cannot write. That root has this machine's programs, this checkout, and the image's container.sh.
+ */
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { dirname, join, relative } from "node:path";
+import { MemberProcess } from "@quorate/local-cluster/member-process";
+import type { Host } from "../harness/network.ts";
+import { MAIN, NODE } from "../harness/processes.ts";
+import { unless } from "../harness/programs.ts";
+
+const ROOT = join(import.meta.dirname, "../..");
+const DOCKERFILE = readFileSync(join(ROOT, "packaging/Dockerfile"), "utf8");
+const IMAGE_COMMAND: readonly string[] = JSON.parse(/^CMD (.*)$/m.exec(DOCKERFILE)![1]!);
+const WORKING_DIRECTORY = [...DOCKERFILE.matchAll(/^WORKDIR (.*)$/gm)].at(-1)![1]!;
+const SPACES = ["--mount", "--uts", "--pid", "--fork"];
+const OF_THE_MACHINE = ["/usr", "/bin", "/lib", "/lib64", "/dev"].filter(existsSync);
+
+export interface ContainerOptions {
+  readonly host: Host;
+  readonly hostname: string;
+  readonly user: number;
+  readonly group: number;
+  /** Default: the image's. */
+  readonly command: readonly string[] | undefined;
+  readonly environment: Readonly<Record<string, string>>;
+  /** Folders of this machine, by their paths in the container. */
+  readonly mounts: Readonly<Record<string, string>>;
+  /** Texts, by their paths in the container. */
+  readonly files: Readonly<Record<string, string>>;
+}
+
+export class Container {
+  readonly process: MemberProcess;
+  /** A script that runs its arguments with the container's network, files and variables, as `kubectl exec` does. */
+  readonly entrance: string;
+  readonly #command: readonly string[];
+
+  /** `directory` must not exist yet. */
+  constructor(directory: string, options: ContainerOptions) {
+    const { host, hostname, user, group, environment } = options;
+    const root = join(directory, "root");
+    const files = {
+      ...options.files,
+      "/opt/quorate/container.sh": readFileSync(join(ROOT, "packaging/container.sh"), "utf8"),
+      "/opt/quorate/bin/quorate": `#!/bin/sh\nexec /opt/node /opt/checkout/${relative(ROOT, MAIN)} "$@"\n`,
+      "/opt/node": "",
+    };
+    for (const [path, text] of Object.entries(files)) {
+      mkdirSync(dirname(root + path), { recursive: true });
+      writeFileSync(root + path, text, { mode: 0o755 });
+    }
+    const folders = { ...Object.fromEntries(OF_THE_MACHINE.map((path) => [path, path])), "/opt/checkout": ROOT, ...options.mounts };
+    for (const path of [...Object.keys(folders), "/proc", "/opt/path"]) mkdirSync(root + path, { recursive: true });
+    symlinkSync("/opt/quorate/container.sh", `${root}/opt/path/quorate`);
+
+    const variables = Object.entries({ PATH: "/opt/path:/usr/bin:/bin", HOSTNAME: hostname, ...environment });
+    const inside = [
+      ...Object.entries({ ...folders, "/opt/node": NODE }).map(([path, source]) => line("mount", "--bind", source, root + path)),
+      line("mount", "-t", "proc", "proc", `${root}/proc`),
+      `${line("echo", hostname)} > /proc/sys/kernel/hostname`,
+      `exec ${line("unshare", `--root=${root}`, `--wd=${WORKING_DIRECTORY}`, `--setuid=${user}`, `--setgid=${group}`)} ` +
+        `${line("env", "-i", ...variables.map((each) => each.join("=")))} "$@"`,
+    ];
+    const [program, args] = host.command("unshare", [...SPACES, "sh", "-ec", inside.join("\n"), "sh"]);
+    this.entrance = join(directory, "enter");
+    writeFileSync(this.entrance, `#!/bin/sh\nexec ${line(program, ...args)} "$@"\n`, { mode: 0o755 });
+    this.process = new MemberProcess(hostname);
+    this.#command = options.command ?? IMAGE_COMMAND;
+  }
+
+  start(): void {
+    this.process.launch({ program: this.entrance, args: this.#command });
+  }
+
+  /** Sends the signal to process 1. False: there is none. */
+  signal(signal: NodeJS.Signals): boolean {
+    const { pid } = this.process;
+    try {
+      // The process that was started is unshare, which passes no signal on.
+      const child = Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, "latin1"), 10);
+      return child > 0 && process.kill(child, signal);
+    } catch {
+      return false;
+    }
+  }
+}
+
+/** For the option `skip`: false if containers can be made here, else why not. */
+export function withoutContainers(): string | false {
+  const words = [...SPACES, "--mount-proc", "--root=/", "--setuid=2379", "true"];
+  return unless(() => execFileSync("unshare", words, { stdio: "pipe" }), "no container can be made here");
+}
+
+/** These words, as a shell reads them. */
+export function line(...words: readonly string[]): string {
+  return words.map((word) => `'${word.replaceAll("'", "'\\''")}'`).join(" ");
+}

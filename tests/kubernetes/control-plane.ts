@@ -1,0 +1,119 @@
+/**
+ * Kubernetes without nodes: a real API server with RBAC, which keeps its data in a Quorate, and the real controllers that a StatefulSet
+ * needs. kubelet.ts runs the pods.
+ */
+import { generateKeyPairSync, randomUUID } from "node:crypto";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import type { IncomingMessage } from "node:http";
+import { Agent, request } from "node:https";
+import { join } from "node:path";
+import { json } from "node:stream/consumers";
+import { MemberProcess } from "@quorate/local-cluster/member-process";
+import { freePort } from "@quorate/local-cluster/ports";
+import { pathOf } from "../harness/programs.ts";
+import { ServerProcess, until } from "../harness/processes.ts";
+
+const CONTROLLERS = ["statefulset", "endpointslice", "serviceaccount", "pvc-protection"];
+
+export class ControlPlane {
+  readonly address: string;
+  port = 0;
+  /** The file by which kubectl and helm are this cluster's administrator. */
+  readonly kubeconfig: string;
+  /** The file by which clients know the API server. */
+  readonly authority: string;
+  readonly #directory: string;
+  readonly #token: string = randomUUID();
+  readonly #agent: Agent = new Agent({ keepAlive: true });
+  readonly #apiServer: MemberProcess = new MemberProcess("kube-apiserver");
+  readonly #controllers: MemberProcess = new MemberProcess("kube-controller-manager");
+  #store: ServerProcess | undefined;
+
+  /** `address`: one of this machine. */
+  constructor(address: string, directory: string) {
+    this.address = address;
+    this.#directory = directory;
+    this.kubeconfig = join(directory, "kubeconfig");
+    this.authority = join(directory, "apiserver.crt");
+  }
+
+  async start(): Promise<void> {
+    this.#store = await ServerProcess.quorate({ flags: ["--unsafe-no-fsync"] });
+    this.port = await freePort();
+    const [key, tokens] = [join(this.#directory, "accounts.key"), join(this.#directory, "tokens.csv")];
+    writeFileSync(key, generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ type: "sec1", format: "pem" }));
+    writeFileSync(tokens, `${this.#token},admin,admin,system:masters\n`);
+    this.#writeKubeconfig();
+    this.#apiServer.launch({
+      program: pathOf("kube-apiserver"),
+      args: [
+        `--etcd-servers=http://${this.#store.endpoint}`,
+        `--bind-address=${this.address}`,
+        `--advertise-address=${this.address}`,
+        `--secure-port=${this.port}`,
+        `--cert-dir=${this.#directory}`,
+        `--token-auth-file=${tokens}`,
+        "--authorization-mode=RBAC",
+        "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
+        `--service-account-key-file=${key}`,
+        `--service-account-signing-key-file=${key}`,
+        "--service-cluster-ip-range=10.96.0.0/16",
+        "--endpoint-reconciler-type=none",
+      ],
+    });
+    await this.#until(this.#apiServer, "/api/v1/namespaces/default/services/kubernetes");
+    this.#controllers.launch({
+      program: pathOf("kube-controller-manager"),
+      args: [`--kubeconfig=${this.kubeconfig}`, `--controllers=${CONTROLLERS}`, "--leader-elect=false", "--secure-port=0"],
+    });
+    await this.#until(this.#controllers, "/api/v1/namespaces/default/serviceaccounts/default");
+  }
+
+  /** The object that the API server answers with; null if there is no such thing. Rejects with its message if it refuses. */
+  async call<Answer>(method: "GET" | "POST" | "PATCH" | "DELETE", path: string, body?: object): Promise<Answer | null> {
+    const text = body === undefined ? "" : JSON.stringify(body);
+    const headers = {
+      authorization: `Bearer ${this.#token}`,
+      "content-type": method === "PATCH" ? "application/merge-patch+json" : "application/json",
+      "content-length": Buffer.byteLength(text),
+    };
+    const options = { host: this.address, port: this.port, method, path, headers, agent: this.#agent };
+    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+      request({ ...options, ca: readFileSync(this.authority) }, resolve).once("error", reject).end(text);
+    });
+    const object = await json(answer);
+    if (answer.statusCode === 404) return null;
+    if (answer.statusCode! >= 400) throw new Error(`${method} ${path}: ${(object as Error).message}`);
+    return object as Answer;
+  }
+
+  async list<Item>(path: string): Promise<Item[]> {
+    return (await this.call<{ items: Item[] }>("GET", path))!.items;
+  }
+
+  async stop(): Promise<void> {
+    this.#agent.destroy();
+    await Promise.all([this.#controllers.end("SIGKILL"), this.#apiServer.end("SIGKILL"), this.#store?.dispose()]);
+  }
+
+  /** Waits until `program` has made the object at `path`. */
+  async #until(program: MemberProcess, path: string): Promise<void> {
+    await until(`${program.name} has started`, () => {
+      if (program.hasEnded) throw new Error(`${program.name} has ended:\n${program.log.slice(-2000)}`);
+      return existsSync(this.authority) && this.call("GET", path).catch(() => null);
+    });
+  }
+
+  #writeKubeconfig(): void {
+    const cluster = { server: `https://${this.address}:${this.port}`, "certificate-authority": this.authority };
+    const config = {
+      apiVersion: "v1",
+      kind: "Config",
+      clusters: [{ name: "test", cluster }],
+      users: [{ name: "admin", user: { token: this.#token } }],
+      contexts: [{ name: "test", context: { cluster: "test", user: "admin" } }],
+      "current-context": "test",
+    };
+    writeFileSync(this.kubeconfig, JSON.stringify(config), { mode: 0o600 });
+  }
+}

@@ -1,0 +1,229 @@
+/**
+ * Stands in for the scheduler and for the kubelet of one node. It runs each pod as its spec says, at an address that no pod had before,
+ * starts a container again that has ended, reports what the probes find, and ends a deleted pod by SIGTERM and then by force. A volume
+ * is a folder that lasts as long as its claim.
+ */
+import { execFileSync } from "node:child_process";
+import { chmodSync, chownSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import type { Host, Network } from "../harness/network.ts";
+import { sleep } from "../harness/processes.ts";
+import { Container } from "./container.ts";
+import type { ControlPlane } from "./control-plane.ts";
+import type { Metadata, Pod, Probe, Variable } from "./objects.ts";
+import { DOMAIN, Services } from "./services.ts";
+
+const NODE_NAME = "node";
+const LOOK_EVERY_MS = 250;
+const RESTART_AFTER_MS = 1000;
+/** A real kubelet waits up to five minutes before it starts such a container again, so nothing may rely on that. */
+const FAILURES: readonly (number | string)[] = [1, 2];
+
+export interface RunningPod {
+  readonly pod: Pod;
+  readonly host: Host;
+  readonly container: Container;
+  /** When it is ended by force; null while it is not deleted. */
+  deadlineMs: number | null;
+}
+
+export class Kubelet {
+  readonly services: Services;
+  /** Has for each pod's name a script that runs a command in it. */
+  readonly entrances: string;
+  /** All that it has started, also those that have ended, oldest first. */
+  readonly pods: RunningPod[] = [];
+  /** What should not have happened. */
+  readonly troubles: string[] = [];
+  readonly #plane: ControlPlane;
+  readonly #network: Network;
+  readonly #directory: string;
+  readonly #tasks: Promise<unknown>[] = [];
+  readonly #atExit = (): void => this.#killAll();
+  #isStopped = false;
+
+  constructor(plane: ControlPlane, network: Network, directory: string) {
+    this.#plane = plane;
+    this.#network = network;
+    this.#directory = directory;
+    this.services = new Services(plane);
+    this.entrances = join(directory, "entrances");
+    mkdirSync(this.entrances);
+    process.once("exit", this.#atExit);
+    this.#begin(this.#follow());
+  }
+
+  /** The latest pod of this name. */
+  pod(name: string): RunningPod {
+    return this.pods.findLast(({ pod }) => pod.metadata.name === name)!;
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await Promise.all(this.#tasks);
+    process.off("exit", this.#atExit);
+    this.services.close();
+  }
+
+  #killAll(): void {
+    for (const { container } of this.pods) container.signal("SIGKILL");
+  }
+
+  #begin(task: Promise<void>): void {
+    this.#tasks.push(task.catch((error: Error) => this.troubles.push(error.stack!)));
+  }
+
+  async #follow(): Promise<void> {
+    await this.#plane.call("POST", "/api/v1/nodes", { metadata: { name: NODE_NAME } });
+    for (; !this.#isStopped; await sleep(LOOK_EVERY_MS)) {
+      await this.services.refresh();
+      for (const pod of await this.#plane.list<Pod>("/api/v1/pods")) {
+        const running = this.pods.find((each) => each.pod.metadata.uid === pod.metadata.uid);
+        const isDeleted = pod.metadata.deletionTimestamp !== undefined;
+        if (running === undefined) await (isDeleted ? this.#forget(pod) : this.#admit(pod));
+        else if (isDeleted) running.deadlineMs ??= performance.now() + pod.spec.terminationGracePeriodSeconds * 1000;
+      }
+    }
+  }
+
+  /** Leaves the pod pending while a claim of it is missing. */
+  async #admit(pod: Pod): Promise<void> {
+    const { metadata, spec } = pod;
+    const [{ command, args, env, volumeMounts }] = spec.containers;
+    const fullName = `${spec.hostname}.${spec.subdomain}.${metadata.namespace}.svc.${DOMAIN}`;
+    const mounts: Record<string, string> = {};
+    const files: Record<string, string> = {};
+    for (const { name, mountPath } of volumeMounts) {
+      const claim = spec.volumes.find((each) => each.name === name)!.persistentVolumeClaim;
+      // The only other volume is the one that the API server adds for the service account.
+      if (claim === undefined) Object.assign(files, await this.#accountFiles(pod, mountPath));
+      else {
+        const volume = await this.#volume(pod, claim.claimName);
+        if (volume === null) return;
+        mounts[mountPath] = volume;
+      }
+    }
+    const environment: Record<string, string> = {
+      KUBERNETES_SERVICE_HOST: this.#plane.address,
+      KUBERNETES_SERVICE_PORT: String(this.#plane.port),
+    };
+    const expanded = (text: string): string => text.replaceAll(/\$\((\w+)\)/g, (all, name) => environment[name] ?? all);
+    for (const each of env) environment[each.name] = each.valueFrom ? await this.#valueOf(pod, each) : expanded(each.value ?? "");
+    await this.#plane.call("POST", `${pathOf(pod)}/binding`, { metadata: { name: metadata.name }, target: { name: NODE_NAME } });
+
+    const host = await this.#network.addHost();
+    const search = `${metadata.namespace}.svc.${DOMAIN} svc.${DOMAIN} ${DOMAIN}`;
+    const container = new Container(join(this.#directory, metadata.uid), {
+      host,
+      hostname: spec.hostname,
+      user: spec.securityContext.runAsUser,
+      group: spec.securityContext.runAsGroup,
+      command: (command ?? args) && [...(command ?? []), ...(args ?? [])].map(expanded),
+      environment,
+      mounts,
+      files: {
+        ...files,
+        "/etc/hosts": `127.0.0.1 localhost\n${host.address} ${fullName} ${spec.hostname}\n`,
+        "/etc/resolv.conf": `nameserver ${this.#plane.address}\nsearch ${search}\noptions ndots:5\n`,
+        "/etc/nsswitch.conf": "hosts: files dns\n",
+      },
+    });
+    rmSync(join(this.entrances, metadata.name), { force: true });
+    symlinkSync(container.entrance, join(this.entrances, metadata.name));
+    const running: RunningPod = { pod, host, container, deadlineMs: null };
+    this.pods.push(running);
+    this.#begin(this.#run(running));
+  }
+
+  async #run(running: RunningPod): Promise<void> {
+    const { pod, host, container } = running;
+    const isWanted = (): boolean => running.deadlineMs === null && !this.#isStopped;
+    try {
+      while (isWanted()) {
+        container.start();
+        await this.#probe(running, () => isWanted() && !container.process.hasEnded);
+        if (!isWanted()) break;
+        const { code, reason } = await container.process.ended();
+        if (FAILURES.includes(code)) this.troubles.push(`${pod.metadata.name} has ${reason}: ${container.process.lastWords}`);
+        await this.#report(running, false);
+        await sleep(RESTART_AFTER_MS);
+      }
+      for (let isTold = false; !container.process.hasEnded && !this.#isStopped; await sleep(50)) {
+        isTold ||= container.signal("SIGTERM");
+        if (performance.now() < running.deadlineMs!) continue;
+        this.troubles.push(`${pod.metadata.name} has not ended within its grace period`);
+        break;
+      }
+    } finally {
+      for (; !container.process.hasEnded; await sleep(20)) container.signal("SIGKILL");
+    }
+    // Nothing answers at the address of a pod that is gone, not even with a refusal.
+    execFileSync(...host.command("ip", ["link", "set", "eth0", "down"]));
+    if (!this.#isStopped) await this.#forget(pod);
+  }
+
+  /** Reports whether the pod is ready, for as long as `goesOn`. The probes come more often than the spec says. */
+  async #probe(running: RunningPod, goesOn: () => boolean): Promise<void> {
+    const [{ startupProbe, readinessProbe, ports }] = running.pod.spec.containers;
+    const passes = ({ httpGet: { port, path }, timeoutSeconds }: Probe): Promise<boolean> => {
+      const url = `http://${running.host.address}:${ports.find(({ name }) => name === port)!.containerPort}${path}`;
+      return fetch(url, { signal: AbortSignal.timeout(timeoutSeconds * 1000) })
+        .then((answer) => answer.text().then(() => answer.ok))
+        .catch(() => false);
+    };
+    await this.#report(running, false);
+    while (goesOn() && !(await passes(startupProbe))) await sleep(LOOK_EVERY_MS);
+    for (let wasReady = false; goesOn(); await sleep(LOOK_EVERY_MS)) {
+      const isReady = await passes(readinessProbe);
+      if (isReady !== wasReady) await this.#report(running, isReady);
+      wasReady = isReady;
+    }
+  }
+
+  async #report({ pod, host: { address } }: RunningPod, isReady: boolean): Promise<void> {
+    const lastTransitionTime = new Date().toISOString();
+    const conditions = [{ type: "Ready", status: isReady ? "True" : "False", lastTransitionTime }];
+    const status = { phase: "Running", podIP: address, podIPs: [{ ip: address }], conditions };
+    await this.#plane.call("PATCH", `${pathOf(pod)}/status`, { status });
+  }
+
+  async #forget(pod: Pod): Promise<void> {
+    await this.#plane.call("DELETE", pathOf(pod), { gracePeriodSeconds: 0, preconditions: { uid: pod.metadata.uid } });
+  }
+
+  async #volume(pod: Pod, claimName: string): Promise<string | null> {
+    const claim = await this.#plane.call<{ metadata: Metadata }>("GET", pathOf(pod, "persistentvolumeclaims", claimName));
+    if (claim === null || claim.metadata.deletionTimestamp !== undefined) return null;
+    const folder = join(this.#directory, claim.metadata.uid);
+    mkdirSync(folder, { recursive: true });
+    chownSync(folder, 0, pod.spec.securityContext.fsGroup);
+    chmodSync(folder, 0o2775);
+    return folder;
+  }
+
+  async #accountFiles(pod: Pod, folder: string): Promise<Record<string, string>> {
+    const { name, uid, namespace } = pod.metadata;
+    const path = `${pathOf(pod, "serviceaccounts", pod.spec.serviceAccountName)}/token`;
+    const spec = { boundObjectRef: { apiVersion: "v1", kind: "Pod", name, uid } };
+    const answer = await this.#plane.call<{ status: { token: string } }>("POST", path, { spec });
+    return {
+      [`${folder}/token`]: answer!.status.token,
+      [`${folder}/ca.crt`]: readFileSync(this.#plane.authority, "latin1"),
+      [`${folder}/namespace`]: namespace,
+    };
+  }
+
+  async #valueOf(pod: Pod, { valueFrom }: Variable): Promise<string> {
+    const { fieldRef, secretKeyRef, configMapKeyRef } = valueFrom!;
+    if (fieldRef !== undefined) return pod.metadata[fieldRef.fieldPath.replace("metadata.", "") as "name" | "namespace"];
+    const { name, key } = (secretKeyRef ?? configMapKeyRef)!;
+    const path = pathOf(pod, secretKeyRef ? "secrets" : "configmaps", name);
+    const value = (await this.#plane.call<{ data: Record<string, string> }>("GET", path))!.data[key]!;
+    return secretKeyRef ? atob(value) : value;
+  }
+}
+
+/** Of the pod, or of another object in its namespace. */
+function pathOf({ metadata }: Pod, kind = "pods", name: string = metadata.name): string {
+  return `/api/v1/namespaces/${metadata.namespace}/${kind}/${name}`;
+}

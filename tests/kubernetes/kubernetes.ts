@@ -1,0 +1,79 @@
+/** A Kubernetes of the test's own, and the terminal of its administrator. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { NamespacedNetwork, withoutNamespaces } from "../harness/network.ts";
+import { RunningCommand, until } from "../harness/processes.ts";
+import { pathOf, without } from "../harness/programs.ts";
+import { line, withoutContainers } from "./container.ts";
+import { ControlPlane } from "./control-plane.ts";
+import { Kubelet } from "./kubelet.ts";
+import type { StatefulSet } from "./objects.ts";
+
+const LOG_CHARACTERS_SHOWN = 3000;
+
+/** For the option `skip`: false if there can be a Kubernetes here, else why not. */
+export function withoutKubernetes(): string | false {
+  return without("helm", "kubectl", "kube-apiserver", "kube-controller-manager") || withoutNamespaces() || withoutContainers();
+}
+
+export class Kubernetes {
+  /** Where commands are typed. It has the checkout's `packaging`. */
+  readonly directory: string = mkdtempSync(join(tmpdir(), "quorate-kubernetes-"));
+  plane!: ControlPlane;
+  kubelet!: Kubelet;
+  readonly #network: NamespacedNetwork = new NamespacedNetwork();
+
+  async start(): Promise<void> {
+    symlinkSync(join(import.meta.dirname, "../../packaging"), join(this.directory, "packaging"));
+    this.plane = new ControlPlane(this.#network.ownAddress, this.directory);
+    await this.plane.start();
+    this.kubelet = new Kubelet(this.plane, this.#network, this.directory);
+  }
+
+  /** Resolves with what the shell's command has printed; throws unless it ends with `code`. */
+  async type(command: string, code = 0): Promise<string> {
+    // The kubelet's stand-in has no port at which the API server could ask it to run a command.
+    const programs = `
+      helm() { command ${line(pathOf("helm"))} "$@"; }
+      kubectl() {
+        if [ "$1" = exec ]; then pod=$2; shift 3; ${line(this.kubelet.entrances)}/$pod "$@"
+        else command ${line(pathOf("kubectl"))} "$@"; fi
+      }`;
+    // Nothing of the user's own, which could lead to another cluster.
+    const env = { PATH: process.env.PATH, HOME: this.directory, KUBECONFIG: this.plane.kubeconfig };
+    const shell = new RunningCommand("sh", ["-ec", `${programs}\n${command}`], { cwd: this.directory, env });
+    assert.equal((await shell.end()).code, code, `${command}\n${shell.output}`);
+    return shell.output;
+  }
+
+  /** Waits until the StatefulSet has as many pods as it should, all of them ready and of its present template. */
+  async untilSettled(name: string): Promise<void> {
+    await until(`the pods of ${name} are ready`, async () => {
+      assert.deepEqual(this.kubelet.troubles, []);
+      const path = `/apis/apps/v1/namespaces/default/statefulsets/${name}`;
+      const { metadata, spec, status } = (await this.plane.call<StatefulSet>("GET", path))!;
+      const counts = [status.replicas, status.readyReplicas ?? 0, status.updatedReplicas ?? 0];
+      return status.observedGeneration === metadata.generation && counts.every((count) => count === spec.replicas);
+    });
+  }
+
+  /** Runs `scene`; if it fails, the error says where the logs of the latest pods end. */
+  async during(scene: () => Promise<void>): Promise<void> {
+    try {
+      await scene();
+    } catch (error) {
+      const latest = new Map(this.kubelet.pods.map((each) => [each.pod.metadata.name, each.container.process.log]));
+      const logs = [...latest].map(([name, log]) => `--- ${name} wrote:\n${log.slice(-LOG_CHARACTERS_SHOWN)}`);
+      throw new Error(`${(error as Error).stack}\n${logs.join("\n")}`, { cause: error });
+    }
+  }
+
+  async dispose(): Promise<void> {
+    await this.kubelet?.stop();
+    await this.plane?.stop();
+    this.#network.dispose();
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+}

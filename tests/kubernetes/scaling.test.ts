@@ -1,0 +1,170 @@
+/**
+ * The Helm chart in a Kubernetes of the test's own, by the commands of docs/service.md, one day after the other. A client writes through
+ * the Service all the while, and no acknowledged write is lost.
+ */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import { connect } from "@quorate/client";
+import { Writer } from "../days/machines.ts";
+import { until } from "../harness/processes.ts";
+import { Kubernetes, withoutKubernetes } from "./kubernetes.ts";
+
+const MANUAL = readFileSync(join(import.meta.dirname, "../../docs/service.md"), "utf8");
+const CHART = "packaging/helm/quorate";
+/** Only processes end here. */
+const QUICK = "--set env.ETCD_UNSAFE_NO_FSYNC=true";
+
+/** A command that the manual shows. */
+function shown(command: string): string {
+  assert.ok(MANUAL.includes(command), `docs/service.md does not show: ${command}`);
+  return command;
+}
+
+describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 480_000 }, () => {
+  let kubernetes: Kubernetes;
+  let writer: Writer;
+  before(async () => {
+    kubernetes = new Kubernetes();
+    await kubernetes.start();
+  });
+  after(async () => {
+    await writer?.stop();
+    await kubernetes.dispose();
+  });
+
+  const type = (command: string, code?: number): Promise<string> => kubernetes.type(command, code);
+  const scale = (count: number): Promise<string> => type(`kubectl scale statefulset quorate --replicas ${count}`);
+  const loss = (pod: string): string => `kubectl delete --wait=false pvc/data-${pod} pod/${pod}`;
+
+  /** The ids of the members by their names, once these are the first `count` pods and all vote. */
+  async function untilMembers(count: number): Promise<Map<string, string>> {
+    await kubernetes.untilSettled("quorate");
+    const wanted = Array.from({ length: count }, (_, ordinal) => `quorate-${ordinal}`);
+    return until(`the members are ${wanted}`, async () => {
+      const list = await type("kubectl exec quorate-0 -- quorate ctl member list").catch(() => "");
+      const rows = list.trim().split("\n").map((row) => row.split(", "));
+      const names = rows.map(([, , name, , , isLearner]) => (isLearner === "false" ? name : "a learner"));
+      return names.sort().join() === wanted.join() && new Map(rows.map(([id, , name]) => [name!, id!]));
+    });
+  }
+
+  /** Does `what`, and waits until each of these pods has a successor. */
+  async function replacing(names: readonly string[], what: () => Promise<unknown>): Promise<void> {
+    const old = names.map((name) => kubernetes.kubelet.pod(name));
+    await what();
+    await until(`${names} are there again`, () => names.every((name) => !old.includes(kubernetes.kubelet.pod(name))));
+  }
+
+  let members: Map<string, string>;
+  let hasFailed = false;
+
+  /** In the evening there are `count` members, of which only those in `anew` have not been there in the morning. */
+  function day(name: string, count: number, anew: readonly number[], scene: () => Promise<unknown>): void {
+    it(name, async (t) => {
+      if (hasFailed) return t.skip("an earlier day has failed");
+      hasFailed = true;
+      await kubernetes.during(async () => {
+        await scene();
+        const morning = members;
+        members = await untilMembers(count);
+        const fresh = [...members].filter(([name, id]) => morning?.get(name) !== id).map(([name]) => name);
+        assert.deepEqual(fresh.sort(), anew.map((ordinal) => `quorate-${ordinal}`));
+        await writer.verify(t);
+      });
+      hasFailed = false;
+    });
+  }
+
+  it("has objects that the API server takes, with all values set, and pods that are fit for restricted namespaces", async () => {
+    const values = {
+      replicas: 5,
+      clients: { names: ["store.example.com"] },
+      imagePullSecrets: [{ name: "registry" }],
+      storage: { className: "fast" },
+      affinity: { nodeAffinity: {} },
+      nodeSelector: { disk: "ssd" },
+      tolerations: [{ key: "store", operator: "Exists" }],
+      podAnnotations: { "prometheus.io/port": "2381" },
+      priorityClassName: "high",
+    };
+    await type("kubectl create namespace strict; kubectl label namespace strict pod-security.kubernetes.io/warn=restricted");
+    const apply = "kubectl apply -n strict --dry-run=server --validate=strict --warnings-as-errors -f";
+    await type(`echo '${JSON.stringify(values)}' | helm template all ${CHART} -n strict -f - | ${apply} -`);
+    await type(`helm template quorate ${CHART} -n strict | ${apply} -`);
+    await type(`${apply} packaging/kubernetes.yaml`);
+  });
+
+  day("forms a cluster of three, which a client with a certificate reaches by the Service's name", 3, [0, 1, 2], async () => {
+    await type(`${shown(`helm install quorate ${CHART} --set image=registry.example.com/quorate`)} ${QUICK}`);
+    await kubernetes.untilSettled("quorate");
+    assert.match(await type(shown("kubectl exec quorate-0 -- quorate cluster status")), /3 voting members/);
+    await type(shown("kubectl exec quorate-0 -- quorate cluster client app --out - > app.pem"));
+    await type(shown("kubectl create secret generic app-quorate --from-file app.pem"));
+    const port = await kubernetes.kubelet.services.proxy("quorate", "default", 2379);
+    const file = join(kubernetes.directory, "app.pem");
+    // The test does not live in the cluster, where the pods' names resolve.
+    writer = new Writer([`https://127.0.0.1:${port}`], { file, tls: { serverName: "quorate.default.svc" }, discover: false });
+  });
+
+  day("grows to five", 5, [3, 4], () => type(shown("kubectl scale statefulset quorate --replicas 5")));
+
+  day("keeps its secret, its size and its pods at helm upgrade", 5, [], async () => {
+    const state = "kubectl get secret/quorate-join statefulset/quorate -o jsonpath='{..data} {..metadata.generation}'";
+    const before = await type(state);
+    await type(shown(`helm upgrade quorate ${CHART} --reuse-values`));
+    assert.equal(await type(state), before);
+    const rendered = `helm template quorate ${CHART} --show-only templates/secret.yaml | kubectl apply -f -`;
+    assert.match(await type(rendered, 1), /field is immutable/);
+  });
+
+  day("shrinks to three", 3, [], () => scale(3));
+  day("shrinks to one", 1, [], () => scale(1));
+  day("grows again, on the volumes of members that have left", 3, [1, 2], () => scale(3));
+
+  day("takes a pod back that was killed, at another address", 3, [], () =>
+    replacing(["quorate-1"], async () => {
+      kubernetes.kubelet.pod("quorate-1").container.signal("SIGKILL");
+      await type("kubectl delete --wait=false pod/quorate-1");
+    }),
+  );
+
+  day("replaces a member whose volume is lost", 3, [2], () => replacing(["quorate-2"], () => type(shown(loss("quorate-2")))));
+  day("does so for the first pod too, which begins no second cluster", 3, [0], () =>
+    replacing(["quorate-0"], () => type(loss("quorate-0"))),
+  );
+
+  day("restarts one member after the other for new settings", 3, [], () =>
+    type(`helm upgrade quorate ${CHART} --reuse-values --set env.ETCD_AUTO_COMPACTION_RETENTION=1h`),
+  );
+
+  day("rests with no replicas, and wakes with the same members", 3, [], async () => {
+    await scale(0);
+    await kubernetes.untilSettled("quorate");
+    await scale(3);
+  });
+
+  // A rescue may lose what only the others had, so nothing is written meanwhile.
+  day("waits when most volumes are lost, and goes on after a rescue", 3, [0, 1, 2], () =>
+    writer.rest(async () => {
+      const keys = "kubectl exec quorate-2 -- quorate ctl get --prefix --keys-only load/";
+      const before = await type(keys);
+      const lost = ["quorate-0", "quorate-1"];
+      await replacing(lost, () => type(lost.map(loss).join("; ")));
+      const logOf = (name: string): string => kubernetes.kubelet.pod(name).container.process.log;
+      await until("the new pods wait", () => lost.every((name) => logOf(name).includes("waits to become a member")));
+      await type(shown("kubectl exec quorate-2 -- quorate cluster rescue --yes"));
+      assert.equal(await type(keys), before);
+    }),
+  );
+
+  it("runs a single member for clients without certificates, beside the other cluster", () =>
+    kubernetes.during(async () => {
+      await type(`helm install plain ${CHART} ${shown("--set clients.tls=false")} --set replicas=1 ${QUICK}`);
+      await kubernetes.untilSettled("plain-quorate");
+      const port = await kubernetes.kubelet.services.proxy("plain-quorate", "default", 2379);
+      await using store = connect(`http://127.0.0.1:${port}`, { discover: false, timeout: "1m" });
+      assert.equal(await store.count(""), 0);
+    }));
+});
