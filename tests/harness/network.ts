@@ -166,7 +166,9 @@ export class NamespacedNetwork implements Network {
     const number = NamespacedNetwork.#count++;
     // Interface names have room for 15 characters.
     this.#name = `qf${process.pid.toString(36)}x${number}`;
-    this.#subnet = `10.${200 + (process.pid % 50)}.${number % 250}`;
+    const taken = execFileSync("ip", ["-4", "addr"], { encoding: "utf8" });
+    const subnets = Array.from({ length: 250 }, (_, i) => `10.${200 + (process.pid % 50)}.${(number + i) % 250}`);
+    this.#subnet = subnets.find((subnet) => !taken.includes(` ${subnet}.`))!;
     process.once("exit", this.#atExit);
     // Otherwise a bridge takes the lowest hardware address of its cables, and a new host can cut the others off from the test.
     ip("link", "add", this.#name, "address", "02:00:00:00:00:fe", "type", "bridge");
