@@ -96,7 +96,10 @@ describe("the folder to unpack", { skip: !isPossible || without("tar"), timeout:
     });
 
     it("opens no port without certificates to other machines for a member that has --address", () => {
-      for (const own of [settings(["quorate", "serve", "--address=10.0.0.1"]), settings(["quorate", "serve"], { ETCD_ADDRESS: "10.0.0.1" })]) {
+      for (const own of [
+        settings(["quorate", "serve", "--address=10.0.0.1"]),
+        settings(["quorate", "serve"], { ETCD_ADDRESS: "10.0.0.1" }),
+      ]) {
         assert.doesNotMatch([...own.values()].join(), /http:\/\/0\.0\.0\.0/);
         assert.notEqual(own.get("advertise-client-urls"), "http://127.0.0.1:2379");
         assert.equal(own.get("data-dir"), join(volumes, "quorate/data"));

@@ -14,6 +14,7 @@ const ROOT = join(import.meta.dirname, "../..");
 const DOCKERFILE = readFileSync(join(ROOT, "packaging/Dockerfile"), "utf8");
 const IMAGE_COMMAND: readonly string[] = JSON.parse(/^CMD (.*)$/m.exec(DOCKERFILE)![1]!);
 const WORKING_DIRECTORY = [...DOCKERFILE.matchAll(/^WORKDIR (.*)$/gm)].at(-1)![1]!;
+const SIGTERM_BIT = 1n << 14n;
 const SPACES = ["--mount", "--uts", "--pid", "--fork"];
 const OF_THE_MACHINE = ["/usr", "/bin", "/lib", "/lib64", "/dev"].filter(existsSync);
 
@@ -36,6 +37,7 @@ export class Container {
   /** A script that runs its arguments with the container's network, files and variables, as `kubectl exec` does. */
   readonly entrance: string;
   readonly #command: readonly string[];
+  #wasKilled = false;
 
   /** `directory` must not exist yet. */
   constructor(directory: string, options: ContainerOptions) {
@@ -51,13 +53,19 @@ export class Container {
       mkdirSync(dirname(root + path), { recursive: true });
       writeFileSync(root + path, text, { mode: 0o755 });
     }
-    const folders = { ...Object.fromEntries(OF_THE_MACHINE.map((path) => [path, path])), "/opt/checkout": ROOT, ...options.mounts };
+    const folders = {
+      ...Object.fromEntries(OF_THE_MACHINE.map((path) => [path, path])),
+      "/opt/checkout": ROOT,
+      ...options.mounts,
+    };
     for (const path of [...Object.keys(folders), "/proc", "/opt/path"]) mkdirSync(root + path, { recursive: true });
     symlinkSync("/opt/quorate/container.sh", `${root}/opt/path/quorate`);
 
     const variables = Object.entries({ PATH: "/opt/path:/usr/bin:/bin", HOSTNAME: hostname, ...environment });
     const inside = [
-      ...Object.entries({ ...folders, "/opt/node": NODE }).map(([path, source]) => line("mount", "--bind", source, root + path)),
+      ...Object.entries({ ...folders, "/opt/node": NODE }).map(([path, source]) =>
+        line("mount", "--bind", source, root + path),
+      ),
       line("mount", "-t", "proc", "proc", `${root}/proc`),
       `${line("echo", hostname)} > /proc/sys/kernel/hostname`,
       `exec ${line("unshare", `--root=${root}`, `--wd=${WORKING_DIRECTORY}`, `--setuid=${user}`, `--setgid=${group}`)} ` +
@@ -71,17 +79,38 @@ export class Container {
   }
 
   start(): void {
+    this.#wasKilled = false;
     this.process.launch({ program: this.entrance, args: this.#command });
   }
 
-  /** Sends the signal to process 1. False: there is none. */
-  signal(signal: NodeJS.Signals): boolean {
+  /** Whether the program has ended by itself, as a member does that cannot go on. */
+  async hasFailed(): Promise<boolean> {
+    const { code } = await this.process.ended();
+    // Some versions of unshare end with 1 when their child is killed.
+    return !this.#wasKilled && (code === 1 || code === 2);
+  }
+
+  kill(): void {
+    this.#wasKilled = true;
+    this.#signal("SIGKILL");
+  }
+
+  /** Sends SIGTERM. False: it is too early for that, because process 1 does not get signals that it does not catch. */
+  terminate(): boolean {
+    return this.#signal("SIGTERM", (pid) => {
+      const [, caught] = /^SigCgt:\s*(\w+)/m.exec(readFileSync(`/proc/${pid}/status`, "latin1"))!;
+      return (BigInt(`0x${caught}`) & SIGTERM_BIT) !== 0n;
+    });
+  }
+
+  #signal(signal: NodeJS.Signals, isTime: (pid: number) => boolean = () => true): boolean {
     const { pid } = this.process;
     try {
       // The process that was started is unshare, which passes no signal on.
       const child = Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, "latin1"), 10);
-      return child > 0 && process.kill(child, signal);
+      return child > 0 && isTime(child) && process.kill(child, signal);
     } catch {
+      // It has ended.
       return false;
     }
   }

@@ -10,8 +10,8 @@ import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { freePort } from "@quorate/local-cluster/ports";
-import { pathOf } from "../harness/programs.ts";
 import { ServerProcess, until } from "../harness/processes.ts";
+import { pathOf } from "../harness/programs.ts";
 
 const CONTROLLERS = ["statefulset", "endpointslice", "serviceaccount", "pvc-protection"];
 
@@ -41,7 +41,10 @@ export class ControlPlane {
     this.#store = await ServerProcess.quorate({ flags: ["--unsafe-no-fsync"] });
     this.port = await freePort();
     const [key, tokens] = [join(this.#directory, "accounts.key"), join(this.#directory, "tokens.csv")];
-    writeFileSync(key, generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ type: "sec1", format: "pem" }));
+    writeFileSync(
+      key,
+      generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ type: "sec1", format: "pem" }),
+    );
     writeFileSync(tokens, `${this.#token},admin,admin,system:masters\n`);
     this.#writeKubeconfig();
     this.#apiServer.launch({
@@ -64,7 +67,12 @@ export class ControlPlane {
     await this.#until(this.#apiServer, "/api/v1/namespaces/default/services/kubernetes");
     this.#controllers.launch({
       program: pathOf("kube-controller-manager"),
-      args: [`--kubeconfig=${this.kubeconfig}`, `--controllers=${CONTROLLERS}`, "--leader-elect=false", "--secure-port=0"],
+      args: [
+        `--kubeconfig=${this.kubeconfig}`,
+        `--controllers=${CONTROLLERS}`,
+        "--leader-elect=false",
+        "--secure-port=0",
+      ],
     });
     await this.#until(this.#controllers, "/api/v1/namespaces/default/serviceaccounts/default");
   }
@@ -79,7 +87,9 @@ export class ControlPlane {
     };
     const options = { host: this.address, port: this.port, method, path, headers, agent: this.#agent };
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-      request({ ...options, ca: readFileSync(this.authority) }, resolve).once("error", reject).end(text);
+      request({ ...options, ca: readFileSync(this.authority) }, resolve)
+        .once("error", reject)
+        .end(text);
     });
     const object = await json(answer);
     if (answer.statusCode === 404) return null;

@@ -16,8 +16,6 @@ import { DOMAIN, Services } from "./services.ts";
 const NODE_NAME = "node";
 const LOOK_EVERY_MS = 250;
 const RESTART_AFTER_MS = 1000;
-/** A real kubelet waits up to five minutes before it starts such a container again, so nothing may rely on that. */
-const FAILURES: readonly (number | string)[] = [1, 2];
 
 export interface RunningPod {
   readonly pod: Pod;
@@ -66,7 +64,7 @@ export class Kubelet {
   }
 
   #killAll(): void {
-    for (const { container } of this.pods) container.signal("SIGKILL");
+    for (const { container } of this.pods) container.kill();
   }
 
   #begin(task: Promise<void>): void {
@@ -108,8 +106,12 @@ export class Kubelet {
       KUBERNETES_SERVICE_PORT: String(this.#plane.port),
     };
     const expanded = (text: string): string => text.replaceAll(/\$\((\w+)\)/g, (all, name) => environment[name] ?? all);
-    for (const each of env) environment[each.name] = each.valueFrom ? await this.#valueOf(pod, each) : expanded(each.value ?? "");
-    await this.#plane.call("POST", `${pathOf(pod)}/binding`, { metadata: { name: metadata.name }, target: { name: NODE_NAME } });
+    for (const each of env)
+      environment[each.name] = each.valueFrom ? await this.#valueOf(pod, each) : expanded(each.value ?? "");
+    await this.#plane.call("POST", `${pathOf(pod)}/binding`, {
+      metadata: { name: metadata.name },
+      target: { name: NODE_NAME },
+    });
 
     const host = await this.#network.addHost();
     const search = `${metadata.namespace}.svc.${DOMAIN} svc.${DOMAIN} ${DOMAIN}`;
@@ -143,19 +145,20 @@ export class Kubelet {
         container.start();
         await this.#probe(running, () => isWanted() && !container.process.hasEnded);
         if (!isWanted()) break;
-        const { code, reason } = await container.process.ended();
-        if (FAILURES.includes(code)) this.troubles.push(`${pod.metadata.name} has ${reason}: ${container.process.lastWords}`);
+        // A real kubelet waits up to five minutes before it starts such a container again, so nothing may rely on that.
+        if (await container.hasFailed())
+          this.troubles.push(`${pod.metadata.name} has failed: ${container.process.lastWords}`);
         await this.#report(running, false);
         await sleep(RESTART_AFTER_MS);
       }
       for (let isTold = false; !container.process.hasEnded && !this.#isStopped; await sleep(50)) {
-        isTold ||= container.signal("SIGTERM");
+        if (!isTold) isTold = container.terminate();
         if (performance.now() < running.deadlineMs!) continue;
         this.troubles.push(`${pod.metadata.name} has not ended within its grace period`);
         break;
       }
     } finally {
-      for (; !container.process.hasEnded; await sleep(20)) container.signal("SIGKILL");
+      for (; !container.process.hasEnded; await sleep(20)) container.kill();
     }
     // Nothing answers at the address of a pod that is gone, not even with a refusal.
     execFileSync(...host.command("ip", ["link", "set", "eth0", "down"]));
@@ -192,7 +195,10 @@ export class Kubelet {
   }
 
   async #volume(pod: Pod, claimName: string): Promise<string | null> {
-    const claim = await this.#plane.call<{ metadata: Metadata }>("GET", pathOf(pod, "persistentvolumeclaims", claimName));
+    const claim = await this.#plane.call<{ metadata: Metadata }>(
+      "GET",
+      pathOf(pod, "persistentvolumeclaims", claimName),
+    );
     if (claim === null || claim.metadata.deletionTimestamp !== undefined) return null;
     const folder = join(this.#directory, claim.metadata.uid);
     mkdirSync(folder, { recursive: true });
@@ -215,7 +221,8 @@ export class Kubelet {
 
   async #valueOf(pod: Pod, { valueFrom }: Variable): Promise<string> {
     const { fieldRef, secretKeyRef, configMapKeyRef } = valueFrom!;
-    if (fieldRef !== undefined) return pod.metadata[fieldRef.fieldPath.replace("metadata.", "") as "name" | "namespace"];
+    if (fieldRef !== undefined)
+      return pod.metadata[fieldRef.fieldPath.replace("metadata.", "") as "name" | "namespace"];
     const { name, key } = (secretKeyRef ?? configMapKeyRef)!;
     const path = pathOf(pod, secretKeyRef ? "secrets" : "configmaps", name);
     const value = (await this.#plane.call<{ data: Record<string, string> }>("GET", path))!.data[key]!;

@@ -15,7 +15,11 @@ const LOG_CHARACTERS_SHOWN = 3000;
 
 /** For the option `skip`: false if there can be a Kubernetes here, else why not. */
 export function withoutKubernetes(): string | false {
-  return without("helm", "kubectl", "kube-apiserver", "kube-controller-manager") || withoutNamespaces() || withoutContainers();
+  return (
+    without("helm", "kubectl", "kube-apiserver", "kube-controller-manager") ||
+    withoutNamespaces() ||
+    withoutContainers()
+  );
 }
 
 export class Kubernetes {

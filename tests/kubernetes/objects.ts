@@ -18,7 +18,10 @@ export interface Pod {
     readonly terminationGracePeriodSeconds: number;
     readonly securityContext: { readonly runAsUser: number; readonly runAsGroup: number; readonly fsGroup: number };
     readonly containers: readonly [ContainerSpec];
-    readonly volumes: readonly { readonly name: string; readonly persistentVolumeClaim?: { readonly claimName: string } }[];
+    readonly volumes: readonly {
+      readonly name: string;
+      readonly persistentVolumeClaim?: { readonly claimName: string };
+    }[];
   };
 }
 

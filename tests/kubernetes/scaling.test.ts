@@ -44,7 +44,10 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     const wanted = Array.from({ length: count }, (_, ordinal) => `quorate-${ordinal}`);
     return until(`the members are ${wanted}`, async () => {
       const list = await type("kubectl exec quorate-0 -- quorate ctl member list").catch(() => "");
-      const rows = list.trim().split("\n").map((row) => row.split(", "));
+      const rows = list
+        .trim()
+        .split("\n")
+        .map((row) => row.split(", "));
       const names = rows.map(([, , name, , , isLearner]) => (isLearner === "false" ? name : "a learner"));
       return names.sort().join() === wanted.join() && new Map(rows.map(([id, , name]) => [name!, id!]));
     });
@@ -70,7 +73,10 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
         const morning = members;
         members = await untilMembers(count);
         const fresh = [...members].filter(([name, id]) => morning?.get(name) !== id).map(([name]) => name);
-        assert.deepEqual(fresh.sort(), anew.map((ordinal) => `quorate-${ordinal}`));
+        assert.deepEqual(
+          fresh.sort(),
+          anew.map((ordinal) => `quorate-${ordinal}`),
+        );
         await writer.verify(t);
       });
       hasFailed = false;
@@ -89,24 +95,35 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
       podAnnotations: { "prometheus.io/port": "2381" },
       priorityClassName: "high",
     };
-    await type("kubectl create namespace strict; kubectl label namespace strict pod-security.kubernetes.io/warn=restricted");
+    await type(
+      "kubectl create namespace strict; kubectl label namespace strict pod-security.kubernetes.io/warn=restricted",
+    );
     const apply = "kubectl apply -n strict --dry-run=server --validate=strict --warnings-as-errors -f";
     await type(`echo '${JSON.stringify(values)}' | helm template all ${CHART} -n strict -f - | ${apply} -`);
     await type(`helm template quorate ${CHART} -n strict | ${apply} -`);
     await type(`${apply} packaging/kubernetes.yaml`);
   });
 
-  day("forms a cluster of three, which a client with a certificate reaches by the Service's name", 3, [0, 1, 2], async () => {
-    await type(`${shown(`helm install quorate ${CHART} --set image=registry.example.com/quorate`)} ${QUICK}`);
-    await kubernetes.untilSettled("quorate");
-    assert.match(await type(shown("kubectl exec quorate-0 -- quorate cluster status")), /3 voting members/);
-    await type(shown("kubectl exec quorate-0 -- quorate cluster client app --out - > app.pem"));
-    await type(shown("kubectl create secret generic app-quorate --from-file app.pem"));
-    const port = await kubernetes.kubelet.services.proxy("quorate", "default", 2379);
-    const file = join(kubernetes.directory, "app.pem");
-    // The test does not live in the cluster, where the pods' names resolve.
-    writer = new Writer([`https://127.0.0.1:${port}`], { file, tls: { serverName: "quorate.default.svc" }, discover: false });
-  });
+  day(
+    "forms a cluster of three, which a client with a certificate reaches by the Service's name",
+    3,
+    [0, 1, 2],
+    async () => {
+      await type(`${shown(`helm install quorate ${CHART} --set image=registry.example.com/quorate`)} ${QUICK}`);
+      await kubernetes.untilSettled("quorate");
+      assert.match(await type(shown("kubectl exec quorate-0 -- quorate cluster status")), /3 voting members/);
+      await type(shown("kubectl exec quorate-0 -- quorate cluster client app --out - > app.pem"));
+      await type(shown("kubectl create secret generic app-quorate --from-file app.pem"));
+      const port = await kubernetes.kubelet.services.proxy("quorate", "default", 2379);
+      const file = join(kubernetes.directory, "app.pem");
+      // The test does not live in the cluster, where the pods' names resolve.
+      writer = new Writer([`https://127.0.0.1:${port}`], {
+        file,
+        tls: { serverName: "quorate.default.svc" },
+        discover: false,
+      });
+    },
+  );
 
   day("grows to five", 5, [3, 4], () => type(shown("kubectl scale statefulset quorate --replicas 5")));
 
@@ -125,12 +142,14 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
 
   day("takes a pod back that was killed, at another address", 3, [], () =>
     replacing(["quorate-1"], async () => {
-      kubernetes.kubelet.pod("quorate-1").container.signal("SIGKILL");
+      kubernetes.kubelet.pod("quorate-1").container.kill();
       await type("kubectl delete --wait=false pod/quorate-1");
     }),
   );
 
-  day("replaces a member whose volume is lost", 3, [2], () => replacing(["quorate-2"], () => type(shown(loss("quorate-2")))));
+  day("replaces a member whose volume is lost", 3, [2], () =>
+    replacing(["quorate-2"], () => type(shown(loss("quorate-2")))),
+  );
   day("does so for the first pod too, which begins no second cluster", 3, [0], () =>
     replacing(["quorate-0"], () => type(loss("quorate-0"))),
   );
@@ -153,7 +172,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
       const lost = ["quorate-0", "quorate-1"];
       await replacing(lost, () => type(lost.map(loss).join("; ")));
       const logOf = (name: string): string => kubernetes.kubelet.pod(name).container.process.log;
-      await until("the new pods wait", () => lost.every((name) => logOf(name).includes("waits to become a member")));
+      await until("the new pods wait", () => lost.every((name) => /waits to become a member|has to wait/.test(logOf(name))));
       await type(shown("kubectl exec quorate-2 -- quorate cluster rescue --yes"));
       assert.equal(await type(keys), before);
     }),

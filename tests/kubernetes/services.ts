@@ -27,7 +27,9 @@ export class Services {
 
   async refresh(): Promise<void> {
     const addresses = new Map<string, string[]>();
-    for (const { metadata, endpoints } of await this.#plane.list<EndpointSlice>("/apis/discovery.k8s.io/v1/endpointslices")) {
+    for (const { metadata, endpoints } of await this.#plane.list<EndpointSlice>(
+      "/apis/discovery.k8s.io/v1/endpointslices",
+    )) {
       const service = `${metadata.labels!["kubernetes.io/service-name"]}.${metadata.namespace}.svc.${DOMAIN}`;
       for (const { addresses: own, hostname, conditions } of endpoints ?? []) {
         if (!conditions.ready) continue;
@@ -47,8 +49,14 @@ export class Services {
       const pod = connect({ host, port, noDelay: true });
       this.#connections.add(pod);
       pod.on("close", () => this.#connections.delete(pod));
-      for (const [from, to] of [[client, pod], [pod, client]] as const) {
-        from.on("error", () => {}).on("close", () => to.destroy()).pipe(to);
+      for (const [from, to] of [
+        [client, pod],
+        [pod, client],
+      ] as const) {
+        from
+          .on("error", () => {})
+          .on("close", () => to.destroy())
+          .pipe(to);
       }
     });
     this.#proxies.push(proxy);
