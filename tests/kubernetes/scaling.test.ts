@@ -172,7 +172,9 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
       const lost = ["quorate-0", "quorate-1"];
       await replacing(lost, () => type(lost.map(loss).join("; ")));
       const logOf = (name: string): string => kubernetes.kubelet.pod(name).container.process.log;
-      await until("the new pods wait", () => lost.every((name) => /waits to become a member|has to wait/.test(logOf(name))));
+      await until("the new pods wait", () =>
+        lost.every((name) => /waits to become a member|has to wait/.test(logOf(name))),
+      );
       await type(shown("kubectl exec quorate-2 -- quorate cluster rescue --yes"));
       assert.equal(await type(keys), before);
     }),
