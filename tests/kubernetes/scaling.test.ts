@@ -170,11 +170,15 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
       const keys = "kubectl exec quorate-2 -- quorate ctl get --prefix --keys-only load/";
       const before = await type(keys);
       const lost = ["quorate-0", "quorate-1"];
-      await replacing(lost, () => type(lost.map(loss).join("; ")));
+      // All pods are down, so that none of the new ones meets a member that has not yet noticed the loss.
+      await replacing(lost, async () => {
+        await scale(0);
+        await kubernetes.untilSettled("quorate");
+        await type(`kubectl delete pvc ${lost.map((name) => `data-${name}`).join(" ")}`);
+        await scale(3);
+      });
       const logOf = (name: string): string => kubernetes.kubelet.pod(name).container.process.log;
-      await until("the new pods wait", () =>
-        lost.every((name) => /waits to become a member|has to wait/.test(logOf(name))),
-      );
+      await until("the new pods wait", () => lost.every((name) => logOf(name).includes("waits to become a member")));
       await type(shown("kubectl exec quorate-2 -- quorate cluster rescue --yes"));
       assert.equal(await type(keys), before);
     }),
