@@ -10,8 +10,9 @@ import type { IncomingHttpHeaders } from "node:http";
 import { connect } from "node:net";
 import type { SelfReport } from "@quorate/health";
 import type { Survivor } from "@quorate/member";
-import { type Member, type Membership, parseUrls, type ServiceUrl } from "@quorate/membership";
+import { isTls, type Member, type Membership, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/world";
+import { WAITING_NAME } from "../config/own-address.ts";
 import { headerOf, idOf } from "../peers/compatibility.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { sleep } from "./discovery-world.ts";
@@ -92,10 +93,23 @@ export async function lookFor(
     if (ownUrls.includes(url) || !(await isListening(url, timers))) continue;
     const answer = await client.members([url], ANSWER_MS);
     if (answer.kind === "answered" ? answer.clusterId !== clusterId : answer.isStranger) continue;
+    if (answer.kind === "unreachable" && (await isWaitingRoom(url, timers))) continue;
     const outcome = await client.report({ id: member.id, peerUrls: [url] }, clusterId, ANSWER_MS);
     return { member, url, report: outcome.kind === "reported" ? outcome.report : null };
   }
   return null;
+}
+
+/** A machine that has lost its data and waits to be let in (gathering/waiting-room.ts) answers by the name on its certificate. */
+async function isWaitingRoom(text: string, timers: Timers): Promise<boolean> {
+  const [url] = parseUrls(text) as [ServiceUrl];
+  if (!isTls(url) || url.path !== "") return false;
+  const { glanceAt } = await import("@quorate/certificates/machine");
+  const socket = connect({ host: url.host || "localhost", port: url.port });
+  const timer = timers.after(ANSWER_MS, () => socket.destroy(new Error("no answer in time")));
+  const [own] = await glanceAt(socket, url.host).catch(() => []);
+  timer.cancel();
+  return own?.subject.endsWith(`CN=${WAITING_NAME}`) === true;
 }
 
 function isListening(text: string, timers: Timers): Promise<boolean> {

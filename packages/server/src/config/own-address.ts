@@ -37,6 +37,8 @@ export interface AuthorityConfig {
 
 /** The common name in members' certificates, which the peer port asks for. */
 export const MEMBER_NAME = "quorate-member";
+/** The same of a machine that waits to become a member. */
+export const WAITING_NAME = "no member yet";
 const CLIENT_PORT = 2379;
 
 /** `ownAddress` finds this machine's address on the way to another one. Throws {@link ConfigError}. */

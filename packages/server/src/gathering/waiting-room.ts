@@ -10,6 +10,7 @@ import { isTls, type ServiceUrl } from "@quorate/membership";
 import type { Clock } from "@quorate/world";
 import type { Addresses } from "../config/addresses.ts";
 
+import { WAITING_NAME } from "../config/own-address.ts";
 import { ListenError } from "../http/listener.ts";
 import { answerProbe } from "../http/probes.ts";
 import { issue, KeyUsage, NEVER_MS, Purpose } from "../tls/issue.ts";
@@ -75,7 +76,7 @@ export class WaitingRoom {
 /** TLS needs one, though nobody is asked to trust it. */
 export function passingCertificate(): { readonly cert: string; readonly key: string } {
   const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  const name = { organization: "quorate", commonName: "no member yet" };
+  const name = { organization: "quorate", commonName: WAITING_NAME };
   const contents = {
     subject: name,
     publicKey,
