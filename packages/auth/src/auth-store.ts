@@ -126,8 +126,6 @@ export class AuthStore {
     this.#tables.put("auth", revisionKey, encodeRevision(FIRST_REVISION));
   }
 
-  // --- checks of requests
-
   /** Hot: used for every request. */
   get isEnabled(): boolean {
     return this.#isEnabled;
@@ -202,8 +200,6 @@ export class AuthStore {
     return holds ? null : refused;
   }
 
-  // --- users, roles and passwords
-
   /** A user's name in UTF-8. Must not be changed, as the store uses it too. */
   nameBytes(user: string): Uint8Array {
     return this.#users.get(user)?.nameBytes ?? Buffer.from(user);
@@ -268,7 +264,7 @@ export class AuthStore {
     return steps;
   }
 
-  // --- changes, applied from the log. Each returns null, or why it has changed nothing.
+  // The methods from here on are applied from the log. Each returns null, or why it has changed nothing.
 
   enable(): ErrorKind | null {
     if (this.#isEnabled) return null;
@@ -402,8 +398,6 @@ export class AuthStore {
     this.#changed();
     return null;
   }
-
-  // ---
 
   #changed(): void {
     this.#revision++;

@@ -40,7 +40,7 @@ import {
 import { Promotion } from "./promotion.ts";
 
 /** etcd's limit: a larger TTL in nanoseconds would not fit its int64. */
-const TTL_MAX_SECONDS = 9_000_000_000;
+const TTL_SECONDS_MAX = 9_000_000_000;
 
 /** The most leases that {@link Lessor.expired} returns. It is called twice a second, which gives 1000 revokes a second. */
 const LEASE_COUNT_PER_EXPIRY = 500;
@@ -116,7 +116,7 @@ export class Lessor {
   #promotion: Promotion | null = null;
 
   constructor(options: LessorOptions) {
-    assert(options.minTtlSeconds >= 1 && options.minTtlSeconds <= TTL_MAX_SECONDS, "the least TTL is a legal TTL");
+    assert(options.minTtlSeconds >= 1 && options.minTtlSeconds <= TTL_SECONDS_MAX, "the least TTL is a legal TTL");
     assert((options.checkpointIntervalMs ?? 1) > 0, "checkpoints are some time apart");
     assert((options.expiryRetryMs ?? 1) > 0, "retries of an expiry are some time apart");
     this.#clock = options.clock;
@@ -143,7 +143,7 @@ export class Lessor {
   /** Returns the effective TTL. Throws LeaseNotFoundError (id 0), LeaseTtlTooLargeError, LeaseExistsError, in that order. */
   grant(id: bigint, ttlSeconds: number): number {
     if (id === 0n) throw new LeaseNotFoundError("grant", id);
-    if (ttlSeconds > TTL_MAX_SECONDS) throw new LeaseTtlTooLargeError(id, ttlSeconds, TTL_MAX_SECONDS);
+    if (ttlSeconds > TTL_SECONDS_MAX) throw new LeaseTtlTooLargeError(id, ttlSeconds, TTL_SECONDS_MAX);
     if (this.#leases.has(id)) throw new LeaseExistsError(id);
     const lease = new Lease(id, Math.max(ttlSeconds, this.#minTtlSeconds), 0);
     this.#leases.set(id, lease);

@@ -54,7 +54,7 @@ export interface Member extends AsyncDisposable {
    * there is nothing left to do. Rejects if the member could not stop in order.
    */
   close(): Promise<void>;
-  /** The same as {@link close}, for `await using`. */
+  /** Calls {@link close}, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 

@@ -110,7 +110,7 @@ export class TestCluster implements AsyncDisposable {
     return this.#keeper.close();
   }
 
-  /** The same as {@link close}, for `await using`. */
+  /** Calls {@link close}, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -41,7 +41,7 @@ export class FlagValues {
     this.#given = given;
   }
 
-  /** The same, but what was not given comes from `others`, if it is given there. */
+  /** A copy of these values, in which what was not given comes from `others`, if it is given there. */
   withDefaults(others: FlagValues): FlagValues {
     return new FlagValues(this.#flags, new Map([...others.#given, ...this.#given]));
   }

@@ -180,7 +180,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
   }
 }
 
-/** The same method for writes that do no harm if they are carried out twice: the cluster repeats them as it does reads. */
+/** Marks a method for writes that do no harm if they are carried out twice: the cluster repeats them as it does reads. */
 export function repeatable<Request extends object, Response extends object>(
   method: Method<Request, Response>,
 ): Method<Request, Response> {

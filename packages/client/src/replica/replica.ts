@@ -361,7 +361,7 @@ export async function openReplica<Value>(
   }
 }
 
-/** The same event with its value in memory of its own: small values share pieces of 8 KiB, which one that is kept would keep whole. */
+/** Copies the event, with its value in memory of its own: small values share pieces of 8 KiB, which one that is kept would keep whole. */
 function withOwnValue(event: EventMessage): EventMessage {
   const kv = event.kv!;
   const value = Buffer.allocUnsafeSlow(kv.value.length);

@@ -133,7 +133,7 @@ export function byteRangeOf(header: string | undefined, sizeBytes: number): Byte
 }
 
 /** Parsing this much takes about a millisecond. */
-const PARSED_MAX_BYTES = 256 * 1024;
+const PARSED_BYTES_MAX = 256 * 1024;
 const SEARCHED_BYTES = 4096;
 /** One character per byte. */
 const BEGINNINGS: readonly (readonly [string, string])[] = [
@@ -177,7 +177,7 @@ function isControl(byte: number): boolean {
 }
 
 function isJson(bytes: Buffer, beginning: string): boolean {
-  if (!/^\s*[[{]/.test(beginning) || bytes.length > PARSED_MAX_BYTES) return false;
+  if (!/^\s*[[{]/.test(beginning) || bytes.length > PARSED_BYTES_MAX) return false;
   try {
     JSON.parse(bytes.toString());
     return true;

@@ -88,8 +88,6 @@ class EventFeed implements ExchangeOwner, ChangesReader {
     this.watch(newest);
   }
 
-  // --- ExchangeOwner
-
   cancelled(): void {
     this.#heartbeat?.cancel();
     this.#changes?.abandon();
@@ -104,8 +102,6 @@ class EventFeed implements ExchangeOwner, ChangesReader {
   drained(): void {
     this.#changes?.goOn();
   }
-
-  // --- ChangesReader
 
   begun(): void {
     if (this.#heartbeat !== null) return;

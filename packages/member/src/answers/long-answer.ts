@@ -16,7 +16,7 @@ import type { BodySource, ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
 import { answerWriter, failThrown, failTooLarge, failWith, respondWith } from "./answer.ts";
 import { type LongRead, SLICE_KEYS } from "./long-reads.ts";
-import { PartedWriter, respondParted, TURN_RECORDS, WHOLE_MAX_BYTES } from "./parted-answer.ts";
+import { PartedWriter, respondParted, TURN_RECORDS, WHOLE_BYTES_MAX } from "./parted-answer.ts";
 
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "longReads" | "options" | "state">;
@@ -68,7 +68,7 @@ function respondMeasured(member: ServedMember, call: ServerCall, { lists, revisi
   }
   if (sizeBytes > MESSAGE_SIZE_MAX) {
     failTooLarge(call, sizeBytes);
-  } else if (sizeBytes > WHOLE_MAX_BYTES || count > TURN_RECORDS) {
+  } else if (sizeBytes > WHOLE_BYTES_MAX || count > TURN_RECORDS) {
     const writer = new PartedWriter();
     write(writer);
     respondParted(member, call, writer, revision);

@@ -14,7 +14,7 @@ import { failTooLarge, respondWith } from "./answer.ts";
 import type { LongRead } from "./long-reads.ts";
 
 /** Tag and length in front of a record take at most this. */
-const RECORD_HEAD_MAX_BYTES = 6;
+const RECORD_HEAD_BYTES_MAX = 6;
 /** Shorter lists are written at once, also by a {@link PartedWriter}. */
 const LISTED_MIN_BYTES = 256;
 
@@ -40,7 +40,7 @@ export function writeSomeRecords(writer: Writer, tag: number, records: RecordLis
 
 function writeRecord(writer: Writer, tag: number, records: RecordList, i: number): void {
   const sizeBytes = records.sizeBytes(i);
-  writer.ensure(RECORD_HEAD_MAX_BYTES + sizeBytes);
+  writer.ensure(RECORD_HEAD_BYTES_MAX + sizeBytes);
   writer.buffer[writer.position] = tag;
   const at = writeVarint(writer.buffer, writer.position + 1, sizeBytes);
   writer.position = records.copy(i, writer.buffer, at);
@@ -86,7 +86,7 @@ export class PartedWriter extends Writer {
 type ServedMember = Pick<MemberView, "longReads" | "options" | "state">;
 
 /** Larger answers are sent in pieces. */
-export const WHOLE_MAX_BYTES: number = 256 * 1024;
+export const WHOLE_BYTES_MAX: number = 256 * 1024;
 /** Records copied for one answer in one turn. Each may have to be fetched from the disk's cache, which takes up to 20 µs. */
 export const TURN_RECORDS = 1000;
 /** Copying and sending this much takes as long as finding a record. */

@@ -169,7 +169,7 @@ export class ChangeEvent {
     return this.#withPrevious;
   }
 
-  /** The same as `EventBatch.compose` of this event alone. Hot. */
+  /** Returns what `EventBatch.compose` would for this event alone. Hot. */
   compose(revision: number, variant: number, source: WatchSource): SharedEvents {
     if (this.revision < revision || !isWanted(this.isDelete, variant)) return NO_EVENTS;
     return this.alone(wantsPrevious(variant), source);

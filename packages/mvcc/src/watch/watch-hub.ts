@@ -87,8 +87,6 @@ export class WatchHub {
     this.#work.renew(this.#turnWork);
   }
 
-  // ---- counts, for metrics
-
   /** Watchers that are not cancelled, compacted ones included. */
   get watcherCount(): number {
     return this.#roster.watcherCount;
@@ -132,8 +130,6 @@ export class WatchHub {
   get needsStep(): boolean {
     return this.#live.isBehind || this.#roster.ready.length > 0 || this.#leaving.length > 0;
   }
-
-  // ---- streams and watchers
 
   openStream(sink: WatchSink): WatchStream {
     this.#enter();
@@ -219,8 +215,6 @@ export class WatchHub {
     this.#leave();
     return isUpToDate ? this.#live.settled : 0;
   }
-
-  // ---- what happens
 
   /** Delivers a committed revision: each synced watcher that it concerns gets all its events of it in one delivery. */
   committed(revision: number, changes: CommittedChanges): void {

@@ -26,8 +26,6 @@ export const ENDS: number = EndHeaders | EndStream;
 /** Streams that the server allows at once. */
 export const STREAMS_MAX = 20;
 
-// ---------------------------------------------------------------- what a client sends
-
 export function getFields(word = "hello"): [string, string][] {
   return [
     [":method", "GET"],
@@ -70,8 +68,6 @@ export function windowUpdate(streamId: number, bytes: number): Buffer {
   return frame(FrameType.WindowUpdate, 0, streamId, uint32(bytes));
 }
 export const ping: Buffer = frame(FrameType.Ping, 0, 0, Buffer.from("are you?"));
-
-// ---------------------------------------------------------------- what the server says
 
 /** The transcript of a connection that ends for this reason. */
 export function goaway(code: keyof typeof ErrorCode): string {

@@ -72,9 +72,9 @@ export interface Http1Context {
 /** A client that has got its last answer has this long to close its side. */
 const LINGER_MS = 5000;
 /** While so many bytes are held, the socket is paused. */
-const HELD_MAX_BYTES = 64 * 1024;
+const HELD_BYTES_MAX = 64 * 1024;
 /** The rest of a body that nobody wants is read up to this size, so that the connection can be used again. */
-const DROPPED_MAX_BYTES = 256 * 1024;
+const DROPPED_BYTES_MAX = 256 * 1024;
 
 const HEAD_END = Buffer.from("\r\n\r\n");
 const HEAD_TOO_LARGE: Refusal = { status: 431, reason: "the request's head is too large" };
@@ -178,7 +178,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
       this.#at = 0;
     }
     if (this.#isWaiting) {
-      if (this.#unread.length >= HELD_MAX_BYTES) this.#pause();
+      if (this.#unread.length >= HELD_BYTES_MAX) this.#pause();
       return;
     }
     const nowMs = this.#context.clock.monotonicMs();
@@ -242,7 +242,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
     const heldBytes = this.#unread === null ? 0 : this.#unread.length - this.#at;
     // A head that has not all arrived waits for the client, whatever its size.
     const waitsForUs = this.#exchange !== null || this.#isHeld || this.#isWaiting;
-    if (waitsForUs && heldBytes >= HELD_MAX_BYTES) this.#pause();
+    if (waitsForUs && heldBytes >= HELD_BYTES_MAX) this.#pause();
     else if (this.#isPaused) {
       this.#isPaused = false;
       this.socket.resume();
@@ -336,7 +336,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
       if (end > start) reader!.received(unread.subarray(start, end));
     } else {
       this.#droppedBytes += readTo - from;
-      if (this.#droppedBytes > DROPPED_MAX_BYTES) this.#isLast = true;
+      if (this.#droppedBytes > DROPPED_BYTES_MAX) this.#isLast = true;
     }
     return true;
   }
@@ -384,7 +384,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
   }
 
   connectionLines(mustClose: boolean): string {
-    if (mustClose || this.#awaitsContinue || this.#bodyBytes > DROPPED_MAX_BYTES) this.#isLast = true;
+    if (mustClose || this.#awaitsContinue || this.#bodyBytes > DROPPED_BYTES_MAX) this.#isLast = true;
     return `date: ${this.#context.date.now()}\r\n${this.#isLast ? CLOSE : KEEP_ALIVE}`;
   }
 

@@ -76,7 +76,7 @@ export class SendScheduler {
     return this.#unsent.mayHold(bytes);
   }
 
-  /** The same, but if there is none, closes connections that hold more. For answers that would otherwise be refused. */
+  /** Whether there is room for `bytes`; if not, connections that hold more are closed to make some. For answers that would otherwise be refused. */
   findsRoom(bytes: number): boolean {
     return this.#unsent.findsRoom(bytes);
   }

@@ -57,7 +57,7 @@ const CALLS_PER_JOB_MAX = 16_384;
 const REMEMBERED_MAX = 1024;
 const IDLE_MS = 30_000;
 /** The longest that one hash may take. Cost 20 takes one minute; higher costs would keep all others waiting for hours. */
-const RUN_MAX_MS = 120_000;
+const RUN_MS_MAX = 120_000;
 
 /** The parts of a hash that no password gives. */
 const FITS_NOTHING = { salt: ".".repeat(22), digest: ".".repeat(31) } as const;
@@ -221,7 +221,7 @@ export class Passwords implements PasswordHasher {
       answered: (answer) => this.#answered(answer),
       lost: (error) => this.#lost(error),
     });
-    this.#setTimer(RUN_MAX_MS, () => this.#lost(new Error(`bcrypt took longer than ${RUN_MAX_MS} ms`)));
+    this.#setTimer(RUN_MS_MAX, () => this.#lost(new Error(`bcrypt took longer than ${RUN_MS_MAX} ms`)));
     this.#thread.ask(job.request);
   }
 

@@ -21,7 +21,7 @@ import {
 } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import { Wal } from "@quorate/wal";
-import type { Clock, Disk, Intervals, Log, Timers } from "@quorate/world";
+import { type Clock, type Disk, type Intervals, type Log, type Timers, throwIfBroken } from "@quorate/world";
 import { BY_INVITATION } from "../bootstrap/advice.ts";
 import { sleep } from "../bootstrap/discovery-world.ts";
 import type { Config } from "../config/config.ts";
@@ -58,7 +58,7 @@ export class AuthorityDuties {
   #isServing = false;
   /** Null, and not loaded, without --join-secret. */
   #greetings: Greetings | null = null;
-  /** The same without --follow-stateful-set, and until the member starts. */
+  /** Null, and not loaded, without --follow-stateful-set, and until the member starts. */
   #makeShrinking: ((member: Member, client: PeerClient) => Shrinking) | null = null;
   #shrinking: Shrinking | null = null;
 
@@ -233,6 +233,7 @@ export class AuthorityDuties {
       this.#hasWarned = false;
       return isRenewed;
     } catch (error) {
+      throwIfBroken(error);
       if (!this.#hasWarned) log.warn("cannot renew this member's certificate; trying on", { error });
       this.#hasWarned = true;
       return false;
@@ -265,6 +266,7 @@ export class AuthorityDuties {
         await sleep(timers, AGAIN_MS);
       }
     } catch (error) {
+      throwIfBroken(error);
       if (!member.isStopping) log.warn("this member stays without a vote", { error });
     }
   }

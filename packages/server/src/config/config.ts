@@ -108,7 +108,7 @@ export function memberOptionsOf(
 }
 
 /** A longer election timeout is taken for a typing error, as in etcd. */
-const ELECTION_MAX_MS = 50_000;
+const ELECTION_MS_MAX = 50_000;
 /** As often as in etcd. */
 const LEASE_CHECKPOINT_MS = 5 * 60 * 1000;
 /** etcd's default. */
@@ -269,9 +269,9 @@ function checkTiming(heartbeatMs: number, electionMs: number): void {
       `--election-timeout[${electionMs}ms] should be at least as 5 times as --heartbeat-interval[${heartbeatMs}ms]`,
     );
   }
-  if (electionMs > ELECTION_MAX_MS) {
+  if (electionMs > ELECTION_MS_MAX) {
     throw new ConfigError(
-      `--election-timeout[${electionMs}ms] is too long, and should be set less than ${ELECTION_MAX_MS}ms`,
+      `--election-timeout[${electionMs}ms] is too long, and should be set less than ${ELECTION_MS_MAX}ms`,
     );
   }
 }

@@ -37,7 +37,7 @@ export interface AuthorityConfig {
 
 /** The common name in members' certificates, which the peer port asks for. */
 export const MEMBER_NAME = "quorate-member";
-/** The same of a machine that waits to become a member. */
+/** The common name in the certificate of a machine that waits to become a member. */
 export const WAITING_NAME = "no member yet";
 const CLIENT_PORT = 2379;
 

@@ -9,7 +9,7 @@ import { SECURITY_LEVEL } from "@quorate/certificates/machine";
 import type { KeyPairFiles } from "../config/tls.ts";
 
 /** A revocation list of a million certificates has 40 MB. A larger file is refused. */
-const FILE_MAX_BYTES: number = 64 * 1024 * 1024;
+const FILE_BYTES_MAX: number = 64 * 1024 * 1024;
 const RSA_MIN_BITS = 1024;
 const SAFE_RSA_BITS = 2048;
 
@@ -102,7 +102,7 @@ export function causeOf(error: unknown): string {
 function readTlsFile(file: string): Buffer {
   try {
     const { size } = statSync(file);
-    if (size > FILE_MAX_BYTES) throw new Error(`${size} bytes are more than ${FILE_MAX_BYTES}`);
+    if (size > FILE_BYTES_MAX) throw new Error(`${size} bytes are more than ${FILE_BYTES_MAX}`);
     return readFileSync(file);
   } catch (error) {
     throw unusable(`cannot read TLS file ${file}`, error);

@@ -59,6 +59,7 @@ export function warmUp(options: WarmUpOptions): Promise<void> {
   const { clock, timers, waitMs, isIdle, calls = CALLS, log } = options;
   const waitUntilMs = clock.monotonicMs() + waitMs;
   return new Promise((resolve) => {
+    // Also for a broken invariant: it is one of members in memory, which share no state with the real one and are dropped.
     const failed = (error: unknown): void => {
       log.warn("the warm-up failed; the first requests will take longer", { error });
       resolve();

@@ -26,7 +26,7 @@ import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../../../membe
 import type { MachineSettings } from "../../../member/src/testing/simulated-machine.ts";
 import { Users } from "../../../member/src/testing/users.ts";
 
-const REQUEST_MAX_BYTES = 1000;
+const REQUEST_BYTES_MAX = 1000;
 
 /** What a client asks of one member of a cluster. */
 class Client {
@@ -42,8 +42,8 @@ class Client {
       methods: machine.methods,
       services: new LocalMethods([...machine.methods, ...gatewayMethods(machine.member)], world),
       observer: null,
-      maxMessageBytes: 2 * REQUEST_MAX_BYTES,
-      maxRequestBytes: REQUEST_MAX_BYTES,
+      maxMessageBytes: 2 * REQUEST_BYTES_MAX,
+      maxRequestBytes: REQUEST_BYTES_MAX,
       clock: world,
       timers: world,
       random: { below: () => 7 },

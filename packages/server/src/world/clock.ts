@@ -2,7 +2,7 @@
 import type { Clock, Timer, Timers } from "@quorate/world";
 
 /** setTimeout takes at most this many milliseconds, 24.8 days, and fires at once when given more. */
-const DELAY_MAX_MS = 2_147_483_647;
+const DELAY_MS_MAX = 2_147_483_647;
 
 export class MachineClock implements Clock {
   monotonicMs(): number {
@@ -35,12 +35,12 @@ class MachineTimer implements Timer {
   #timeout: NodeJS.Timeout;
 
   constructor(delayMs: number, fire: () => void) {
-    this.#timeout = delayMs > DELAY_MAX_MS ? this.#startPart(delayMs, fire) : setTimeout(fire, delayMs);
+    this.#timeout = delayMs > DELAY_MS_MAX ? this.#startPart(delayMs, fire) : setTimeout(fire, delayMs);
   }
 
   /** A longer delay than setTimeout takes passes in parts. */
   #startPart(delayMs: number, fire: () => void): NodeJS.Timeout {
-    const partMs = Math.min(delayMs, DELAY_MAX_MS);
+    const partMs = Math.min(delayMs, DELAY_MS_MAX);
     return setTimeout(() => {
       if (delayMs === partMs) fire();
       else this.#timeout = this.#startPart(delayMs - partMs, fire);

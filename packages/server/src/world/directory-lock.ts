@@ -76,7 +76,7 @@ const GENERATION_NAME = /^lock\.[0-9]{1,16}$/;
 /** Sockets of an earlier release that is just starting. */
 const OWN_NAME = /^lock\.own\./;
 /** The longest path of a socket that every system takes. */
-const SOCKET_PATH_MAX_BYTES = 103;
+const SOCKET_PATH_BYTES_MAX = 103;
 const ANSWER_MS = 1000;
 const { O_WRONLY, O_CREAT, O_TRUNC, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
 /** If other users may write to the directory, they could have left a link or a pipe under our file's name. */
@@ -206,6 +206,6 @@ function shortPath(directory: string, name: string): string {
   const absolute = path.resolve(directory, name);
   const relative = path.relative(process.cwd(), absolute);
   const shorter = relative.length < absolute.length ? relative : absolute;
-  if (Buffer.byteLength(shorter) <= SOCKET_PATH_MAX_BYTES) return shorter;
-  throw new Error(`the path of ${name} is longer than ${SOCKET_PATH_MAX_BYTES} bytes`);
+  if (Buffer.byteLength(shorter) <= SOCKET_PATH_BYTES_MAX) return shorter;
+  throw new Error(`the path of ${name} is longer than ${SOCKET_PATH_BYTES_MAX} bytes`);
 }

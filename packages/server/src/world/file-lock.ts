@@ -14,7 +14,7 @@ import { pathToFileURL } from "node:url";
 import { isMainThread } from "node:worker_threads";
 
 /** SQLite's longest path. Without SQLite it is the limit, too, so that a directory does not depend on the version of Node. */
-const PATH_MAX_BYTES = 511;
+const PATH_BYTES_MAX = 511;
 /** How often the file may be removed between opening and locking it before we give up. */
 const ATTEMPTS_MAX = 20;
 
@@ -30,7 +30,7 @@ export class FileLock {
    */
   static async tryAcquire(name: string): Promise<FileLock | null> {
     const path = resolve(name);
-    if (Buffer.byteLength(path) > PATH_MAX_BYTES) throw new Error(`its path is longer than ${PATH_MAX_BYTES} bytes`);
+    if (Buffer.byteLength(path) > PATH_BYTES_MAX) throw new Error(`its path is longer than ${PATH_BYTES_MAX} bytes`);
     const lockFile = await locker();
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       makeFile(path);

@@ -47,7 +47,7 @@ const SOCK_CLOEXEC = 0o2000000;
 const MSG_DONTWAIT = 0x40;
 const MSG_NOSIGNAL = 0x4000;
 /** The longest path or name, with the zero byte before or after it. */
-const ADDRESS_MAX_BYTES = 108;
+const ADDRESS_BYTES_MAX = 108;
 
 const openSocket = libc.func("int socket(int domain, int type, int protocol)");
 const sendTo = libc.func(
@@ -81,7 +81,7 @@ export function sendDatagram(address: string, content: string | Uint8Array): voi
 export function socketAddress(address: string): Buffer {
   const isNamed = address.startsWith("@");
   const path = Buffer.from(isNamed ? `\0${address.slice(1)}` : `${address}\0`);
-  if (path.length > ADDRESS_MAX_BYTES) throw new Error(`its address is longer than ${ADDRESS_MAX_BYTES - 1} bytes`);
+  if (path.length > ADDRESS_BYTES_MAX) throw new Error(`its address is longer than ${ADDRESS_BYTES_MAX - 1} bytes`);
   // In the machine's byte order.
   const family = new Uint8Array(Uint16Array.of(AF_UNIX).buffer);
   return Buffer.concat([family, path]);

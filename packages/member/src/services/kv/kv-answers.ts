@@ -16,7 +16,7 @@ import type { Writer } from "@quorate/protobuf";
 import type { ServerCall } from "@quorate/rpc";
 import { answerWriter, respondWith } from "../../answers/answer.ts";
 import { respondRecords } from "../../answers/long-answer.ts";
-import { TURN_RECORDS, WHOLE_MAX_BYTES, writeRecords } from "../../answers/parted-answer.ts";
+import { TURN_RECORDS, WHOLE_BYTES_MAX, writeRecords } from "../../answers/parted-answer.ts";
 import type { MemberView } from "../../member-view.ts";
 
 /** The parts of a member that this file uses. */
@@ -32,7 +32,7 @@ export function respondRange(
   result: RangeResult,
 ): void {
   const { records, readRevision } = result;
-  if (records.length <= TURN_RECORDS && records.framedBytes() <= WHOLE_MAX_BYTES) {
+  if (records.length <= TURN_RECORDS && records.framedBytes() <= WHOLE_BYTES_MAX) {
     answerWriter.reset();
     writeRangeAnswer(answerWriter, member, result);
     respondWith(call, answerWriter);

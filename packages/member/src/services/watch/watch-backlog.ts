@@ -8,7 +8,7 @@ const BUDGET_BYTES: number = 64 * 1024 * 1024;
 /** A stream may hold the budget's rest divided by this. */
 const SHARE = 8;
 /** No progress notification is queued behind more than this: it is of no use to a client that does not read. */
-const PROGRESS_MAX_BYTES: number = 1024 * 1024;
+const PROGRESS_BYTES_MAX: number = 1024 * 1024;
 
 /**
  * Limits how much may wait for the clients of watch streams. All streams share one budget, and each may hold a fixed part of what
@@ -41,7 +41,7 @@ export class WatchBacklog {
 
   /** A progress notification may be queued behind at most this many bytes. */
   get progressShareBytes(): number {
-    return Math.min(PROGRESS_MAX_BYTES, this.shareBytes);
+    return Math.min(PROGRESS_BYTES_MAX, this.shareBytes);
   }
 
   /** Call when the bytes that wait for a stream's client have changed. `byBytes` is negative if there are fewer. */

@@ -15,7 +15,7 @@ const OWN_NAME = /^lock\.own\./;
 /** How many other starters one gives way to before giving up. */
 const ATTEMPTS_MAX = 20;
 /** The longest path of a socket that every system takes. */
-const SOCKET_PATH_MAX_BYTES = 103;
+const SOCKET_PATH_BYTES_MAX = 103;
 
 /** Another process holds the directory, or the lock cannot be made in it. */
 export class EarlierLockError extends Error {
@@ -175,8 +175,8 @@ class Listener {
     const absolute = path.resolve(this.#directory, name);
     const relative = path.relative(process.cwd(), absolute);
     const shorter = relative.length < absolute.length ? relative : absolute;
-    if (Buffer.byteLength(shorter) <= SOCKET_PATH_MAX_BYTES) return shorter;
-    throw new Error(`its path is longer than ${SOCKET_PATH_MAX_BYTES} bytes`);
+    if (Buffer.byteLength(shorter) <= SOCKET_PATH_BYTES_MAX) return shorter;
+    throw new Error(`its path is longer than ${SOCKET_PATH_BYTES_MAX} bytes`);
   }
 
   close(): void {
