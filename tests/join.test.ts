@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -84,6 +84,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     const stranger = serve(4, "--join", used);
     await until("the second machine with the same invitation is refused", () => stranger.hasEnded);
     assert.match(stranger.log, /the invitation was used by the member at https:\/\/[\d.]+\.3:2380; make one for each/);
+    assert.ok(!existsSync(dataOf(4)));
 
     // An attempt that came further may have left an authority of its own, or another invitation's. There is no data yet.
     const left = new Authority(join(dataOf(4), "authority"));

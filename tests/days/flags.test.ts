@@ -1,6 +1,6 @@
 /** The same commands on clusters that were set up with etcd's flags: one of our members, and one of etcd's. */
 import assert from "node:assert/strict";
-import { cpSync, readdirSync, truncateSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
@@ -30,7 +30,7 @@ const at = ({ address }: Machine): string => `--endpoints=${address}:2379`;
 describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 480_000 }, () => {
   let machines: Machines;
   let writer: Writer;
-  let a: Machine, b: Machine, c: Machine, d: Machine;
+  let a: Machine, b: Machine, c: Machine, d: Machine, lost: Machine;
   before(async () => {
     machines = new Machines();
     [a, b, c, d] = [await machines.add(), await machines.add(), await machines.add(), await machines.add()];
@@ -44,7 +44,9 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
   it("names the command for a damaged database, and the member keeps its files aside when that has run", (t) =>
     machines.during(async () => {
       await b.member.end("SIGTERM");
-      truncateSync(join(b.dataDirectory, "member/db/db"), 9000);
+      // All but the two pages that describe it.
+      const database = join(b.dataDirectory, "member/db/db");
+      writeFileSync(database, readFileSync(database).fill(0xa5, 8192));
       assert.match(
         await b.serve().untilEnded(),
         /cannot start: .*; if most of the other members are well, run \\"quorate cluster replace b/,
@@ -106,29 +108,24 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
       await writer.verify(t);
     }));
 
-  it("takes back a restart that fails, although that member is the only one it was told of", () =>
+  it("has a roll stop at a command that restarts nobody, and go back for the only member that it was told of", () =>
     machines.during(async () => {
       await untilWell(a, at(a));
-      const down = `test {name} != a || { kill -9 ${a.member.pid}; }`;
-      const roll = a.type(
-        "cluster",
-        "roll",
-        "--run",
-        down,
-        "--undo",
-        "true",
-        "--wait=1s",
-        "--yes",
-        "--no-snapshot",
-        at(a),
-      );
-      assert.match(await ended(roll, 1), /Going back\.\n\na: true\n[^\n]*after the restart of a/);
+      const roll = (first: Machine, ...words: string[]) =>
+        ended(a.type("cluster", "roll", ...words, "--wait=1s", "--yes", "--no-snapshot", at(first)), 1);
+      const idle = await roll(a, "--run=true");
+      assert.match(idle, /the command has not restarted [abc]; no further member was touched/);
+      const name = /1\. ([abc]):/.exec(idle)![1] as "a" | "b" | "c";
+      lost = { a, b, c }[name];
+      const failed = await roll(lost, `--run=kill -9 ${lost.member.pid}`, "--undo=true");
+      assert.match(failed, new RegExp(`Going back.\n\n${name}: true\n[^\n]*after the restart of ${name}`));
     }));
 
   it("is not restored on a machine that has only lost its disk", () =>
     machines.during(async () => {
-      const words = `cluster restore backup.db --data-dir empty --peer-url http://${a.address}:2380 --yes`;
-      assert.match(await a.run(words, 1), /a member at \S+ calls this machine as one of its cluster/);
+      const backup = join(a.directory, "backup.db");
+      const words = `cluster restore ${backup} --data-dir empty --peer-url http://${lost.address}:2380 --yes`;
+      assert.match(await lost.run(words, 1), /a member at \S+ calls this machine as one of its cluster/);
     }));
 });
 

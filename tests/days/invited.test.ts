@@ -173,7 +173,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       const rescued = await b.run("cluster rescue copy --yes");
       assert.match(
         rescued,
-        /the best first:\n {2}copy \(\S+\): up to revision \d+, last written .*\n.*\.etcd .*\n.*no acknowledged write is missing/,
+        /the best first:\n {2}copy \(\S+\): up to revision \d+, files dated .*\n.*\.etcd .*\n.*no acknowledged write is missing/,
       );
       await writer.verify(t);
 
@@ -182,7 +182,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
         assert.doesNotMatch(log, /ready to serve client requests/);
       }
       assert.match(await d.serve().untilEnded(), /cannot start: the cluster was rescued/);
-      assert.match(await d.run("cluster rescue --yes", 1), /was rescued or restored already, and goes on at/);
+      assert.match(await d.run("cluster rescue --yes", 1), /goes on without this member already, at/);
 
       const resize = b.type("cluster", "resize", ...addressesOf([b, c, e]), "--yes");
       await Promise.all([c.serveAsTold(resize), e.serveAsTold(resize)]);

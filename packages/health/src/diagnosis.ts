@@ -190,7 +190,8 @@ function aboutSilent(report: ClusterReport, { needed, reachable, survives }: Quo
         return finding("degraded", "unreachable", title, { advice, clusterCommand: replacement(member, report) });
       }
       const title = `${name} was added and has never started${isLearner ? "" : "; it counts as a voter that is down"}.`;
-      const start = "Start it with --initial-cluster-state=existing and an empty data directory.";
+      const start =
+        "Start it with --initial-cluster-state=existing and an empty data directory, unless it is joining by an invitation just now.";
       return finding("degraded", "unreachable", title, { advice: `${without(member)} ${start}`.trim() });
     });
 }

@@ -94,7 +94,7 @@ async function write(name: string, values: OptionValues): Promise<void> {
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const renewal = `"${ownCommand()} cluster certificates --renew ${shellWord(path)}" renews it`;
-    const why = code === "EEXIST" ? `${path} is there already: ${renewal}` : message;
+    const why = code === "EEXIST" ? `${path} is there already: ${renewal}, or remove it for a new one` : message;
     throw new Error(`${why}; --out names another file, and --out - prints it`, { cause: error });
   }
   say(`Wrote ${path}, good for ${days} ${days === 1 ? "day" : "days"}. Whoever has it can use the cluster, so keep it secret.

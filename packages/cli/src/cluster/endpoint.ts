@@ -89,6 +89,8 @@ const timers: Timers = {
 
 export class Endpoint {
   readonly text: string;
+  /** How often it has connected, or tried to. */
+  connectionCount = 0;
   readonly #client: RpcClient;
   readonly #user: Credentials["user"];
   readonly #limitMs: number;
@@ -107,6 +109,7 @@ export class Endpoint {
     const { host, port, isTls } = address;
     this.#client = new RpcClient({
       connect: () => {
+        this.connectionCount++;
         const socket = isTls ? credentials.tls.connect({ host, port }) : connect({ host, port, noDelay: true });
         socket.on("error", (error) => {
           this.#connectProblem = problemOf(error);

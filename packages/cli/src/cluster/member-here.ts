@@ -49,7 +49,9 @@ export async function membersHere(values: OptionValues): Promise<readonly Member
     return members;
   } catch (error) {
     const { message } = error as Error;
-    const why = message.includes("user name is empty") ? "the cluster has users, so it takes --user" : message;
+    const why = message.includes("user name is empty")
+      ? "the cluster has users, so it takes --user"
+      : `${message}; "cluster status" tells more`;
     throw new Error(`the member on this machine does not tell who the others are, at ${endpoint.text}: ${why}`, {
       cause: error,
     });

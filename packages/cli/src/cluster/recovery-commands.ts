@@ -239,7 +239,7 @@ async function refuseSecondSuccessor(site: Site, old: Roster | null): Promise<vo
   const url = old === null ? null : await site.successorOf(old);
   if (url === null) return;
   throw new Refusal(
-    `the cluster was rescued or restored already, and goes on at ${url}: "cluster resize" there lets this machine in, and ` +
+    `the cluster goes on without this member already, at ${url}: "cluster resize" there lets this machine in, and ` +
       '"cluster restore" there takes a copy of this data',
   );
 }
@@ -324,6 +324,11 @@ async function carryOut(here: Here, founding: Founding, lastLook: () => Promise<
       ? [`turn ${names(left)} away, which end as soon as they reach a member of the new cluster`]
       : []),
   ];
+  if (by === "restore")
+    steps.push(
+      `take users and leases from the backup, in which authentication is ${copy.isAuthEnabled ? "on" : "off"}`,
+    );
+  if (site.makesAuthority(copy)) steps.push('make a new authority: programs need new files from "cluster client"');
   say(stepsText(steps));
   if (!(await isToBeDone(values))) return;
 

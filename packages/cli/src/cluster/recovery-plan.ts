@@ -58,7 +58,7 @@ export function copyText({ path, roster, revision, writtenMs, lastEntry }: Copy)
   const member = roster?.members.find(({ id }) => id === roster.memberId);
   const what = roster === null ? "a snapshot" : member === undefined ? "a member that was removed" : memberName(member);
   const written = `${new Date(writtenMs).toISOString().slice(0, 19).replace("T", " ")} UTC`;
-  return `${path} (${what}): up to revision ${revision}, last written ${written}, entry ${lastEntry.index} of term ${lastEntry.term}`;
+  return `${path} (${what}): up to revision ${revision}, files dated ${written}, entry ${lastEntry.index} of term ${lastEntry.term}`;
 }
 
 export function memberName({ id, name }: Pick<Member, "id" | "name">): string {

@@ -1,6 +1,6 @@
 /** `quorate cluster replace` and `resize`: read what is wished, and say what has to be run on the new machines. reshaping.ts does the rest. */
 import { isIP } from "node:net";
-import { type Change, placeOf } from "@quorate/health";
+import { type Change, placeOf, planOf } from "@quorate/health";
 import { parseUrl } from "@quorate/membership";
 import { invite, isOfAuthority } from "@quorate/server/authority";
 import { ACCESS_OPTIONS, accessOf, authorityFileOf } from "./access.ts";
@@ -67,7 +67,13 @@ export async function replaceCommand(args: readonly string[]): Promise<number> {
   const locally = (view: LocalView): LocalWish => replacingLocally(view, name, textOf(values, "with"));
   return run(values, locally, (report) => {
     const corrupt = report.alarms.filter(({ type }) => type === "CORRUPT").map(({ memberId }) => memberId);
-    return replacing(seatsIn(report), name, textOf(values, "with"), corrupt);
+    const change = replacing(seatsIn(report), name, textOf(values, "with"), corrupt);
+    if (values.with === undefined && planOf(seatsIn(report), change).steps.length === 0 && change.goes.length === 0) {
+      say(
+        `${name} answers and votes, so it stays. To give it a new disk, stop it first; --with moves it to another machine.`,
+      );
+    }
+    return change;
   });
 }
 

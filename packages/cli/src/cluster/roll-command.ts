@@ -11,11 +11,11 @@ import { spawn } from "node:child_process";
 import { arithmetic, hasMajority, leaderOf, nameOf } from "@quorate/health";
 import { ACCESS_OPTIONS, type Access, ASKING, accessOf } from "./access.ts";
 import { CONSENT_OPTIONS, isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
-import { addressText, parseAddress } from "./endpoint.ts";
+import { addressText, Endpoint, parseAddress } from "./endpoint.ts";
 import { lifetimeOf } from "./invite-command.ts";
 import { shellWord } from "./own-command.ts";
 import { seatsIn } from "./reshaping.ts";
-import { diagnoseSurvey, type Survey, type SurveyedMember, type SurveyReport, survey } from "./survey.ts";
+import { diagnoseSurvey, type Survey, type SurveyedMember, type SurveyReport, statusOf, survey } from "./survey.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
 import { hostOf } from "./wishes.ts";
 
@@ -49,7 +49,7 @@ sense.
 `;
 
 const LOOK_EVERY_MS = 1_000;
-/** A command may return before its member has gone down. */
+/** A member may fail a moment after its start. */
 const LOOKS_IN_A_ROW = 3;
 /** These do not make a restart less safe, and a restart may be what mends them. */
 const HARMLESS: readonly string[] = ["certificate", "database-nearly-full", "silent-endpoint"];
@@ -120,9 +120,12 @@ async function roll(
     touched?.push(member);
     const command = commandFor(template, member);
     say(`\n${nameOf(member)}: ${command}`);
-    const code = await run("sh", ["-c", command], process.env);
-    if (code !== 0)
-      return new Refusal(`the command for ${nameOf(member)} ended with ${code}; no further member was touched`);
+    const address = isDown
+      ? undefined
+      : access.addresses.find((each) => addressText(each) === answeringAt(member, seen));
+    const witness = address === undefined ? null : new Endpoint(address, access.credentials, ASKING.limitMs);
+    const problem = await restart(command, witness, waitMs).finally(() => witness?.close());
+    if (problem !== null) return new Refusal(`${problem} ${nameOf(member)}; no further member was touched`);
     seen = await untilWell(access, left, waitMs);
     const after = problemsOf(seen, left);
     if (after.length > 0) {
@@ -131,6 +134,28 @@ async function roll(
     say(`${nameOf(member)} is back`);
   }
   return null;
+}
+
+/**
+ * Runs the command, and resolves with null when the member has gone down: then the connection of `witness` has broken. A command may be
+ * wrong, or return long before it has had its effect. Otherwise resolves with the beginning of a sentence.
+ */
+async function restart(command: string, witness: Endpoint | null, waitMs: number): Promise<string | null> {
+  const isSameLife = async (): Promise<boolean> =>
+    witness !== null && (await statusOf(witness).catch(() => null)) !== null && witness.connectionCount === 1;
+  await isSameLife();
+  const code = await run("sh", ["-c", command], process.env);
+  if (code !== 0) return `the command ended with ${code} for`;
+  for (let waitedMs = 0; await isSameLife(); waitedMs += LOOK_EVERY_MS) {
+    if (waitedMs >= waitMs) return "the command has not restarted";
+    if (waitedMs === 0) say("... wait until it goes down");
+    await pause(LOOK_EVERY_MS);
+  }
+  return null;
+}
+
+function answeringAt({ id }: SurveyedMember, { report }: Survey): string | undefined {
+  return report?.members.find((each) => each.id === id)?.endpoint;
 }
 
 /** Those that are down first, and the leader last, because each change of leader stops writes for a moment. */

@@ -285,7 +285,7 @@ function endpointFindings({ silent, foreign, differing }: Survey, { members }: S
   ];
 }
 
-function statusOf(endpoint: Endpoint): Promise<StatusResponse> {
+export function statusOf(endpoint: Endpoint): Promise<StatusResponse> {
   return endpoint.call("/etcdserverpb.Maintenance/Status", StatusRequest, StatusResponse, {});
 }
 

@@ -144,8 +144,8 @@ async function refuseSurvivors(others: readonly Member[], options: ForceOptions)
   const own = writeCount === 0 ? `${revision}` : `between ${revision} and ${revision + writeCount}`;
   throw new BootstrapError(
     `--force-new-cluster would throw away what other members have, and there are some: ${found.join("; ")} (this one has revision ` +
-      `${own}). Start it without the flag. Only if most members are lost for good: end those that are left, and use ` +
-      "the flag on the one with the highest revision",
+      `${own}). Start it without the flag. If most members are lost for good, "quorate cluster rescue" goes on with the best data; ` +
+      "or end those that are left, and use the flag on the one with the highest revision",
   );
 }
 

@@ -90,7 +90,7 @@ test("an invitation that is not ours, or has ended, or was used, lets nobody in"
     assert.match(await refusal(wants, { asked: { code: foreign } }), /not by a member of this cluster, or was changed/);
     assert.match(await refusal(wants, { asked: { code: "" } }), /not by a member of this cluster/);
     assert.match(await refusal(wants, { asked: { code: ended } }), /was good until 2026-05-31T23:59:59/);
-    assert.match(await refusal(wants, { isRemoved: () => true }), /was removed from the cluster/);
+    assert.match(await refusal(wants, { isRemoved: () => true }), /has been removed or replaced since/);
     const elsewhere = { ...NEW, peerUrls: ["https://10.0.0.3:2380"] };
     assert.match(await refusal(wants, { known: [elsewhere] }), /was used by the member at https:\/\/10\.0\.0\.3:2380/);
   }

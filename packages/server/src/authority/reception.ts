@@ -144,7 +144,7 @@ export class Reception {
     if (host.isRemoved(memberId))
       return {
         kind: "refused",
-        why: "the member of this invitation was removed from the cluster; make a new one",
+        why: `this invitation was used by a member that has been removed or replaced since: ${BY_INVITATION}`,
         isRemoved: true,
       };
     const known = host.members().find(({ id }) => id === memberId);

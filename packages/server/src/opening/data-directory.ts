@@ -49,10 +49,13 @@ export interface OpenedMember {
 }
 
 const DAMAGE: readonly unknown[] = ["WalCorrupt", "WalSnapshotMissing", "StorageDamaged", "RecordCorrupt"];
+/** LMDB finds these itself, at whichever read comes to the page. */
+const DAMAGED_PAGE = /\bMDB_(PAGE_NOTFOUND|CORRUPTED|CURSOR_FULL|INVALID|INCOMPATIBLE|BAD_TXN)\b/;
 
 /** Whether {@link openDataDirectory} has failed because files are damaged, rather than misplaced, in use or of another version. */
 export function isDamage(error: unknown): error is Error {
-  return error instanceof Error && DAMAGE.includes((error as { kind?: unknown }).kind);
+  if (!(error instanceof Error)) return false;
+  return DAMAGE.includes((error as { kind?: unknown }).kind) || DAMAGED_PAGE.test(error.message);
 }
 
 /** The directory for snapshot files while they are received or sent. */

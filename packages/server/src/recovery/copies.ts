@@ -40,7 +40,8 @@ export interface Copy {
   readonly foundedAs: string | null;
   readonly lastEntry: LogEnd;
   readonly revision: number;
-  /** When its files were last written to, in milliseconds since 1970. */
+  readonly isAuthEnabled: boolean;
+  /** The date of its files, which a plain copy does not keep, in milliseconds since 1970. */
   readonly writtenMs: number;
 }
 
@@ -160,11 +161,16 @@ async function commitAll({ parts: { raft, wal, logStorage, state }, locks }: Ope
 }
 
 function knownOf(
-  state: Pick<AppliedState, "backend" | "membership" | "store">,
-): Pick<Copy, "memberIds" | "foundedAs" | "revision"> {
+  state: Pick<AppliedState, "auth" | "backend" | "membership" | "store">,
+): Pick<Copy, "memberIds" | "foundedAs" | "revision" | "isAuthEnabled"> {
   const { membership, store } = state;
   const memberIds = [...membership.members().map(({ id }) => id), ...membership.removedIds()];
-  return { memberIds, foundedAs: storedLineage(state)?.clusterId ?? null, revision: store.revision };
+  return {
+    memberIds,
+    foundedAs: storedLineage(state)?.clusterId ?? null,
+    revision: store.revision,
+    isAuthEnabled: state.auth.isEnabled,
+  };
 }
 
 function settled(begin: (done: (error: Error | null) => void) => void): Promise<void> {

@@ -127,13 +127,33 @@ export class Site {
     return found.filter((each) => each !== null);
   }
 
-  /** The peer URL at which a cluster answers that has taken the place of this one already; null if none does. */
+  /**
+   * The peer URL at which a cluster answers that goes on without the member here: by a rescue or a restore, or with the old id, as after
+   * --force-new-cluster. Null if none does.
+   */
   async successorOf({ members, clusterId, memberId }: Roster): Promise<string | null> {
-    const urls = members.flatMap(({ peerUrls }) => peerUrls);
-    const answers = await Promise.all(
-      urls.map((url) => this.#client.supersession([url], clusterId, memberId, ANSWER_MS)),
+    const client = this.#client;
+    const goesOn = async ({ id, peerUrls }: Member): Promise<boolean> => {
+      const [news, list, told] = await Promise.all([
+        client.supersession(peerUrls, clusterId, memberId, ANSWER_MS),
+        client.members(peerUrls, ANSWER_MS),
+        client.report({ id, peerUrls }, clusterId, ANSWER_MS),
+      ]);
+      const isLed = told.kind === "reported" && told.report.leader !== null;
+      const isWithout =
+        list.kind === "answered" && memberId !== 0n && list.members.every((each) => each.id !== memberId);
+      return news.kind === "answered" || (isLed && isWithout);
+    };
+    const answers = await Promise.all(members.map(goesOn));
+    return members[answers.indexOf(true)]?.peerUrls[0] ?? null;
+  }
+
+  /** Whether a cluster that is begun here with `copy` gets an authority that no client knows. */
+  makesAuthority({ path }: Copy): boolean {
+    const { authority } = this.config;
+    return (
+      authority !== null && [authority.directory, `${path}/authority`].every((each) => !new Authority(each).hasKey)
     );
-    return urls[answers.findIndex(({ kind }) => kind === "answered")] ?? null;
   }
 
   /** The member here has heard of such a cluster. */

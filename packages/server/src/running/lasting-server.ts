@@ -6,8 +6,9 @@
  *   │     files of no use: come back ◀┘         └─ a new cluster goes on without it: `onSuperseded`                 │
  *   └───────────────────────────────────────────────────────────────────────────────────────────────────────────────┘
  */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { BootstrapError, type World } from "@quorate/member";
+import { Wal } from "@quorate/wal";
 import { throwIfBroken } from "@quorate/world";
 import type { RemovedNewcomer } from "../authority/newcomer.ts";
 import type { Config } from "../config/config.ts";
@@ -182,9 +183,15 @@ async function openUsable(config: Config, log: ZapLog, observers: ServerObserver
   const superseded = markPath(config.dataDirectory, "superseded");
   if (existsSync(superseded)) return comingBack("superseded", new Error(readFileSync(superseded, "utf8")));
   if (existsSync(markPath(config.dataDirectory, "removed"))) return comingBack("removed", null);
+  const isFirstStart = !existsSync(config.dataDirectory);
   try {
     return await RunningServer.open(config, log, observers);
   } catch (error) {
+    // A machine whose invitation is refused keeps no key and no code, by which a later start would try again.
+    const isRefused = error instanceof BootstrapError && config.authority?.invitation && !config.authority.gathering;
+    if (isRefused && isFirstStart && !Wal.exists({ disk: world.disk, directory: config.walDirectory })) {
+      rmSync(config.dataDirectory, { recursive: true, force: true });
+    }
     if (config.authority?.gathering && (error as Partial<RemovedNewcomer>).wasRemoved)
       return comingBack("removed", null);
     if (!isDamage(error)) throw error;
