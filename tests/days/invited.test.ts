@@ -4,7 +4,17 @@
  */
 import assert from "node:assert/strict";
 import { createPublicKey, X509Certificate } from "node:crypto";
-import { closeSync, cpSync, openSync, readdirSync, readFileSync, writeFileSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  cpSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it, type TestContext } from "node:test";
 import { Authority } from "../../packages/server/src/authority/authority.ts";
@@ -131,6 +141,33 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
   );
 
   day(
+    "lets no member vote that was put back from an old copy, and heals it",
+    () => b,
+    () => [b, c, d],
+    1,
+    async () => {
+      const { leader } = await untilWell(b);
+      const machine = leader === c.address ? d : c;
+      const [member, old] = ["member", "old"].map((name) => join(machine.dataDirectory, name)) as [string, string];
+      await machine.member.end("SIGTERM");
+      cpSync(member, old, { recursive: true });
+      await machine.serve().untilLogged(/ready to serve client requests/);
+      await writer.untilWritten();
+      await machine.kill();
+      rmSync(member, { recursive: true });
+      // Without any data it begins no cluster, though it has the authority's key.
+      const flags = machine.flags;
+      assert.match(
+        await machine.serve(["--address", machine.address]).untilEnded(),
+        /has been a member, and its data is gone/,
+      );
+      renameSync(old, member);
+      assert.match(await machine.serve(flags).untilEnded(), /a commit index beyond the log/);
+      await machine.serve().untilLogged(VOTES);
+    },
+  );
+
+  day(
     "renews certificates that ended last night by itself",
     () => b,
     () => [b, c, d],
@@ -222,4 +259,27 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       for (const log of await Promise.all([b.untilEnded(), c.untilEnded()])) assert.match(log, /removed from/);
     },
   );
+});
+
+describe("a member that is left alone without the authority's key", {
+  skip: withoutNamespaces(),
+  timeout: 120_000,
+}, () => {
+  it("is rescued with an authority by which others can join", async (t) => {
+    const machines = new Machines();
+    t.after(() => machines.dispose());
+    const [a, b, c] = [await machines.add(), await machines.add(), await machines.add()];
+    await machines.during(async () => {
+      await a.serve(["--address", a.address]).untilLogged(/ready to serve client requests/);
+      await a.run("put k v");
+      await b.serveAsTold(a.type("cluster", "invite"));
+      await b.untilLogged(/ready to serve client requests/);
+      await Promise.all([a.kill(), b.kill()]);
+      rmSync(join(b.dataDirectory, "authority/authority.key"), { force: true });
+      assert.match(await b.run("cluster rescue --yes"), /make a new authority/);
+      await b.serve(["--address", b.address]).untilLogged(/ready to serve client requests/);
+      await (await c.serveAsTold(b.type("cluster", "invite"))).untilLogged(VOTES);
+      assert.equal(await c.run("get k --print-value-only"), "v\n");
+    });
+  });
 });

@@ -23,7 +23,8 @@ export class Machine {
   member: MemberProcess = new MemberProcess("nobody");
   /** The program that is started as a member. */
   server: readonly string[] = QUORATE;
-  #flags: readonly string[] = [];
+  /** Those of the last start. */
+  flags: readonly string[] = [];
   readonly #commands: RunningCommand[] = [];
 
   constructor(host: Host, directory: string) {
@@ -41,8 +42,8 @@ export class Machine {
   }
 
   /** Default: the flags of the start before, as a unit file has them. */
-  serve(flags: readonly string[] = this.#flags): this {
-    this.#flags = flags;
+  serve(flags: readonly string[] = this.flags): this {
+    this.flags = flags;
     this.member = new MemberProcess(this.address, { keptLogCharacters: 300_000 });
     const [program, args] = this.host.command(this.server[0]!, [...this.server.slice(1), ...flags]);
     this.member.launch({ program, args, directory: this.directory, environment: { ...process.env, ...SETTINGS } });

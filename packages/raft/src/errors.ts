@@ -3,7 +3,15 @@
  * status it answers a client with. A broken invariant is none of these but `BrokenInvariant` (packages/world), which ends
  * the process.
  */
+import { BrokenInvariant } from "@quorate/world";
 import type { Index, NodeId } from "./types.ts";
+
+/** The leader counts on entries that this node has confirmed, and its log does not have them. */
+export class EntriesForgotten extends BrokenInvariant {
+  constructor() {
+    super("a commit index beyond the log: was the log truncated, corrupted or lost?");
+  }
+}
 
 /** Why a proposal never entered the log. */
 export type DropReason =

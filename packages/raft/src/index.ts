@@ -26,6 +26,7 @@ export { roleName } from "./describe.ts";
 export {
   Compacted,
   type DropReason,
+  EntriesForgotten,
   InvalidConfChange,
   InvalidConfig,
   LocalMessageFromPeer,

@@ -11,6 +11,7 @@
  */
 import { assert, type Log } from "@quorate/world";
 import { entrySizeBytes } from "./codec.ts";
+import { EntriesForgotten } from "./errors.ts";
 import type { Snapshot } from "./message.ts";
 import { countWithin, type LogStorage } from "./storage.ts";
 import type { Entry, EntryId, Index, Term } from "./types.ts";
@@ -292,7 +293,7 @@ export class RaftLog {
   /** Raises the commit index to `index`; does nothing if it is there already. */
   commitTo(index: Index): void {
     if (index <= this.#committed) return;
-    assert(index <= this.lastIndex(), "a commit index beyond the log: was the log truncated, corrupted or lost?");
+    if (index > this.lastIndex()) throw new EntriesForgotten();
     this.#committed = index;
   }
 

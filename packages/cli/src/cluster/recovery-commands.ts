@@ -135,7 +135,8 @@ async function rescue(here: Here, paths: readonly string[]): Promise<void> {
       `another cluster has gone on without ${ownPath}; if that one is lost as well, "cluster restore" takes this data`,
     );
   }
-  if (old !== null && (await hasLeaderStill(here, old, own !== null && here.local === null))) return;
+  if (old !== null && (await hasLeaderStill(here, old, own !== null && here.local === null && !site.isForgetful)))
+    return;
   if (old !== null && here.local !== null) refuseIfStartable(here.local, old, copies);
   const running = old === null ? [] : await site.look(old);
   refuseBetter(running, best);
@@ -305,7 +306,7 @@ function foundingOf(
   // Files may be old ones, from which a cluster has been begun before. The clock is ahead of that cluster, too.
   const floor = able.length === 0 ? Date.now() * REVISIONS_PER_MS : 0;
   const revision = Math.max(Math.max(...revisions) + RAISED_BY, floor);
-  return { ...given, own, along: [...able, ...stopped].filter(isOther), revision };
+  return { ...given, own, others: read, along: [...able, ...stopped].filter(isOther), revision };
 }
 
 /** Shows the plan and asks. `lastLook` may call it off by rejecting, when everything is ready. */
@@ -328,7 +329,10 @@ async function carryOut(here: Here, founding: Founding, lastLook: () => Promise<
     steps.push(
       `take users and leases from the backup, in which authentication is ${copy.isAuthEnabled ? "on" : "off"}`,
     );
-  if (site.makesAuthority(copy)) steps.push('make a new authority: programs need new files from "cluster client"');
+  if (site.makesAuthority(founding))
+    steps.push(
+      'make a new authority: programs need new files from "cluster client", and this member is started without --join',
+    );
   say(stepsText(steps));
   if (!(await isToBeDone(values))) return;
 
@@ -378,7 +382,7 @@ function startCommand({ site, values, local, roster }: Here): string {
   const peerUrl = textOf(values, "peer-url");
   const flags = {
     address: textOf(values, "address"),
-    "data-dir": textOf(values, "data-dir"),
+    "data-dir": textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined),
     "wal-dir": textOf(values, "wal-dir"),
     "listen-peer-urls": peerUrl,
     "initial-advertise-peer-urls": peerUrl,

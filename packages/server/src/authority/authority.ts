@@ -6,6 +6,7 @@
  *                       member.pem       this member's certificate, followed by the authority's
  *                       member.key
  *                       invitation       of a member that has no vote yet
+ *                       has-run          a member has run here, so a start without its data begins no cluster
  *
  * A member's certificate is good for a year, and is renewed when half of that has passed. It is for the member's address, for
  * connections in both directions, and names {@link MEMBER_NAME}: the peer port lets in nobody else, also not clients with
@@ -84,8 +85,7 @@ export class Authority {
 
   /** The code for one new member. `peerUrls`: of voters that are well. `replaces`: see invitation.ts. */
   invite(peerUrls: readonly string[], untilMs: number, replaces = 0n): string {
-    // An id is never 0.
-    const memberId = randomBytes(8).readBigUInt64BE(0) | 1n;
+    const memberId = randomId();
     const invitation = { memberId, replaces, untilMs, authority: this.fingerprint, peers: peerUrls.map(peerOf) };
     return encodeInvitation(invitation, this.invitationSecret);
   }
@@ -100,7 +100,15 @@ export class Authority {
     rmSync(this.#path("authority.key"), { force: true });
   }
 
-  /** Begins a new authority. */
+  get hasRun(): boolean {
+    return existsSync(this.#path("has-run"));
+  }
+
+  noteRun(): void {
+    if (!this.hasRun) this.#write("has-run", "");
+  }
+
+  /** Begins a new authority, in place of any whose key is not here. */
   create(clock: Clock): void {
     const { publicKey, privateKey } = newKeys();
     const name: Name = {
@@ -117,14 +125,20 @@ export class Authority {
       purposes: [],
       hosts: [],
     };
-    this.#write("authority.key", pemOf(privateKey));
-    this.#write("authority.pem", issue(contents, { name, key: privateKey }));
+    this.#become(issue(contents, { name, key: privateKey }), pemOf(privateKey));
   }
 
   /** Becomes the same authority as `other`, which has its key. */
   adopt(other: Authority): void {
-    this.#write("authority.key", other.keyPem);
-    this.#write("authority.pem", other.certificatePem);
+    this.#become(other.certificatePem, other.keyPem);
+  }
+
+  /** The key comes last: where it is, the rest belongs to it. */
+  #become(certificatePem: string, keyPem: string): void {
+    const isAnother = !this.exists || this.certificatePem !== certificatePem;
+    for (const name of isAnother ? ["invitation", "member.pem"] : []) rmSync(this.#path(name), { force: true });
+    this.#write("authority.pem", certificatePem);
+    this.#write("authority.key", keyPem);
   }
 
   /** A certificate of a member at `host`, which is good for `names` too, followed by the authority's. */
@@ -223,6 +237,11 @@ export function isOwnAuthority(pem: string): boolean {
 /** `host`: an IP address or a DNS name. */
 export function isFor(certificate: X509Certificate, host: string): boolean {
   return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
+}
+
+/** For a member or a cluster. Never 0. */
+export function randomId(): bigint {
+  return randomBytes(8).readBigUInt64BE(0) | 1n;
 }
 
 function newKeys(): { readonly publicKey: KeyObject; readonly privateKey: KeyObject } {

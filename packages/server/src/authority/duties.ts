@@ -7,7 +7,6 @@
  *   later        ─ renews its certificate when half of its time has passed
  */
 
-import { existsSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { dirname } from "node:path";
 import type { TLSSocket } from "node:tls";
@@ -30,7 +29,7 @@ import type { AuthorityConfig } from "../config/own-address.ts";
 import type { Greetings } from "../gathering/greeting.ts";
 import type { Shrinking } from "../gathering/shrinking.ts";
 import { KEY_PATH, LEAVE_PATH, type PeerClient, RENEW_PATH } from "../peers/peer-client.ts";
-import { Authority, isFor } from "./authority.ts";
+import { Authority, isFor, randomId } from "./authority.ts";
 import { callerAt } from "./callers.ts";
 import { codeIn, decodeInvitation } from "./invitation.ts";
 import { Newcomer } from "./newcomer.ts";
@@ -108,13 +107,21 @@ export class AuthorityDuties {
       }
     } else if (invitation !== null && authority.invitation !== codeIn(invitation)) {
       // What an earlier attempt has left, with another invitation or as a cluster of its own, has no data yet.
-      await introduce(invitation);
+      await introduce(invitation).catch((error: unknown) => {
+        // A member with damaged files has invited itself, and was interrupted. The code of --join is that of its first start.
+        if (!(error instanceof BootstrapError && authority.hasKey && authority.invitation !== null)) throw error;
+      });
     } else if (invitation === null && gathering !== null) {
       const { gather } = await import("../gathering/gather.ts");
-      // It was let into a cluster, or has put the files of one aside.
-      const knowsCluster = (authority.exists && !authority.hasKey) || existsSync(`${all.dataDirectory}/aside`);
+      // It was let into a cluster, or has been a member of one.
+      const knowsCluster = (authority.exists && !authority.hasKey) || authority.hasRun;
       if ((await gather(all, { gathering, knowsCluster, introduce }, world)) === null) create();
     } else if (authority.invitation === null) {
+      if (authority.hasRun) {
+        throw new BootstrapError(
+          `this machine has been a member, and its data is gone: ${BY_INVITATION}. A new cluster begins in another --data-dir`,
+        );
+      }
       const caller = await callerAt(listenPeerUrls[0]!, world.timers);
       if (caller !== null) {
         throw new BootstrapError(
@@ -137,9 +144,15 @@ export class AuthorityDuties {
     this.#makeShrinking = (member, client) => new Shrinking(member, client, pod!.set, this.#world);
   }
 
-  /** Resolves with what an invited member has to know of the cluster, and with null for a member that was not invited. */
-  async enter(stored: LogIdentity | null): Promise<Bootstrap | null> {
+  /** Resolves with who a member without entries is, and whom it knows; with null if its log says that, and the leader will call. */
+  async enter(stored: LogIdentity | null, name: string): Promise<Bootstrap | null> {
     const { invitation } = this.#authority;
+    if (stored === null ? invitation === null : stored.kind === "new") {
+      // Ids that follow from the address would be those of an earlier cluster here, whose members would take this one for theirs.
+      const { memberId, clusterId } = stored ?? { memberId: randomId(), clusterId: randomId() };
+      const own = { id: memberId, name, peerUrls: [this.#peerUrl], clientUrls: [], isLearner: false };
+      return { kind: "new", memberId, clusterId, members: [own], token: "" };
+    }
     if (invitation === null || (stored !== null && stored.memberId !== decodeInvitation(invitation).memberId))
       return null;
     return { ...(await this.#newcomer(invitation).enter()), ...stored };
@@ -162,6 +175,7 @@ export class AuthorityDuties {
 
   /** Call when the member has started, which may be long before it serves. `removed`: it never will, because it is no member any more. */
   start(member: Member, client: PeerClient, intervals: Intervals, removed: () => void): void {
+    this.#authority.noteRun();
     if (this.#config.gathering !== null) void this.#askIfRemoved(member, this.#config.gathering, removed);
     this.#shrinking = this.#makeShrinking?.(member, client) ?? null;
     this.#shrinking?.start(intervals);

@@ -95,7 +95,9 @@ export async function lookFor(
     if (answer.kind === "answered" ? answer.clusterId !== clusterId : answer.isStranger) continue;
     if (answer.kind === "unreachable" && (await isWaitingRoom(url, timers))) continue;
     const outcome = await client.report({ id: member.id, peerUrls: [url] }, clusterId, ANSWER_MS);
-    return { member, url, report: outcome.kind === "reported" ? outcome.report : null };
+    if (outcome.kind !== "reported") return { member, url, report: null };
+    // A learner stands for no election, so it never forgets a leader that is gone.
+    return { member, url, report: member.isLearner ? { ...outcome.report, leader: null } : outcome.report };
   }
   return null;
 }

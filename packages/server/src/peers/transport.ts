@@ -15,6 +15,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner, PeerRequests } from "@quorate/member";
 import { idText, parseUrls, type ServiceUrl } from "@quorate/membership";
 import {
+  EntriesForgotten,
   isLocalType,
   LocalMessageFromPeer,
   MalformedMessage,
@@ -58,6 +59,8 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly snapshotDirectory: string;
   /** Is told of every request between members. Default: none is followed. */
   readonly followed?: FollowedRequests;
+  /** Is called before the process ends because this member's log lacks entries that it has confirmed. Default: nothing. */
+  readonly hasForgotten?: () => void;
   /** See {@link Dialer}. Default null. */
   readonly localAddress?: string | null;
 }
@@ -73,6 +76,7 @@ const SAID_BY_LEADERS: ReadonlySet<MessageType> = new Set([
 
 export class PeerTransport implements PeerNetwork, PeerNews {
   readonly #owner: PeerNetworkOwner;
+  readonly #hasForgotten: (() => void) | undefined;
   readonly #around: PeerSurroundings;
   readonly #handler: PeerHandler;
   readonly #followed: FollowedRequests | null;
@@ -98,6 +102,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
     const { owner, requests, timers, clock, log, metrics, electionTimeoutMs, timeouts, tls, snapshotDirectory } =
       options;
     this.#owner = owner;
+    this.#hasForgotten = options.hasForgotten;
     this.#followed = options.followed ?? null;
     this.#around = {
       timers,
@@ -331,6 +336,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       ) {
         return error.message;
       }
+      if (error instanceof EntriesForgotten) this.#hasForgotten?.();
       throw error;
     }
   }

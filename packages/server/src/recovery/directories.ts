@@ -4,6 +4,7 @@
  *   <data-dir>/member/                    the member that starts
  *                    superseded           another cluster has taken the place of its own; says so, and keeps it from starting
  *                    removed              it has heard that it was removed
+ *                    forgetful            it has been shown to lack entries that it had confirmed, and counts as damaged
  *              member.rescued/            a successor, whole and durable, which the next start puts in its place,
  *              member.restored/             and for which a running member starts again
  *              member.following/
@@ -14,9 +15,10 @@
 import { closeSync, copyFileSync, existsSync, fsyncSync, openSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { createLog, ForcedMark, type LogIdentity, type World } from "@quorate/member";
-import { silentLog } from "@quorate/world";
+import { type Log, silentLog } from "@quorate/world";
 import { makeDurably } from "../opening/data-directory.ts";
 import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
+import { writePrivateFile } from "../world/private-file.ts";
 
 export interface Place {
   readonly dataDirectory: string;
@@ -33,7 +35,18 @@ export function successorPath(dataDirectory: string, kind: SuccessorKind): strin
   return `${dataDirectory}/member.${kind}`;
 }
 
-export function markPath(dataDirectory: string, mark: "superseded" | "removed"): string {
+type Mark = "superseded" | "removed" | "forgetful";
+
+/** Durably. A failure is a warning, because the member is about to end anyway. */
+export function writeMark(dataDirectory: string, mark: Mark, text: string, log: Log): void {
+  try {
+    writePrivateFile(markPath(dataDirectory, mark), text);
+  } catch (error) {
+    log.warn(`cannot write down that this member is ${mark}`, { error });
+  }
+}
+
+export function markPath(dataDirectory: string, mark: Mark): string {
   return `${dataDirectory}/member/${mark}`;
 }
 

@@ -12,13 +12,12 @@
  *    the copy has is told to read anew, instead of missing changes in silence;
  *  - members that are taken along vote from the start, so nothing is acknowledged by this machine alone if there are others.
  */
-import { randomBytes } from "node:crypto";
 import { existsSync, lchownSync, readdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Bootstrap, World } from "@quorate/member";
 import { ascending, idText, type Member, parseUrl } from "@quorate/membership";
 import { silentLog } from "@quorate/world";
-import { Authority } from "../authority/authority.ts";
+import { Authority, randomId } from "../authority/authority.ts";
 import { callerAt } from "../authority/callers.ts";
 import { ownCertificates } from "../authority/on-this-machine.ts";
 import { sleep } from "../bootstrap/discovery-world.ts";
@@ -52,6 +51,8 @@ export interface SiteOptions {
 export interface Founding {
   readonly by: Lineage["by"];
   readonly copy: Copy;
+  /** Other copies that were read, of which one may have the key of the authority. */
+  readonly others: readonly Copy[];
   /** The cluster whose place is taken; null if none is known. */
   readonly old: Roster | null;
   /** The member here: one of `old`, or else one by the settings. */
@@ -148,12 +149,17 @@ export class Site {
     return members[answers.indexOf(true)]?.peerUrls[0] ?? null;
   }
 
-  /** Whether a cluster that is begun here with `copy` gets an authority that no client knows. */
-  makesAuthority({ path }: Copy): boolean {
-    const { authority } = this.config;
-    return (
-      authority !== null && [authority.directory, `${path}/authority`].every((each) => !new Authority(each).hasKey)
+  /** Whether the new cluster gets an authority that no client knows. A voter that is taken along would hand the old one's key over. */
+  makesAuthority(founding: Founding): boolean {
+    const isVoterAlong = founding.old?.members.some(
+      ({ id, isLearner }) => !isLearner && founding.along.some((each) => each.id === id),
     );
+    return this.#keylessAuthority() !== null && this.#copiedAuthority(founding) === undefined && isVoterAlong !== true;
+  }
+
+  /** The member here has been shown to lack entries that it had confirmed, and does not start. */
+  get isForgetful(): boolean {
+    return existsSync(markPath(this.config.dataDirectory, "forgetful"));
   }
 
   /** The member here has heard of such a cluster. */
@@ -173,11 +179,11 @@ export class Site {
   async build(founding: Founding): Promise<(isRunning: boolean) => Promise<Bootstrap>> {
     const { by, copy, old, own, along, revision } = founding;
     const world = this.#world;
-    const successors = new Map([own, ...along].map((member) => [member, newId()]));
+    const successors = new Map([own, ...along].map((member) => [member, randomId()]));
     const members = [...successors]
       .map(([{ name, peerUrls }, id]) => ({ id, name, peerUrls, clientUrls: [], isLearner: false }))
       .sort((a, b) => ascending(a.id, b.id));
-    const clusterId = newId();
+    const clusterId = randomId();
     const bootstrap: Bootstrap = { kind: "new", clusterId, memberId: successors.get(own)!, members, token: "" };
     const lineage: Lineage = {
       clusterId: idText(clusterId),
@@ -198,7 +204,7 @@ export class Site {
     return async (isRunning) => {
       const { dataDirectory } = this.config;
       makeDurably(dataDirectory, world);
-      this.#provideAuthority(copy);
+      this.#provideAuthority(founding);
       const kind = by === "rescue" ? "rescued" : "restored";
       offer(handedTo(dataDirectory, directory), dataDirectory, kind, world);
       if (isRunning) await this.#untilTaken(kind, old);
@@ -245,17 +251,29 @@ export class Site {
     this.#lock = null;
   }
 
-  /** A new machine with --address takes the authority that came with the copy, so that clients' certificates stay good, or makes one. */
-  #provideAuthority({ path }: Copy): void {
-    const { authority: wanted, dataDirectory } = this.config;
-    if (wanted === null) return;
-    const authority = new Authority(wanted.directory);
-    if (authority.hasKey) return;
-    makeDurably(wanted.directory, this.#world);
-    const copied = new Authority(`${path}/authority`);
-    if (copied.hasKey) authority.adopt(copied);
-    else authority.create(this.#world.clock);
-    handedTo(dataDirectory, wanted.directory);
+  /** Null if the member here has no authority, or has its key. */
+  #keylessAuthority(): Authority | null {
+    const authority = new Authority(`${this.config.dataDirectory}/authority`);
+    return (this.config.authority !== null || authority.exists) && !authority.hasKey ? authority : null;
+  }
+
+  /** A new machine, or a learner's, takes the authority that came with a copy, so that clients' certificates stay good, or makes one. */
+  #provideAuthority(founding: Founding): void {
+    const authority = this.#keylessAuthority();
+    if (authority === null) return;
+    makeDurably(authority.directory, this.#world);
+    const copied = this.#copiedAuthority(founding);
+    if (copied !== undefined) authority.adopt(copied);
+    else if (this.makesAuthority(founding)) authority.create(this.#world.clock);
+    authority.renew(parseUrl(founding.own.peerUrls[0]!).host, this.#world.clock);
+    handedTo(this.config.dataDirectory, authority.directory);
+  }
+
+  #copiedAuthority({ copy, others }: Founding): Authority | undefined {
+    const own = this.#keylessAuthority();
+    const fits = (each: Authority): boolean =>
+      each.hasKey && (own?.exists !== true || own.fingerprint.equals(each.fingerprint));
+    return [copy, ...others].map(({ path }) => new Authority(`${path}/authority`)).find(fits);
   }
 }
 
@@ -279,9 +297,4 @@ function handedTo(dataDirectory: string, directory: string): string {
     lchownSync(join(directory, name), uid, gid);
   }
   return directory;
-}
-
-/** Never 0. */
-function newId(): bigint {
-  return randomBytes(8).readBigUInt64BE(0) | 1n;
 }

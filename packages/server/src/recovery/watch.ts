@@ -83,7 +83,10 @@ export class RecoveryWatch {
     const { member, dataDirectory, log, replaced } = this.#options;
     const kind = successorIn(dataDirectory);
     if (kind === null) return;
-    if (kind !== "rescued" || member.consensus.leader === NO_NODE) return replaced({ kind: "successor" });
+    const { isLeader, leader } = member.consensus;
+    // A learner remembers a leader that is gone.
+    const isLed = isLeader || (leader !== NO_NODE && member.network.activeSinceMs(leader) !== null);
+    if (kind !== "rescued" || !isLed) return replaced({ kind: "successor" });
     // The others are back, and may have acknowledged writes that the rescued copy lacks.
     if (withdraw(dataDirectory, kind)) log.warn("the rescue is called off, because the cluster has a leader again");
   }

@@ -15,11 +15,10 @@ import type { Config } from "../config/config.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { isDamage } from "../opening/data-directory.ts";
 import type { Trouble } from "../recovery/comeback.ts";
-import { buildFollower, markPath, offer, successorIn, takeOver } from "../recovery/directories.ts";
+import { buildFollower, markPath, offer, successorIn, takeOver, writeMark } from "../recovery/directories.ts";
 import type { Replacement } from "../recovery/watch.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { NodeDisk } from "../world/disk.ts";
-import { writePrivateFile } from "../world/private-file.ts";
 import { MachineRandom } from "../world/random.ts";
 import type { ServerObservers } from "./observers.ts";
 import { RunningServer } from "./running-server.ts";
@@ -121,17 +120,15 @@ export class LastingServer {
       const ids = { clusterId: BigInt(`0x${replacement.clusterId}`), memberId: BigInt(`0x${replacement.memberId}`) };
       offer(buildFollower(config.dataDirectory, ids, world), config.dataDirectory, "following", world);
     }
-    if (!this.#isStopping) this.#goOnWith(await openUsable(config, this.#log, this.#observers));
+    // The new cluster may have another authority than the invitation by which this machine once came.
+    const authority = config.authority && { ...config.authority, invitation: null };
+    if (!this.#isStopping) this.#goOnWith(await openUsable({ ...config, authority }, this.#log, this.#observers));
   }
 
   /** Calls `end`, unless the member hears it at its start, and was started in order to come back. */
   #leftOut(trouble: "superseded" | "removed", text: string, end: () => void): void {
     const { config, world } = this.#current;
-    try {
-      writePrivateFile(markPath(config.dataDirectory, trouble), text);
-    } catch (error) {
-      this.#log.warn(`cannot write down that this member was ${trouble}`, { error });
-    }
+    writeMark(config.dataDirectory, trouble, text, world.log);
     if (this.#hasServed || this.#isStopping) return end();
     this.#reopening = import("../recovery/comeback.ts").then(async ({ comeBack }) => {
       const anew = await comeBack(config, trouble, world, () => this.#stopCurrent());
@@ -183,17 +180,23 @@ async function openUsable(config: Config, log: ZapLog, observers: ServerObserver
   const superseded = markPath(config.dataDirectory, "superseded");
   if (existsSync(superseded)) return comingBack("superseded", new Error(readFileSync(superseded, "utf8")));
   if (existsSync(markPath(config.dataDirectory, "removed"))) return comingBack("removed", null);
+  const forgetful = markPath(config.dataDirectory, "forgetful");
+  // Its vote could make a leader of a member that lacks acknowledged writes as well.
+  if (existsSync(forgetful)) {
+    const text = `this member's log lacks entries that it had confirmed, as an old copy does (only if all members were put back, delete ${forgetful})`;
+    return comingBack("damaged", new Error(text));
+  }
   const isFirstStart = !existsSync(config.dataDirectory);
   try {
     return await RunningServer.open(config, log, observers);
   } catch (error) {
+    const hasLog = error instanceof BootstrapError && Wal.exists({ disk: world.disk, directory: config.walDirectory });
+    // It was removed before it had any data, which another invitation mends.
+    if ((error as Partial<RemovedNewcomer>).wasRemoved && (hasLog || config.authority?.gathering))
+      return comingBack("removed", null);
     // A machine whose invitation is refused keeps no key and no code, by which a later start would try again.
     const isRefused = error instanceof BootstrapError && config.authority?.invitation && !config.authority.gathering;
-    if (isRefused && isFirstStart && !Wal.exists({ disk: world.disk, directory: config.walDirectory })) {
-      rmSync(config.dataDirectory, { recursive: true, force: true });
-    }
-    if (config.authority?.gathering && (error as Partial<RemovedNewcomer>).wasRemoved)
-      return comingBack("removed", null);
+    if (isRefused && isFirstStart && !hasLog) rmSync(config.dataDirectory, { recursive: true, force: true });
     if (!isDamage(error)) throw error;
     return comingBack("damaged", error);
   }

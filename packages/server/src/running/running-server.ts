@@ -52,6 +52,7 @@ import { withKeepableQuota } from "../opening/lmdb-databases.ts";
 import { askHashOf, askVersionsOf, leaderLinkOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-observer.ts";
 import { PeerTransport } from "../peers/transport.ts";
+import { writeMark } from "../recovery/directories.ts";
 import { answerSuperseded } from "../recovery/lineage.ts";
 import { RecoveryWatch, type Replacement } from "../recovery/watch.ts";
 import { Credentials, expiriesOf, logTls } from "../tls/credentials.ts";
@@ -156,7 +157,7 @@ export class RunningServer {
       const discoverOthers = async (stored: LogIdentity | null): Promise<Bootstrap> => {
         listeners.openToEarlyPeers();
         if (duties !== null) listeners.openToEarlyProbes();
-        const entered = (await duties?.enter(stored)) ?? null;
+        const entered = (await duties?.enter(stored, config.name)) ?? null;
         if (entered !== null) return entered;
         const { discover } = await import("../bootstrap/discover-cluster.ts");
         return discover(stored, config, world, client);
@@ -202,6 +203,7 @@ export class RunningServer {
               timeouts: { readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
               tls: tls.peer,
               snapshotDirectory: snapshotDirectoryOf(config),
+              hasForgotten: () => writeMark(config.dataDirectory, "forgetful", "", log.for("recovery")),
               followed,
               localAddress: config.peerLocalAddress,
             });
