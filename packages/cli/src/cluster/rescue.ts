@@ -1,0 +1,130 @@
+/**
+ * `quorate cluster rescue`: goes on with the best copy that is left, unless the cluster could go on as it is.
+ *
+ *   it has a leader? ─▶ read the copies ─▶ it has a successor, or could have a majority? ─▶ a member that runs has more? ─▶ refounding.ts
+ */
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+import { arithmetic, hasMajority } from "@quorate/health";
+import type { Member } from "@quorate/membership";
+import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
+import { pause, Refusal, say } from "./consent.ts";
+import { directoryFlag, ownCommand } from "./own-command.ts";
+import { type Here, readOrTell } from "./recovery-here.ts";
+import { copyText, memberName, missingText, ranked, refuseBetter } from "./recovery-plan.ts";
+import { carryOut, foundingOf, refuseSecondSuccessor } from "./refounding.ts";
+
+/** Members that have lost their majority know it after an election timeout. */
+const LEADERLESS_WITHIN_MS = 10_000;
+const LOOK_EVERY_MS = 200;
+
+/** `paths`: copies beside the data here. Rejects with {@link Refusal}. */
+export async function rescue(here: Here, paths: readonly string[]): Promise<void> {
+  const { site } = here;
+  if (here.roster !== null && (await hasLeaderStill(here, here.roster))) return;
+  const ownPath = resolve(site.config.dataDirectory);
+  const localPaths = [...(here.local?.members.values() ?? [])]
+    .map(({ dataDirectory }) => dataDirectory)
+    .filter(existsSync);
+  const otherPaths = [...new Set([...localPaths, ...paths])].filter((path) => resolve(path) !== ownPath);
+  const own = site.hasMember ? await readOrTell(site) : null;
+  const copies = own === null ? [] : [own];
+  for (const path of otherPaths) {
+    if (!existsSync(path)) throw new Refusal(`there is no ${path}`);
+    const copy = await readOrTell(site, path);
+    if (copy !== null) copies.push(copy);
+  }
+  const reference = copies.find(({ roster }) => roster !== null) ?? copies[0];
+  if (reference === undefined) {
+    throw new Refusal(
+      "there is no data to go on with: name copies of members' data directories or snapshots, or give --data-dir",
+    );
+  }
+  const order = ranked(copies, reference);
+  const best = order[0]!;
+  // The newest list of members, with the id of the one here.
+  const listed = order.find(({ roster }) => roster !== null)?.roster ?? here.roster;
+  const old = listed === null ? null : { ...listed, memberId: (own?.roster ?? here.roster)?.memberId ?? 0n };
+  await refuseSecondSuccessor(site, old);
+  if (site.isSuperseded) {
+    throw new Refusal(
+      `another cluster has gone on without ${ownPath}; if that one is lost as well, "cluster restore" takes this data`,
+    );
+  }
+  if (old !== null && (await hasLeaderStill(here, old, own !== null && here.local === null && !site.isForgetful)))
+    return;
+  if (old !== null && here.local !== null) refuseIfStartable(here.local, old, copies);
+  const running = old === null ? [] : await site.look(old);
+  refuseBetter(running, best);
+  const founding = foundingOf(here, { by: "rescue", copy: best, old }, running, copies);
+  if (!here.isRunning && running.length === 0) {
+    const caller = await site.callerAt(founding.own.peerUrls[0]!);
+    if (caller !== null) {
+      throw new Refusal(
+        `a member at ${caller} runs, which the copies do not know, so it has newer data: start the member here instead`,
+      );
+    }
+  }
+
+  if (old !== null) say(`Now ${arithmetic(seatsOf(old, running))}.`);
+  say(`The copies, the best first:\n${order.map((copy) => `  ${copyText(copy)}`).join("\n")}`);
+  const seenIds = [
+    ...copies.flatMap(({ roster }) => roster?.memberId ?? []),
+    ...running.map(({ member }) => member.id),
+  ];
+  if (old !== null) say(missingText(old, seenIds, best));
+  await carryOut(here, founding, async () => {
+    // The operator may have thought about it for long.
+    if (old === null) return;
+    const now = await site.look(old);
+    if (hasMajority(seatsOf(old, now))) throw new Refusal("most members run again, so nothing was changed");
+    refuseBetter(now, best);
+  });
+}
+
+/**
+ * Says so if the cluster works. Rejects with {@link Refusal} if it could: enough members run, or would with the one here, if that
+ * `canStart`.
+ */
+async function hasLeaderStill({ site }: Here, roster: Roster, canStart = false): Promise<boolean> {
+  for (const endMs = performance.now() + LEADERLESS_WITHIN_MS; ; await pause(LOOK_EVERY_MS)) {
+    const running = await site.look(roster);
+    const seats = seatsOf(roster, running);
+    const isLed = running.some(({ report }) => report !== null && report.leader !== null);
+    if (isLed && hasMajority(seats) && running.some(({ report }) => report !== null && report.leader === report.id)) {
+      say(`There is nothing to rescue: ${arithmetic(seats)}. "${ownCommand()} cluster replace" is for single members.`);
+      return true;
+    }
+    if ((isLed || hasMajority(seats)) && performance.now() < endMs) continue;
+    if (hasMajority(seats))
+      throw new Refusal(`${arithmetic(seats)}: "${ownCommand()} cluster status" tells what else is wrong`);
+    const withOwn = seats.map((seat) => ({ ...seat, answers: seat.answers || seat.id === roster.memberId }));
+    if (canStart && hasMajority(withOwn))
+      throw new Refusal(`start the member here instead: with it ${arithmetic(withOwn)}`);
+    return false;
+  }
+}
+
+/** Throws {@link Refusal} if most members of a local cluster have whole data in their own directories: they are only stopped. */
+function refuseIfStartable(local: NonNullable<Here["local"]>, { members }: Roster, copies: readonly Copy[]): void {
+  const seats = members.map((each) => {
+    const own = local.members.get(each.peerUrls[0]!)?.dataDirectory;
+    return {
+      ...each,
+      answers: copies.some(({ path, roster }) => resolve(path) === own && roster?.memberId === each.id),
+    };
+  });
+  if (!hasMajority(seats)) return;
+  const start = `${ownCommand()} cluster ${local.control === null ? "up" : "start"}${directoryFlag(local.directory)}`;
+  const whole = seats
+    .filter(({ answers }) => answers)
+    .map(memberName)
+    .sort();
+  throw new Refusal(
+    `the data of ${whole.join(", ")} is whole, and with that ${arithmetic(seats)}. Start the cluster instead: ${start}`,
+  );
+}
+
+function seatsOf({ members }: Roster, running: readonly Sighting[]): (Member & { readonly answers: boolean })[] {
+  return members.map((each) => ({ ...each, answers: running.some(({ member }) => member.id === each.id) }));
+}

@@ -1,0 +1,45 @@
+/** `quorate cluster restore`: goes back to a backup, unless that would leave two clusters that know nothing of each other. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import type { Copy } from "@quorate/server/recovery";
+import { Refusal, say } from "./consent.ts";
+import { type Here, readOrTell } from "./recovery-here.ts";
+import { copyText } from "./recovery-plan.ts";
+import { carryOut, foundingOf, refuseSecondSuccessor } from "./refounding.ts";
+
+/** Rejects with {@link Refusal}. */
+export async function restore(here: Here, [path]: readonly string[]): Promise<void> {
+  const { site } = here;
+  const copy = await site.read(path).catch((error: Error) => {
+    throw new Refusal(`cannot read ${path}: ${error.message}`, { cause: error });
+  });
+  const own = site.hasMember && !here.isRunning ? await readOrTell(site) : null;
+  const known = own ?? (here.isRunning ? null : await otherLocalCopy(here));
+  const old = own?.roster ?? here.roster;
+  await refuseSecondSuccessor(site, old);
+  const running = old === null ? [] : await site.look(old);
+  const founding = foundingOf(here, { by: "restore", copy, old }, running, known === null ? [] : [known]);
+  // Without data this machine cannot tell the others that they are replaced.
+  const caller = old === null && here.local === null ? await site.callerAt(founding.own.peerUrls[0]!) : null;
+  if (caller !== null) {
+    throw new Refusal(
+      `a member at ${caller} calls this machine as one of its cluster, which would go on beside the new one: run this command ` +
+        'there, or "cluster replace" if only this disk was lost',
+    );
+  }
+  say(`The backup is ${copyText(copy)}.`);
+  const latest = Math.max(known?.revision ?? 0, ...running.map(({ report }) => report?.revision ?? 0));
+  if (latest > copy.revision)
+    say(`The cluster has come to revision ${latest}. What it has beyond the backup is given up.`);
+  await carryOut(here, founding, () => Promise.resolve());
+}
+
+/** The data of any other member of a local cluster that can be read: it tells which revisions clients may have seen. */
+async function otherLocalCopy({ site, local }: Here): Promise<Copy | null> {
+  for (const { dataDirectory } of local?.members.values() ?? []) {
+    if (dataDirectory === site.config.dataDirectory || !existsSync(join(dataDirectory, "member"))) continue;
+    const copy = await readOrTell(site, dataDirectory);
+    if (copy !== null) return copy;
+  }
+  return null;
+}
