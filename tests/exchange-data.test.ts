@@ -51,7 +51,7 @@ import {
   RangeResponse,
 } from "@quorate/api/messages";
 import type { CallOptions } from "@quorate/rpc";
-import { freePorts, MAIN, NODE, PATIENCE_MS, runQuorate, ServerProcess, sleep } from "./harness/processes.ts";
+import { freePorts, MAIN, NODE, PATIENCE_MS, runQuorate, ServerProcess, sleep, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 
@@ -364,9 +364,9 @@ describe("a member that changes programs", { skip: without("etcd") }, () => {
         await agree();
         await sleep(200);
       }
+      await until("enough writes are acknowledged", () => acknowledged.length > 100);
       isWriting = false;
       await Promise.all(writers);
-      assert.ok(acknowledged.length > 100);
       const { kvs } = await range(moving.calls);
       const found = new Set(kvs.map(({ key }) => Buffer.from(key).toString()));
       assert.deepEqual(

@@ -15,7 +15,7 @@ import { AppliedState, Member, type PeerNetwork, type World } from "@quorate/mem
 import { BboltStorage } from "@quorate/mvcc";
 import { EMPTY_HARD_STATE } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
-import { assert } from "@quorate/world";
+import { assert, throwIfBroken } from "@quorate/world";
 import { sleep } from "../bootstrap/discovery-world.ts";
 import { type Config, memberOptionsOf } from "../config/config.ts";
 import { RefusedError } from "../offline/errors.ts";
@@ -73,7 +73,11 @@ export async function readCopy(place: CopyPlace, world: World): Promise<Copy> {
   const writtenMs = Math.max(0, ...segments.map((name) => statSync(join(walDirectory, name)).mtimeMs));
   if (Wal.exists({ disk: world.disk, directory: walDirectory })) await copyAtRest(path, walDirectory, workplace, world);
   else await importEtcd({ from: path, fromWalDirectory: walDirectory, to: workplace, log: world.log });
-  return { path, writtenMs, ...(await applyAll(configOfDirectory(workplace), world)) };
+  const contents = await applyAll(configOfDirectory(workplace), world).catch((error: Error) => {
+    throwIfBroken(error);
+    throw new RefusedError(error.message.replaceAll(workplace, path), { cause: error });
+  });
+  return { path, writtenMs, ...contents };
 }
 
 function readSnapshot(path: string, { clock, log }: World): Copy {
