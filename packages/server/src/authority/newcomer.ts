@@ -42,6 +42,8 @@ export class Newcomer {
   readonly #peerUrl: string;
   readonly #world: NewcomerWorld;
   #peers: readonly string[];
+  /** Why members have not answered the last question. */
+  #problems: readonly string[] = [];
 
   /** Throws BadInvitation. `peerUrl`: where the others will find this member. */
   constructor(code: string, peerUrl: string, world: NewcomerWorld) {
@@ -87,6 +89,7 @@ export class Newcomer {
   ): Promise<Wanted<Kind>> {
     const { clock, timers, log } = this.#world;
     let told = "";
+    let isRedirected = false;
     for (let heardMs = clock.monotonicMs(); ; ) {
       const asked = { code: this.#code, peerUrl: this.#peerUrl, wants, nowMs: clock.wallMs(), ...more };
       const answer = await this.#answerOf(asked);
@@ -94,16 +97,15 @@ export class Newcomer {
       if (answer.kind === wants) return answer as Wanted<Kind>;
       if (answer.kind === "refused")
         throw new (answer.isRemoved === true ? RemovedNewcomer : BootstrapError)(answer.why);
+      const isNews = answer.kind === "elsewhere" && answer.peers.join() !== this.#peers.join();
       if (answer.kind === "elsewhere") this.#peers = answer.peers;
-      const why = "why" in answer ? answer.why : `${this.#peers.join()} can tell`;
+      const why = "why" in answer ? answer.why : `only ${this.#peers.join()} can tell. ${this.#problems.join("; ")}`;
       if (answer.kind !== "silence") heardMs = clock.monotonicMs();
       else if (clock.monotonicMs() - heardMs >= silenceMs)
         throw new BootstrapError(`no member of the invitation answers: ${why}`);
       // The next one may answer at once.
-      if (answer.kind === "elsewhere" && why !== told) {
-        told = why;
-        continue;
-      }
+      isRedirected = isNews && !isRedirected;
+      if (isRedirected) continue;
       if (why !== told) log.info("this new member has to wait", { for: wants, why });
       told = why;
       await sleep(timers, AGAIN_MS);
@@ -113,6 +115,7 @@ export class Newcomer {
   /** The first answer of one of the members. */
   async #answerOf(asked: JoinRequest): Promise<JoinAnswer | Silence> {
     const problems: string[] = [];
+    this.#problems = problems;
     for (const peer of new Set([...this.#peers, ...this.#invitation.peers])) {
       try {
         return JSON.parse(await this.#post(peer, JSON.stringify(asked))) as JoinAnswer;
@@ -153,7 +156,10 @@ export class Newcomer {
         headers,
         createConnection: () => secure,
       });
-      const limit = timers.after(ANSWER_MS, () => request.destroy(new Error("no answer in time")));
+      const limit = timers.after(ANSWER_MS, () => {
+        reject(new Error("no answer in time"));
+        request.destroy();
+      });
       const end = (settle: () => void): void => {
         limit.cancel();
         settle();
