@@ -31,6 +31,8 @@ if [ "$program" = etcd ] || [ "$1" = serve ]; then
     elif [ ! -d /var/lib/etcd ]; then
       suits data-dir ETCD_DATA_DIR /var/lib/quorate/data
     fi
+    # An endpoint under this name belongs to somebody's script, and members ignore it.
+    printenv ETCD_ADDRESS | grep -Eq '[/,]|^[^:]*:[0-9]+[[:space:]]*$' && unset ETCD_ADDRESS
     # These two stand for URLs at which clients need a certificate. Plain ones in their place would let everybody in.
     if ! given address ETCD_ADDRESS && ! given join ETCD_JOIN; then
       suits advertise-client-urls ETCD_ADVERTISE_CLIENT_URLS http://127.0.0.1:2379

@@ -106,6 +106,11 @@ describe("the folder to unpack", { skip: !isPossible || without("tar"), timeout:
       }
     });
 
+    it("listens to other machines although a script has its endpoint in ETCD_ADDRESS", () => {
+      const own = settings(["quorate", "serve"], { ETCD_ADDRESS: "etcd:2379" });
+      assert.equal(own.get("listen-client-urls"), "http://0.0.0.0:2379");
+    });
+
     it("looks for the data where etcd's image has it, if a volume stands there", () => {
       mkdirSync(join(volumes, "etcd"));
       try {

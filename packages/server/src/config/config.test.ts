@@ -456,3 +456,16 @@ test("a retention that would compact without a pause, or means nothing, is refus
     assert.throws(() => parseAutoCompaction(mode, retention), { message: problem }, `${mode} ${retention}`);
   }
 });
+
+test("an ETCD_ADDRESS that a script or an application has for itself is left alone", () => {
+  const address = (environment: Record<string, string>, ...args: string[]) =>
+    parseEnvironment(environment, parseArguments(args)).settings.get("address");
+  for (const ETCD_ADDRESS of ["10.0.0.1", "2001:db8::1"]) assert.equal(address({ ETCD_ADDRESS }), ETCD_ADDRESS);
+  for (const ETCD_ADDRESS of ["10.0.0.1:2379", "http://etcd", "a,b"])
+    assert.equal(address({ ETCD_ADDRESS }), undefined);
+  const own = { ETCD_ADDRESS: "10.0.0.1" };
+  const urls = "--listen-client-urls=http://10.0.0.1:2379";
+  assert.equal(address(own, urls), undefined);
+  assert.equal(address({ ...own, ETCD_INITIAL_CLUSTER: "a=http://10.0.0.1:2380" }), undefined);
+  assert.equal(address({ ...own, ETCD_JOIN: "members" }, urls), "10.0.0.1");
+});

@@ -160,6 +160,7 @@ export function parseEnvironment(
   let shadowed: string | null = null;
   for (const flag of FLAGS) {
     const variable = environmentName(flag.name);
+    if (flag.name === "address" && isOthersAddress(environment, given)) continue;
     known.add(variable);
     // A file of variables with the line ends of Windows leaves them on every value.
     const value = environment[variable]?.replace(/\r$/, "");
@@ -216,4 +217,16 @@ function doubtAbout(value: string, { kind }: Flag): string | null {
   if (withoutQuotes(value.trim()) !== value.trim()) return "with the quotes around it";
   // Blanks between the parts of a list do not count.
   return kind === "string" && value !== value.trim() ? "with the blanks around it" : null;
+}
+
+/** With these a member is told its addresses as etcd is. */
+const OWN_ADDRESSES =
+  /^((listen|advertise|initial-advertise)-(client|peer)-urls|initial-cluster|discovery-(srv|endpoints))$/;
+
+/** Scripts and applications around etcd have long had a variable ETCD_ADDRESS of their own, which must not change their members. */
+function isOthersAddress(environment: Readonly<Record<string, string | undefined>>, given: Settings): boolean {
+  const isSet = (name: string): boolean => given.has(name) || Boolean(environment[environmentName(name)]);
+  if (isSet("join")) return false;
+  const isEndpoint = /[/,]|^[^:]*:\d+\s*$/.test(environment.ETCD_ADDRESS ?? "");
+  return isEndpoint || FLAGS.some(({ name }) => OWN_ADDRESSES.test(name) && isSet(name));
 }
