@@ -55,7 +55,7 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
 
   scene("lets commands on another machine in by a flag or a variable", async () => {
     assert.equal(await app.run("put greeting hello --client-file app.pem"), "OK\n");
-    // What is typed comes before what a shell has kept, and a pipe is read once.
+    // The flag wins over ETCDCTL_ENDPOINTS, and its file may be a pipe, which can be read only once.
     const piped = "cat app.pem | ETCDCTL_ENDPOINTS=http://127.0.0.1:1 quorate get greeting --client-file /dev/stdin";
     assert.equal(await shell(app, piped), "greeting\nhello\n");
     const lines = [

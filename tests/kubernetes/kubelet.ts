@@ -230,7 +230,7 @@ export class Kubelet {
   }
 }
 
-/** Of the pod, or of another object in its namespace. */
+/** The API path of the pod, or of another object in its namespace. */
 function pathOf({ metadata }: Pod, kind = "pods", name: string = metadata.name): string {
   return `/api/v1/namespaces/${metadata.namespace}/${kind}/${name}`;
 }

@@ -81,7 +81,7 @@ export async function accessOf(
   return { addresses, areGiven: given !== undefined, credentials, local };
 }
 
-/** With these a killed member is one of several; asked alone, it would make the cluster look down. */
+/** All endpoints of the cluster that runs from this directory, or null. A killed member, asked alone, would make it look down. */
 async function endpointsOfLocalCluster(): Promise<string | null> {
   const directory = resolve(DIRECTORY_DEFAULT);
   if ((await controlOf(directory)) === null) return null;
@@ -113,7 +113,7 @@ function tlsBy(source: ClientFileSource, values: OptionValues, takesEnded: boole
   return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
 }
 
-/** It belongs to the process, because the file may be a pipe, which can be read only once. */
+/** Each command's client file, kept because it may be a pipe, which can be read only once. */
 const CLIENT_FILES: WeakMap<OptionValues, ClientFileSource> = new WeakMap();
 
 /** Null if none is named. Throws {@link UsageError}. */

@@ -95,7 +95,7 @@ function sightsOf(members: readonly Listed[]): Promise<Sight[]> {
   return Promise.all(places.map(lookAt));
 }
 
-/** What is shown at that place now. */
+/** Makes a handshake at the URL of `place`, and resolves with the certificates seen, or with why there are none. Never rejects. */
 export async function lookAt(place: Omit<Sight, "shown" | "problem">): Promise<Sight> {
   const seen = (shown: readonly X509Certificate[], problem: string | null): Sight => ({ ...place, shown, problem });
   try {

@@ -29,13 +29,13 @@ export function listedAt<Member extends Pick<Listed, "peerUrls">>(
   return members.find(({ peerUrls }) => peerUrls.includes(peerUrl(place)));
 }
 
-/** With `place` as a vacancy, whatever had its name before. */
+/** The plan with this vacancy, in place of whatever had its name. */
 export function withVacancy(plan: ClusterPlan, { name, clientPort, peerPort }: MemberPlan): ClusterPlan {
   const rest = without(plan, name);
   return { ...rest, vacancies: [...rest.vacancies, { name, clientPort, peerPort }] };
 }
 
-/** With `place` as a member, whatever had its name before. */
+/** The plan with this member, in place of whatever had its name. */
 export function withMember(
   plan: ClusterPlan,
   { name, clientPort, peerPort }: MemberPlan,

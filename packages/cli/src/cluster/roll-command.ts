@@ -184,7 +184,7 @@ function look({ addresses, credentials }: Access): Promise<Survey> {
   return survey({ addresses, credentials, ...ASKING });
 }
 
-/** What is not well, for people. Members that are `excused` may be down, since their turn is yet to come. */
+/** The titles of the findings that forbid a restart. Members that are `excused` may be down, since their turn is yet to come. */
 function problemsOf(seen: Survey, excused: readonly SurveyedMember[]): string[] {
   const down = seen.report?.members.filter(({ kind }) => kind === "silent") ?? [];
   const isExcused = down.every(({ id }) => excused.some((each) => each.id === id));

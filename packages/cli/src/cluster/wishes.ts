@@ -66,7 +66,7 @@ function seatNamed(seats: readonly Seat[], given: string): Seat | undefined {
   throw new UsageError(`${word} fits several members: name one by its id, ${fitting.map(({ id }) => id).join(" or ")}`);
 }
 
-/** With the scheme that the members have. */
+/** The peer URL of a new machine, with the scheme that the members have. Throws {@link UsageError}. */
 function peerUrlOf(given: string, seats: readonly Seat[]): string {
   const word = given.trim();
   const place = isIP(word) === 6 ? `[${word}]` : word;

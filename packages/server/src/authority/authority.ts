@@ -62,7 +62,7 @@ export class Authority {
     return this.#read("authority.pem");
   }
 
-  /** For the members' eyes alone. */
+  /** The authority's private key, which only voters may get. */
   get keyPem(): string {
     return this.#read("authority.key");
   }
@@ -239,7 +239,7 @@ export function isFor(certificate: X509Certificate, host: string): boolean {
   return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
 }
 
-/** For a member or a cluster. Never 0. */
+/** An id for a member or a cluster. Never 0. */
 export function randomId(): bigint {
   return randomBytes(8).readBigUInt64BE(0) | 1n;
 }

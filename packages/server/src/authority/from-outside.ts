@@ -14,7 +14,7 @@ import { ownCertificates } from "./on-this-machine.ts";
 
 export { readRoster } from "../recovery/roster.ts";
 
-/** What is shown there, good or not, the server's own certificate first. Rejects with an Error for people. */
+/** The certificates that the server at `to` shows, good or not, its own first. Rejects with an Error for people. */
 export async function certificatesAt(to: ServerAddress, limitMs: number): Promise<readonly X509Certificate[]> {
   const socket = connect(to);
   const timer = setTimeout(() => socket.destroy(new Error(`no answer within ${limitMs / 1000} s`)), limitMs);

@@ -219,7 +219,7 @@ function doubtAbout(value: string, { kind }: Flag): string | null {
   return kind === "string" && value !== value.trim() ? "with the blanks around it" : null;
 }
 
-/** With these a member is told its addresses as etcd is. */
+/** etcd's own flags for a member's addresses. */
 const OWN_ADDRESSES =
   /^((listen|advertise|initial-advertise)-(client|peer)-urls|initial-cluster|discovery-(srv|endpoints))$/;
 

@@ -117,7 +117,7 @@ export class Shrinking {
 
   async #removeGone(): Promise<void> {
     const member = this.#member;
-    // Whoever would be surplus with more replicas is so with one.
+    // One replica makes the most members surplus. If none of those is gone, Kubernetes need not be asked.
     if (this.#isLooking || !member.consensus.isLeader || this.#gone(1).length === 0) return;
     this.#isLooking = true;
     const replicas = await this.#set.replicas();

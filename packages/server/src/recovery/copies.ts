@@ -2,7 +2,7 @@
  * Reads a copy of a cluster's data, to see how far it goes and to begin a new cluster with it: a snapshot file, or the data directory of
  * a member, ours or etcd's. The original is only read.
  *
- *   directory ─▶ copied into a workplace ─▶ every entry of its log is applied ─▶ snapshot file
+ *   directory ─▶ copied into a scratch folder ─▶ every entry of its log is applied ─▶ snapshot file
  *
  * Entries that the member did not know to be committed are applied, too: a log learns of a commit only with later entries, so the newest
  * acknowledged writes are among them. With them may come a few whose clients were never answered.
@@ -50,7 +50,7 @@ interface CopyPlace {
   /** Default: member/wal below `path`. */
   readonly walDirectory?: string | undefined;
   /** Does not exist. It has the copy's snapshot afterwards, and is the caller's to remove. */
-  readonly workplace: string;
+  readonly scratch: string;
 }
 
 /** A member without a majority writes nothing, except for a moment after it has lost it. */
@@ -59,7 +59,7 @@ const PAUSE_MS = 500;
 
 /** Rejects with RefusedError, or with the error that says what is wrong with the files. */
 export async function readCopy(place: CopyPlace, world: World): Promise<Copy> {
-  const { path, workplace } = place;
+  const { path, scratch } = place;
   if (!existsSync(path)) throw new RefusedError("there is no such file or directory");
   if (!statSync(path).isDirectory()) return readSnapshot(path, world);
   const walDirectory = place.walDirectory ?? `${path}/member/wal`;
@@ -71,11 +71,11 @@ export async function readCopy(place: CopyPlace, world: World): Promise<Copy> {
   }
   const segments = readdirSync(walDirectory).filter((name) => name.endsWith(".wal"));
   const writtenMs = Math.max(0, ...segments.map((name) => statSync(join(walDirectory, name)).mtimeMs));
-  if (Wal.exists({ disk: world.disk, directory: walDirectory })) await copyAtRest(path, walDirectory, workplace, world);
-  else await importEtcd({ from: path, fromWalDirectory: walDirectory, to: workplace, log: world.log });
-  const contents = await applyAll(configOfDirectory(workplace), world).catch((error: Error) => {
+  if (Wal.exists({ disk: world.disk, directory: walDirectory })) await copyAtRest(path, walDirectory, scratch, world);
+  else await importEtcd({ from: path, fromWalDirectory: walDirectory, to: scratch, log: world.log });
+  const contents = await applyAll(configOfDirectory(scratch), world).catch((error: Error) => {
     throwIfBroken(error);
-    throw new RefusedError(error.message.replaceAll(workplace, path), { cause: error });
+    throw new RefusedError(error.message.replaceAll(scratch, path), { cause: error });
   });
   return { path, writtenMs, ...contents };
 }

@@ -1,6 +1,6 @@
 /**
- * Who a member is and whom it knows, in `member/roster.json`, for those who cannot read its log and its database: the member itself when
- * they are damaged, and `quorate cluster restore` while it has them open. A cache, which the running member keeps up to date (watch.ts).
+ * `member/roster.json` has a member's ids and its list of members. It is a cache, which the running member keeps up to date (watch.ts).
+ * The member reads it when its log or database is damaged, and commands read it while the member has those open.
  */
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import type { MemberView } from "@quorate/member";

@@ -44,7 +44,7 @@ export { readRoster };
 export interface SiteOptions {
   /** Flags of `quorate serve` without their dashes, which say where the data is and, for an empty directory, who its member will be. */
   readonly settings: Settings;
-  /** What is shown to members at https URLs. Default: the certificates in the data directory. */
+  /** The files of the certificate that this command shows at https peer URLs. Null: the certificates in the data directory. */
   readonly tls: { readonly caFile: string; readonly certFile: string; readonly keyFile: string } | null;
 }
 
@@ -74,7 +74,7 @@ export class Site {
   readonly config: Config;
   readonly #world: World = machineWorld(silentLog);
   readonly #client: PeerClient;
-  readonly #workplace: string;
+  readonly #scratch: string;
   #lock: DirectoryLock | null = null;
   #copyCount = 0;
   /** The successor that a running member has yet to take. */
@@ -84,9 +84,9 @@ export class Site {
   static async open(options: SiteOptions): Promise<Site> {
     const site = new Site(options);
     refuseForeign(site.config, site.#world.disk);
-    makeDurably(site.#workplace, site.#world);
-    site.#lock = await DirectoryLock.acquire(site.#workplace);
-    rmSync(`${site.#workplace}/work`, { recursive: true, force: true });
+    makeDurably(site.#scratch, site.#world);
+    site.#lock = await DirectoryLock.acquire(site.#scratch);
+    rmSync(`${site.#scratch}/work`, { recursive: true, force: true });
     return site;
   }
 
@@ -94,7 +94,7 @@ export class Site {
     this.config = configOf(settings, true);
     const directory = resolve(this.config.dataDirectory);
     // On the data's own disk, which has room, and from which a directory can be renamed into place.
-    this.#workplace = existsSync(directory) ? `${directory}/recovering` : `${directory}.recovering`;
+    this.#scratch = existsSync(directory) ? `${directory}/recovering` : `${directory}.recovering`;
     const files = tls ?? ownCertificates(directory);
     const peerTls = {
       "peer-trusted-ca-file": files?.caFile,
@@ -113,10 +113,10 @@ export class Site {
   /** Default: the directory here. Rejects with an Error that says what is wrong with the copy. */
   read(path?: string): Promise<Copy> {
     const { dataDirectory, walDirectory } = this.config;
-    const workplace = `${this.#workplace}/work/copy-${++this.#copyCount}`;
-    makeDurably(dirname(workplace), this.#world);
+    const scratch = `${this.#scratch}/work/copy-${++this.#copyCount}`;
+    makeDurably(dirname(scratch), this.#world);
     return readCopy(
-      path === undefined ? { path: dataDirectory, walDirectory, workplace } : { path, workplace },
+      path === undefined ? { path: dataDirectory, walDirectory, scratch } : { path, scratch },
       this.#world,
     );
   }
@@ -195,7 +195,7 @@ export class Site {
     };
     // As removed members they keep their invitations from being used again, and their alarms end.
     const removedIds = [...copy.memberIds, ...(old?.members.map(({ id }) => id) ?? [])];
-    const directory = `${this.#workplace}/work/member`;
+    const directory = `${this.#scratch}/work/member`;
     const contents = { snapshotPath: copy.snapshotPath, bumpRevision: revision - copy.revision, removedIds };
     makeDurably(`${directory}/wal`, world);
     await buildMember(directory, `${directory}/wal`, { ...contents, rows: [lineageRow(lineage)] }, bootstrap, world);
@@ -242,11 +242,11 @@ export class Site {
     return list.kind === "answered" && list.clusterId === clusterId ? list.members : null;
   }
 
-  /** Removes the workplace, and a successor that a running member has not taken. May be called again. */
+  /** Removes the scratch folder, and a successor that a running member has not taken. May be called again. */
   close(): void {
     if (this.#lock === null) return;
     if (this.#offered !== null) withdraw(this.config.dataDirectory, this.#offered);
-    rmSync(this.#workplace, { recursive: true, force: true });
+    rmSync(this.#scratch, { recursive: true, force: true });
     this.#lock.release();
     this.#lock = null;
   }
