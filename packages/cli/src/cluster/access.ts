@@ -169,9 +169,13 @@ function tlsFilesOf(values: OptionValues): Record<"caFile" | "certFile" | "keyFi
   const file = (name: string): string | null => setting(values, name) ?? null;
   const given = { caFile: file("cacert"), certFile: file("cert"), keyFile: file("key") };
   if (given.caFile !== null || given.certFile !== null) return given;
-  const named = textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
-  const directory = directoryWithAuthority(named, process.cwd());
+  const directory = directoryWithAuthority(givenDirectory(values), process.cwd());
   return (directory === null ? null : ownCertificates(directory)) ?? given;
+}
+
+/** The data directory that a flag or a variable names. */
+export function givenDirectory(values: OptionValues): string | undefined {
+  return textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
 }
 
 /** The value of a flag, or of etcdctl's environment variable for it. */

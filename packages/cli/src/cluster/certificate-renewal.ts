@@ -11,16 +11,16 @@ import { ASKING } from "./access.ts";
 import { adviceFor, isSignedBy, renewerOf, type Sight, untilMsOf } from "./certificate-report.ts";
 import { lookAt } from "./certificate-survey.ts";
 import { newClientFile, orderOf, replaceFile } from "./client-files.ts";
-import { isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
+import { asRefusal, isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
 import { directoryHere, endpointsHere } from "./member-here.ts";
 import { ownCommand } from "./own-command.ts";
-import { type OptionValues, UsageError } from "./usage.ts";
+import type { OptionValues } from "./usage.ts";
 
 /** A member whose certificate has ended is not asked, nor can it ask, before it has renewed that by itself, which takes 5 seconds. */
 const RENEWAL_MS = 20_000;
 const AGAIN_MS = 250;
 
-/** Resolves with false for --dry-run. Rejects with {@link Refusal} or {@link UsageError}. */
+/** Resolves with false for --dry-run. Rejects with {@link Refusal} or UsageError. */
 export async function renewMembers(sights: readonly Sight[], values: OptionValues): Promise<boolean> {
   const namesOf = (those: readonly Sight[]): string[] => [...new Set(those.map(({ member }) => member))];
   const ours = sights.filter((sight) => renewerOf(sight) === "member");
@@ -82,7 +82,7 @@ async function renew(before: readonly Sight[], directory: string): Promise<strin
   return problem ?? "it shows no fresh one; is its clock right?";
 }
 
-/** `days`: default, as many as each had. Resolves with false for --dry-run. Rejects with {@link Refusal} or {@link UsageError}. */
+/** `days`: default, as many as each had. Resolves with false for --dry-run. Rejects with {@link Refusal} or UsageError. */
 export async function renewFiles(
   sources: readonly ClientFileSource[],
   days: number | undefined,
@@ -95,7 +95,7 @@ export async function renewFiles(
     const instead = `"${ownCommand()} cluster client NAME" writes a file for this one`;
     throw new Refusal(`${foreign.path} is of another cluster than the member in ${directory}: ${instead}`);
   }
-  const endpoints = await endpointsHere(directory, values).catch(refuse);
+  const endpoints = await endpointsHere(directory, values).catch(asRefusal);
   const orders = sources.map(({ path, file }) => {
     const before = orderOf(file);
     return { path: path!, name: before.name, days: days ?? before.days, endpoints, were: file.endpoints };
@@ -129,8 +129,4 @@ function signerHere(values: OptionValues): { readonly directory: string; readonl
       cause: error,
     });
   }
-}
-
-function refuse(error: Error): never {
-  throw error instanceof UsageError ? error : new Refusal(error.message, { cause: error });
 }

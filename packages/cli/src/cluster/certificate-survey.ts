@@ -11,10 +11,9 @@ import { MemberListRequest, MemberListResponse } from "@quorate/api/messages";
 import { parseUrl } from "@quorate/membership";
 import { directoryWithData } from "@quorate/server/authority";
 import { certificatesAt, readRoster } from "@quorate/server/certificates";
-import { type Access, ASKING, credentialsAsOf } from "./access.ts";
+import { type Access, ASKING, credentialsAsOf, givenDirectory } from "./access.ts";
 import { type Sight, type Sights, untilMsOf } from "./certificate-report.ts";
 import { type Address, addressText, type Credentials, Endpoint } from "./endpoint.ts";
-import { givenDirectory } from "./member-here.ts";
 import type { OptionValues } from "./usage.ts";
 
 interface Listed {

@@ -11,6 +11,12 @@ export class Refusal extends Error {
   readonly kind = "Refusal";
 }
 
+/** Throws an error about files or flags as a {@link Refusal} with the same message. A TypeError is a bug, and keeps its stack. */
+export function asRefusal(error: Error): never {
+  const isKept = error instanceof UsageError || error instanceof Refusal || error instanceof TypeError;
+  throw isKept ? error : new Refusal(error.message, { cause: error });
+}
+
 export function say(text: string): void {
   process.stdout.write(`${text}\n`);
 }

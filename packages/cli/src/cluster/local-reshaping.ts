@@ -21,7 +21,7 @@ import {
   peerUrl,
   readPlan,
 } from "./plan.ts";
-import { type Arrivals, Reshaping, seatsIn } from "./reshaping.ts";
+import { type Arrivals, corruptIdsIn, Reshaping, seatsIn } from "./reshaping.ts";
 import { type OptionValues, textOf, UsageError } from "./usage.ts";
 
 export interface LocalWish {
@@ -92,8 +92,7 @@ export async function reshapeLocally(values: OptionValues, wishOf: (view: LocalV
   const reshaping = new Reshaping(await accessOf({ ...values, endpoints: plan.members.map(clientUrl).join() }));
   const report = await reshaping.look();
   const seats = seatsIn(report);
-  const corruptIds = report.alarms.filter(({ type }) => type === "CORRUPT").map(({ memberId }) => memberId);
-  const wish = wishOf(viewOf(plan, directory, seats, corruptIds));
+  const wish = wishOf(viewOf(plan, directory, seats, corruptIdsIn(report)));
   const coming = await placesFor(wish.comes, plan, seats);
   const change = { comes: coming.map(peerUrl), goes: wish.goes.map(({ id }) => id) };
   refuseTooMany(seats, change);

@@ -1,9 +1,9 @@
 /** What the commands that sign for a cluster need of the member on this machine: its data directory, and whom it knows. */
 import { type Member, MemberListRequest, MemberListResponse } from "@quorate/api/messages";
 import { closedDirectory, directoryWithAuthority } from "@quorate/server/authority";
-import { ACCESS_OPTIONS, addressOf, credentialsOf } from "./access.ts";
+import { ACCESS_OPTIONS, addressOf, credentialsOf, givenDirectory } from "./access.ts";
 import { Endpoint, parseAddress } from "./endpoint.ts";
-import { type OptionTable, type OptionValues, textOf, UsageError } from "./usage.ts";
+import { type OptionTable, type OptionValues, UsageError } from "./usage.ts";
 
 export const HERE_OPTIONS: OptionTable = {
   "data-dir": {
@@ -16,11 +16,6 @@ export const HERE_OPTIONS: OptionTable = {
 };
 
 const ANSWER_MS = 5_000;
-
-/** The data directory that a flag or a variable names. */
-export function givenDirectory(values: OptionValues): string | undefined {
-  return textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
-}
 
 /** Throws an Error for people if there is no member that could sign. */
 export function directoryHere(values: OptionValues): string {

@@ -1,4 +1,4 @@
-import { CONSENT_OPTIONS, Refusal } from "./consent.ts";
+import { asRefusal, CONSENT_OPTIONS } from "./consent.ts";
 import { type Here, openHere } from "./recovery-here.ts";
 import { rescue } from "./rescue.ts";
 import { restore } from "./restore.ts";
@@ -49,7 +49,7 @@ const RESTORE_HELP = `Usage:
     Put a new cluster with the contents of BACKUP, a snapshot or a data directory, in the place of the one that is there.
 ${REST}`;
 
-/** Both resolve with the exit code, and reject with {@link UsageError} or {@link Refusal}. */
+/** Both resolve with the exit code, and reject with {@link UsageError} or Refusal. */
 export function rescueCommand(args: readonly string[]): Promise<number> {
   return run(args, RESCUE_HELP, () => rescue);
 }
@@ -88,10 +88,4 @@ async function run(
   } finally {
     here.site.close();
   }
-}
-
-/** What is wrong with files and flags comes as errors of many kinds, each with a message for people. */
-function asRefusal(error: Error): never {
-  const isOurs = error instanceof UsageError || error instanceof Refusal || error instanceof TypeError;
-  throw isOurs ? error : new Refusal(error.message, { cause: error });
 }

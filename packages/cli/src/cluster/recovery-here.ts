@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { directoryWithData } from "@quorate/server/authority";
 import type { Copy, Roster, Site } from "@quorate/server/recovery";
+import { givenDirectory } from "./access.ts";
 import { Refusal, say } from "./consent.ts";
 import { type ControlClient, controlOf } from "./control.ts";
 import { DIRECTORY_DEFAULT } from "./own-command.ts";
@@ -39,7 +40,7 @@ export async function openHere(values: OptionValues): Promise<Here> {
     caFile === undefined || certFile === undefined || keyFile === undefined ? null : { caFile, certFile, keyFile };
   if (tls === null && (caFile ?? certFile ?? keyFile) !== undefined)
     throw new UsageError("--cacert, --cert and --key belong together");
-  const given = textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
+  const given = givenDirectory(values);
   const address = textOf(values, "address");
   const found = given ?? (address === undefined ? directoryWithData(process.cwd()) : undefined);
   const local = await localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { arithmetic, placeOf } from "@quorate/health";
 import type { Member } from "@quorate/membership";
 import type { Copy, Founding, Roster, Sighting, Site } from "@quorate/server/recovery";
+import { givenDirectory } from "./access.ts";
 import { isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
 import type { ControlClient } from "./control.ts";
 import { directoryFlag, ownCommand, shellWord } from "./own-command.ts";
@@ -137,7 +138,7 @@ function startCommand({ site, values, local, roster }: Here): string {
   const peerUrl = textOf(values, "peer-url");
   const flags = {
     address: textOf(values, "address"),
-    "data-dir": textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined),
+    "data-dir": givenDirectory(values),
     "wal-dir": textOf(values, "wal-dir"),
     "listen-peer-urls": peerUrl,
     "initial-advertise-peer-urls": peerUrl,

@@ -11,7 +11,7 @@ import { type LocalView, type LocalWish, localDirectoryOf, notRunning, reshapeLo
 import { replacingLocally, resizingLocally } from "./local-wishes.ts";
 import { directoryHere, HERE_OPTIONS } from "./member-here.ts";
 import { ownCommand, shellWord } from "./own-command.ts";
-import { type Arrivals, Reshaping, seatsIn } from "./reshaping.ts";
+import { type Arrivals, corruptIdsIn, Reshaping, seatsIn } from "./reshaping.ts";
 import type { SurveyReport } from "./survey.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptionsAndNames, textOf, UsageError } from "./usage.ts";
 import { hostOf, replacing, resizing } from "./wishes.ts";
@@ -66,8 +66,7 @@ export async function replaceCommand(args: readonly string[]): Promise<number> {
   if (values.with === "") throw new UsageError("--with has no value");
   const locally = (view: LocalView): LocalWish => replacingLocally(view, name, textOf(values, "with"));
   return run(values, locally, (report) => {
-    const corrupt = report.alarms.filter(({ type }) => type === "CORRUPT").map(({ memberId }) => memberId);
-    const change = replacing(seatsIn(report), name, textOf(values, "with"), corrupt);
+    const change = replacing(seatsIn(report), name, textOf(values, "with"), corruptIdsIn(report));
     if (values.with === undefined && planOf(seatsIn(report), change).steps.length === 0 && change.goes.length === 0) {
       say(
         `${name} answers and votes, so it stays. To give it a new disk, stop it first; --with moves it to another machine.`,

@@ -230,6 +230,11 @@ export function seatsIn(report: SurveyReport): Seat[] {
   return seatsOf(report.later, report);
 }
 
+/** The members whose data differs from the others'. */
+export function corruptIdsIn(report: SurveyReport): string[] {
+  return report.alarms.filter(({ type }) => type === "CORRUPT").map(({ memberId }) => memberId);
+}
+
 /** An invited machine takes these steps by itself, when it is there. Until then the command can be called again by the same names. */
 function isOfNewcomer(step: Step, { comes }: Change): boolean {
   if (step.kind === "add") return true;
