@@ -113,7 +113,7 @@ function tlsBy(source: ClientFileSource, values: OptionValues, takesEnded: boole
   return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
 }
 
-/** Each command's client file, kept because it may be a pipe, which can be read only once. */
+/** A client file that was read belongs to the process, because it may be a pipe, which can be read only once. */
 const CLIENT_FILES: WeakMap<OptionValues, ClientFileSource> = new WeakMap();
 
 /** Null if none is named. Throws {@link UsageError}. */
