@@ -137,8 +137,10 @@ export class ControlClient {
     return this.#ask("GET", "/ended");
   }
 
-  startAgain(names: readonly string[]): Promise<readonly Outcome[]> {
-    return this.#ask("POST", `/start/${names.join()}`);
+  async startAgain(names: readonly string[]): Promise<readonly Outcome[]> {
+    const outcomes = await this.#ask<(Outcome & { isReady?: boolean })[]>("POST", `/start/${names.join()}`);
+    // A `cluster up` of an earlier release may still run, and calls the field `isReady`.
+    return outcomes.map(({ name, isDone, isReady, text }) => ({ name, isDone: isReady ?? isDone, text }));
   }
 
   /** Without names: the whole cluster. */
