@@ -5,6 +5,7 @@
 import { createServer } from "node:net";
 import type { ServiceUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/world";
+import { plainAddress } from "../world/sockets.ts";
 
 /** A call to a machine that was switched off is repeated within this time. */
 const LISTEN_MS = 2000;
@@ -22,7 +23,7 @@ export function callerAt({ host, port, scheme }: ServiceUrl, timers: Timers): Pr
       const silence = timers.after(LISTEN_MS, () => socket.destroy());
       socket.on("error", () => {}).on("close", () => silence.cancel());
       socket.once("data", (bytes: Buffer) => {
-        const caller = (socket.remoteAddress ?? "").replace(/^::ffff:/, "");
+        const caller = plainAddress(socket.remoteAddress ?? "");
         socket.destroy();
         if (scheme === "https" && bytes[0] !== HANDSHAKE) return;
         if (callers.has(caller)) end(caller);

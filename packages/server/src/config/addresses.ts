@@ -178,22 +178,17 @@ export function addressBeside(
  * rows of "interface destination gateway flags … mask …", addresses in hex with their last byte first.
  */
 export function interfaceTowards(table: string, address: string): string | null {
-  const wanted = numberOf(address.split(".").map(Number).reverse());
+  const wanted = Buffer.from(address.split(".").map(Number)).readUInt32LE();
   let found: { readonly name: string; readonly mask: number } | null = null;
   for (const row of table.split("\n").slice(1)) {
     const [name, destination = "", , , , , , maskText = ""] = row.trim().split(/\s+/);
     if (name === undefined || maskText === "") continue;
-    const mask = numberOf([...Buffer.from(maskText, "hex")]);
-    const isOnTheWay = (wanted & mask) >>> 0 === numberOf([...Buffer.from(destination, "hex")]);
-    // Read from the first byte on, a narrower mask is the greater number.
-    const width = Number.parseInt(Buffer.from(maskText, "hex").reverse().toString("hex"), 16);
-    if (isOnTheWay && (found === null || width > found.mask)) found = { name, mask: width };
+    const mask = Number.parseInt(maskText, 16);
+    const isOnTheWay = (wanted & mask) >>> 0 === Number.parseInt(destination, 16);
+    // The mask of a narrower route has all the bits of a wider one, and more.
+    if (isOnTheWay && (found === null || mask > found.mask)) found = { name, mask };
   }
   return found?.name ?? null;
-}
-
-function numberOf([a = 0, b = 0, c = 0, d = 0]: readonly number[]): number {
-  return ((a << 24) | (b << 16) | (c << 8) | d) >>> 0;
 }
 
 /** Platforms where several processes may listen on one port (SO_REUSEPORT). On others Node refuses to listen that way. */

@@ -338,6 +338,14 @@ test("the default route names the interface", () => {
   assert.equal(interfaceTowards(heading + local + row("eth0", "00000000", "00000000"), "0.0.0.0"), "eth0");
   assert.equal(interfaceTowards(heading + local, "0.0.0.0"), null);
   assert.equal(interfaceTowards("", "0.0.0.0"), null);
+  // 10.0.0.0/8, 10.0.0.128/25 and 10.0.0.0/24.
+  const routes = [
+    row("wide", "0000000A", "000000FF"),
+    row("narrow", "8000000A", "80FFFFFF"),
+    row("middle", "0000000A", "00FFFFFF"),
+  ];
+  const towards = (address: string) => interfaceTowards(heading + routes.join(""), address);
+  assert.deepEqual(["10.1.0.1", "10.0.0.1", "10.0.0.200", "11.0.0.1"].map(towards), ["wide", "middle", "narrow", null]);
 });
 
 test("a member that was invited finds its address beside the one that invites, also with IPv6", () => {
