@@ -52,7 +52,8 @@ export class Callers {
     if (id === null || !isOfCluster || this.#membership.isRemoved(id)) return;
     try {
       const peerUrls = parseUrls(headerOf(headers, "x-peerurls")).map(({ text }) => text);
-      this.#members.set(id, { id, name: "", peerUrls, clientUrls: [], isLearner: false });
+      // Only raft's requests name them. The question for the lineage comes between those, and must not make us forget them.
+      if (peerUrls.length > 0) this.#members.set(id, { id, name: "", peerUrls, clientUrls: [], isLearner: false });
     } catch {}
   }
 }
