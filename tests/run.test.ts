@@ -35,6 +35,21 @@ test("a test that fails is named with its file, and so is a file that ends its p
   assert.match(stdout, /ℹ skipped 1\n/);
 });
 
+test("all results are reported, though the runner does not read while their process ends", (context) => {
+  // The runner is paused for a second, in which more results are written than its pipe holds.
+  const many = `
+    import { test } from "node:test";
+    const { spawn } = process.getBuiltinModule("child_process");
+    spawn("sh", ["-c", "sleep 1; kill -CONT " + process.ppid], { stdio: "ignore" });
+    process.kill(process.ppid, "SIGSTOP");
+    for (let i = 0; i < 60; i++) test("good", () => {});
+    test("last", () => { throw new Error("planted"); });`;
+  const { status, stdout } = runTests(context, { "packages/one/src/many.test.ts": many });
+  assert.equal(status, 1);
+  assert.match(stdout, /ℹ pass 60\n/);
+  assert.match(stdout, /✖ last .*\n {2}Error: planted/);
+});
+
 test("files that never end are ended with what they have started, and named", (context) => {
   const { status, stdout } = runTests(
     context,

@@ -36,6 +36,11 @@ const WAITING_FILES = 1;
 const TEST_MINUTES_MAX = 5;
 /** Long enough for a file in which one test has used up its own limit. */
 const FILE_MINUTES_MAX = Number(process.env.QUORATE_TEST_FILE_MINUTES ?? 10);
+/**
+ * Runs first in each process. Node queues what the runner's pipe has no room for, and `--test-force-exit` drops that queue with the
+ * last results in it. A write that blocks leaves nothing queued.
+ */
+const WAIT_FOR_THE_RUNNER = "process.stdout._handle?.setBlocking?.(true)";
 
 const words = process.argv.slice(2);
 const isQuick = words.includes("--quick");
@@ -59,6 +64,7 @@ run({
     "--no-concurrent-sparkplug",
     "--no-maglev-build-code-on-background",
     "--test-force-exit",
+    `--import=data:text/javascript,${encodeURIComponent(WAIT_FOR_THE_RUNNER)}`,
     `--test-timeout=${TEST_MINUTES_MAX * 60_000}`,
   ],
   env: {
