@@ -13,7 +13,7 @@ import {
   AuthUserGrantRoleRequest,
 } from "@quorate/api/messages";
 import { closedLoop, preload, sleep } from "./load/closed-loop.ts";
-import { compare, type Measurement, median } from "./load/compare.ts";
+import { compare, type Measurement, median, roundsOr } from "./load/compare.ts";
 import { callOnce } from "./load/connection.ts";
 import { OpenLoop } from "./load/open-loop.ts";
 import { ALL_KEYS, type Call, KEYS, NO_FIELDS, randomKey, randomPut, rangeCall } from "./load/requests.ts";
@@ -35,7 +35,7 @@ for (const what of ["put", "range"] as const) {
   );
 }
 const longest = `longest put while ${LOGINS.toLocaleString("en-US")} log-ins arrive`;
-await compare({ name: longest, least: 1, aim: 2, better: "lower", rounds: 3 }, (kind) =>
+await compare({ name: longest, least: 1, aim: 2, better: "lower", rounds: roundsOr(3) }, (kind) =>
   withServer(kind, measureLogins),
 );
 
@@ -63,7 +63,7 @@ async function measureLogins({ port }: MeasuredServer): Promise<Measurement> {
   await setUp(port);
   for (let i = 0; i < USERS; i++) await callOnce(port, userAdd(`u${i}`, `password${i}`));
   await callOnce(port, auth("AuthEnable"));
-  const load = new OpenLoop([port], PUTS_PER_SECOND, await logIn(port, "bench"));
+  const load = new OpenLoop([port], PUTS_PER_SECOND, { token: await logIn(port, "bench") });
   await sleep(2000);
   const quietMs = longestOf(load);
   load.forget();

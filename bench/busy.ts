@@ -2,18 +2,18 @@
  * How does one writer fare where processors are scarce: in a member's first seconds, at a new leader, and beside six
  * processes that only compute? Puts, and transactions that create a key as Kubernetes does.
  *
- * Both servers take turns, each on a fresh directory. The client has written for some seconds before anything is measured,
- * so that what is compiled meanwhile is the server's code alone. One command, about five minutes; BENCH_BUSY_ROUNDS=1
+ * The servers take turns, each on a fresh directory. The client has written for some seconds before anything is measured,
+ * so that what is compiled meanwhile is the server's code alone. One command, about five minutes; BENCH_ROUNDS=1
  * makes it a third.
  */
 import { spawn } from "node:child_process";
 import { CompareResult } from "@quorate/api";
 import { ClosedLoop, type LoadResult, sleep } from "./load/closed-loop.ts";
-import { figure, inTurns, median, rowsOf } from "./load/compare.ts";
+import { type ByServer, figure, inTurns, median, roundsOr, rowsOf } from "./load/compare.ts";
 import { keyOf, noiseOf, putCall, txnCall } from "./load/requests.ts";
 import { KINDS, MeasuredCluster, MeasuredServer, type ServerKind, withServer } from "./load/servers.ts";
 
-const ROUNDS = Number(process.env.BENCH_BUSY_ROUNDS ?? 3);
+const ROUNDS = roundsOr(3);
 const WRITES = ["put", "txn"] as const;
 const SECONDS = 8;
 const SECOND_MS = 1000;
@@ -24,7 +24,7 @@ const LOOPS = 6;
 const LOOPS_WARMUP_MS = 6000;
 /** Seconds of processor time after which a loop ends by itself, should nobody be left to end it. */
 const LOOP_LIFETIME_S = 300;
-/** Turns are short, so that a busy neighbour on the machine slows both servers alike. */
+/** Turns are short, so that a busy neighbour on the machine slows all servers alike. */
 const TURN_MS = 1000;
 const TURNS = 10;
 /** Each connection writes to a range of keys of its own; this far apart they begin. */
@@ -32,7 +32,7 @@ const KEYS_APART = 1_000_000;
 
 type WriteKind = (typeof WRITES)[number];
 /** What the writer saw, by stretches of time. */
-type Seen = Record<ServerKind, LoadResult[][]>;
+type Seen = ByServer<LoadResult[]>;
 
 await warmClient();
 for (const write of WRITES) {
@@ -45,7 +45,7 @@ await rows(`put by 1 client, a new leader's first ${SECONDS} s`, await inTurns(R
 for (const write of WRITES) await rows(`${write} by 1 client beside ${LOOPS} busy loops`, await besideLoops(write));
 
 async function warmClient(): Promise<void> {
-  await withServer("etcd", async ({ port }) => {
+  await withServer(KINDS[0]!, async ({ port }) => {
     for (const [i, write] of WRITES.entries()) await writeFor(port, write, 1, CLIENT_WARMUP_MS, i * KEYS_APART);
   });
 }
@@ -66,14 +66,13 @@ function succeeded(kind: ServerKind): Promise<LoadResult[]> {
   });
 }
 
-/** Both servers run all the time and are written to in turn: a server without a client costs next to nothing. */
+/** All servers run all the time and are written to in turn: a server without a client costs next to nothing. */
 async function besideLoops(write: WriteKind): Promise<Seen> {
-  const servers = { etcd: await MeasuredServer.start("etcd"), quorate: await MeasuredServer.start("quorate") };
-  const writers = {
-    etcd: await writerTo(servers.etcd.port, write),
-    quorate: await writerTo(servers.quorate.port, write),
-  };
-  for (const kind of KINDS) await writeOn(writers[kind], 1, LOOPS_WARMUP_MS);
+  const servers: MeasuredServer[] = [];
+  for (const kind of KINDS) servers.push(await MeasuredServer.start(kind));
+  const writers = new Map<ServerKind, ClosedLoop>();
+  for (const { kind, port } of servers) writers.set(kind, await writerTo(port, write));
+  for (const writer of writers.values()) await writeOn(writer, 1, LOOPS_WARMUP_MS);
   const loop = `ulimit -t ${LOOP_LIFETIME_S}; while :; do :; done`;
   const loops = Array.from({ length: LOOPS }, () => spawn("sh", ["-c", loop], { stdio: "ignore" }));
   const endLoops = (): void => {
@@ -81,14 +80,12 @@ async function besideLoops(write: WriteKind): Promise<Seen> {
   };
   process.once("exit", endLoops);
   try {
-    return await inTurns(TURNS, (kind) => writeOn(writers[kind], 1, TURN_MS));
+    return await inTurns(TURNS, (kind) => writeOn(writers.get(kind)!, 1, TURN_MS));
   } finally {
     process.off("exit", endLoops);
     endLoops();
-    for (const kind of KINDS) {
-      writers[kind].close();
-      await servers[kind].dispose();
-    }
+    for (const writer of writers.values()) writer.close();
+    for (const server of servers) await server.dispose();
   }
 }
 
@@ -130,19 +127,19 @@ async function writeOn(writer: ClosedLoop, stretches: number, stretchMs: number)
 
 /** Records the median over the whole time, and prints each second where they differ. */
 async function rows(name: string, seen: Seen): Promise<void> {
-  if (seen.etcd[0]!.length > 1) printSeconds(name, seen);
+  if (seen.quorate[0]!.length > 1) printSeconds(name, seen);
   const row = rowsOf(seen);
   await row(`${name}: p50`, 1, 1, (each) => median(each.map(({ p50Ms }) => p50Ms)), " ms");
   await row(`${name}: p99`, 1, 1, (each) => median(each.map(({ p99Ms }) => p99Ms)), " ms");
 }
 
 function printSeconds(name: string, seen: Seen): void {
-  console.log(`${name}\n  second   etcd /s   p50    p99 ms   quorate /s   p50    p99 ms`);
+  console.log(`${name}\n  second ${KINDS.map((kind) => `${kind.padStart(9)} /s    p50   p99 ms`).join(" ")}`);
   for (let second = 0; second < SECONDS; second++) {
     const cells = KINDS.flatMap((kind) => {
       const all = seen[kind].map((each) => each[second]!);
       return [
-        figure(median(all.map((each) => each.perSecond))).padStart(kind === "etcd" ? 9 : 12),
+        figure(median(all.map((each) => each.perSecond))).padStart(12),
         figure(median(all.map((each) => each.p50Ms))).padStart(6),
         figure(median(all.map((each) => each.p99Ms))).padStart(8),
       ];

@@ -8,10 +8,10 @@ import { join } from "node:path";
 import { goClient } from "../tests/harness/clients.ts";
 import { type ClientLoad, type ClientWork, EVENTS } from "./load/client-process.ts";
 import { preload } from "./load/closed-loop.ts";
-import { figure, median } from "./load/compare.ts";
+import { figure, median, roundsOr } from "./load/compare.ts";
 import { KINDS, type MeasuredServer, withServer } from "./load/servers.ts";
 
-const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3);
+const ROUNDS = roundsOr(3);
 const WORKS: readonly ClientWork[] = ["put", "get", "watch"];
 const CLIENTS = ["quorate", "etcd3", "go"] as const;
 type ClientName = (typeof CLIENTS)[number];

@@ -8,14 +8,14 @@
  * From the start of its process until its revision is the leader's.
  */
 import { preload, sleep } from "./load/closed-loop.ts";
-import { compare, type Measurement } from "./load/compare.ts";
+import { compare, type Measurement, roundsOr } from "./load/compare.ts";
 import { OpenLoop } from "./load/open-loop.ts";
 import { MeasuredCluster, type MeasuredServer } from "./load/servers.ts";
 
 const KEYS = Number(process.env.BENCH_CLUSTER_KEYS ?? 1_000_000);
 const AWAY_SECONDS = Number(process.env.BENCH_AWAY_SECONDS ?? 60);
 const PUTS_PER_SECOND = Number(process.env.BENCH_PUTS_PER_SECOND ?? 5000);
-const ROUNDS = Number(process.env.BENCH_CATCH_UP_ROUNDS ?? 2);
+const ROUNDS = roundsOr(2);
 const PATIENCE_MS = 600_000;
 
 const added = `three members: one added anew, ${KEYS.toLocaleString("en-US")} keys, until it is there`;

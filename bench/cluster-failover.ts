@@ -8,12 +8,12 @@
  * back each time.
  */
 import { sleep } from "./load/closed-loop.ts";
-import { inTurns, median, rowsOf } from "./load/compare.ts";
+import { inTurns, median, roundsOr, rowsOf } from "./load/compare.ts";
 import { OpenLoop } from "./load/open-loop.ts";
 import { MeasuredCluster } from "./load/servers.ts";
 
 const FAILOVERS = Number(process.env.BENCH_FAILOVERS ?? 5);
-const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3);
+const ROUNDS = roundsOr(3);
 const PUTS_PER_SECOND = 200;
 /** After this time all connections are open and every member has heard from its leader. */
 const SETTLE_MS = 1500;

@@ -4,11 +4,10 @@
  * heartbeat. The value is minutes per term, so that no election at all is a number too; each election beyond the first is
  * seconds without a write.
  */
-import { CompactionRequest } from "@quorate/api/messages";
 import { closedLoop, sleep } from "./load/closed-loop.ts";
 import { compare, type Measurement } from "./load/compare.ts";
 import { callOnce } from "./load/connection.ts";
-import { PATHS, randomPut } from "./load/requests.ts";
+import { compactionCall, randomPut } from "./load/requests.ts";
 import { MeasuredCluster, type MeasuredServer } from "./load/servers.ts";
 
 const COMPACT_EVERY_MS = 10_000;
@@ -47,8 +46,7 @@ async function compactUntil(leader: MeasuredServer, endMs: number): Promise<void
     await sleep(Math.max(0, Math.min(COMPACT_EVERY_MS, leftMs)));
     if (leftMs <= COMPACT_EVERY_MS) return;
     const { revision } = (await leader.status()).header!;
-    const message = CompactionRequest.encode({ revision, physical: true });
     // An election may come in between; the next one will do.
-    await callOnce(leader.port, { path: PATHS.compact, message }).catch(() => {});
+    await callOnce(leader.port, compactionCall(revision)).catch(() => {});
   }
 }

@@ -2,7 +2,7 @@
  * How long does one request keep everybody else waiting? A server is filled, one client asks for one large thing, and
  * others ask for small ones, one after the other, all the while.
  *
- *     node bench/loop-hold.ts quorate|etcd OPERATION [KEYS]        1,000,000 keys unless said
+ *     node bench/loop-hold.ts quorate|etcd|before OPERATION [KEYS]        1,000,000 keys unless said
  *     node bench/loop-hold.ts                                      the question of bench/run.ts: a delete, on both servers
  *
  * Prints how long the operation took and the longest wait of each of the others: a serializable read, which needs nothing
@@ -26,7 +26,7 @@ import {
   TxnRequest,
 } from "@quorate/api/messages";
 import { closedLoop, sleep } from "./load/closed-loop.ts";
-import { compare } from "./load/compare.ts";
+import { compare, roundsOr } from "./load/compare.ts";
 import { callOnce, LoadConnection, type StreamSink } from "./load/connection.ts";
 import { ALL_KEYS, type Call, keyOf, NO_FIELDS, noiseOf, PATHS, putCall, rangeCall } from "./load/requests.ts";
 import { MeasuredServer, newDirectory, type ServerKind } from "./load/servers.ts";
@@ -149,13 +149,17 @@ const COMPARED_KEYS = 200_000;
 const [kind, name, keysText] = process.argv.slice(2);
 if (kind === undefined) {
   const question = `longest read while ${COMPARED_KEYS} keys are deleted`;
-  await compare({ name: question, least: 1, aim: 5, better: "lower", rounds: 3 }, async (server) => {
+  await compare({ name: question, least: 1, aim: 5, better: "lower", rounds: roundsOr(3) }, async (server) => {
     return { value: await measure(server, "delete-all", COMPARED_KEYS), unit: " ms" };
   });
 } else {
   const keys = Number(keysText ?? 1_000_000);
-  if ((kind !== "etcd" && kind !== "quorate") || !Object.hasOwn(OPERATIONS, name ?? "") || !(keys >= PUTS_PER_TXN)) {
-    console.error(`usage: loop-hold.ts quorate|etcd ${Object.keys(OPERATIONS).join("|")} [KEYS]`);
+  if (
+    (kind !== "etcd" && kind !== "before" && kind !== "quorate") ||
+    !Object.hasOwn(OPERATIONS, name ?? "") ||
+    !(keys >= PUTS_PER_TXN)
+  ) {
+    console.error(`usage: loop-hold.ts quorate|etcd|before ${Object.keys(OPERATIONS).join("|")} [KEYS]`);
     process.exit(2);
   }
   await measure(kind, name!, keys);

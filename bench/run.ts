@@ -1,11 +1,21 @@
 /**
  * `npm run bench`: asks every question (or those named as arguments) and records the answers in RESULTS.md with the
- * commit, the machine, the versions and the disk's flush time, without which no figure here means anything.
+ * commit, the machine, the versions and the disk's flush time, without which no figure here means anything. Each run's table is also
+ * added to a page in the folder `out`, with the time that each question took; if a question fails, only there.
+ *
+ *   ETCD=/path/to/etcd               the etcd to measure beside; `none`: no etcd
+ *   BEFORE=/path/to/dist/quorate.js  another build of Quorate, which takes its turns too and gets a column
+ *   BENCH_ROUNDS=1                   so many rounds of every question, instead of each one's own number
+ *   BENCH_DIR=/path                  a directory on the disk to be measured
+ *
+ * `large-store` writes 10 GB to each server, and is asked only by name.
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import {
+  appendFileSync,
   closeSync,
   fdatasyncSync,
+  mkdirSync,
   mkdtempSync,
   openSync,
   readFileSync,
@@ -15,8 +25,8 @@ import {
 } from "node:fs";
 import { cpus, loadavg, release, tmpdir, totalmem } from "node:os";
 import { join } from "node:path";
-import { type Answer, figure, type Measurement, median, medianOf } from "./load/compare.ts";
-import { etcdVersion } from "./load/servers.ts";
+import { type Answer, cellOf, figure, median, OTHERS, ratioTo } from "./load/compare.ts";
+import { KINDS, otherVersions } from "./load/servers.ts";
 
 const QUESTIONS = [
   "put",
@@ -34,38 +44,58 @@ const QUESTIONS = [
   "start-cpu",
   "busy",
   "auth",
+  "pods",
+  "node-leases",
+  "cold-reads",
   "cluster-put",
   "cluster-failover",
   "cluster-catch-up",
+  "cluster-memory",
   "cluster-steady",
 ];
-const ANSWERS = join(import.meta.dirname, "out/answers.jsonl");
+const OUT = join(import.meta.dirname, "out");
+const ANSWERS = join(OUT, "answers.jsonl");
+const TABLES = join(OUT, "tables.md");
 const RESULTS = join(import.meta.dirname, "RESULTS.md");
 
 const asked = process.argv.length > 2 ? process.argv.slice(2) : QUESTIONS;
-rmSync(ANSWERS, { force: true });
-for (const question of asked) {
-  const { status } = spawnSync(process.execPath, [join(import.meta.dirname, `${question}.ts`)], { stdio: "inherit" });
-  if (status !== 0) {
-    console.error(`bench: ${question} failed; nothing recorded`);
-    process.exit(1);
-  }
-}
+// A server that is not there shows before anything is measured.
+const heading = circumstances();
+mkdirSync(OUT, { recursive: true });
+writeFileSync(ANSWERS, "");
+const outcomes = asked.map(ask);
 const answers = readFileSync(ANSWERS, "utf8")
-  .trim()
   .split("\n")
+  .filter((line) => line !== "")
   .map((line) => JSON.parse(line) as Answer);
-writeResults(answers);
+const figures = `${heading}\n\n${table(answers)}`;
+const times = outcomes.map(({ text }) => text).join(", ");
+appendFileSync(TABLES, `${figures}\n\n${times}\n\n`);
+if (outcomes.every(({ isAnswered }) => isAnswered)) {
+  writeResults(figures);
+} else {
+  console.error(`bench: ${times}. RESULTS.md is unchanged; what was answered is in ${TABLES}`);
+  process.exitCode = 1;
+}
+
+function ask(question: string): { readonly isAnswered: boolean; readonly text: string } {
+  const startedMs = performance.now();
+  const { status } = spawnSync(process.execPath, [join(import.meta.dirname, `${question}.ts`)], { stdio: "inherit" });
+  const seconds = Math.round((performance.now() - startedMs) / 1000);
+  const text = `${question} ${status === 0 ? "took" : "failed after"} ${seconds} s`;
+  console.log(`bench: ${text}`);
+  return { isAnswered: status === 0, text };
+}
 
 /** Replaces the table between the two marks and keeps the rest of the page. */
-function writeResults(rows: Answer[]): void {
+function writeResults(figures: string): void {
   const begin = "<!-- figures: written by bench/run.ts -->";
   const end = "<!-- end of figures -->";
   const before = readFileSync(RESULTS, "utf8");
   const from = before.indexOf(begin);
   const to = before.indexOf(end);
   if (from < 0 || to < from) throw new Error("RESULTS.md has lost the marks around its figures");
-  const text = `${begin}\n\n${circumstances()}\n\n${table(rows)}\n\n${end}`;
+  const text = `${begin}\n\n${figures}\n\n${end}`;
   writeFileSync(RESULTS, before.slice(0, from) + text + before.slice(to + end.length));
 }
 
@@ -75,34 +105,30 @@ function circumstances(): string {
   return [
     `- commit ${git("rev-parse", "--short=12", "HEAD")}${dirty}, ${new Date().toISOString().slice(0, 10)}`,
     `- ${cpus().length} x ${cpus()[0]!.model}, ${Math.round(totalmem() / 2 ** 30)} GiB, Linux ${release().split("-")[0]}, load average ${loadavg()[0]!.toFixed(2)}`,
-    `- etcd ${etcdVersion()}, Node ${process.version}`,
+    `- ${[...otherVersions(), `Node ${process.version}`].join(", ")}`,
     `- fdatasync of 4 KiB: p50 ${Math.round(flushMicros())} us`,
   ].join("\n");
 }
 
-function table(rows: Answer[]): string {
-  const lines = [
-    "| question | etcd | Quorate | ratio (rounds) | at least | goal |",
-    "| --- | --- | --- | --- | --- | --- |",
+function table(rows: readonly Answer[]): string {
+  const hasEtcd = KINDS.includes("etcd");
+  const head = [
+    "question",
+    ...KINDS.map((kind) => (kind === "quorate" ? "Quorate" : kind)),
+    ...OTHERS.map((other) => (other === "etcd" ? "ratio (rounds)" : "to before (rounds)")),
+    ...(hasEtcd ? ["at least", "goal"] : []),
   ];
-  for (const { question, etcd, quorate, ratio, ratioLeast, ratioMost } of rows) {
-    const mark = ratio >= question.least ? "" : " **below**";
-    lines.push(
-      `| ${question.name} | ${side(etcd)} | ${side(quorate)} | **${figure(ratio)}x** (${figure(ratioLeast)} to ${figure(ratioMost)})${mark} | ${question.least}x | ${question.aim}x |`,
-    );
-  }
-  return lines.join("\n");
-}
-
-function side(measurements: Measurement[]): string {
-  const parts = [`${figure(medianOf(measurements, "value"))}${measurements[0]!.unit}`];
-  if (measurements[0]!.p50Ms !== undefined) {
-    parts.push(`p50 ${figure(medianOf(measurements, "p50Ms"))} ms, p99 ${figure(medianOf(measurements, "p99Ms"))} ms`);
-  }
-  if (measurements[0]!.cpuMicrosPerCall !== undefined) {
-    parts.push(`${figure(medianOf(measurements, "cpuMicrosPerCall"))} us CPU`);
-  }
-  return parts.join("; ");
+  const body = rows.map((answer) => {
+    const { question, seen } = answer;
+    const ratios = OTHERS.map((other) => {
+      const { ofMedians, least, most } = ratioTo(other, answer);
+      const mark = other === "etcd" && ofMedians < question.least ? " **below**" : "";
+      return `**${figure(ofMedians)}x** (${figure(least)} to ${figure(most)})${mark}`;
+    });
+    const owed = hasEtcd ? [`${question.least}x`, `${question.aim}x`] : [];
+    return [question.name, ...KINDS.map((kind) => cellOf(seen[kind])), ...ratios, ...owed];
+  });
+  return [head, head.map(() => "---"), ...body].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
 }
 
 function flushMicros(): number {

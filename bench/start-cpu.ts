@@ -3,10 +3,10 @@
  * several members share their processors, or begin at once. Two rows are about a directory with little in it, one about a new member.
  */
 import { sleep } from "./load/closed-loop.ts";
-import { inTurns, rowsOf } from "./load/compare.ts";
-import { MeasuredServer, type ServerKind } from "./load/servers.ts";
+import { inTurns, roundsOr, rowsOf } from "./load/compare.ts";
+import { KINDS, MeasuredServer, type ServerKind } from "./load/servers.ts";
 
-const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 15);
+const ROUNDS = roundsOr(15);
 /** By then what was put off until clients are served has been done. */
 const AFTERWARDS_MS = 5000;
 
@@ -17,7 +17,7 @@ interface Seen {
 }
 
 // The first start after an installation keeps compiled code for the later ones.
-await measure("quorate");
+for (const kind of KINDS) if (kind !== "etcd") await measure(kind);
 const row = rowsOf(await inTurns(ROUNDS, measure));
 await row("CPU of a first start", 0.2, 0.4, (each) => each.firstMs, " ms");
 await row("CPU of a start", 0.2, 0.4, (each) => each.againMs, " ms");

@@ -2,15 +2,14 @@
  * How long does the unluckiest put wait while the store is compacted, and while its database is defragmented? 10
  * connections x 10, 150,000 keys of two revisions each, half of which the compaction removes.
  */
-import { CompactionRequest } from "@quorate/api/messages";
 import { closedLoop, type LoadResult, preload, sleep } from "./load/closed-loop.ts";
-import { type Figures, inTurns, rowsOf } from "./load/compare.ts";
+import { type Figures, inTurns, roundsOr, rowsOf } from "./load/compare.ts";
 import { callOnce } from "./load/connection.ts";
-import { type Call, NO_FIELDS, PATHS, scatteredPuts } from "./load/requests.ts";
+import { type Call, compactionCall, NO_FIELDS, PATHS, scatteredPuts } from "./load/requests.ts";
 import { type MeasuredServer, withServer } from "./load/servers.ts";
 
 const KEYS = 150_000;
-const ROUNDS = 3;
+const ROUNDS = roundsOr(3);
 
 interface Seen {
   readonly compact: LoadResult;
@@ -24,8 +23,7 @@ await row("longest put during a defragmentation", 1, 10, (each) => longestOf(eac
 async function measure({ port }: MeasuredServer): Promise<Seen> {
   await preload(port, KEYS);
   await preload(port, KEYS);
-  const compaction = CompactionRequest.encode({ revision: 2 * KEYS, physical: true });
-  const compact = await during(port, { path: PATHS.compact, message: compaction });
+  const compact = await during(port, compactionCall(2 * KEYS));
   const defragment = await during(port, { path: PATHS.defragment, message: NO_FIELDS });
   return { compact, defragment };
 }

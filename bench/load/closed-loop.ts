@@ -2,7 +2,7 @@
  * The closed loop: so many connections, so many unary calls in flight on each; an answer starts the next call. A failed call
  * ends the run, because a figure with errors in it means nothing, unless failures are what is measured.
  */
-import { LoadConnection, type StreamSink } from "./connection.ts";
+import { LoadConnection, type StreamSink, Verdicts } from "./connection.ts";
 import { type Call, keyOf, noiseOf, putCall } from "./requests.ts";
 
 export interface LoopOptions {
@@ -35,6 +35,7 @@ export interface LoadResult {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
+  readonly p999Ms: number;
   readonly longestMs: number;
   /** The processor time of the server for each call; 0 if it was not asked for. */
   readonly cpuMicrosPerCall: number;
@@ -51,6 +52,21 @@ export async function closedLoop(options: ClosedLoopOptions): Promise<LoadResult
     if (options.total !== undefined) await loop.untilIdle();
     await sleep(warmupMs);
     const result = await loop.measure(() => Promise.all([sleep(measureMs), meanwhile?.()]), server);
+    await loop.rest();
+    return result;
+  } finally {
+    loop.close();
+  }
+}
+
+/** Makes `total` calls and measures all of them. Throws if a call fails. */
+export async function countedLoop(
+  options: LoopOptions & Pick<ClosedLoopOptions, "server"> & { readonly total: number },
+): Promise<LoadResult> {
+  const loop = await ClosedLoop.open(options);
+  try {
+    loop.begin();
+    const result = await loop.measure(() => loop.untilIdle(), options.server);
     await loop.rest();
     return result;
   } finally {
@@ -106,6 +122,7 @@ export class ClosedLoop {
       perSecond: (histogram.total / tookMs) * 1000,
       p50Ms: histogram.quantileMs(0.5),
       p99Ms: histogram.quantileMs(0.99),
+      p999Ms: histogram.quantileMs(0.999),
       longestMs: histogram.longestMs,
       cpuMicrosPerCall: (cpuSeconds / histogram.total) * 1e6,
       failures: this.#failures,
@@ -134,13 +151,19 @@ export class ClosedLoop {
 
   /** Whether another call may begin. */
   admitsOne(): boolean {
-    return !this.#isResting && ++this.#begun <= (this.options.total ?? Number.POSITIVE_INFINITY);
+    return (
+      !this.#isResting && this.#failure === null && ++this.#begun <= (this.options.total ?? Number.POSITIVE_INFINITY)
+    );
   }
 
-  finished(startedMs: number, hadData: boolean): void {
-    if (!hadData && !this.#isResting) {
+  lost(cause: Error | null): void {
+    this.#failure ??= new Error("a connection to the server has gone", { cause });
+  }
+
+  finished(startedMs: number, hasSucceeded: boolean): void {
+    if (!hasSucceeded && !this.#isResting) {
       if (this.options.toleratesFailures === true) this.#failures++;
-      else this.#failure ??= new Error("a call was answered with an error");
+      else this.#failure ??= new Error("a call was answered with an error, or not as expected");
     }
     this.#histogram?.addMs(performance.now() - startedMs);
   }
@@ -150,6 +173,7 @@ class Worker implements StreamSink {
   connection!: LoadConnection;
   readonly #loop: ClosedLoop;
   readonly #startedMs = new Map<number, number>();
+  readonly #verdicts = new Verdicts();
 
   constructor(loop: ClosedLoop) {
     this.#loop = loop;
@@ -161,16 +185,25 @@ class Worker implements StreamSink {
 
   begin(): void {
     if (!this.#loop.admitsOne()) return;
-    const { path, message } = this.#loop.options.next();
-    this.#startedMs.set(this.connection.call(path, message, true), performance.now());
+    const call = this.#loop.options.next();
+    const streamId = this.connection.call(call.path, call.message, true);
+    this.#startedMs.set(streamId, performance.now());
+    this.#verdicts.begun(streamId, call);
   }
 
-  data(): void {}
+  data(streamId: number, buffer: Buffer, start: number, end: number): void {
+    this.#verdicts.data(streamId, buffer, start, end);
+  }
+
+  lost(error: Error | null): void {
+    this.#startedMs.clear();
+    this.#loop.lost(error);
+  }
 
   ended(streamId: number, hadData: boolean): void {
     const startedMs = this.#startedMs.get(streamId)!;
     this.#startedMs.delete(streamId);
-    this.#loop.finished(startedMs, hadData);
+    this.#loop.finished(startedMs, this.#verdicts.ended(streamId, hadData));
     this.begin();
   }
 }
@@ -179,7 +212,7 @@ const REST_LIMIT_MS = 5000;
 const BUCKETS = 1024;
 const LOG_WIDTH = Math.log(1.02);
 
-/** Latencies in buckets 2 % wide from 1 µs to minutes: what p50 and p99 are read from. */
+/** Latencies in buckets 2 % wide from 1 µs to minutes: what percentiles are read from. */
 class LatencyHistogram {
   readonly #counts = new Float64Array(BUCKETS);
   #total = 0;

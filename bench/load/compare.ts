@@ -1,19 +1,20 @@
 /**
- * One question put to both servers in turn, A B A B ..., and the answer as a ratio of medians. Neighbours on a machine
+ * One question put to the servers in turn, A B A B ..., and the answer as ratios of medians. Neighbours on a machine
  * can move a single run by a factor of two; only interleaving survives that.
  */
 import { appendFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
+import type { LoadResult } from "./closed-loop.ts";
 import { KINDS, type ServerKind } from "./servers.ts";
 
 export interface Question {
   readonly name: string;
-  /** The ratio that Quorate has to keep, and the one it is meant to reach. */
+  /** The ratio to etcd that Quorate has to keep, and the one it is meant to reach. */
   readonly least: number;
   readonly aim: number;
   /** Whether a higher or a lower value is the better one; the ratio printed is always "how many times better". */
   readonly better: "higher" | "lower";
-  /** Default: BENCH_ROUNDS, else 5. */
+  /** Default: {@link ROUNDS}. */
   readonly rounds?: number;
 }
 
@@ -27,57 +28,54 @@ export interface Measurement {
 }
 
 /** What a row takes out of a measurement that it shares with others. */
-export type Figures = Pick<Measurement, "value" | "p50Ms" | "p99Ms">;
+export type Figures = Pick<Measurement, "value" | "p50Ms" | "p99Ms" | "cpuMicrosPerCall">;
+
+/** How many times better Quorate is than another server: by the medians, and in the lowest and the highest round. */
+export interface Ratio {
+  readonly ofMedians: number;
+  readonly least: number;
+  readonly most: number;
+}
+
+/** One element for each round; none for a server that is not among {@link KINDS}. */
+export type ByServer<Seen> = Readonly<Record<ServerKind, readonly Seen[]>>;
 
 export interface Answer {
   readonly question: Question;
-  readonly etcd: Measurement[];
-  readonly quorate: Measurement[];
-  readonly ratio: number;
-  readonly ratioLeast: number;
-  readonly ratioMost: number;
+  readonly seen: ByServer<Measurement>;
 }
 
-export const ROUNDS: number = Number(process.env.BENCH_ROUNDS ?? 5);
+/** The servers of this run with which Quorate is compared. */
+export const OTHERS: readonly ServerKind[] = KINDS.filter((kind) => kind !== "quorate");
+export const ROUNDS: number = roundsOr(5);
 const OUT = join(import.meta.dirname, "../out");
 
-export async function compare(
-  question: Question,
-  measure: (kind: ServerKind) => Promise<Measurement>,
-): Promise<Answer> {
-  const { etcd, quorate } = await inTurns(question.rounds ?? ROUNDS, measure);
-  const ratioOf = (ours: number, theirs: number): number =>
-    question.better === "higher" ? ours / theirs : theirs / ours;
-  const rounds = etcd.map((theirs, i) => ratioOf(quorate[i]!.value, theirs.value));
-  const answer: Answer = {
-    question,
-    etcd,
-    quorate,
-    ratio: ratioOf(median(quorate.map((each) => each.value)), median(etcd.map((each) => each.value))),
-    ratioLeast: Math.min(...rounds),
-    ratioMost: Math.max(...rounds),
-  };
-  console.log(lineOf(answer));
-  mkdirSync(OUT, { recursive: true });
-  appendFileSync(join(OUT, "answers.jsonl"), `${JSON.stringify(answer)}\n`);
-  return answer;
+/** BENCH_ROUNDS, else what is `usual` for a question. */
+export function roundsOr(usual: number): number {
+  const rounds = Number(process.env.BENCH_ROUNDS ?? usual);
+  if (!Number.isInteger(rounds) || rounds < 1) throw new Error("BENCH_ROUNDS must be a whole number from 1 on");
+  return rounds;
 }
 
-/** What several rows have in common, measured on both servers in turn. */
+export async function compare(question: Question, measure: (kind: ServerKind) => Promise<Measurement>): Promise<void> {
+  const answer: Answer = { question, seen: await inTurns(question.rounds ?? ROUNDS, measure) };
+  console.log(linesOf(answer));
+  mkdirSync(OUT, { recursive: true });
+  appendFileSync(join(OUT, "answers.jsonl"), `${JSON.stringify(answer)}\n`);
+}
+
+/** What several rows have in common, measured on the servers in turn. */
 export async function inTurns<Seen>(
   rounds: number,
   measure: (kind: ServerKind) => Promise<Seen>,
-): Promise<Record<ServerKind, Seen[]>> {
-  const seen: Record<ServerKind, Seen[]> = { etcd: [], quorate: [] };
+): Promise<ByServer<Seen>> {
+  const seen: Record<ServerKind, Seen[]> = { etcd: [], before: [], quorate: [] };
   for (let round = 0; round < rounds; round++) for (const kind of KINDS) seen[kind].push(await measure(kind));
   return seen;
 }
 
-/**
- * Rows out of measurements that they share: the figure that `value` takes from each, alone or with its percentiles, the
- * lower the better.
- */
-export function rowsOf<Seen>(seen: Readonly<Record<ServerKind, readonly Seen[]>>) {
+/** Rows out of measurements that they share: the figure that `value` takes from each, alone or with its percentiles. */
+export function rowsOf<Seen>(seen: ByServer<Seen>, better: Question["better"] = "lower") {
   return async (
     name: string,
     least: number,
@@ -85,12 +83,25 @@ export function rowsOf<Seen>(seen: Readonly<Record<ServerKind, readonly Seen[]>>
     value: (each: Seen) => number | Figures,
     unit: string,
   ): Promise<void> => {
-    const turn: Record<ServerKind, number> = { etcd: 0, quorate: 0 };
-    await compare({ name, least, aim, better: "lower", rounds: seen.etcd.length }, async (kind) => {
+    const turn: Record<ServerKind, number> = { etcd: 0, before: 0, quorate: 0 };
+    await compare({ name, least, aim, better, rounds: seen.quorate.length }, async (kind) => {
       const measured = value(seen[kind][turn[kind]++]!);
       return typeof measured === "number" ? { value: measured, unit } : { ...measured, unit };
     });
   };
+}
+
+/** The calls a second of a load, with its percentiles and what a call costs the server. */
+export function rateOf({ perSecond, p50Ms, p99Ms, cpuMicrosPerCall }: LoadResult): Figures {
+  return { value: perSecond, p50Ms, p99Ms, cpuMicrosPerCall };
+}
+
+export function ratioTo(other: ServerKind, { question, seen }: Answer): Ratio {
+  const ratioOf = (ours: number, theirs: number): number =>
+    question.better === "higher" ? ours / theirs : theirs / ours;
+  const rounds = seen[other].map((theirs, i) => ratioOf(seen.quorate[i]!.value, theirs.value));
+  const ofMedians = ratioOf(medianOf(seen.quorate, "value"), medianOf(seen[other], "value"));
+  return { ofMedians, least: Math.min(...rounds), most: Math.max(...rounds) };
 }
 
 export function median(values: readonly number[]): number {
@@ -100,27 +111,28 @@ export function median(values: readonly number[]): number {
 }
 
 /** The median of one field over the rounds; NaN where it was not measured. */
-export function medianOf(
-  measurements: readonly Measurement[],
-  field: "value" | "p50Ms" | "p99Ms" | "cpuMicrosPerCall",
-): number {
+function medianOf(measurements: readonly Measurement[], field: keyof Figures): number {
   return median(measurements.map((each) => each[field] ?? Number.NaN));
 }
 
-function lineOf({ question, etcd, quorate, ratio, ratioLeast, ratioMost }: Answer): string {
-  const side = (measurements: Measurement[]): string => {
-    const parts = [`${figure(medianOf(measurements, "value"))}${measurements[0]!.unit}`];
-    if (measurements[0]!.p50Ms !== undefined) parts.push(`p50 ${figure(medianOf(measurements, "p50Ms"))} ms`);
-    if (measurements[0]!.p99Ms !== undefined) parts.push(`p99 ${figure(medianOf(measurements, "p99Ms"))} ms`);
-    if (measurements[0]!.cpuMicrosPerCall !== undefined) {
-      parts.push(`${figure(medianOf(measurements, "cpuMicrosPerCall"))} us CPU/call`);
-    }
-    return parts.join(", ");
-  };
-  return (
-    `${question.name}\n  etcd     ${side(etcd)}\n  quorate  ${side(quorate)}\n` +
-    `  ratio    ${figure(ratio)}x (rounds ${figure(ratioLeast)} to ${figure(ratioMost)}; at least ${question.least}x, goal ${question.aim}x)`
-  );
+/** The medians of one server's rounds, in words. */
+export function cellOf(measurements: readonly Measurement[]): string {
+  const of = (field: keyof Figures): string => figure(medianOf(measurements, field));
+  const { unit, p50Ms, cpuMicrosPerCall } = measurements[0]!;
+  const parts = [`${of("value")}${unit}`];
+  if (p50Ms !== undefined) parts.push(`p50 ${of("p50Ms")} ms, p99 ${of("p99Ms")} ms`);
+  if (cpuMicrosPerCall !== undefined) parts.push(`${of("cpuMicrosPerCall")} us CPU`);
+  return parts.join("; ");
+}
+
+function linesOf(answer: Answer): string {
+  const { question, seen } = answer;
+  const ratios = OTHERS.map((other) => {
+    const { ofMedians, least, most } = ratioTo(other, answer);
+    const owed = other === "etcd" ? `; at least ${question.least}x, goal ${question.aim}x` : "";
+    return `${`to ${other}`.padEnd(10)} ${figure(ofMedians)}x (rounds ${figure(least)} to ${figure(most)}${owed})`;
+  });
+  return [question.name, ...KINDS.map((kind) => `${kind.padEnd(10)} ${cellOf(seen[kind])}`), ...ratios].join("\n  ");
 }
 
 export function figure(value: number): string {

@@ -29,6 +29,8 @@ const FRAME_WINDOW_UPDATE = 8;
 const WINDOW_BYTES = 2 ** 30;
 const TOP_UP_BYTES = 2 ** 24;
 const INITIAL_PEER_WINDOW_BYTES = 65535;
+/** From this size on, a write is not copied first. */
+const COPIED_BYTES_MAX = 8192;
 
 export class LoadConnection {
   readonly #socket: Socket;
@@ -119,8 +121,15 @@ export class LoadConnection {
 
   flush(): void {
     if (this.#outEnd === 0) return;
-    this.#socket.write(Buffer.from(this.#out.subarray(0, this.#outEnd)));
+    const bytes = this.#out.subarray(0, this.#outEnd);
     this.#outEnd = 0;
+    if (bytes.length < COPIED_BYTES_MAX) {
+      this.#socket.write(Buffer.from(bytes));
+      return;
+    }
+    this.#socket.write(bytes);
+    // The socket keeps the buffer if the system has not taken all of it at once.
+    if (this.#socket.writableLength > 0) this.#out = Buffer.allocUnsafe(this.#out.length);
   }
 
   close(): void {
@@ -285,6 +294,29 @@ function headersOf(path: string, token: string | null): [string, string][] {
   ];
 }
 
+/** Lets calls judge their answers ({@link Call.accepts}), for the streams of one connection. */
+export class Verdicts {
+  readonly #awaited = new Map<number, NonNullable<Call["accepts"]>>();
+  readonly #refused = new Set<number>();
+
+  begun(streamId: number, { accepts }: Call): void {
+    if (accepts !== undefined) this.#awaited.set(streamId, accepts);
+  }
+
+  data(streamId: number, buffer: Buffer, start: number, end: number): void {
+    const accepts = this.#awaited.get(streamId);
+    if (accepts === undefined) return;
+    this.#awaited.delete(streamId);
+    if (!accepts(buffer, start, end)) this.#refused.add(streamId);
+  }
+
+  /** Whether the call that has ended has succeeded. */
+  ended(streamId: number, hadData: boolean): boolean {
+    if (!hadData) this.#awaited.delete(streamId);
+    return !this.#refused.delete(streamId) && hadData;
+  }
+}
+
 /** Puts gRPC messages of one stream together from DATA frames and counts them; hands each out if asked. */
 export class MessageReader {
   count = 0;
@@ -320,6 +352,12 @@ export class MessageReader {
 /** What a question asks beside the load may take long, but a figure beside work that was not done means nothing. */
 const ANSWER_LIMIT_MS = 600_000;
 
+export interface OnceOptions {
+  readonly limitMs?: number;
+  readonly token?: string | null;
+  readonly isTls?: boolean;
+}
+
 /**
  * One call on a connection of its own. `take` gets the payloads of the answer's DATA frames, borrowed until return. Resolves
  * at the answer's end with the time at which the call was sent. Throws if there is no answer, if the connection breaks, or
@@ -329,7 +367,7 @@ export async function receive(
   port: number,
   { path, message }: Call,
   take: (buffer: Buffer, start: number, end: number) => void,
-  { limitMs = ANSWER_LIMIT_MS, token = null }: { limitMs?: number; token?: string | null } = {},
+  { limitMs = ANSWER_LIMIT_MS, token = null, isTls = false }: OnceOptions = {},
 ): Promise<number> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   const fail = (why: string): void => reject(new Error(`${path} on port ${port}: ${why}`));
@@ -341,7 +379,7 @@ export async function receive(
   };
   let connection: LoadConnection | undefined;
   try {
-    connection = await LoadConnection.open(port, sink, false, token);
+    connection = await LoadConnection.open(port, sink, isTls, token);
     const sentMs = performance.now();
     connection.call(path, message, true);
     connection.flush();
@@ -354,16 +392,8 @@ export async function receive(
 }
 
 /** The message that answers one call on a connection of its own. Throws as {@link receive} does. */
-export async function callOnce(
-  port: number,
-  call: Call,
-  options?: { limitMs?: number; token?: string | null },
-): Promise<Buffer> {
-  const reader = new MessageReader();
-  let answer: Buffer | undefined;
-  const keep = (bytes: Buffer, from: number, to: number): void => {
-    answer = Buffer.from(bytes.subarray(from, to));
-  };
-  await receive(port, call, (buffer, start, end) => reader.push(buffer, start, end, keep), options);
-  return answer!;
+export async function callOnce(port: number, call: Call, options?: OnceOptions): Promise<Buffer> {
+  const frames: Buffer[] = [];
+  await receive(port, call, (buffer, start, end) => frames.push(Buffer.from(buffer.subarray(start, end))), options);
+  return Buffer.concat(frames).subarray(5);
 }

@@ -2,7 +2,7 @@
  * Puts at a steady rate, answered or not: what an open world does, and what shows how long nothing was acknowledged. Goes
  * on while members die: a connection that breaks is opened again, a put that fails is counted and forgotten.
  */
-import { LoadConnection, type StreamSink } from "./connection.ts";
+import { LoadConnection, type StreamSink, Verdicts } from "./connection.ts";
 import { type Call, randomPut } from "./requests.ts";
 
 const TICK_MS = 5;
@@ -15,6 +15,15 @@ export interface Acknowledged {
   readonly atMs: number;
 }
 
+export interface OpenLoopOptions {
+  /** Presented with every call. Default: none. */
+  readonly token?: string;
+  /** Default: false. */
+  readonly isTls?: boolean;
+  /** The next write, whose message is copied at once. Default: a put of 256 B to a random key. */
+  readonly next?: () => Call;
+}
+
 export class OpenLoop {
   /** The puts answered since {@link forget}, in the order of their answers. */
   acknowledged: Acknowledged[] = [];
@@ -23,13 +32,13 @@ export class OpenLoop {
   readonly #timer: NodeJS.Timeout;
   readonly #startedMs = performance.now();
   readonly #perSecond: number;
-  readonly token: string | undefined;
+  readonly options: OpenLoopOptions;
   #sent = 0;
   #isClosed = false;
 
   /** Starts at once. `perSecond`: over all ports, each of which gets a connection and every n-th put. */
-  constructor(ports: readonly number[], perSecond: number, token?: string) {
-    this.token = token;
+  constructor(ports: readonly number[], perSecond: number, options: OpenLoopOptions = {}) {
+    this.options = options;
     this.#perSecond = perSecond;
     this.#lines = ports.map((port) => new Line(port, this));
     this.#timer = setInterval(() => this.#tick(), TICK_MS);
@@ -53,7 +62,7 @@ export class OpenLoop {
     const due = Math.floor(((performance.now() - this.#startedMs) / 1000) * this.#perSecond);
     for (; this.#sent < due; this.#sent++) {
       const line = this.#lines[this.#sent % this.#lines.length]!;
-      line.put(randomPut());
+      line.put(this.options.next ?? randomPut);
     }
     for (const line of this.#lines) line.flush();
   }
@@ -65,6 +74,7 @@ class Line {
   readonly #loop: OpenLoop;
   #connection: LoadConnection | null = null;
   #begunMs = new Map<number, number>();
+  #verdicts = new Verdicts();
 
   constructor(port: number, loop: OpenLoop) {
     this.#port = port;
@@ -72,9 +82,12 @@ class Line {
     this.#open();
   }
 
-  put({ path, message }: Call): void {
+  put(next: () => Call): void {
     if (this.#connection === null || this.#begunMs.size >= IN_FLIGHT_MOST) return;
-    this.#begunMs.set(this.#connection.call(path, message, true), performance.now());
+    const call = next();
+    const streamId = this.#connection.call(call.path, call.message, true);
+    this.#begunMs.set(streamId, performance.now());
+    this.#verdicts.begun(streamId, call);
   }
 
   flush(): void {
@@ -90,12 +103,14 @@ class Line {
     if (this.#loop.isClosed) return;
     // Each connection counts its streams from 1.
     const begunMs = new Map<number, number>();
+    const verdicts = new Verdicts();
     const sink: StreamSink = {
-      data: () => {},
+      data: (streamId, buffer, start, end) => verdicts.data(streamId, buffer, start, end),
       ended: (streamId, hadData) => {
         const begun = begunMs.get(streamId)!;
         begunMs.delete(streamId);
-        if (hadData) this.#loop.acknowledged.push({ begunMs: begun, atMs: performance.now() });
+        if (verdicts.ended(streamId, hadData))
+          this.#loop.acknowledged.push({ begunMs: begun, atMs: performance.now() });
         else this.#loop.failed++;
       },
       lost: () => {
@@ -104,13 +119,14 @@ class Line {
         setTimeout(() => this.#open(), RECONNECT_MS);
       },
     };
-    LoadConnection.open(this.#port, sink, false, this.#loop.token).then(
+    LoadConnection.open(this.#port, sink, this.#loop.options.isTls, this.#loop.options.token).then(
       (connection) => {
         if (this.#loop.isClosed) {
           connection.close();
           return;
         }
         this.#begunMs = begunMs;
+        this.#verdicts = verdicts;
         this.#connection = connection;
       },
       () => setTimeout(() => this.#open(), RECONNECT_MS),

@@ -1,10 +1,15 @@
 /** What the questions ask for: the methods' paths, keys and values, and the calls that several questions make. */
 import { CompareTarget } from "@quorate/api";
-import { PutRequest, RangeRequest, TxnRequest } from "@quorate/api/messages";
+import { CompactionRequest, PutRequest, RangeRequest, TxnRequest } from "@quorate/api/messages";
 
 export interface Call {
   readonly path: string;
   readonly message: Uint8Array;
+  /**
+   * Gets the first DATA frame of the answer, borrowed until return, which begins with gRPC's five bytes. Returns whether the answer is the
+   * one expected; if not, the call counts as failed. The closed and the open loop ask it.
+   */
+  readonly accepts?: (buffer: Buffer, start: number, end: number) => boolean;
 }
 
 export const PATHS = {
@@ -74,6 +79,11 @@ export function scatteredPuts(count: number): () => Call {
 
 export function rangeCall(key: Buffer, serializable = false): Call {
   return { path: PATHS.range, message: RangeRequest.encode({ key, serializable }) };
+}
+
+/** Is answered when the revisions are gone from the database. */
+export function compactionCall(revision: number): Call {
+  return { path: PATHS.compact, message: CompactionRequest.encode({ revision, physical: true }) };
 }
 
 /** If the revision of the key's last change is equal to `modRevision`, or greater, then put, else range. */

@@ -1,12 +1,13 @@
 /**
- * The two servers under measurement: one member alone, or a cluster with its default timings. They are started on a fresh or
+ * The servers under measurement: one member alone, or a cluster with its default timings. They are started on a fresh or
  * given data directory, watched until they answer, asked for their CPU time and memory through /proc, and stopped; members of a
  * cluster are also told apart by who leads, killed, brought back, wiped and added anew.
  *
- * etcd is what `ETCD` names, else the `etcd` on PATH; Quorate is the built program that `QUORATE` names, else this checkout's.
+ * etcd is what `ETCD` names, else the `etcd` on PATH; `ETCD=none` leaves it out. Quorate is the built program that `QUORATE` names, else
+ * this checkout's. `BEFORE` names another build of Quorate, which then takes its turns too.
  */
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MemberAddRequest, MemberRemoveRequest, StatusResponse } from "@quorate/api/messages";
@@ -18,11 +19,27 @@ import { sleep } from "./closed-loop.ts";
 import { callOnce } from "./connection.ts";
 import { type Call, NO_FIELDS, PATHS } from "./requests.ts";
 
-export type ServerKind = "etcd" | "quorate";
-export const KINDS = ["etcd", "quorate"] as const;
+export type ServerKind = "etcd" | "before" | "quorate";
+
+export interface ServerOptions {
+  /** Whether clients speak TLS, and in a cluster the members too. Default: false. */
+  readonly isTls?: boolean;
+  /** Default: 8 GiB. */
+  readonly quotaBytes?: number;
+}
 
 const ETCD = process.env.ETCD ?? "etcd";
 const QUORATE = process.env.QUORATE ?? join(import.meta.dirname, "../../dist/quorate.js");
+const BEFORE = process.env.BEFORE ?? "";
+
+/** The servers of this run, in the order of their turns. */
+export const KINDS: readonly ServerKind[] = [
+  ...(ETCD === "none" ? [] : ["etcd" as const]),
+  ...(BEFORE === "" ? [] : ["before" as const]),
+  "quorate",
+];
+
+const QUOTA_BYTES = 2 ** 33;
 const CLOCK_TICKS_PER_SECOND = 100;
 const MEMBERS = 3;
 const POLL_MS = 5;
@@ -37,6 +54,7 @@ export class MeasuredServer extends MemberProcess {
   readonly kind: ServerKind;
   readonly port: number;
   readonly place: MemberPlace;
+  readonly isTls: boolean;
   /** From the start of its process to the first linearizable read answered. */
   readyMs: number = Number.NaN;
   readonly #healthUrl: string;
@@ -44,31 +62,42 @@ export class MeasuredServer extends MemberProcess {
   #startedMs = 0;
 
   private constructor(kind: ServerKind, port: number, place: MemberPlace, healthUrl: string, flags: readonly string[]) {
-    super(place.name, kind === "quorate" ? { onLine: (line) => console.error(line) } : {});
+    super(place.name, kind === "etcd" ? {} : { onLine: (line) => console.error(line) });
     this.kind = kind;
     this.port = port;
     this.place = place;
+    this.isTls = place.clientUrl.startsWith("https:");
     this.#healthUrl = healthUrl;
     this.#flags = flags;
   }
 
-  /** With TLS, HTTP/1.1 gets a port of its own, which makes etcd's gRPC four times faster and changes nothing for us. */
-  static async make(kind: ServerKind, name: string, dataDirectory: string, isTls = false): Promise<MeasuredServer> {
+  /**
+   * With TLS, HTTP/1.1 gets a port of its own, which makes etcd's gRPC four times faster and changes nothing for us. Members with the
+   * same `keyDirectory` show the same certificate, and trust it.
+   */
+  static async make(
+    kind: ServerKind,
+    name: string,
+    dataDirectory: string,
+    keyDirectory: string,
+    { isTls = false, quotaBytes = QUOTA_BYTES }: ServerOptions,
+  ): Promise<MeasuredServer> {
     const port = await freePort();
-    const clientUrl = `${isTls ? "https" : "http"}://127.0.0.1:${port}`;
-    const place = { name, dataDirectory, clientUrl, peerUrl: `http://127.0.0.1:${await freePort()}` };
-    if (!isTls) return new MeasuredServer(kind, port, place, clientUrl, []);
+    const host = `${isTls ? "https" : "http"}://127.0.0.1`;
+    const place = { name, dataDirectory, clientUrl: `${host}:${port}`, peerUrl: `${host}:${await freePort()}` };
+    const quota = `--quota-backend-bytes=${quotaBytes}`;
+    if (!isTls) return new MeasuredServer(kind, port, place, place.clientUrl, [quota]);
     const healthUrl = `http://127.0.0.1:${await freePort()}`;
-    return new MeasuredServer(kind, port, place, healthUrl, tlsFlags(dataDirectory, healthUrl));
+    return new MeasuredServer(kind, port, place, healthUrl, [quota, ...tlsFlags(keyDirectory, healthUrl)]);
   }
 
   /** One member alone, which serves when this resolves. */
   static async start(
     kind: ServerKind,
     directory: string = newDirectory(kind),
-    isTls: boolean = false,
+    options: ServerOptions = {},
   ): Promise<MeasuredServer> {
-    const server = await MeasuredServer.make(kind, "default", directory, isTls);
+    const server = await MeasuredServer.make(kind, "default", directory, directory, options);
     server.begin(initialClusterOf([server.place]), "new");
     await server.untilReady();
     return server;
@@ -77,10 +106,11 @@ export class MeasuredServer extends MemberProcess {
   /** Starts the process and does not wait for it. */
   begin(initialCluster: string, state: "new" | "existing"): void {
     const own = placeFlags(this.place, initialCluster, state);
-    const flags = [...own, ...this.#flags, "--quota-backend-bytes=8589934592", "--log-level=error"];
+    const flags = [...own, ...this.#flags, "--log-level=error"];
     this.#startedMs = performance.now();
     if (this.kind === "etcd") this.launch({ program: ETCD, args: flags });
-    else this.launch({ program: process.execPath, args: [QUORATE, "serve", ...flags] });
+    else
+      this.launch({ program: process.execPath, args: [this.kind === "before" ? BEFORE : QUORATE, "serve", ...flags] });
   }
 
   async untilReady(): Promise<void> {
@@ -95,7 +125,19 @@ export class MeasuredServer extends MemberProcess {
 
   async status(): Promise<StatusResponse> {
     const call = { path: PATHS.status, message: NO_FIELDS };
-    return StatusResponse.decode(await callOnce(this.port, call, { limitMs: STATUS_LIMIT_MS }));
+    return StatusResponse.decode(await callOnce(this.port, call, { limitMs: STATUS_LIMIT_MS, isTls: this.isTls }));
+  }
+
+  /** Stops it in order and starts it on the same directory and ports. It serves when this resolves. */
+  async restart(): Promise<void> {
+    await this.stop();
+    this.begin(initialClusterOf([this.place]), "new");
+    await this.untilReady();
+  }
+
+  /** Since the start of its process. */
+  get uptimeMs(): number {
+    return performance.now() - this.#startedMs;
   }
 
   /** User and system seconds of all threads so far; 0 if it does not run. */
@@ -106,11 +148,15 @@ export class MeasuredServer extends MemberProcess {
     return (Number(fields[11]) + Number(fields[12])) / CLOCK_TICKS_PER_SECOND;
   }
 
-  /** Resident memory, and the part of it that is not mapped files, in bytes. */
-  memory(): { rssBytes: number; anonymousBytes: number } {
+  /** Resident memory, the part of it that is not mapped files, and the most that this process has had resident, in bytes. */
+  memory(): { rssBytes: number; anonymousBytes: number; peakBytes: number } {
     const status = readFileSync(`/proc/${this.pid}/status`, "utf8");
     const kilobytes = (name: string): number => Number(new RegExp(`${name}:\\s+(\\d+)`).exec(status)?.[1] ?? 0);
-    return { rssBytes: kilobytes("VmRSS") * 1024, anonymousBytes: kilobytes("RssAnon") * 1024 };
+    return {
+      rssBytes: kilobytes("VmRSS") * 1024,
+      anonymousBytes: kilobytes("RssAnon") * 1024,
+      peakBytes: kilobytes("VmHWM") * 1024,
+    };
   }
 
   /** Stops it and removes its data. */
@@ -124,9 +170,9 @@ export class MeasuredServer extends MemberProcess {
 export async function withServer<T>(
   kind: ServerKind,
   use: (server: MeasuredServer) => Promise<T>,
-  { isTls = false }: { isTls?: boolean } = {},
+  options: ServerOptions = {},
 ): Promise<T> {
-  const server = await MeasuredServer.start(kind, undefined, isTls);
+  const server = await MeasuredServer.start(kind, undefined, options);
   try {
     return await use(server);
   } finally {
@@ -146,10 +192,15 @@ export class MeasuredCluster {
   }
 
   /** Runs `use` with three members that serve, and which are gone afterwards with their data. */
-  static async with<T>(kind: ServerKind, use: (cluster: MeasuredCluster) => Promise<T>): Promise<T> {
+  static async with<T>(
+    kind: ServerKind,
+    use: (cluster: MeasuredCluster) => Promise<T>,
+    options: ServerOptions = {},
+  ): Promise<T> {
     const directory = newDirectory(kind);
     const members: MeasuredServer[] = [];
-    for (let i = 1; i <= MEMBERS; i++) members.push(await MeasuredServer.make(kind, `m${i}`, join(directory, `m${i}`)));
+    for (let i = 1; i <= MEMBERS; i++)
+      members.push(await MeasuredServer.make(kind, `m${i}`, join(directory, `m${i}`), directory, options));
     const cluster = new MeasuredCluster(kind, members);
     try {
       for (const member of members) cluster.begin(member, "new");
@@ -217,12 +268,27 @@ function tlsFlags(directory: string, httpUrl: string): string[] {
   const [key, certificate] = [join(directory, "server.key"), join(directory, "server.crt")];
   const kind = ["-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2"];
   const subject = ["-subj", "/CN=bench", "-addext", "subjectAltName=IP:127.0.0.1"];
-  execFileSync("openssl", ["req", ...kind, "-keyout", key, "-out", certificate, ...subject], { stdio: "pipe" });
-  return [`--listen-client-http-urls=${httpUrl}`, `--cert-file=${certificate}`, `--key-file=${key}`];
+  if (!existsSync(key)) {
+    execFileSync("openssl", ["req", ...kind, "-keyout", key, "-out", certificate, ...subject], { stdio: "pipe" });
+  }
+  return [
+    `--listen-client-http-urls=${httpUrl}`,
+    `--cert-file=${certificate}`,
+    `--key-file=${key}`,
+    `--peer-cert-file=${certificate}`,
+    `--peer-key-file=${key}`,
+    `--peer-trusted-ca-file=${certificate}`,
+  ];
 }
 
-export function etcdVersion(): string {
-  return execFileSync(ETCD, ["--version"], { encoding: "utf8" }).split("\n")[0]!.replace("etcd Version: ", "");
+/** Such as "etcd 3.7.1", for each server of this run that is not this checkout's. */
+export function otherVersions(): string[] {
+  const firstLine = (program: string, ...args: string[]): string =>
+    execFileSync(program, [...args, "--version"], { encoding: "utf8" }).split("\n")[0]!;
+  return [
+    ...(KINDS.includes("etcd") ? [firstLine(ETCD).replace(" Version:", "")] : []),
+    ...(KINDS.includes("before") ? [`before: ${firstLine(process.execPath, BEFORE)}`] : []),
+  ];
 }
 
 /** Where data directories go: a real disk. `/tmp` may be memory, on which fdatasync costs nothing. */

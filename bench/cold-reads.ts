@@ -1,0 +1,77 @@
+/**
+ * How fast are reads of what no cache of the process has? One member with BENCH_COLD_KEYS (1,000,000) keys of 256 random bytes, started
+ * again before each measurement; the system's page cache has its files. Single keys, and a tenth of all keys in one range.
+ *
+ * The last tenth of the keys was written in their order, and the others in a random one. So there is a range whose records lie side by
+ * side, and one whose records lie all over the store.
+ */
+import { randomBytes } from "node:crypto";
+import { RangeRequest, TxnRequest } from "@quorate/api/messages";
+import { countedLoop, sleep } from "./load/closed-loop.ts";
+import { type ColdReads, readCold } from "./load/cold-loop.ts";
+import { inTurns, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
+import { receive } from "./load/connection.ts";
+import { type Call, keyOf, PATHS, rangeCall } from "./load/requests.ts";
+import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { shuffled } from "./load/shuffle.ts";
+
+const KEYS = Number(process.env.BENCH_COLD_KEYS ?? 1_000_000);
+const RANGE_KEYS = KEYS / 10;
+const VALUE_BYTES = 256;
+const WRITTEN_TOGETHER = 10;
+/** What a member puts off until it serves would be measured with the range. */
+const AFTER_START_MS = 1500;
+
+interface Seen extends ColdReads {
+  readonly inOrderMs: number;
+  readonly scatteredMs: number;
+}
+
+const scattered = shuffled(KEYS - RANGE_KEYS, 1);
+const seen = await inTurns(roundsOr(2), (kind) => withServer(kind, measure));
+const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
+const single = `cold read of one key out of ${KEYS.toLocaleString("en-US")}`;
+const range = `cold range of ${RANGE_KEYS.toLocaleString("en-US")} keys`;
+await rate(`${single}, 10 connections x 10`, 1, 3, (each) => rateOf(each.many), "/s");
+await row(`${single}, 1 client: p50`, 1, 2, (each) => each.oneClient.p50Ms, " ms");
+await row(`${single}, 1 client: p99`, 1, 2, (each) => each.oneClient.p99Ms, " ms");
+await row(`${range}, written in their order`, 1, 2, (each) => each.inOrderMs, " ms");
+await row(`${range}, written in a random order`, 1, 2, (each) => each.scatteredMs, " ms");
+
+async function measure(server: MeasuredServer): Promise<Seen> {
+  await fill(server);
+  await server.restart();
+  const reads = await readCold(server, KEYS, (n) => ({ ...rangeCall(keyOf(n)), accepts: hasValue }));
+  return { ...reads, inOrderMs: await rangeMs(server, KEYS - RANGE_KEYS), scatteredMs: await rangeMs(server, 0) };
+}
+
+async function fill({ port }: MeasuredServer): Promise<void> {
+  let written = 0;
+  const next = (): Call => {
+    const values = randomBytes(WRITTEN_TOGETHER * VALUE_BYTES);
+    const success = Array.from({ length: WRITTEN_TOGETHER }, (_, i) => {
+      const key = keyOf(scattered[written] ?? written);
+      written++;
+      return { requestPut: { key, value: values.subarray(i * VALUE_BYTES, (i + 1) * VALUE_BYTES) } };
+    });
+    return { path: PATHS.txn, message: TxnRequest.encode({ success }) };
+  };
+  // One connection keeps the order.
+  await countedLoop({ port, connections: 1, inFlight: 200, total: KEYS / WRITTEN_TOGETHER, next });
+}
+
+function hasValue(buffer: Buffer, start: number): boolean {
+  return buffer.readUInt32BE(start + 1) > VALUE_BYTES;
+}
+
+async function rangeMs(server: MeasuredServer, first: number): Promise<number> {
+  await server.restart();
+  await sleep(AFTER_START_MS);
+  const message = RangeRequest.encode({ key: keyOf(first), rangeEnd: keyOf(first + RANGE_KEYS) });
+  let bytes = 0;
+  const sentMs = await receive(server.port, { path: PATHS.range, message }, (_, start, end) => {
+    bytes += end - start;
+  });
+  if (bytes < RANGE_KEYS * VALUE_BYTES) throw new Error(`only ${bytes} bytes came`);
+  return performance.now() - sentMs;
+}

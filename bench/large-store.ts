@@ -1,0 +1,59 @@
+/**
+ * What does a store of many gigabytes cost? One member is filled with pods of 12 kB up to each of the sizes in BENCH_STORE_GB (5,10): how
+ * fast that goes, the disk and the memory it takes then, its start, and reads of pods that it has not read since. The system's page cache
+ * has the files if the machine has the memory. Resident memory counts the mapped pages of files too, which the system can take back.
+ */
+import type { LoadResult } from "./load/closed-loop.ts";
+import { type ColdReads, readCold } from "./load/cold-loop.ts";
+import { inTurns, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
+import { idleDiskBytes } from "./load/disk-use.ts";
+import { Objects } from "./load/objects.ts";
+import { POD_BYTES, PODS } from "./load/pod-resource.ts";
+import { type MeasuredServer, withServer } from "./load/servers.ts";
+
+const GIGABYTES = (process.env.BENCH_STORE_GB ?? "5,10")
+  .split(",")
+  .map(Number)
+  .sort((a, b) => a - b);
+const GIGABYTE = 1e9;
+const MEGABYTE = 1e6;
+/** Leaves room for what a B+tree adds to the pods. */
+const QUOTA_BYTES = Math.ceil(2 * GIGABYTES.at(-1)! + 1) * GIGABYTE;
+
+interface Seen extends ColdReads {
+  readonly load: LoadResult;
+  readonly diskBytes: number;
+  readonly loadedRssBytes: number;
+  readonly readyMs: number;
+  /** After the start and the reads. */
+  readonly memory: ReturnType<MeasuredServer["memory"]>;
+}
+
+const seen = await inTurns(roundsOr(1), (kind) => withServer(kind, measure, { quotaBytes: QUOTA_BYTES }));
+const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
+for (const [i, gigabytes] of GIGABYTES.entries()) {
+  const store = `${gigabytes} GB of pods`;
+  await rate(`${store}: loading from ${GIGABYTES[i - 1] ?? 0} GB on`, 1, 2.8, (all) => rateOf(all[i]!.load), "/s");
+  await row(`${store}: disk, log included`, 1, 4, (all) => all[i]!.diskBytes / MEGABYTE, " MB");
+  await row(`${store}: RSS after loading`, 1, 2, (all) => all[i]!.loadedRssBytes / MEGABYTE, " MB");
+  await row(`${store}: start`, 1, 4, (all) => all[i]!.readyMs, " ms");
+  await rate(`${store}: cold read of one, 10 connections x 10`, 1, 2, (all) => rateOf(all[i]!.many), "/s");
+  await row(`${store}: cold read of one, 1 client: p50`, 1, 2, (all) => all[i]!.oneClient.p50Ms, " ms");
+  await row(`${store}: RSS after the start and the reads`, 1, 2, (all) => all[i]!.memory.rssBytes / MEGABYTE, " MB");
+  await row(`${store}: the same without mapped files`, 1, 1, (all) => all[i]!.memory.anonymousBytes / MEGABYTE, " MB");
+}
+
+async function measure(server: MeasuredServer): Promise<Seen[]> {
+  const counts = GIGABYTES.map((gigabytes) => Math.round((gigabytes * GIGABYTE) / POD_BYTES));
+  const pods = new Objects(PODS, counts.at(-1)!);
+  const all: Seen[] = [];
+  for (const count of counts) {
+    const load = await pods.create(server, count);
+    const diskBytes = await idleDiskBytes(server);
+    const loadedRssBytes = server.memory().rssBytes;
+    await server.restart();
+    const reads = await readCold(server, count, (n) => pods.read(n));
+    all.push({ ...reads, load, diskBytes, loadedRssBytes, readyMs: server.readyMs, memory: server.memory() });
+  }
+  return all;
+}

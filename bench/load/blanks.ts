@@ -1,0 +1,83 @@
+/** What differs from object to object and from version to version: names, ids, addresses and times, each a function of the two numbers. */
+import type { Blank } from "./objects.ts";
+
+export const HEX = "0123456789abcdef";
+export const DIGITS = "0123456789";
+/** The characters of the names that Kubernetes generates. */
+export const NAME_CHARACTERS = "bcdfghjklmnpqrstvwxz2456789";
+
+/** The blanks of one resource. Each method makes one and returns its mark. A blank is at least three characters wide. */
+export class Blanks {
+  readonly all: Blank[] = [];
+
+  /**
+   * `pattern`, with a character of `alphabet` for each "x". Objects and versions for which `sourceOf` is equal get the same text.
+   * Default: each object has its own, for good.
+   */
+  random(pattern: string, alphabet: string, sourceOf: (n: number, version: number) => number = (n) => n): string {
+    const salt = mix(this.all.length + 1);
+    const [shape, characters] = [Buffer.from(pattern), Buffer.from(alphabet)];
+    return this.#add(shape.length, (bytes, at, n, version) => {
+      let state = mix(sourceOf(n, version) ^ salt);
+      for (let i = 0; i < shape.length; i++) {
+        state = (Math.imul(state, 1664525) + 1013904223) | 0;
+        bytes[at + i] = shape[i] === X ? characters[((state >>> 16) * characters.length) >>> 16]! : shape[i]!;
+      }
+    });
+  }
+
+  uid(): string {
+    return this.random("xxxxxxxx-xxxx-4xxx-9xxx-xxxxxxxxxxxx", HEX);
+  }
+
+  /** Five characters that no two of the first 14 million objects share, and whose order is not that of their numbers. */
+  name(): string {
+    const base = NAME_CHARACTERS.length;
+    return this.#add(5, (bytes, at, n) => {
+      let rest = (n * 8_868_113) % base ** 5;
+      for (let i = 4; i >= 0; i--) {
+        bytes[at + i] = NAME_CHARACTERS.charCodeAt(rest % base);
+        rest = (rest / base) | 0;
+      }
+    });
+  }
+
+  /** A time in RFC 3339 up to its seconds, without a zone. `secondsOf` counts from the beginning of a month, and round it. */
+  time(secondsOf: (n: number, version: number) => number): string {
+    const shape = Buffer.from("2026-03-00T00:00:00");
+    return this.#add(shape.length, (bytes, at, n, version) => {
+      const seconds = secondsOf(n, version);
+      for (let i = 0; i < shape.length; i++) bytes[at + i] = shape[i]!;
+      writeTwoDigits(bytes, at + 8, 1 + (((seconds / 86_400) | 0) % 31));
+      writeTwoDigits(bytes, at + 11, ((seconds / 3600) | 0) % 24);
+      writeTwoDigits(bytes, at + 14, ((seconds / 60) | 0) % 60);
+      writeTwoDigits(bytes, at + 17, seconds % 60);
+    });
+  }
+
+  #add(width: number, fill: Blank["fill"]): string {
+    const mark = `~${String.fromCharCode(65 + this.all.length)}`.padEnd(width, "^");
+    if (this.all.length >= 26) throw new Error("there is no letter left for another blank");
+    this.all.push({ mark, fill });
+    return mark;
+  }
+}
+
+/** A number below 2^31 that looks random. */
+export function mix(n: number): number {
+  const once = Math.imul(n ^ (n >>> 16), 0x21f0_aaad);
+  const twice = Math.imul(once ^ (once >>> 15), 0x735a_2d97);
+  return (twice ^ (twice >>> 15)) >>> 1;
+}
+
+/** For {@link Blanks.random}: another text in each version of each object. */
+export function eachVersion(n: number, version: number): number {
+  return mix(n) + version;
+}
+
+const X = "x".charCodeAt(0);
+
+function writeTwoDigits(bytes: Buffer, at: number, value: number): void {
+  bytes[at] = 48 + ((value / 10) | 0);
+  bytes[at + 1] = 48 + (value % 10);
+}

@@ -1,0 +1,43 @@
+/** Reads of single keys that a member has not read since its start, each key once. The system's page cache has the files. */
+import { closedLoop, countedLoop, type LoadResult } from "./closed-loop.ts";
+import type { Call } from "./requests.ts";
+import type { MeasuredServer } from "./servers.ts";
+import { shuffled } from "./shuffle.ts";
+
+export interface ColdReads {
+  readonly oneClient: LoadResult;
+  /** 10 connections x 10. */
+  readonly many: LoadResult;
+}
+
+const WARMUP_MS = 1500;
+const ONE_CLIENT_READS = 10_000;
+const MANY_READS = 200_000;
+/** No more of the keys are read, so that a cache of their neighbours has little to offer. */
+const SHARE_READ_MAX = 0.25;
+
+/** `read` makes the call for one of `count` keys. The server has just started. */
+export async function readCold(server: MeasuredServer, count: number, read: (n: number) => Call): Promise<ColdReads> {
+  const { port } = server;
+  const order = shuffled(count, 2);
+  // Compiled code is what is measured. One key is enough for that, and is not read again.
+  await closedLoop({
+    port,
+    connections: 10,
+    inFlight: 10,
+    warmupMs: WARMUP_MS,
+    measureMs: 0,
+    next: () => read(order[0]!),
+  });
+  let turn = 1;
+  const scale = Math.min(1, (SHARE_READ_MAX * count) / (ONE_CLIENT_READS + MANY_READS));
+  const load = { port, server, next: () => read(order[turn++]!) };
+  const oneClient = await countedLoop({
+    ...load,
+    connections: 1,
+    inFlight: 1,
+    total: Math.ceil(scale * ONE_CLIENT_READS),
+  });
+  const many = await countedLoop({ ...load, connections: 10, inFlight: 10, total: Math.ceil(scale * MANY_READS) });
+  return { oneClient, many };
+}

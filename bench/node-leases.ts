@@ -1,0 +1,44 @@
+/**
+ * How many of Kubernetes' node leases are renewed in a second, and how long do the unluckiest renewals wait? One member, BENCH_LEASES
+ * (1,000,000) leases of 300 bytes, which take turns as their nodes would; with 1,000 in flight and with 100, ten seconds each. These
+ * leases are keys; those of etcd's API are asked about in lease.ts.
+ */
+import { closedLoop, type LoadResult } from "./load/closed-loop.ts";
+import { inTurns, rateOf, roundsOr, rowsOf } from "./load/compare.ts";
+import { LEASES } from "./load/lease-resource.ts";
+import { Objects } from "./load/objects.ts";
+import { type MeasuredServer, withServer } from "./load/servers.ts";
+import { shuffled } from "./load/shuffle.ts";
+
+const COUNT = Number(process.env.BENCH_LEASES ?? 1_000_000);
+const CREATED_TOGETHER = 10;
+const WARMUP_MS = 2000;
+/** The long waits come with the database's commits, of which this sees ten. */
+const MEASURE_MS = Number(process.env.BENCH_MEASURE_MS ?? 10_000);
+
+interface Seen {
+  readonly thousand: LoadResult;
+  readonly hundred: LoadResult;
+}
+
+const order = shuffled(COUNT, 1);
+const seen = await inTurns(roundsOr(2), (kind) => withServer(kind, measure));
+const [rate, row] = [rowsOf(seen, "higher"), rowsOf(seen)];
+const what = `updates of ${COUNT.toLocaleString("en-US")} node leases`;
+await rate(`${what}, 1,000 in flight`, 3, 6.6, (each) => rateOf(each.thousand), "/s");
+await row(`${what}, 1,000 in flight: p99.9`, 1, 4.3, (each) => each.thousand.p999Ms, " ms");
+await rate(`${what}, 100 in flight`, 1, 3, (each) => rateOf(each.hundred), "/s");
+await row(`${what}, 100 in flight: p99`, 1, 6, (each) => each.hundred.p99Ms, " ms");
+await row(`${what}, 100 in flight: p99.9`, 1, 3.8, (each) => each.hundred.p999Ms, " ms");
+
+async function measure(server: MeasuredServer): Promise<Seen> {
+  const leases = new Objects(LEASES, COUNT);
+  await leases.createInBatches(server, CREATED_TOGETHER);
+  let turn = 0;
+  const next = () => leases.update(order[turn++ % COUNT]!);
+  const load = { port: server.port, server, connections: 10, warmupMs: WARMUP_MS, measureMs: MEASURE_MS, next };
+  return {
+    thousand: await closedLoop({ ...load, inFlight: 100 }),
+    hundred: await closedLoop({ ...load, inFlight: 10 }),
+  };
+}
