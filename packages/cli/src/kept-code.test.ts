@@ -50,8 +50,10 @@ describe("kept code", () => {
     // V8 would end this process over such code.
     writeFileSync(damaged, readFileSync(join(folder, name!)).fill(0xff, size / 2));
     run("two.cjs", installation);
-    assert.equal(statSync(damaged).size, size);
     assert.notEqual(readFileSync(damaged).at(-5), 0xff);
+    const mended = statSync(damaged).ino;
+    run("two.cjs", installation);
+    assert.equal(statSync(damaged).ino, mended);
 
     const refused = join(folder, name!.replace("one", "of-a-longer-text"));
     copyFileSync(join(folder, name!), refused);

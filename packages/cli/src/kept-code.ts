@@ -7,6 +7,7 @@
  * builds it belongs, and a checksum of it and of the file's text follows it.
  */
 import { basename, join } from "node:path";
+import type { Script as VmScript } from "node:vm";
 
 // Not imported, which would load all that these modules can offer: with node:fs its promises, streams and node:readline.
 const { accessSync, constants, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } =
@@ -43,12 +44,7 @@ export interface Here {
  */
 export function runCompiled<Exports>(path: string, installation: string, variant = ""): CompiledFile<Exports> {
   const codePath = codePathOf(path, installation, variant);
-  const text = readFileSync(path);
-  const code = codePath === null ? null : readIfWhole(codePath, text);
-  const script = new Script(text.toString("latin1"), {
-    filename: path,
-    ...(code === null ? {} : { cachedData: code }),
-  });
+  const { script, textChecksum, isKept } = compile(path, codePath);
   const module = { exports: {} as Exports };
   const require = createRequire(path);
   const here: Here = {
@@ -62,10 +58,21 @@ export function runCompiled<Exports>(path: string, installation: string, variant
   return {
     exports: module.exports,
     keepCode() {
-      const isKept = code !== null && script.cachedDataRejected === false;
-      if (codePath !== null && !isKept) place(codePath, text, () => script.createCachedData());
+      if (codePath !== null && !isKept) place(codePath, textChecksum, () => script.createCachedData());
     },
   };
+}
+
+/** A function of its own, because closures of its caller would keep the bytes of text and code in memory: 4 MB of a member. */
+function compile(path: string, codePath: string | null): { script: VmScript; textChecksum: number; isKept: boolean } {
+  const text = readFileSync(path);
+  const textChecksum = codePath === null ? 0 : process.getBuiltinModule("node:zlib").crc32(text);
+  const code = codePath === null ? null : readIfWhole(codePath, textChecksum);
+  const script = new Script(text.toString("latin1"), {
+    filename: path,
+    ...(code === null ? {} : { cachedData: code }),
+  });
+  return { script, textChecksum, isKept: code !== null && script.cachedDataRejected === false };
 }
 
 /** Differs with V8's version and with those options of Node that change what V8 makes, such as a limit of its memory. */
@@ -88,25 +95,25 @@ function codePathOf(path: string, installation: string, variant: string): string
   }
 }
 
-function readIfWhole(path: string, text: Uint8Array): Buffer | null {
+function readIfWhole(path: string, textChecksum: number): Buffer | null {
   try {
     const bytes = readFileSync(path);
     const code = bytes.subarray(0, -CHECKSUM_BYTES);
-    return checksumOf(code, text).equals(bytes.subarray(-CHECKSUM_BYTES)) ? code : null;
+    return checksumOf(code, textChecksum).equals(bytes.subarray(-CHECKSUM_BYTES)) ? code : null;
   } catch {
     return null;
   }
 }
 
-function checksumOf(code: Uint8Array, text: Uint8Array): Buffer {
+function checksumOf(code: Uint8Array, textChecksum: number): Buffer {
   const { crc32 } = process.getBuiltinModule("node:zlib");
   const checksum = Buffer.alloc(CHECKSUM_BYTES);
-  checksum.writeUInt32LE(crc32(code, crc32(text)));
+  checksum.writeUInt32LE(crc32(code, textChecksum));
   return checksum;
 }
 
 /** `codeOf` is called only where the file can be written, since it takes a while. */
-function place(path: string, text: Uint8Array, codeOf: () => Buffer): void {
+function place(path: string, textChecksum: number, codeOf: () => Buffer): void {
   const folder = join(path, "..");
   try {
     mkdirSync(folder, { recursive: true });
@@ -119,7 +126,7 @@ function place(path: string, text: Uint8Array, codeOf: () => Buffer): void {
   const unfinished = `${path}.${process.pid}-${process.getBuiltinModule("node:worker_threads").threadId}`;
   try {
     const code = codeOf();
-    writeFileSync(unfinished, Buffer.concat([code, checksumOf(code, text)]), { flush: true });
+    writeFileSync(unfinished, Buffer.concat([code, checksumOf(code, textChecksum)]), { flush: true });
     renameSync(unfinished, path);
     removeOldest(folder, basename(path).replace(/-[^-]*\..*/, "-"));
   } catch {
