@@ -131,6 +131,27 @@ class Scene {
   }
 }
 
+test("a leader that has handed over follows for a moment before it stops; one that could not stops at once", () => {
+  for (const error of [null, new Error("not in time")]) {
+    const timers: (() => void)[] = [];
+    const succession = new Succession(
+      {
+        memberId: 1n,
+        state: { membership: { voters: () => [{ id: 1n }, { id: 2n }] } },
+        consensus: { role: Role.Leader },
+        leadership: { transfer: (_to: bigint, _ms: number, done: (error: Error | null) => void) => done(error) },
+        network: { activeSinceMs: () => 0 },
+      } as never,
+      { timers: { after: (_ms: number, fire: () => void) => timers.push(fire) }, log: silentLog } as never,
+    );
+    let stops = 0;
+    succession.handOver(1000, () => stops++);
+    assert.equal(stops, error === null ? 0 : 1);
+    for (const fire of timers) fire();
+    assert.equal(stops, 1);
+  }
+});
+
 test("a follower stands for election when the leader has ended, unless there has been an election or a leader since", () => {
   assert.equal(
     new Scene(1n).standsAfter(() => {}),

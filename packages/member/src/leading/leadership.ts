@@ -137,6 +137,11 @@ type SuccessionOptions = Pick<MemberOptions, "log" | "preVote" | "random" | "tim
 
 /** The followers' slots together: within this time each of them has had its turn to stand for election. */
 const SUCCESSION_MS = 200;
+/**
+ * A leader that has handed over follows for this long before it stops. The writes that waited for the new leader are committed
+ * meanwhile, with its help, and before the others have broken connections to deal with.
+ */
+const LINGER_MS = 100;
 
 /**
  * Finds the next leader without waiting for an election timeout. A leader that stops hands over to a follower; when a leader's
@@ -157,7 +162,7 @@ export class Succession {
     this.#options = options;
   }
 
-  /** Lets a leader hand over, if that takes no longer than `limitMs`. Calls back in any case. */
+  /** Lets a leader hand over, if that takes no longer than `limitMs`. Calls back in any case, when the member may stop. */
   handOver(limitMs: number, done: () => void): void {
     const target = this.#successor();
     if (target === null) {
@@ -165,15 +170,19 @@ export class Succession {
       return;
     }
     const { memberId, leadership } = this.#parts;
-    const { log } = this.#options;
+    const { log, timers } = this.#options;
     log.info("leadership transfer starting", {
       "local-member-id": idText(memberId),
       "transferee-member-id": idText(target),
     });
     leadership.transfer(target, limitMs, (error) => {
-      if (error === null) log.info("leadership transfer finished");
-      else log.warn("leadership transfer failed", { error });
-      done();
+      if (error === null) {
+        log.info("leadership transfer finished");
+        timers.after(LINGER_MS, done);
+      } else {
+        log.warn("leadership transfer failed", { error });
+        done();
+      }
     });
   }
 
