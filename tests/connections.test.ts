@@ -16,8 +16,8 @@ const OPEN_FILES = 400;
 const PLACES = 250;
 const BUSY_CLIENTS = 450;
 const VALUE_BYTES = 1_000_000;
-/** So many values fill more than one file of the log, which has 64 MB. */
-const VALUES = 70;
+/** So many values fill more than one file of the log, which has 16 MiB. */
+const VALUES = 20;
 
 const root = mkdtempSync(join(tmpdir(), "connections-"));
 const running: ServerProcess[] = [];

@@ -8,7 +8,7 @@ import { withCluster, withoutMounts } from "../harness/cluster.ts";
 import { Load } from "./load.ts";
 import { verify } from "./verify.ts";
 
-/** Room for two segments of the log and what is stored. */
+/** Room for the log and what is stored. */
 const DISK_MEGABYTES = 300;
 
 describe("a full disk", { timeout: 600_000, skip: withoutMounts() }, () => {

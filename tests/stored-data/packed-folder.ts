@@ -1,6 +1,6 @@
 /**
  * A data folder as the repository keeps it: the same tree with every file compressed, because the log's first segment is
- * 64 MiB of which nearly everything is zeros.
+ * many MiB of which nearly everything is zeros.
  */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

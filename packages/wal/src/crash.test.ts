@@ -290,6 +290,41 @@ test("after a kill before any call, what the next process writes survives a loss
   }
 });
 
+test("a loss of power while segments are released and saves go on leaves no gap, and loses no segment's name", () => {
+  for (let seed = 1; seed <= 4; seed++) {
+    for (let steps = 0; steps < 30; steps++) {
+      // The disk ends what is under way in any order.
+      const random = new SeededRandom(seed * 100 + steps);
+      const pending: (() => void)[] = [];
+      const run = (count: number): void => {
+        for (let i = 0; i < count && pending.length > 0; i++) pending.splice(random.below(pending.length), 1)[0]!();
+      };
+      const disk = new SimDisk({ random, defer: (end) => pending.push(end) });
+      disk.makeDirectory("/data");
+      disk.syncDirectory("/");
+      const wal = createWal(disk);
+      let last = 0;
+      const saveUntil = (until: number): void => {
+        if (last === until) return;
+        wal.save([entry(last + 1, 1, 1900)], hardState(1, last), (error) => {
+          assert.equal(error, null);
+          last++;
+          saveUntil(until);
+        });
+      };
+      saveUntil(55);
+      run(Number.POSITIVE_INFINITY);
+      wal.saveSnapshotMark({ index: index(54), term: term(1), confState: Buffer.alloc(3) }, null, () => {});
+      run(Number.POSITIVE_INFINITY);
+      wal.release(index(54));
+      saveUntil(100);
+      run(steps);
+      disk.crash();
+      assert.ok(openWal(disk).replay.lastIndex >= last, `seed ${seed}, ${steps} steps`);
+    }
+  }
+});
+
 // covers: WA-01, WA-06
 test("a loss of power at any point of writing a large entry, and again while what it left is cut off, stops nothing", () => {
   const power = new Error("power");

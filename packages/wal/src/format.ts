@@ -75,7 +75,8 @@ export const MARK_FIXED_BYTES: number = 4 + 4 + 8 + 8 + 4;
 /** Offset of the log's identity in sector 0. It is read first, because every check depends on it. */
 export const IDENTITY_OFFSET: number = LABEL.length + BATCH_HEADER_BYTES + 8;
 
-export const DEFAULT_SEGMENT_BYTES = 67_108_864;
+/** A log takes a few segments of disk however little it holds, and a start reads all of them. */
+export const DEFAULT_SEGMENT_BYTES = 16_777_216;
 const MIN_SEGMENT_BYTES = 16_384;
 const SEGMENT_BYTES_MAX = 1_073_741_824;
 

@@ -6,10 +6,18 @@
  * A spare has its final name from the start, and becomes part of the log when its first batch is written. There are two
  * kinds. A released segment is renamed and is ready at once, since its blocks have been written. Without one, a new
  * file is filled with zeroes, a slice at a time between saves, at twice the pace at which the current segment fills.
- * That needs no timer, and stops when nothing is saved.
+ * That needs no timer, and stops when nothing is saved. It also stops while saves are large: they gain little from
+ * allocated blocks, and the disk would write each of their bytes twice.
  *
  *   absent ──advance──▶ filling ──last slice──▶ ready ──take──▶ (in the log)
  *                          └────take: the rest stays a hole, slower to write but as safe──────▶ (in the log)
+ *
+ * Invariants:
+ *
+ *   - A spare is taken only when its name is durable, or a crash could lose the file with what was acknowledged in it.
+ *   - Released segments go oldest first, each durably before the next, so that a crash never leaves a gap in the log.
+ *   - One step is under way at a time, a slice or a sync of the directory. Such a sync may have to wait for whatever else
+ *     is being written to the file system, so the event loop does not wait for it.
  *
  * If the disk is full, filling waits until the log has grown a little more. Any other error makes the log unusable.
  */
@@ -18,8 +26,13 @@ import { diskError, isNoSpace, WalIoError, WalNoSpaceError } from "./errors.ts";
 import { PAGE_BYTES, segmentName } from "./format.ts";
 
 const SLICE_BYTES = 262_144;
-/** How many spares are kept; segments released beyond that are removed. */
-const SPARES_MAX = 2;
+/** Nothing is filled after a save of this size. */
+const LARGE_SAVE_BYTES = SLICE_BYTES;
+/**
+ * How many spares are kept; segments released beyond that are removed. Under load a log grows and shrinks by a few segments
+ * between two commits of the database.
+ */
+const SPARES_MAX = 4;
 /** After a full disk, filling is tried again when another 1/16 of a segment has been written. */
 const RETRY_SHARE = 16;
 
@@ -28,6 +41,11 @@ interface SpareSegment {
   readonly file: DiskFile;
   /** The blocks up to here have been written. */
   filledBytes: number;
+}
+
+interface ReleasedSegment {
+  readonly path: string;
+  readonly sizeBytes: number;
 }
 
 interface SpareSegmentsOptions {
@@ -46,15 +64,18 @@ export class SpareSegments {
   readonly #log: Log;
   readonly #zeroes: Buffer;
   readonly #spares: SpareSegment[] = [];
+  /** Released segments that still have their names, oldest first. */
+  readonly #released: ReleasedSegment[] = [];
   #nextSequence: number;
   #usedBytes = 0;
   /** Filling waits until the current segment holds this many bytes. */
   #notBeforeBytes = 0;
-  #isFilling = false;
+  #isSaveLarge = false;
+  /** The step under way. Its spare cannot be taken meanwhile; it has none if a file was removed. */
+  #step: { readonly spare: SpareSegment | null } | null = null;
   #isClosed = false;
   #failure: Error | null = null;
   #waiting: (() => void) | null = null;
-  readonly #onSlice: (error: Error | null) => void = (error) => this.#sliceDone(error);
 
   constructor(options: SpareSegmentsOptions) {
     this.#disk = options.disk;
@@ -68,6 +89,7 @@ export class SpareSegments {
   get sizeBytes(): number {
     let total = 0;
     for (const spare of this.#spares) total += spare.filledBytes;
+    for (const segment of this.#released) total += segment.sizeBytes;
     return total;
   }
 
@@ -81,56 +103,37 @@ export class SpareSegments {
     this.#spares.push({ sequence, file, filledBytes: filledBytes - (filledBytes % PAGE_BYTES) });
   }
 
-  /** The error with which filling failed, or null. A full disk does not count. */
+  /** The error with which a step failed, or null. A disk that is too full for a slice does not count. */
   get failure(): Error | null {
     return this.#failure;
   }
 
-  /** True if another segment can be adopted or offered. */
+  /** True if another segment can be adopted or recycled. */
   get hasRoom(): boolean {
     return this.#spares.length < SPARES_MAX;
   }
 
   /**
-   * Fills the next segment a little further, if it should be, given that `usedBytes` of the current one are written.
-   * Throws the disk's error, also that of an earlier slice.
+   * Prepares the next segment a little further, if it should be, given that `usedBytes` of the current one are written
+   * and that the last save had `saveBytes`. Throws the disk's error, also that of an earlier step.
    */
-  advance(usedBytes: number): void {
-    if (this.#failure !== null) throw this.#failure;
+  advance(usedBytes: number, saveBytes: number): void {
     this.#usedBytes = usedBytes;
-    if (this.#isFilling || this.#isClosed || usedBytes < this.#notBeforeBytes) return;
-    if (this.#spares.length === 0) {
-      try {
-        this.#create();
-      } catch (error) {
-        if (!(error instanceof WalNoSpaceError)) throw error;
-        this.#putOff(error);
-        return;
-      }
-    }
-    const spare = this.#unfilled();
-    if (spare === undefined) return;
-    const goal = Math.min(this.#segmentBytes, 2 * usedBytes + SLICE_BYTES);
-    if (spare.filledBytes >= goal) return;
-    this.#isFilling = true;
-    const end = Math.min(this.#zeroes.length, this.#segmentBytes - spare.filledBytes);
-    spare.file.writeDurably(this.#zeroes, 0, end, spare.filledBytes, this.#onSlice);
+    this.#isSaveLarge = saveBytes >= LARGE_SAVE_BYTES;
+    this.#beginStep();
   }
 
   /**
    * The next segment, durable in its directory; the caller owns it from then on. Its size is `sizeBytes`, which for one
-   * large entry is more than usual. Null while a slice is being written to it; then `again` is called when that has
-   * ended. Throws the disk's error.
+   * large entry is more than usual. Null while a step is being done for it; then `again` is called when that has ended.
+   * Throws the disk's error.
    */
   take(sizeBytes: number, again: () => void): SpareSegment | null {
     if (this.#failure !== null) throw this.#failure;
-    if (this.#isFilling && this.#spares[0] === this.#unfilled()) {
+    if (this.#step === null && this.#spares.length === 0) this.#create();
+    if (this.#step !== null && (this.#spares.length === 0 || this.#spares[0] === this.#step.spare)) {
       this.#waiting = again;
       return null;
-    }
-    if (this.#spares.length === 0) {
-      this.#notBeforeBytes = 0;
-      this.#create();
     }
     const spare = this.#spares[0]!;
     if (spare.file.sizeBytes() !== sizeBytes) {
@@ -148,36 +151,76 @@ export class SpareSegments {
     return spare;
   }
 
-  /** Recycles or removes the file of a released segment, durably on return. Throws the disk's error. */
-  offer(path: string, sizeBytes: number): void {
-    try {
-      if (this.hasRoom && sizeBytes === this.#segmentBytes) {
-        const sequence = this.#nextSequence + this.#spares.length;
-        const to = `${this.#directory}/${segmentName(sequence)}`;
-        this.#disk.rename(path, to);
-        this.#disk.syncDirectory(this.#directory);
-        this.#spares.push({ sequence, file: this.#disk.open(to, "write"), filledBytes: sizeBytes });
-      } else {
-        this.#disk.remove(path);
-        this.#disk.syncDirectory(this.#directory);
-      }
-    } catch (error) {
-      throw diskError("recycle", path, error);
-    }
+  /** Recycles or removes the file of a released segment, after those offered before. Throws the disk's error. */
+  offer(segment: ReleasedSegment): void {
+    this.#released.push(segment);
+    this.#beginStep();
   }
 
-  /** Closes the files, as soon as no slice is being written. */
+  /** Lets the released segments go at once, and closes the files as soon as no step is under way. */
   close(): void {
     this.#isClosed = true;
     this.#waiting = null;
-    if (this.#isFilling) return;
-    for (const spare of this.#spares) spare.file.close();
-    this.#spares.length = 0;
+    try {
+      for (const segment of this.#failure === null ? this.#released.splice(0) : []) {
+        this.#disk.syncDirectory(this.#directory);
+        this.#recycle(segment);
+      }
+    } catch (error) {
+      // Those that are left stay in the log, which is whole with them.
+      this.#log.warn("failed to release a log segment", { directory: this.#directory, error });
+    }
+    if (this.#step === null) this.#closeFiles();
   }
 
-  #unfilled(): SpareSegment | undefined {
-    for (const spare of this.#spares) if (spare.filledBytes < this.#segmentBytes) return spare;
-    return undefined;
+  #closeFiles(): void {
+    for (const spare of this.#spares.splice(0)) spare.file.close();
+  }
+
+  /** Begins what is to be done next, unless a step is under way. Throws the disk's error. */
+  #beginStep(): void {
+    if (this.#failure !== null) throw this.#failure;
+    if (this.#step !== null || this.#isClosed) return;
+    const released = this.#released.shift();
+    if (released !== undefined) {
+      try {
+        this.#syncName(released.path, this.#recycle(released));
+      } catch (error) {
+        // The next one must stay, or the log would have a gap.
+        this.#failure = error as Error;
+        throw error;
+      }
+      return;
+    }
+    if (this.#usedBytes < this.#notBeforeBytes) return;
+    if (this.#spares.length > 0) {
+      this.#fill();
+      return;
+    }
+    try {
+      this.#create();
+    } catch (error) {
+      if (!(error instanceof WalNoSpaceError)) throw error;
+      this.#putOff(error);
+    }
+  }
+
+  /** Makes a spare of the file, or removes it and returns null. Neither is durable yet. */
+  #recycle({ path, sizeBytes }: ReleasedSegment): SpareSegment | null {
+    try {
+      if (!this.hasRoom || sizeBytes !== this.#segmentBytes) {
+        this.#disk.remove(path);
+        return null;
+      }
+      const sequence = this.#nextSequence + this.#spares.length;
+      const to = `${this.#directory}/${segmentName(sequence)}`;
+      this.#disk.rename(path, to);
+      const spare = { sequence, file: this.#disk.open(to, "write"), filledBytes: sizeBytes };
+      this.#spares.push(spare);
+      return spare;
+    } catch (error) {
+      throw diskError("recycle", path, error);
+    }
   }
 
   #create(): void {
@@ -188,39 +231,50 @@ export class SpareSegments {
     } catch (error) {
       throw diskError("create", path, error);
     }
-    this.#spares.push({ sequence: this.#nextSequence, file, filledBytes: 0 });
-    try {
-      this.#disk.syncDirectory(this.#directory);
-    } catch (error) {
-      throw new WalIoError("sync the directory of", path, error);
-    }
+    const spare = { sequence: this.#nextSequence, file, filledBytes: 0 };
+    this.#spares.push(spare);
+    this.#syncName(path, spare);
   }
 
-  #sliceDone(error: Error | null): void {
-    this.#isFilling = false;
-    const spare = this.#unfilled();
-    assert(spare !== undefined, "a spare stays unfilled while its slice is written");
-    if (error === null) {
-      spare.filledBytes = Math.min(spare.filledBytes + this.#zeroes.length, this.#segmentBytes);
-    } else if (isNoSpace(error)) {
-      this.#putOff(error);
-    } else {
-      this.#failure = diskError("fill", spare.file.path, error);
-    }
+  /** Begins to make durable that the file at `path` was created, renamed or removed. */
+  #syncName(path: string, spare: SpareSegment | null): void {
+    this.#step = { spare };
+    this.#disk.syncDirectoryInBackground(this.#directory, (error) => {
+      if (error !== null) this.#failure = new WalIoError("sync the directory of", path, error);
+      this.#stepDone();
+    });
+  }
+
+  /** Begins to write another slice of zeroes, if one is due. */
+  #fill(): void {
+    if (this.#isSaveLarge) return;
+    const spare = this.#spares.find(({ filledBytes }) => filledBytes < this.#segmentBytes);
+    if (spare === undefined || spare.filledBytes >= 2 * this.#usedBytes + SLICE_BYTES) return;
+    this.#step = { spare };
+    const sizeBytes = Math.min(this.#zeroes.length, this.#segmentBytes - spare.filledBytes);
+    spare.file.writeDurably(this.#zeroes, 0, sizeBytes, spare.filledBytes, (error) => {
+      if (error === null) spare.filledBytes += sizeBytes;
+      else if (isNoSpace(error)) this.#putOff(error);
+      else this.#failure = diskError("fill", spare.file.path, error);
+      this.#stepDone();
+    });
+  }
+
+  #stepDone(): void {
+    this.#step = null;
     if (this.#isClosed) {
-      this.close();
+      this.#closeFiles();
       return;
     }
     const waiting = this.#waiting;
-    if (waiting !== null) {
-      this.#waiting = null;
-      waiting();
-    } else if (this.#failure === null) {
-      try {
-        this.advance(this.#usedBytes);
-      } catch (failure) {
-        this.#failure = failure as Error;
-      }
+    this.#waiting = null;
+    waiting?.();
+    // After a cut the log's own write goes first, and its end brings the next `advance`.
+    if (waiting !== null && this.#released.length === 0) return;
+    try {
+      this.#beginStep();
+    } catch (failure) {
+      this.#failure = failure as Error;
     }
   }
 

@@ -208,7 +208,8 @@ test("the segment of a large entry is given up like any other, and not used agai
   assert.ok(wal.sizeBytes > 30 * SEGMENT_BYTES);
   finish(disk, (done) => wal.saveSnapshotMark(mark(100), null, done));
   wal.release(index(100));
-  assert.ok(wal.sizeBytes < 5 * SEGMENT_BYTES, `${wal.sizeBytes}`);
+  disk.runPending();
+  assert.ok(wal.sizeBytes < 7 * SEGMENT_BYTES, `${wal.sizeBytes}`);
   for (let at = 101; at <= 200; at++) save(disk, wal, [entry(at, 1, 300)], hardState(1, at));
   wal.close();
   disk.runPending();
@@ -332,6 +333,7 @@ test("released segments are recycled, the one that holds the index stays", () =>
   for (let at = 20; at <= 300; at += 20) {
     finish(disk, (done) => wal.saveSnapshotMark(mark(at), null, done));
     wal.release(index(at));
+    disk.runPending();
     const copy = openWal(disk, { isUsable: (each) => each.index <= at });
     assert.equal(copy.replay.snapshotMark!.index, at);
     assert.equal(copy.replay.entries.length, 300 - at);
@@ -340,7 +342,7 @@ test("released segments are recycled, the one that holds the index stays", () =>
     copy.wal.close();
   }
   assert.ok(before > 8 * SEGMENT_BYTES);
-  assert.ok(wal.sizeBytes <= 4 * SEGMENT_BYTES, `${wal.sizeBytes}`);
+  assert.ok(wal.sizeBytes <= 6 * SEGMENT_BYTES, `${wal.sizeBytes}`);
 });
 
 // covers: WA-18
@@ -390,6 +392,49 @@ test("the next segment is ready before it is needed, without a timer", () => {
   };
   for (let at = 1; at <= 1000; at++) save(disk, wal, [entry(at, 1, 300)], null);
   assert.equal(cutsWithoutSpare, 0);
+});
+
+test("under a load of large saves each byte is written once, into the same few files, and the loop never syncs", () => {
+  const segmentBytes = 4 * 1024 * 1024;
+  const disk = newDisk(26);
+  const wal = createWal(disk, segmentBytes);
+  const { data } = entry(1, 1, 12_000);
+  let last = 0;
+  /** Saves about two segments, and releases what was saved before them. */
+  const round = (): void => {
+    const before = last;
+    for (let i = 0; i < 20; i++) {
+      const list = Array.from({ length: 30 }, () => new Entry(EntryType.Normal, term(1), index(++last), data));
+      save(disk, wal, list, hardState(1, last));
+    }
+    if (before === 0) return;
+    finish(disk, (done) => wal.saveSnapshotMark(mark(before), null, done));
+    wal.release(index(before));
+  };
+  for (let i = 0; i < 6; i++) round();
+  const calls: Record<string, number> = {};
+  disk.onCall = (call) => {
+    calls[call] = (calls[call] ?? 0) + 1;
+    return null;
+  };
+  disk.syncDirectory = () => assert.fail("the loop waits for the directory");
+  const { writesDone } = wal;
+  for (let i = 0; i < 3; i++) round();
+  assert.equal(calls.writeDurably, wal.writesDone - writesDone);
+  assert.deepEqual([calls.remove, calls.sync], [undefined, undefined]);
+  assert.ok(calls.rename! >= 5);
+});
+
+test("a log that is closed lets go of all released segments", () => {
+  const disk = newDisk(27);
+  const wal = createWal(disk);
+  for (let at = 1; at <= 300; at++) save(disk, wal, [entry(at, 1, 300)], hardState(1, at));
+  finish(disk, (done) => wal.saveSnapshotMark(mark(300), null, done));
+  wal.release(index(300));
+  wal.close();
+  assert.equal(disk.readDirectory(DIRECTORY).length, 5);
+  disk.crash();
+  assert.equal(openWal(disk).replay.lastIndex, 300);
 });
 
 test("a cut while a slice of the next segment is being written waits for it", () => {

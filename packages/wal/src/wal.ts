@@ -53,7 +53,7 @@ export interface CreateOptions {
   readonly metadata: Uint8Array;
   readonly random: Random;
   readonly log: Log;
-  /** Default 64 MiB; a multiple of 4096, from 16 KiB to 1 GiB. */
+  /** Default 16 MiB; a multiple of 4096, from 16 KiB to 1 GiB. */
   readonly segmentBytes?: number;
 }
 
@@ -61,7 +61,7 @@ export interface OpenOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly log: Log;
-  /** Size of new segments; existing ones keep theirs. Default 64 MiB. */
+  /** Size of new segments; existing ones keep theirs. Default 16 MiB. */
   readonly segmentBytes?: number;
   /** Whether the snapshot that a mark refers to can be loaded. Default: always. */
   readonly isUsable?: (mark: SnapshotMark) => boolean;
@@ -114,6 +114,8 @@ export class Wal {
   #replacesLog = false;
   #writesDone = 0;
   #writtenBytes = 0;
+  /** Data bytes of the last save that had entries. */
+  #saveBytes = 0;
 
   #failure: Error | null = null;
   #isClosed = false;
@@ -238,17 +240,16 @@ export class Wal {
 
   /**
    * Releases the segments whose entries all lie before `index`, which a durable mark must cover. The segment that holds the
-   * index stays. Throws if the disk fails, and then the log is unusable.
+   * index stays. The files go in the background, at the latest with `close`. If the disk fails the log is unusable, and
+   * this or a later call throws.
    */
   release(index: Index): void {
     assert(!this.#isClosed, "the log is open");
     if (this.failure !== null) throw this.failure;
     assert(this.#mark !== null && index <= this.#mark.index, "released entries are covered by a snapshot mark");
     try {
-      // One at a time and oldest first, each durable before the next, so that a crash never leaves a gap.
       while (this.#closed.length > 0 && this.#closed[0]!.lastIndex < index) {
-        const segment = this.#closed.shift()!;
-        this.#spares.offer(segment.path, segment.sizeBytes);
+        this.#spares.offer(this.#closed.shift()!);
       }
     } catch (error) {
       throw this.#fail(error);
@@ -270,12 +271,13 @@ export class Wal {
     if (this.failure !== null) throw this.failure;
   }
 
-  /** Returns the last index after these entries. */
+  /** Returns the last index after these entries, and notes their size. */
   #checkEntries(entries: readonly Entry[]): number {
     const first = entries[0]!;
     assert(first.index <= this.#lastIndex + 1, "entries leave no gap");
     assert(first.index > (this.#hardState?.commit ?? 0), "committed entries are never overwritten");
     let index = first.index - 1;
+    let sizeBytes = 0;
     let term = first.index === this.#lastIndex + 1 ? this.#lastTerm : 0;
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i]!;
@@ -283,10 +285,12 @@ export class Wal {
       assert(entry.index === index, "entries are consecutive");
       assert(entry.term >= term, "terms never fall along the log");
       term = entry.term;
+      sizeBytes += entry.data.length;
       if (entry.data.length > ENTRY_BYTES_MAX) {
         throw new WalTooLargeError(`entry ${index}`, entry.data.length, ENTRY_BYTES_MAX);
       }
     }
+    this.#saveBytes = sizeBytes;
     return index;
   }
 
@@ -453,7 +457,7 @@ export class Wal {
       return;
     }
     try {
-      this.#spares.advance(this.#position * SECTOR_BYTES);
+      this.#spares.advance(this.#position * SECTOR_BYTES, this.#saveBytes);
     } catch (failure) {
       // What was saved is durable all the same; the next save throws this.
       this.#fail(failure);

@@ -50,6 +50,8 @@ export interface Disk {
   remove(path: string): void;
   /** Makes creations, renames and removals in the directory durable. */
   syncDirectory(path: string): void;
+  /** Like `syncDirectory`, but the caller goes on meanwhile. Never calls `done` synchronously. */
+  syncDirectoryInBackground(path: string, done: (error: Error | null) => void): void;
   /** "read" fails if absent; "create" fails if present; "write" opens an existing file for reading and writing. */
   open(path: string, mode: "read" | "write" | "create"): DiskFile;
 }

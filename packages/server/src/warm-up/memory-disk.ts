@@ -38,6 +38,10 @@ export class MemoryDisk implements Disk {
 
   syncDirectory(): void {}
 
+  syncDirectoryInBackground(_path: string, done: (error: Error | null) => void): void {
+    this.#timers.nextTurn(() => done(null));
+  }
+
   open(path: string, mode: "read" | "write" | "create"): DiskFile {
     if (mode === "create") this.#files.set(path, { bytes: Buffer.alloc(0) });
     return new MemoryFile(path, this.#files.get(path)!, this.#timers);

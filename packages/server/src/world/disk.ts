@@ -1,8 +1,8 @@
 /**
  * The machine's disk, through `node:fs`. The process makes one and hands it to every room that keeps files.
  *
- * Errors of the system are thrown as they are. Most calls block the event loop, and are meant for starts and rare work. The only
- * call on a hot path is `writeDurably`, which works in a thread of libuv's pool.
+ * Errors of the system are thrown as they are. Most calls block the event loop, and are meant for starts and rare work. The calls
+ * on hot paths, `writeDurably` and `syncDirectoryInBackground`, work in a thread of libuv's pool.
  */
 import fs, { openSync } from "node:fs";
 import { type Disk, type DiskFile, NO_BYTES } from "@quorate/world";
@@ -65,6 +65,24 @@ export class NodeDisk implements Disk {
     } finally {
       fs.closeSync(descriptor);
     }
+  }
+
+  syncDirectoryInBackground(path: string, done: (error: Error | null) => void): void {
+    if (this.#method === "none") {
+      process.nextTick(done, null);
+      return;
+    }
+    let descriptor: number;
+    try {
+      descriptor = this.#openFile(path, fs.constants.O_RDONLY);
+    } catch (error) {
+      process.nextTick(done, error);
+      return;
+    }
+    fs.fsync(descriptor, (error) => {
+      fs.closeSync(descriptor);
+      done(error);
+    });
   }
 
   open(path: string, mode: "read" | "write" | "create"): DiskFile {

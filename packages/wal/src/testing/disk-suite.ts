@@ -88,6 +88,18 @@ export function diskSuite(name: string, make: () => DiskUnderTest): void {
     file.close();
   });
 
+  test(`${name}: a sync of a directory in the background ends later`, async () => {
+    const { disk, directory, settle } = make();
+    const ends: unknown[] = [];
+    const ended = new Promise((resolve) => {
+      disk.syncDirectoryInBackground(directory, (error) => resolve(ends.push(error)));
+    });
+    assert.deepEqual(ends, []);
+    settle();
+    await ended;
+    assert.deepEqual(ends, [null]);
+  });
+
   test(`${name}: names are listed in order, renamed over others, and removed`, () => {
     const { disk, directory } = make();
     for (const each of ["c", "a", "b"]) disk.open(`${directory}/${each}`, "create").close();

@@ -35,7 +35,7 @@ export type SimDiskCall =
 
 export interface SimDiskOptions {
   readonly random: Random;
-  /** Takes the end of each `writeDurably`. Default: kept until `runPending`. */
+  /** Takes the end of each `writeDurably` and `syncDirectoryInBackground`. Default: kept until `runPending`. */
   readonly defer?: (run: () => void) => void;
 }
 
@@ -173,6 +173,26 @@ export class SimDisk implements Disk {
     for (const [other, child] of this.#directories) {
       if (posix.dirname(other) === path) child.isDurable = true;
     }
+  }
+
+  /** Makes durable what was done before the call, and only at its end: a crash in between may lose any of it. */
+  syncDirectoryInBackground(path: string, done: (error: Error | null) => void): void {
+    const boot = this.#boot;
+    const before = new Set(this.#directories.get(path)?.changes);
+    this.#defer(() => {
+      if (boot !== this.#boot) return;
+      let directory: Directory;
+      try {
+        this.#fault("syncDirectory", path);
+        directory = this.#directory(path, "fsync");
+      } catch (error) {
+        done(error as Error);
+        return;
+      }
+      for (const change of directory.changes) if (before.has(change)) applyChange(directory.medium, change);
+      directory.changes = directory.changes.filter((change) => !before.has(change));
+      done(null);
+    });
   }
 
   open(path: string, mode: "read" | "write" | "create"): DiskFile {
