@@ -114,7 +114,7 @@ test("large values are cut from the log by their bytes, long before there are ma
   }
   simulated.advance(1000);
   const segments = simulated.disk.readDirectory(`${MEMBER_DIRECTORY}/wal`).length;
-  assert.ok(segments * segmentBytes <= 112 * 1024 * 1024, `${segments} files of 8 MiB for a log of 128 MiB`);
+  assert.ok(segments * segmentBytes <= 56 * 1024 * 1024, `${segments} files of 8 MiB for a log of 128 MiB`);
 });
 
 // covers: WA-07, LI-02 (etcd#19166)

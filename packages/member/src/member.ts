@@ -380,6 +380,7 @@ export class Member implements MemberView {
       rightsChanged: () => this.#rightsChanged(),
       hardStateForMark: () => this.consensus.hardStateForMark,
       neededIndex: () => this.#others.neededIndex,
+      isFollowerAway: () => this.#others.isFollowerAway,
       flushed: () => {
         this.consensus.resume();
         this.#owner.flush();

@@ -95,6 +95,12 @@ export class OtherMembers {
     return needed;
   }
 
+  /** This member leads, and has not heard from some other since raft last checked its quorum. */
+  get isFollowerAway(): boolean {
+    const { memberId, consensus } = this.#parts;
+    return consensus.progress.some(({ id, recentActive }) => id !== memberId && !recentActive);
+  }
+
   /** Connects to the members of the applied state and to `first`, those that the configuration names. */
   begin(first: readonly ClusterMember[]): void {
     for (const peer of first) this.#addPeer(peer);

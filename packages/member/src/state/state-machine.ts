@@ -58,6 +58,8 @@ export interface StateMachineOwner extends ApplierOwner {
   hardStateForMark(): HardState;
   /** Followers still need the entries after this index, so they stay in memory; Infinity if none does. */
   neededIndex(): number;
+  /** This member leads, and has not heard from some other lately: more entries stay in memory then. */
+  isFollowerAway(): boolean;
   /** A flush has ended, and those who waited for it were called. */
   flushed(): void;
   /** Storage or log could not be written; the process must end. */
@@ -293,6 +295,7 @@ export class StateMachine {
       confState: () => this.#state.confState,
       hardStateForMark: () => this.#owner.hardStateForMark(),
       neededIndex: () => this.#owner.neededIndex(),
+      isFollowerAway: () => this.#owner.isFollowerAway(),
       flushed: (tookMs, metadata) => {
         logStorage.flushed(metadata);
         counters.flushSeconds.observe(tookMs / 1000);

@@ -34,6 +34,7 @@ beforeEach(() => {
       confState: () => EMPTY_CONF_STATE,
       hardStateForMark: (): HardState => assert.fail("nothing is marked here"),
       neededIndex: () => Number.POSITIVE_INFINITY,
+      isFollowerAway: () => false,
       flushed: () => {},
       marked: () => {},
       failed: (error) => assert.fail(error),

@@ -50,6 +50,8 @@ export interface WriteBehindOwner {
   hardStateForMark(): HardState;
   /** Followers still need the entries after this index; Infinity if none does. */
   neededIndex(): number;
+  /** This member leads, and has not heard from some other lately. */
+  isFollowerAway(): boolean;
   /** A flush has ended: storage is durable up to `mark.index`. */
   flushed(tookMs: number, mark: SnapshotMetadata): void;
   /** A mark in the log is durable. `encodeMs` is the time to encode it, `tookMs` the time until it was durable. */
@@ -68,10 +70,13 @@ const BEHIND_BYTES = 128 * 1024 * 1024;
 const BEHIND_CHANGES = 24_000;
 const BEHIND_DROPS = 48_000;
 /**
- * Entry bytes after which the log gets a mark, whatever their count: what a start has to apply again, and what the log keeps in
- * memory, must not grow with the size of values.
+ * Entry bytes after which the log gets a mark, whatever their count: the log's size on disk and what a start has to read again
+ * must not grow with the size of values. It is below {@link FLUSH_BYTES}, so that under load every flush releases a segment.
  */
-const MARK_BYTES = 64 * 1024 * 1024;
+const MARK_BYTES = 8 * 1024 * 1024;
+/** Entry bytes that stay in memory for a follower that is a little behind when this member becomes its leader. */
+const TAIL_BYTES = 8 * 1024 * 1024;
+/** Entry bytes that a leader keeps in memory while a follower is away. */
 const CATCH_UP_BYTES = 64 * 1024 * 1024;
 /** The log keeps no more entry bytes than this for followers. One that needs more gets a snapshot. */
 const NEEDED_BYTES = 256 * 1024 * 1024;
@@ -241,13 +246,14 @@ export class WriteBehind {
   #forgetEntries(): void {
     const { backend, logStorage } = this.#parts;
     let keepFrom = backend.flushedIndex - this.#options.snapshotCatchupEntries;
-    if (logStorage.sizeBytes > CATCH_UP_BYTES) {
-      keepFrom = Math.max(keepFrom, Math.min(backend.flushedIndex, logStorage.indexBefore(CATCH_UP_BYTES / 2)));
+    const keptBytes = this.#owner.isFollowerAway() ? CATCH_UP_BYTES : TAIL_BYTES;
+    if (logStorage.sizeBytes > keptBytes) {
+      keepFrom = Math.max(keepFrom, Math.min(backend.flushedIndex, logStorage.indexBefore(keptBytes / 2)));
     }
     if (logStorage.sizeBytes <= NEEDED_BYTES) keepFrom = Math.min(keepFrom, this.#owner.neededIndex());
     const count = keepFrom - logStorage.firstIndex();
     const due = Math.max(1, Math.min(COMPACT_LOG_ENTRIES, this.#options.snapshotCatchupEntries));
-    if (count >= due || (count > 0 && logStorage.sizeBytes > CATCH_UP_BYTES)) {
+    if (count >= due || (count > 0 && logStorage.sizeBytes > keptBytes)) {
       logStorage.compact(index(keepFrom));
     }
   }
