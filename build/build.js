@@ -42,7 +42,7 @@ const USUAL_OPTIONS = {
  * They are no ES modules: V8's code of a script can be kept, with the functions that were called (src/kept-code.ts).
  */
 async function buildApart(name, entry) {
-  const { outputFiles, metafile } = await build({
+  const { outputFiles } = await build({
     ...USUAL_OPTIONS,
     entryPoints: { [name]: join(ROOT, entry) },
     // Kept code belongs to one text, and is found by the file's name.
@@ -56,48 +56,12 @@ async function buildApart(name, entry) {
       "import.meta.filename": "here.filename",
       "import.meta.url": "here.url",
     },
-    external: EXTERNAL.filter((dependency) => dependency !== "lmdb"),
-    plugins: [LMDB_WITHIN],
-    metafile: true,
   });
   const [{ path, text }] = outputFiles;
   // A script cannot import by itself.
   const contents = Buffer.from(text.replaceAll(/\bimport\(/g, "here.import("));
-  return { path, contents, sources: Object.keys(metafile.inputs) };
+  return { path, contents };
 }
-
-/** The licences of the packages that are compiled into the files apart. They have to come along. */
-function licences(sources) {
-  const packages = sources.flatMap((path) => /^(?!left-out).*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []);
-  return [...new Set(packages)]
-    .sort()
-    .map((path) => {
-      const name = readdirSync(path).find((file) => /^licen[cs]e/i.test(file));
-      return `${path.replace(/.*node_modules\//, "")}\n\n${readFileSync(join(path, name), "utf8").trim()}\n`;
-    })
-    .join("\n\n");
-}
-
-/**
- * The database's binding is compiled into the files apart, because loading it takes as long as starting Node. Its native part stays in
- * its package. What it loads for purposes that we don't have is left out: an encoding and a cache of its own, and asking other
- * programs for the name of the C library when Node's own file has told it.
- */
-const LMDB_WITHIN = {
-  name: "lmdb-within",
-  setup({ onResolve, onLoad }) {
-    onResolve({ filter: /^(msgpackr|weak-lru-cache|child_process)$/ }, ({ path, importer }) =>
-      importer.includes("node_modules") ? { path, namespace: "left-out" } : undefined,
-    );
-    onLoad({ filter: /./, namespace: "left-out" }, () => ({
-      contents: "exports.Encoder = exports.WeakLRUCache = null;",
-    }));
-    onLoad({ filter: /node_modules\/lmdb\/[^/]+\.js$/ }, ({ path }) => {
-      const text = readFileSync(path, "utf8");
-      return { contents: text.replaceAll("import.meta.url", 'here.urlOf("lmdb")') };
-    });
-  },
-};
 
 /** In the other files these stand for what is apart. */
 const APART = {
@@ -124,7 +88,6 @@ ${readFileSync(join(ROOT, "build/head.sh"), "utf8")}exec node "$0" "$@"
 async function compiled() {
   const ctl = await buildApart("ctl", "packages/cli/src/ctl/ctl.ts");
   const server = await buildApart("server", "packages/server/src/index.ts");
-  const storage = await buildApart("storage", "packages/mvcc/src/backend/lmdb-worker.ts");
   const nameOf = ({ path }) => JSON.stringify(basename(path));
   const { outputFiles } = await build({
     ...USUAL_OPTIONS,
@@ -134,15 +97,13 @@ async function compiled() {
       testing: join(ROOT, "packages/library/src/testing.ts"),
       "test-cluster-keeper": join(ROOT, "packages/local-cluster/src/keeper.ts"),
       "member-worker": join(ROOT, "packages/server/src/running/member-worker.ts"),
-      "lmdb-worker": join(ROOT, "packages/cli/src/compiled-storage.ts"),
-      "lmdb-copy-worker": join(ROOT, "packages/mvcc/src/backend/lmdb-copy-worker.ts"),
-      "lmdb-snapshot-worker": join(ROOT, "packages/mvcc/src/backend/lmdb-snapshot-worker.ts"),
+      "storage-worker": join(ROOT, "packages/server/src/storage/storage-worker.ts"),
       "password-worker": join(ROOT, "packages/server/src/auth/password-worker.ts"),
     },
     splitting: true,
     format: "esm",
     plugins: [APART],
-    define: { CTL_FILE: nameOf(ctl), SERVER_FILE: nameOf(server), STORAGE_FILE: nameOf(storage) },
+    define: { CTL_FILE: nameOf(ctl), SERVER_FILE: nameOf(server) },
   });
   // For Jest, which has tests call require() and cannot load an ES module that way.
   const { outputFiles: forRequire } = await build({
@@ -152,14 +113,14 @@ async function compiled() {
     format: "cjs",
     define: { "import.meta.filename": "__filename" },
   });
-  const compiledFiles = [...outputFiles, ctl, server, storage, ...forRequire].map((file) => [
+  const compiledFiles = [...outputFiles, ctl, server, ...forRequire].map((file) => [
     relative(DIST, file.path),
     file.contents,
   ]);
   const command = compiledFiles.find(([name]) => name === "quorate.js");
   command[1] = Buffer.concat([Buffer.from(HEAD), command[1]]);
   const page = [...(await consoleFiles())].map(([name, contents]) => [join("console", name), contents]);
-  return new Map([...compiledFiles, ...page, ["LICENSES", licences([...server.sources, ...storage.sources])]]);
+  return new Map([...compiledFiles, ...page]);
 }
 
 async function client() {

@@ -31,16 +31,9 @@ describe("the table of rooms", () => {
     assert.deepEqual(advices("packages/server/src/a.ts", "import(name);"), []);
   });
 
-  it("lets only the server choose the database that opens files", () => {
-    const text = 'import { Backend, LmdbStorage } from "@quorate/mvcc";';
-    assert.equal(advices("packages/member/src/a.ts", text).length, 1);
-    assert.deepEqual(advices("packages/server/src/a.ts", text), []);
-    assert.deepEqual(advices("packages/member/src/a.ts", 'import { Backend } from "@quorate/mvcc";'), []);
-  });
-
   it("has rows for some files of a room, and leaves tests alone", () => {
     const text = 'import { Worker } from "node:worker_threads";';
-    assert.deepEqual(advices("packages/mvcc/src/backend/lmdb-thread.ts", text), []);
+    assert.deepEqual(advices("packages/client/src/machine/clock.ts", text), []);
     assert.deepEqual(advices("packages/mvcc/src/backend/storage.test.ts", text), []);
     assert.equal(advices("packages/mvcc/src/backend/storage.ts", text).length, 1);
   });

@@ -25,8 +25,6 @@ const ROOMS: Readonly<Record<string, string>> = {
   "etcd-wal": "world crc32c protobuf raft node:path{posix}",
   bbolt: "world",
   mvcc: "world crc32c protobuf api bbolt node:crypto{createHash} node:zlib{crc32}",
-  // These files are the database's disk: they open LMDB and run its threads, behind the interface in storage.ts.
-  "mvcc/src/backend/lmdb": "world crc32c protobuf api bbolt lmdb node:*",
   auth: "world protobuf api",
   lease: "world protobuf api",
   membership: "world node:crypto{createHash}",
@@ -52,9 +50,6 @@ const ROOMS: Readonly<Record<string, string>> = {
   library: "world membership local-cluster server node:*",
 };
 
-/** Exports of `mvcc` that touch the disk themselves. Only a room that may do so too can choose them. */
-const WITH_FILES: readonly string[] = ["LmdbStorage", "codeRangeLimit", "freeBytes", "largestDatabaseBytes"];
-
 export function* rooms(repository: Repository): Generator<Finding> {
   for (const path of [...repository.endingIn(".ts"), ...repository.endingIn(".tsx")]) {
     const room = /^packages\/([^/]+)\/src\//.exec(path)?.[1];
@@ -73,9 +68,7 @@ export function* rooms(repository: Repository): Generator<Finding> {
       }
       // The repository's own manifest has the version.
       if (target === "package.json" || target.startsWith(`packages/${room}/`)) continue;
-      const opensFiles = packageOf(imported) === "@quorate/mvcc" && !takesNoneOf(WITH_FILES, imported);
-      const isChoice = !opensFiles || allowed.includes("node:*");
-      if (!isFile && isChoice && allowed.some((entry) => includes(entry, imported))) continue;
+      if (!isFile && allowed.some((entry) => includes(entry, imported))) continue;
       const instead = isFile
         ? "import the other room's package by its name"
         : from.startsWith("node:")
@@ -85,10 +78,6 @@ export function* rooms(repository: Repository): Generator<Finding> {
       yield findingAt(path, repository.text(path) ?? "", index, advice);
     }
   }
-}
-
-function takesNoneOf(exports: readonly string[], { names }: Import): boolean {
-  return names?.every((name) => !exports.includes(name)) === true;
 }
 
 /** Whether an entry of the table includes the import. */

@@ -31,8 +31,6 @@ export interface Here {
   readonly url: string;
   readonly filename: string;
   readonly dirname: string;
-  /** Where a package lies that the file could `require`. */
-  urlOf(name: string): string;
   /** For packages that are ES modules. */
   import(name: string): Promise<unknown>;
 }
@@ -51,7 +49,6 @@ export function runCompiled<Exports>(path: string, installation: string, variant
     url: pathToFileURL(path).href,
     filename: path,
     dirname: join(path, ".."),
-    urlOf: (name) => pathToFileURL(require.resolve(name)).href,
     import: (name) => import(name),
   };
   script.runInThisContext()(require, module, here);

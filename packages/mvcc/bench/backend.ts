@@ -1,6 +1,6 @@
 /**
  * What does the backend cost? Commit throughput of batches of 10,000 records of 300 bytes, what the event loop feels of
- * them, and reads and scans from memory and from LMDB.
+ * them, and reads and scans from memory and from storage.
  *
  *     node packages/mvcc/bench/backend.ts [directory]
  *
@@ -11,9 +11,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { performance } from "node:perf_hooks";
 import { measure, median, report } from "../../../bench/timing.ts";
+import { storageMachine } from "../../server/src/storage/storage-threads.ts";
 import { Backend } from "../src/backend/backend.ts";
-import { LmdbStorage } from "../src/backend/lmdb-storage.ts";
 import { RecordSpan } from "../src/backend/storage.ts";
+import { RevisionStorage } from "../src/storage/revision-storage.ts";
 
 const BATCH = 10_000;
 const BATCHES = 20;
@@ -21,7 +22,7 @@ const RECORD_BYTES = 300;
 
 const directory = process.argv[2] ?? mkdtempSync(join(tmpdir(), "quorate-bench-"));
 const started = performance.now();
-let storage = new LmdbStorage({ directory: join(directory, "storage") });
+let storage = new RevisionStorage({ machine: storageMachine(), directory: join(directory, "storage") });
 report("create and open", performance.now() - started, "ms");
 let backend = new Backend({ storage });
 
@@ -65,11 +66,11 @@ report("the same with no commit, worst", Math.max(...idleMs), "ms");
 
 const held = main - 1;
 const span = new RecordSpan();
-measure("read from LMDB, sequential", BATCH * 10, (i) => {
+measure("read from storage, sequential", BATCH * 10, (i) => {
   storage.readRecord(2 + i, 0, false, span);
   sink += span.buffer[span.end - 1]!;
 });
-measure("read from LMDB, random", BATCH * 10, (i) => {
+measure("read from storage, random", BATCH * 10, (i) => {
   storage.readRecord(2 + ((i * 7919) % held), 0, false, span);
   sink += span.buffer[span.end - 1]!;
 });
@@ -109,7 +110,7 @@ report(`defragment ${Math.round(storage.sizeBytes() / 1e6)} MB`, performance.now
 
 await new Promise<void>((resolve) => storage.close(() => resolve()));
 const reopening = performance.now();
-storage = new LmdbStorage({ directory: join(directory, "storage") });
+storage = new RevisionStorage({ machine: storageMachine(), directory: join(directory, "storage") });
 backend = new Backend({ storage });
 report("open again", performance.now() - reopening, "ms");
 report("resident set", process.memoryUsage.rss() / 1e6, "MB");
@@ -150,7 +151,7 @@ async function longestTurnUntil(settled: Promise<void>): Promise<number> {
  *     flush(), its synchronous part                    0.17 ms
  *     longest turn of the loop during a commit         8 ms      [3.2]; without a commit 4 ms [3.5]: other work's share
  *     read from memory                                 0.04 µs   [0.02]
- *     read from LMDB, sequential / random              0.7 / 1.6 µs   [0.6 / 0.9]
+ *     read from storage, sequential / random              0.7 / 1.6 µs   [0.6 / 0.9]
  *     scan                                             0.45 µs a record   [0.20]
  *     scan of one record                              10 µs
  *     delete 10,000 records, each on another page    160 ms      [79]; 40 MB of pages to write

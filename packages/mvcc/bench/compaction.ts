@@ -8,14 +8,15 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { silentLog } from "@quorate/world";
-import { Backend, LmdbStorage, noLeases, Store } from "../src/index.ts";
+import { storageMachine } from "../../server/src/storage/storage-threads.ts";
+import { Backend, noLeases, RevisionStorage, Store } from "../src/index.ts";
 
 const KEY_COUNT = 100_000;
 const PUTS = 400_000;
 const ROUNDS = 5;
 
 const directory = mkdtempSync(join(tmpdir(), "quorate-bench-"));
-const storage = new LmdbStorage({ directory });
+const storage = new RevisionStorage({ machine: storageMachine(), directory });
 const backend = new Backend({ storage });
 const store = Store.open({ backend, leases: noLeases, log: silentLog });
 const value = Buffer.alloc(256, "v");

@@ -5,9 +5,11 @@
  *     watch/      watchers of commits and of history
  *     key-index/  which keys there are and at which revisions, in packed memory
  *     backend/    records and small tables: readable at once, durable a little later
+ *     storage/    the same on a disk: files of consecutive revisions, in compressed and checked blocks
  *
  * It knows nothing of lease expiry, of authorisation, or of sockets.
  */
 export * from "./backend/index.ts";
+export * from "./storage/index.ts";
 export * from "./store/index.ts";
 export * from "./watch/index.ts";

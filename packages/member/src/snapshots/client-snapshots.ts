@@ -155,7 +155,9 @@ export class ClientSnapshots {
       const path = this.#databases.outgoingPath();
       copy.writing = this.#owner
         .state()
-        .backend.storage.writeSnapshot(path, (error, cut) => this.#written(copy, path, error, cut), "process");
+        .backend.storage.writeSnapshot(path, (error, cut) => this.#written(copy, path, error, cut), {
+          lifetime: "process",
+        });
     });
   }
 

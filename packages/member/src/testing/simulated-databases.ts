@@ -1,5 +1,5 @@
 /**
- * The databases of a simulated machine, in place of server/src/opening/lmdb-databases.ts. Images stand for the files: they
+ * The databases of a simulated machine, in place of server/src/opening/database-directories.ts. Images stand for the files: they
  * survive the process, and the storages that use them do not. A discarded image stays until its storage has closed, so that
  * a crash may leave it behind.
  */

@@ -233,7 +233,7 @@ export class Backend {
    * the next call of any method here. The record must exist.
    */
   read(position: number, main: number, sub: number, isTombstone: boolean, span: RecordSpan): void {
-    // LMDB lends one buffer: the record read would overwrite the one that the visitor is looking at.
+    // Storage lends one buffer: the record read would overwrite the one that the visitor is looking at.
     assert(!this.#isScanning, "nothing is read during a scan");
     if (position >= 0 && this.#log.read(position, main, sub, isTombstone, span)) return;
     assert(this.storage.readRecord(main, sub, isTombstone, span), "a record that left memory is in storage");

@@ -79,6 +79,10 @@ export class BboltStorage implements Storage {
     return this.#reader.sizeBytes;
   }
 
+  diskBytes(): number {
+    return this.#reader.sizeBytes;
+  }
+
   commit(): void {
     assert(false, "a file is only read");
   }

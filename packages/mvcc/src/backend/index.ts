@@ -1,19 +1,22 @@
 /** Records and small tables: readable at once, durable a little later. See backend.ts. */
 export { Backend, type BackendOptions } from "./backend.ts";
 export { BboltStorage } from "./bbolt-storage.ts";
-export { codeRangeLimit, freeBytes, largestDatabaseBytes } from "./lmdb-space.ts";
-export { LmdbStorage, type LmdbStorageOptions } from "./lmdb-storage.ts";
+export { type Revision, readHistoryKey } from "./history-key.ts";
 export { MemoryImage, type MemorySnapshotTask, MemoryStorage, type MemoryStorageOptions } from "./memory-storage.ts";
 export { rowKeyOfName } from "./name-key.ts";
+export type { SnapshotTarget } from "./snapshot-file.ts";
 export { SnapshotKeyError, type SnapshotStatus, statusOfSnapshot } from "./snapshot-status.ts";
 export {
   type DatabaseCut,
   DefragmentError,
   RecordSpan,
   type RecordVisitor,
+  type RevisionRange,
   SnapshotDamagedError,
   SnapshotError,
+  type SnapshotForm,
   type SnapshotLifetime,
+  type SnapshotOptions,
   type SnapshotTask,
   type Storage,
   type StorageBatch,

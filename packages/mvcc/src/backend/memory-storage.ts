@@ -1,5 +1,5 @@
 /**
- * Storage in memory, for tests and the simulator. What a real disk would keep is a {@link MemoryImage}: it changes only
+ * Storage in memory, for tests and the warm-up. What a real disk would keep is a {@link MemoryImage}: it changes only
  * when a commit completes, survives `crash()`, and a new MemoryStorage over it is the reopened store. The owner chooses
  * when a commit completes (`step`, or `schedule`), so a seed can replay it.
  *
@@ -153,6 +153,10 @@ export class MemoryStorage implements Storage {
 
   sizeInUseBytes(): number {
     return this.image.sizeInUseBytes;
+  }
+
+  diskBytes(): number {
+    return this.image.sizeBytes;
   }
 
   defragment(done: (error: Error | null) => void): void {

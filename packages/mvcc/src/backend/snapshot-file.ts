@@ -23,7 +23,7 @@ import {
   KEY_BYTES_MAX,
 } from "@quorate/bbolt";
 import { MalformedMessage } from "@quorate/protobuf";
-import { throwIfBroken } from "@quorate/world";
+import { NO_BYTES, throwIfBroken } from "@quorate/world";
 import { RecordCorruptError, RecordView } from "../store/key-value.ts";
 import { HISTORY_KEY_BYTES, isHistoryKey, type Revision, readHistoryKey, writeHistoryKey } from "./history-key.ts";
 import { isNamed, isStandIn, nameInRecord, rowKeyOfName } from "./name-key.ts";
@@ -65,10 +65,11 @@ export interface SnapshotContents {
 }
 
 /** Called now and then with the number of bytes done so far; throws to end the work. */
-type ProgressCheck = (doneBytes: number) => void;
+export type ProgressCheck = (doneBytes: number) => void;
 
 /** Thrown by a progress check when the snapshot was cancelled. */
 export class SnapshotCancelled extends Error {
+  readonly code = "ECANCELED";
   constructor() {
     super("cancelled");
     this.name = "SnapshotCancelled";
@@ -80,6 +81,28 @@ export function writeDatabase(contents: SnapshotContents, sink: BboltSink, check
   return new DatabaseWriter(contents, sink, check).run();
 }
 
+/** Describes a snapshot of `sizeBytes` that has these tables, and records up to the revision `lastMain`. */
+export function cutOf(contents: Pick<SnapshotContents, "scan">, lastMain: number, sizeBytes: number): DatabaseCut {
+  const rows = metaOf(contents);
+  const numberIn = (name: string): number => numberOf(rows.get(name)?.subarray(0, 8) ?? NO_BYTES) ?? 0;
+  return {
+    appliedIndex: numberIn(CONSISTENT_INDEX),
+    appliedTerm: numberIn(TERM),
+    confState: rows.get(CONF_STATE) ?? null,
+    storageVersion: Buffer.from(rows.get(STORAGE_VERSION) ?? NO_BYTES).toString(),
+    revision: Math.max(FIRST_REVISION, lastMain, ...COMPACTIONS.map(numberIn)),
+    sizeBytes,
+  };
+}
+
+/** The rows of "meta" as a bbolt file has them, by their keys as latin1. */
+function metaOf(contents: Pick<SnapshotContents, "scan">): Map<string, Uint8Array> {
+  const rows = new Map<string, Uint8Array>([[STORAGE_VERSION, Buffer.from(DEFAULT_STORAGE_VERSION)]]);
+  contents.scan("meta", (key, value) => rows.set(Buffer.from(key).toString("latin1"), Uint8Array.from(value)));
+  if (Buffer.from(rows.get(STORAGE_VERSION)!).toString() === UNTOLD_STORAGE_VERSION) rows.delete(STORAGE_VERSION);
+  return rows;
+}
+
 class DatabaseWriter implements RecordVisitor {
   readonly #contents: SnapshotContents;
   readonly #writer: BboltWriter;
@@ -87,11 +110,7 @@ class DatabaseWriter implements RecordVisitor {
   readonly #historyKey = new Uint8Array(HISTORY_KEY_BYTES + 1);
   #doneBytes = 0;
   #uncheckedBytes = 0;
-  #appliedIndex = 0;
-  #appliedTerm = 0;
-  #confState: Uint8Array | null = null;
-  #storageVersion: string = DEFAULT_STORAGE_VERSION;
-  #revision = FIRST_REVISION;
+  #lastMain = 0;
 
   constructor(contents: SnapshotContents, sink: BboltSink, check: ProgressCheck) {
     this.#contents = contents;
@@ -108,22 +127,14 @@ class DatabaseWriter implements RecordVisitor {
       this.#writer.endBucket();
     }
     this.#check(this.#doneBytes);
-    const sizeBytes = this.#writer.finish();
-    return {
-      appliedIndex: this.#appliedIndex,
-      appliedTerm: this.#appliedTerm,
-      confState: this.#confState,
-      storageVersion: this.#storageVersion,
-      revision: this.#revision,
-      sizeBytes,
-    };
+    return cutOf(this.#contents, this.#lastMain, this.#writer.finish());
   }
 
   /** Called by the scan of the records. */
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     const keyEnd = writeHistoryKey(this.#historyKey, 0, main, sub, isTombstone);
     this.#put(this.#historyKey, keyEnd, bytes, start, end);
-    this.#revision = Math.max(this.#revision, main);
+    this.#lastMain = main;
     return true;
   }
 
@@ -166,21 +177,10 @@ class DatabaseWriter implements RecordVisitor {
   }
 
   #writeMeta(): void {
-    const rows = new Map<string, Uint8Array>();
-    this.#contents.scan("meta", (key, value) => rows.set(Buffer.from(key).toString("latin1"), Uint8Array.from(value)));
-    if (!rows.has(STORAGE_VERSION)) rows.set(STORAGE_VERSION, Buffer.from(DEFAULT_STORAGE_VERSION));
+    const rows = metaOf(this.#contents);
     // A latin1 string sorts as its bytes do.
     for (const name of [...rows.keys()].sort()) {
       const value = rows.get(name)!;
-      if (name === STORAGE_VERSION) {
-        const version = Buffer.from(value).toString();
-        this.#storageVersion = version === UNTOLD_STORAGE_VERSION ? "" : version;
-        if (this.#storageVersion === "") continue;
-      }
-      if (name === CONSISTENT_INDEX) this.#appliedIndex = numberOf(value) ?? 0;
-      if (name === TERM) this.#appliedTerm = numberOf(value) ?? 0;
-      if (name === CONF_STATE) this.#confState = value;
-      if (COMPACTIONS.includes(name)) this.#revision = Math.max(this.#revision, numberOf(value.subarray(0, 8)) ?? 0);
       this.#put(Buffer.from(name, "latin1"), name.length, value, 0, value.length);
     }
   }
@@ -364,7 +364,6 @@ class DatabaseReader {
 export function asSnapshotError(operation: "read" | "write", path: string, error: unknown): Error {
   throwIfBroken(error);
   if (error instanceof SnapshotDamagedError) return error;
-  if (error instanceof SnapshotCancelled) return new SnapshotError(operation, path, error.message, "ECANCELED");
   const detail = error instanceof Error ? error.message : String(error);
   const code = error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : "";
   const snapshotError = new SnapshotError(operation, path, detail, code);

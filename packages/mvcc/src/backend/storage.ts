@@ -1,13 +1,14 @@
 /**
  * The interface of durable state: one ordered set of records and a few small tables, changed in batches that take
- * effect as a whole or not at all. LmdbStorage keeps them on disk, MemoryStorage in memory for tests and the simulator;
- * both pass the claims of storage-suite.ts and snapshot-suite.ts.
+ * effect as a whole or not at all. RevisionStorage (../storage) keeps them on a disk, MemoryStorage in memory for tests
+ * and the warm-up; both pass the claims of storage-suite.ts and snapshot-suite.ts.
  *
  * Invariants that every implementation keeps:
  *  - reads see whole batches only: before `done` the state before (or, at the implementation's choice, already the new
  *    one), from `done(null)` on the new one;
  *  - after `done(error)` of a commit nothing is ever committed again. A failed sync is not retried: the operating
- *    system reports it once and then takes the lost pages for clean. Reads go on.
+ *    system reports it once and then takes the lost pages for clean. Reads go on;
+ *  - a read returns the bytes that were committed, or throws {@link StorageDamagedError}.
  */
 import { NO_BYTES } from "@quorate/world";
 
@@ -27,8 +28,8 @@ export const TABLES = [
 export type Table = (typeof TABLES)[number];
 
 /**
- * The longest key a small table takes. LMDB's own bound is a little under 2 KiB with 4 KiB pages. The only keys whose
- * length a client chooses are user and role names; for longer ones see name-key.ts.
+ * The longest key a small table takes. The only keys whose length a client chooses are user and role names; for longer
+ * ones see name-key.ts.
  */
 export const TABLE_KEY_BYTES_MAX = 1024;
 
@@ -50,28 +51,31 @@ export interface Storage {
    * commit reports it again.
    */
   commit(batch: StorageBatch, done: (error: Error | null) => void): void;
-  /** Bytes the storage occupies, free pages included. A cached number, as of the last commit. */
-  sizeBytes(): number;
-  /** Bytes in use, free pages excluded. A cached number, as of the last commit. */
-  sizeInUseBytes(): number;
   /**
-   * Gives free space back to the disk, by a copy in which records lie close together again. Reads and commits go on,
-   * except for a moment at its end. A call while a defragmentation waits or is under way shares it. Closing gives it
-   * up, with the code "ECANCELED". After an error the old state is still there and still served, unless the error is a
-   * {@link StorageFailedError}.
+   * Size of the records and rows, with dropped records whose space has not come back yet. It is counted before
+   * compression, so that a quota means the same as at etcd's members, and bounds the size of a backup. As of the last commit.
+   */
+  sizeBytes(): number;
+  /** {@link sizeBytes} without the dropped records. */
+  sizeInUseBytes(): number;
+  /** Bytes that the files take. */
+  diskBytes(): number;
+  /**
+   * Gives the space of dropped records back now, even where that is not worth the work. Reads and commits go on. A call
+   * while a defragmentation waits or is under way shares it. Closing gives it up, with the code "ECANCELED". After an
+   * error the state is still there and still served, unless the error is a {@link StorageFailedError}.
    */
   defragment(done: (error: Error | null) => void): void;
   /**
-   * Writes the committed state of one moment to a new file that etcd would open as its database; see snapshot-file.ts.
+   * Writes the committed state of one moment to a new file.
    * Reads and commits go on. `done`, which is never called synchronously, gets a description of the state when file and
    * name are durable, or a {@link SnapshotError}, and then there is no file; the storage goes on either way. Snapshots
-   * and defragmentations wait for each other, in order. A file that is of no use once the process has ended need not be
-   * made durable ("process"), which spares others the wait for the disk.
+   * and defragmentations wait for each other, in order.
    */
   writeSnapshot(
     path: string,
     done: (error: Error | null, cut: DatabaseCut | null) => void,
-    lifetime?: SnapshotLifetime,
+    options?: SnapshotOptions,
   ): SnapshotTask;
   /** Releases what only commits need, when none are expected for a while. The next commit gets it back. */
   rest(): void;
@@ -82,11 +86,21 @@ export interface Storage {
   close(done: (error: Error | null) => void): void;
 }
 
-/**
- * Whether a snapshot file must survive a power failure, or only be there for as long as the process runs. Default
- * "durable".
- */
+export interface SnapshotOptions {
+  /** Default "durable". */
+  readonly lifetime?: SnapshotLifetime;
+  /** Default "bbolt". A storage without files of its own always writes that. */
+  readonly form?: SnapshotForm;
+}
+
+/** A file that is of no use once the process has ended ("process") is not synced, which spares others the wait for the disk. */
 export type SnapshotLifetime = "durable" | "process";
+
+/**
+ * "bbolt" is a file that etcd would open as its database (snapshot-file.ts). "files" packs the storage's own, as they are
+ * (../storage/packed-files.ts): only a storage of the same format reads it.
+ */
+export type SnapshotForm = "bbolt" | "files";
 
 /** The place of a record's bytes: `buffer[start, end)`. Callers keep one and have it refilled. */
 export class RecordSpan {
@@ -157,7 +171,7 @@ export interface SnapshotTask {
 /** A commit or defragmentation failed and no commit will be accepted again. The process should end. */
 export class StorageFailedError extends Error {
   readonly kind = "StorageFailed";
-  /** The operating system's or LMDB's name of the failure, such as "ENOSPC" or "EIO"; "" if it has none. */
+  /** The operating system's name of the failure, such as "ENOSPC" or "EIO"; "" if it has none. */
   readonly code: string;
   constructor(operation: string, detail: string, code = "") {
     super(`storage failed to ${operation}: ${detail}`);
@@ -182,7 +196,7 @@ export class DefragmentError extends Error {
  */
 export class SnapshotError extends Error {
   readonly kind = "Snapshot";
-  /** The operating system's or LMDB's name of the failure, or "ECANCELED"; "" if it has none. */
+  /** The operating system's name of the failure, or "ECANCELED"; "" if it has none. */
   readonly code: string;
   constructor(operation: "read" | "write", path: string, detail: string, code = "") {
     super(`snapshot ${path} was not ${operation === "read" ? "read" : "written"}: ${detail}`);
@@ -218,12 +232,28 @@ export class StorageVersionError extends Error {
   }
 }
 
-/** The database file cannot be opened safely. It was not touched. */
+/** Main revisions, both included. */
+export interface RevisionRange {
+  readonly first: number;
+  readonly last: number;
+}
+
+/** A file of the database does not hold what was written to it. It was not touched. */
 export class StorageDamagedError extends Error {
   readonly kind = "StorageDamaged";
-  constructor(path: string, offset: number, detail: string) {
-    super(`database ${path} is damaged at offset ${offset}: ${detail}`);
+  readonly path: string;
+  readonly offset: number;
+  readonly detail: string;
+  /** The revisions that cannot be read, or some of whose records cannot; null if the damage is not in records. */
+  readonly revisions: RevisionRange | null;
+  constructor(path: string, offset: number, detail: string, revisions: RevisionRange | null = null) {
+    const hit = revisions === null ? "" : `, in revisions ${revisions.first} to ${revisions.last}`;
+    super(`database ${path} is damaged at offset ${offset}${hit}: ${detail}`);
     this.name = "StorageDamagedError";
+    this.path = path;
+    this.offset = offset;
+    this.detail = detail;
+    this.revisions = revisions;
   }
 }
 

@@ -8,9 +8,10 @@ import { test } from "node:test";
 import { silentLog } from "@quorate/world";
 import { ServerProcess } from "../../../../tests/harness/processes.ts";
 import { pathOf, SNAPSHOT_TOOL, without } from "../../../../tests/harness/programs.ts";
+import { storageMachine } from "../../../server/src/storage/storage-threads.ts";
 import { Backend } from "../backend/backend.ts";
-import { LmdbStorage } from "../backend/lmdb-storage.ts";
 import type { DatabaseCut, Storage } from "../backend/storage.ts";
+import { RevisionStorage } from "../storage/revision-storage.ts";
 import { Store } from "./store.ts";
 import { deleteRange, op, put, TestLeases, txn } from "./testing/harness.ts";
 
@@ -61,9 +62,9 @@ function writeSnapshot(storage: Storage, path: string): Promise<DatabaseCut> {
   });
 }
 
-function readSnapshot(path: string, directory: string): Promise<LmdbStorage> {
+function readSnapshot(path: string, directory: string): Promise<RevisionStorage> {
   return new Promise((resolve, reject) => {
-    LmdbStorage.readSnapshot({ path, directory }, (error, storage) =>
+    RevisionStorage.readSnapshot({ machine: storageMachine(), path, directory }, (error, storage) =>
       error === null ? resolve(storage!) : reject(error),
     );
   });
@@ -107,7 +108,7 @@ async function history(storage: Storage): Promise<Opened> {
 
 test("a store over a snapshot of another is that store", async () => {
   await inDirectory(async (directory) => {
-    const it = await history(new LmdbStorage({ directory: join(directory, "storage") }));
+    const it = await history(new RevisionStorage({ machine: storageMachine(), directory: join(directory, "storage") }));
     const path = join(directory, "snapshot");
     const cut = await writeSnapshot(it.storage, path);
     const copy = openOver(await readSnapshot(path, join(directory, "copy")));
@@ -161,7 +162,7 @@ test("a real etcd restored from our snapshot has our hash, and goes on", {
   skip: without("etcd", "etcdctl", SNAPSHOT_TOOL),
 }, async () => {
   await inDirectory(async (directory) => {
-    const it = await history(new LmdbStorage({ directory: join(directory, "storage") }));
+    const it = await history(new RevisionStorage({ machine: storageMachine(), directory: join(directory, "storage") }));
     while (it.store.compactionStep(100)) {
       // etcd finishes a pending compaction in its own time.
     }
@@ -195,7 +196,7 @@ test("a revision raised by etcd's restore gives the hash that etcd gives", {
 }, async () => {
   // covers: SN-11 (etcd#16029)
   await inDirectory(async (directory) => {
-    const it = await history(new LmdbStorage({ directory: join(directory, "storage") }));
+    const it = await history(new RevisionStorage({ machine: storageMachine(), directory: join(directory, "storage") }));
     await writeSnapshot(it.storage, join(directory, "snapshot"));
     const { revision } = it.store;
     await settled((done) => it.storage.close(done));

@@ -34,8 +34,8 @@ import {
   SEEN_BYTES,
   seenByBcrypt,
 } from "@quorate/member";
-import { codeRangeLimit } from "@quorate/mvcc";
 import { assert, type Log, type Random, type Timer, type Timers } from "@quorate/world";
+import { codeRangeLimit } from "../world/address-space.ts";
 
 interface PasswordsOptions {
   /** bcrypt's cost for new hashes, 4 to 31. */

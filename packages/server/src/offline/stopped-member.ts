@@ -5,10 +5,11 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { compareVersions, parseVersion, VERSIONS, type Version } from "@quorate/membership";
-import { LmdbStorage, type Storage, type TableChange } from "@quorate/mvcc";
+import { RevisionStorage, type Storage, type TableChange } from "@quorate/mvcc";
 import type { Log } from "@quorate/world";
 import { etcdObstacle } from "../opening/data-directory.ts";
-import { LmdbDatabases } from "../opening/lmdb-databases.ts";
+import { DatabaseDirectories } from "../opening/database-directories.ts";
+import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock, DirectoryLockError } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { RefusedError } from "./errors.ts";
@@ -33,7 +34,7 @@ export async function withStoppedMember<Result>(
   const obstacle = etcdObstacle({ memberDirectory, walDirectory: null, disk: new NodeDisk() });
   if (obstacle !== null) throw new RefusedError(obstacle);
   const databases = existsSync(memberDirectory)
-    ? new LmdbDatabases(memberDirectory, `${memberDirectory}/snap`, log)
+    ? new DatabaseDirectories(memberDirectory, `${memberDirectory}/snap`, log)
     : null;
   if (databases === null || !databases.holdState()) {
     throw new RefusedError(`stat ${directory}/member/db: no such file or directory`);
@@ -90,7 +91,7 @@ export function isInUse(error: unknown): boolean {
  */
 export function databaseFromSnapshot(path: string, directory: string): Promise<Storage> {
   return new Promise((resolve, reject) => {
-    LmdbStorage.readSnapshot({ path, directory }, (error, storage) => {
+    RevisionStorage.readSnapshot({ machine: storageMachine(), path, directory }, (error, storage) => {
       if (storage === null) reject(error);
       else resolve(storage);
     });

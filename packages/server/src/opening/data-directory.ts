@@ -5,7 +5,7 @@
  *   <data-dir>/authority/    certificates of a member with --address or --join (authority/authority.ts)
  *   <data-dir>/member/       locked by the process that uses it
  *     wal/                   the log: the source of truth (or where --wal-dir says); has a lock of its own
- *     db/                    applied state, LMDB; or db.<index>, made from a snapshot that the leader sent at that index
+ *     db/                    applied state (mvcc/src/storage); or db.<index>, made from a snapshot that the leader sent at that index
  *     snap/                  snapshot files being received or sent; nothing in it outlives the process
  *     index                  checkpoint of the key index, a cache
  *     owner                  the id of the member whose database this is
@@ -39,9 +39,10 @@ import {
 import { Wal } from "@quorate/wal";
 import type { Disk, DiskFile, Log } from "@quorate/world";
 import type { Config } from "../config/config.ts";
+import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
 import { lockedFiles } from "../world/lock-table.ts";
-import { holdDatabase, LmdbDatabases } from "./lmdb-databases.ts";
+import { DatabaseDirectories, holdDatabase } from "./database-directories.ts";
 
 export interface OpenedMember {
   readonly parts: MemberParts;
@@ -49,13 +50,11 @@ export interface OpenedMember {
 }
 
 const DAMAGE: readonly unknown[] = ["WalCorrupt", "WalSnapshotMissing", "StorageDamaged", "RecordCorrupt"];
-/** LMDB finds these itself, at whichever read comes to the page. */
-const DAMAGED_PAGE = /\bMDB_(PAGE_NOTFOUND|CORRUPTED|CURSOR_FULL|INVALID|INCOMPATIBLE|BAD_TXN)\b/;
 
 /** Whether {@link openDataDirectory} has failed because files are damaged, rather than misplaced, in use or of another version. */
 export function isDamage(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
-  return DAMAGE.includes((error as { kind?: unknown }).kind) || DAMAGED_PAGE.test(error.message);
+  return DAMAGE.includes((error as { kind?: unknown }).kind);
 }
 
 /** The directory for snapshot files while they are received or sent. */
@@ -83,7 +82,8 @@ export async function openDataDirectory(
   makePrivate(memberDirectory, world);
   const locks = [await DirectoryLock.acquire(memberDirectory)];
   try {
-    const databases = new LmdbDatabases(memberDirectory, snapshotDirectoryOf(config), world.log, config.isSynced);
+    const machine = storageMachine(config.isSynced, world.disk);
+    const databases = new DatabaseDirectories(memberDirectory, snapshotDirectoryOf(config), world.log, machine);
     const hasLog = (): boolean => Wal.exists({ disk: world.disk, directory: config.walDirectory });
     if (!hasLog() && databases.holdState()) {
       throw new DataDirectoryError(

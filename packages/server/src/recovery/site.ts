@@ -29,7 +29,7 @@ import { buildMember } from "../offline/restore-snapshot.ts";
 import { isInUse } from "../offline/stopped-member.ts";
 import { machineWorld } from "../offline/unfinished-member.ts";
 import { makeDurably, refuseForeign } from "../opening/data-directory.ts";
-import { holdDatabase } from "../opening/lmdb-databases.ts";
+import { holdDatabase } from "../opening/database-directories.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
 import { clientOf } from "./comeback.ts";

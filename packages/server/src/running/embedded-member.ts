@@ -9,7 +9,6 @@
 import { resolve } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
-import { awaitUninterrupted, useThreadGuard } from "@quorate/mvcc/lmdb-guard";
 import { defaultHost, isLoopback } from "../config/addresses.ts";
 import { type Config, configOf } from "../config/config.ts";
 import { refusing, type Settings } from "../config/settings.ts";
@@ -18,16 +17,16 @@ import { ZapLog } from "../log/zap-log.ts";
 import { MachineClock } from "../world/clock.ts";
 import { endOnUncaught } from "./last-resort.ts";
 import type { LastingServer } from "./lasting-server.ts";
-import { type Failure, failureOf, type MemberReport, type MemberThreadData } from "./member-thread.ts";
+import { type Failure, failureOf, type MemberOrder, type MemberReport } from "./member-thread.ts";
 
 class EmbeddedMember {
-  readonly #order: MemberThreadData;
+  readonly #order: MemberOrder;
   readonly #report: (report: MemberReport) => void;
   /** null until the member is open. */
   #server: LastingServer | null = null;
   #phase: "starting" | "serving" | "stopping" = "starting";
 
-  constructor(order: MemberThreadData, report: (report: MemberReport) => void) {
+  constructor(order: MemberOrder, report: (report: MemberReport) => void) {
     this.#order = order;
     this.#report = report;
   }
@@ -43,10 +42,7 @@ class EmbeddedMember {
     }
     const goneWrong = (error: unknown): Failure =>
       failureOf(`the member ${config.name} cannot go on: ${messageOf(error)}`, error);
-    endOnUncaught(log, (error) => {
-      this.#report(goneWrong(error));
-      awaitUninterrupted(this.#order.guard);
-    });
+    endOnUncaught(log, (error) => this.#report(goneWrong(error)));
     for (const notice of config.notices) log.warn(notice);
     try {
       await this.#serve(this.#order.isTemporary ? { ...config, isSynced: false } : config, log);
@@ -103,8 +99,8 @@ class EmbeddedMember {
 
   /** Stops in order. A member that is not open yet has answered nobody, and ends at once. */
   stop(): void {
-    if (this.#server === null) this.#exit(0);
-    this.#stop(() => this.#exit(0));
+    if (this.#server === null) process.exit(0);
+    this.#stop(() => process.exit(0));
   }
 
   #stop(stopped: () => void): void {
@@ -118,12 +114,7 @@ class EmbeddedMember {
   /** Ends the thread before anything else is answered. */
   #fail(failure: Failure): never {
     this.#report(failure);
-    this.#exit(1);
-  }
-
-  #exit(code: number): never {
-    awaitUninterrupted(this.#order.guard);
-    process.exit(code);
+    process.exit(1);
   }
 
   async #openLog({ log: { level, format, outputs, rotation } }: Config): Promise<ZapLog> {
@@ -141,8 +132,7 @@ class EmbeddedMember {
 /** Runs the member that this thread was started for. */
 export async function runMemberThread(): Promise<void> {
   const port = parentPort!;
-  const data = workerData as MemberThreadData;
-  useThreadGuard(data.guard);
+  const data = workerData as MemberOrder;
   const member = new EmbeddedMember(data, (report) => port.postMessage(report));
   // There is one message: STOP.
   port.on("message", () => member.stop());

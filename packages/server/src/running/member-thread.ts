@@ -5,7 +5,6 @@
 import { rmSync } from "node:fs";
 import { getHeapStatistics } from "node:v8";
 import { Worker } from "node:worker_threads";
-import { awaitUninterrupted, makeThreadGuard, type ThreadGuard } from "@quorate/mvcc/lmdb-guard";
 import type { Settings } from "../config/settings.ts";
 
 /** Where a member that serves is found. */
@@ -35,7 +34,6 @@ export class MemberThread {
   };
   readonly #order: MemberOrder;
   readonly #worker: Worker;
-  readonly #guard: ThreadGuard = makeThreadGuard();
   #isTold = false;
   #failure: Failure | null = null;
 
@@ -45,7 +43,7 @@ export class MemberThread {
     const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
     this.#worker = new Worker(new URL(`./member-worker.${extension}`, import.meta.url), {
       name: "quorate-member",
-      workerData: { ...order, guard: this.#guard } satisfies MemberThreadData,
+      workerData: order,
       // The program's hooks for loading modules, and what else it was started with, are not for our code.
       execArgv: [],
       // A thread would get less than the process, whatever the machine has.
@@ -81,10 +79,9 @@ export class MemberThread {
 
   /** The program ends and has not closed its member. */
   #endWithProcess(): void {
-    awaitUninterrupted(this.#guard);
     if (!this.#order.isTemporary) return;
     try {
-      rmSync(this.#order.settings.get("data-dir")!, { recursive: true, force: true });
+      rmSync(this.#order.settings.get("data-dir")!, { recursive: true, force: true, maxRetries: 2 });
     } catch {
       // The member may be writing into it at this moment.
     }
@@ -96,17 +93,12 @@ export class MemberThread {
  *
  * What the thread is started with.
  */
-interface MemberOrder {
+export interface MemberOrder {
   readonly settings: Settings;
   /** The data is removed after the member's end, so nothing needs to be forced to the disk. */
   readonly isTemporary: boolean;
   /** Lines of the log are reported. */
   readonly isHeard: boolean;
-}
-
-export interface MemberThreadData extends MemberOrder {
-  /** For all threads of the member; see there. */
-  readonly guard: ThreadGuard;
 }
 
 /** The only message to the thread: the member is to stop. */

@@ -48,7 +48,6 @@ import {
 import type { ZapLog } from "../log/zap-log.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
 import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } from "../opening/data-directory.ts";
-import { withKeepableQuota } from "../opening/lmdb-databases.ts";
 import { askHashOf, askVersionsOf, leaderLinkOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-observer.ts";
 import { PeerTransport } from "../peers/transport.ts";
@@ -126,8 +125,7 @@ export class RunningServer {
   #failedStart: (error: Error) => void = () => {};
 
   /** Does everything up to the point where the member would begin to work. Rejects with the reason if the start is refused. */
-  static async open(asked: Config, log: ZapLog, observers: ServerObservers = {}): Promise<RunningServer> {
-    const wanted = withKeepableQuota(asked, log.for("member"));
+  static async open(wanted: Config, log: ZapLog, observers: ServerObservers = {}): Promise<RunningServer> {
     const clock = new MachineClock();
     const doors = makeDoors(descriptorLimit(), wanted.maxClientConnections, clock, log.for("http/door"));
     const world = worldOf(wanted, clock, doors, log);

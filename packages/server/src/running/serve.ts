@@ -6,7 +6,6 @@
  * Only this file ends the process or writes to its standard streams. Signals that must not end it are ignored from the command's
  * first line on (cli/src/main.ts), before this file is loaded.
  */
-import { awaitUninterrupted, makeThreadGuard, useThreadGuard } from "@quorate/mvcc/lmdb-guard";
 import { BrokenInvariant } from "@quorate/world";
 import { returnAdvice } from "../bootstrap/advice.ts";
 import type { Config } from "../config/config.ts";
@@ -81,14 +80,11 @@ async function run(config: Config, args: readonly string[], log: ZapLog, observe
   }
   for (const notice of config.notices) log.warn(notice);
   endOnUncaught(log);
-  const guard = makeThreadGuard();
-  useThreadGuard(guard);
-  process.on("exit", () => awaitUninterrupted(guard));
   limitExposure(log.for("main"));
   const manager = await ServiceManager.find(process.env, new MachineTimers(), log.for("main"));
   let server: LastingServer;
   try {
-    // Loaded here, so that a missing native part is a reason like any other.
+    // Loaded here, so that --help and a refused configuration do not wait for it.
     const { LastingServer } = await import("./lasting-server.ts");
     server = await LastingServer.open(config, log, { resting: releaseMemory, ...observers });
   } catch (error) {

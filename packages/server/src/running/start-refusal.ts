@@ -24,10 +24,6 @@ export function explain(error: unknown, config: Config): string {
   if (error instanceof ListenError) return explainListen(error, config);
   const { message, advice, code, path } = error as NodeJS.ErrnoException & { advice?: string };
   if (advice !== undefined) return advice;
-  if (/^No native build was found/.test(message)) {
-    const part = `@lmdb/lmdb-${process.platform}-${process.arch}`;
-    return `the database's native part is missing: install quorate again on this machine, with its optional dependencies (${part})`;
-  }
   if (code !== undefined && path?.startsWith(config.dataDirectory) === true)
     return `the data directory cannot be used (--data-dir=${config.dataDirectory}): ${message}`;
   const flag = flagOfFileIn(message, config);

@@ -202,7 +202,7 @@ class NodeDiskFile implements DiskFile {
 }
 
 /** Has the contract of fs.openSync. */
-type OpenFile = (path: string, flags: number, mode?: number) => number;
+export type OpenFile = (path: string, flags: number, mode?: number) => number;
 
 /**
  * Opens files even when the process has run out of file descriptors, by closing a connection first: a member that cannot open its

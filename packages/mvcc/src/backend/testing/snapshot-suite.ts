@@ -1,5 +1,5 @@
 /**
- * The claims about snapshots that every Storage must meet, run over LmdbStorage and MemoryStorage alike: a whole database
+ * The claims about snapshots that every Storage must meet, run over RevisionStorage and MemoryStorage alike: a whole database
  * out as a bbolt file and in again, and what is refused on the way.
  */
 import assert from "node:assert/strict";
@@ -11,6 +11,7 @@ import {
   RecordSpan,
   SnapshotDamagedError,
   SnapshotError,
+  type SnapshotOptions,
   type SnapshotTask,
   type Storage,
   TABLES,
@@ -310,10 +311,18 @@ export function snapshotSuite(name: string, makeHarness: () => SnapshotHarness):
   );
 }
 
-export function writeSnapshot(storage: Storage, path: string): Promise<DatabaseCut> {
+export function writeSnapshot(storage: Storage, path: string, options?: SnapshotOptions): Promise<DatabaseCut> {
   return new Promise((resolve, reject) => {
-    storage.writeSnapshot(path, (error, cut) => (error === null ? resolve(cut!) : reject(error)));
+    storage.writeSnapshot(path, (error, cut) => (error === null ? resolve(cut!) : reject(error)), options);
   });
+}
+
+/** The reading of a snapshot that `start` begins, with its outcome as a promise. */
+export function readingOf<Made extends Storage>(
+  start: (done: (error: Error | null, storage: Made | null) => void) => SnapshotTask,
+): { readonly task: SnapshotTask; readonly read: Promise<Made> } {
+  const { promise, resolve, reject } = Promise.withResolvers<Made>();
+  return { task: start((error, storage) => (storage === null ? reject(error) : resolve(storage))), read: promise };
 }
 
 /** An encoded KeyValue of the key "k" whose last change is `main`. */

@@ -1,5 +1,5 @@
 /**
- * The claims every Storage must meet, run over LmdbStorage and MemoryStorage alike. A harness opens one state again and
+ * The claims every Storage must meet, run over RevisionStorage and MemoryStorage alike. A harness opens one state again and
  * again, so that "reopened" means the same for a directory and for an image.
  */
 import assert from "node:assert/strict";

@@ -1,0 +1,35 @@
+/** Fills a new database record by record: from a snapshot in bbolt's form, or from a database of an earlier format. */
+import type { Disk } from "@quorate/world";
+import type { SnapshotTarget } from "../backend/snapshot-file.ts";
+import type { Fill } from "./directory.ts";
+import { Appender, FILE_BYTES } from "./file-writer.ts";
+import { SectionWriter, Tables } from "./tables.ts";
+
+/**
+ * For `buildDirectory` and `fillDirectory`: `read` gives the target all records, ascending, and the rows of the tables in any order.
+ * @param fileBytes the size at which a file is sealed.
+ */
+export function fillFrom(
+  disk: Disk,
+  directory: string,
+  read: (target: SnapshotTarget) => void,
+  fileBytes: number = FILE_BYTES,
+): Fill {
+  return (catalog) => {
+    const appender = new Appender(disk, directory, catalog, fileBytes);
+    const rows = new SectionWriter();
+    try {
+      read({
+        addRecord: (main, sub, isTombstone, bytes, start, end) =>
+          appender.add(main, sub, isTombstone, bytes, start, end),
+        addRow: (table, key, value) => rows.add(table, key, value),
+      });
+      appender.sync();
+    } finally {
+      appender.close();
+    }
+    const tables = new Tables();
+    tables.apply(rows.finish());
+    return tables.toSection();
+  };
+}

@@ -1,0 +1,148 @@
+/** Appends records to revision files. Nothing of it counts before the manifest says so. */
+import { crc32 } from "node:zlib";
+import { Writer } from "@quorate/protobuf";
+import { type Disk, type DiskFile, NO_BYTES } from "@quorate/world";
+import { appendChecksum, BLOCK_BYTES, BLOCK_RECORDS, writeContents } from "./block.ts";
+import type { Catalog } from "./catalog.ts";
+import { Compressor } from "./compression.ts";
+import type { RevisionFile } from "./revision-file.ts";
+
+/**
+ * Bytes are written and synced in portions of this size. The log's writes wait behind ours in the disk's queue, and a client waits
+ * for the log.
+ */
+const PORTION_BYTES = 512 * 1024;
+
+/** Appends to one file, and keeps its {@link RevisionFile} up to date. After an error both are of no more use. */
+export class FileWriter {
+  readonly file: RevisionFile;
+  readonly #handle: DiskFile;
+  readonly #compressor: Compressor;
+  /** Blocks that are not written yet; the last may be open. */
+  #pending = new Writer();
+  #pendingOffset: number;
+  /** The open block: where it begins in `#pending`, its first revision, and its records so far. */
+  #blockStart = 0;
+  #firstMain = 0;
+  #firstSub = 0;
+  #recordCount = 0;
+  #isSynced = true;
+
+  /** Creates the file if it has no blocks yet; otherwise goes on behind them, with the dictionary that it has. */
+  constructor(disk: Disk, directory: string, file: RevisionFile, dictionary: Uint8Array = NO_BYTES) {
+    this.file = file;
+    this.#handle = disk.open(`${directory}/${file.name}`, file.blockCount === 0 ? "create" : "write");
+    this.#compressor = new Compressor(dictionary);
+    this.#pendingOffset = file.endOffset;
+  }
+
+  /** Adds a record greater than all before; its bytes are borrowed until return. Hot: bench/put.ts. */
+  add(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void {
+    const pending = this.#pending;
+    if (this.#recordCount === 0) {
+      this.#firstMain = main;
+      this.#firstSub = sub;
+    }
+    pending.varint(this.#recordCount === 0 ? main : main - this.file.lastMain);
+    pending.varint(sub * 2 + (isTombstone ? 1 : 0));
+    writeContents(pending, this.#compressor, bytes, start, end);
+    this.file.addRecord(main, sub, end - start);
+    this.#isSynced = false;
+    if (++this.#recordCount < BLOCK_RECORDS && pending.position - this.#blockStart < BLOCK_BYTES) return;
+    this.#endBlock();
+    if (pending.position >= PORTION_BYTES) this.sync();
+  }
+
+  /** Makes everything that was added durable, apart from a new file's name. The next record begins another block. */
+  sync(): void {
+    if (this.#isSynced) return;
+    const { file } = this;
+    if (this.#recordCount > 0) this.#endBlock();
+    const { dictionary } = this.#compressor;
+    if (dictionary.length > file.dictionaryBytes) {
+      this.#handle.write(dictionary, file.dictionaryBytes, dictionary.length, file.dictionaryBytes);
+      file.dictionaryChecksum = crc32(dictionary.subarray(file.dictionaryBytes), file.dictionaryChecksum);
+      file.dictionaryBytes = dictionary.length;
+    }
+    this.#handle.write(this.#pending.buffer, 0, this.#pending.position, this.#pendingOffset);
+    this.#handle.sync();
+    this.#isSynced = true;
+    this.#pendingOffset = file.endOffset;
+    this.#blockStart = 0;
+    // A large record does not leave its memory behind.
+    if (this.#pending.buffer.length > 4 * PORTION_BYTES) this.#pending = new Writer();
+    else this.#pending.reset();
+  }
+
+  close(): void {
+    this.#handle.close();
+  }
+
+  #endBlock(): void {
+    const pending = this.#pending;
+    appendChecksum(pending, this.#blockStart, this.file.id, this.file.endOffset);
+    this.file.addBlock(this.#firstMain, this.#firstSub, pending.position - this.#blockStart, this.#recordCount);
+    this.#blockStart = pending.position;
+    this.#recordCount = 0;
+  }
+}
+
+/** A file is sealed when its records take this much, expanded: 128 MiB. It bounds what rewriting one file takes of time and disk. */
+export const FILE_BYTES: number = 128 * 1024 * 1024;
+
+/** Appends to the end of a catalog, and begins another file when one is full. */
+export class Appender {
+  readonly #disk: Disk;
+  readonly #directory: string;
+  readonly #catalog: Catalog;
+  readonly #fileBytes: number;
+  #writer: FileWriter | null = null;
+  #hasNewName = false;
+
+  constructor(disk: Disk, directory: string, catalog: Catalog, fileBytes: number) {
+    this.#disk = disk;
+    this.#directory = directory;
+    this.#catalog = catalog;
+    this.#fileBytes = fileBytes;
+  }
+
+  /** The file that the next record goes into; null if it begins one. */
+  get file(): RevisionFile | null {
+    return this.#writer?.file ?? null;
+  }
+
+  /** Goes on in the catalog's last file, which has this dictionary. */
+  resume(dictionary: Uint8Array): void {
+    this.#writer = new FileWriter(this.#disk, this.#directory, this.#catalog.files.at(-1)!, dictionary);
+  }
+
+  /** As {@link FileWriter.add}. Throws an Error if the record is not greater than all before. */
+  add(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void {
+    const { files } = this.#catalog;
+    if (files.length > 0 && !files[files.length - 1]!.endsBefore(main, sub)) {
+      throw new Error(`record ${main}/${sub} is not greater than the last one stored`);
+    }
+    if (this.#writer === null) {
+      this.#writer = new FileWriter(this.#disk, this.#directory, this.#catalog.newFile());
+      this.#hasNewName = true;
+      files.push(this.#writer.file);
+    }
+    this.#writer.add(main, sub, isTombstone, bytes, start, end);
+    if (this.#writer.file.sizeBytes < this.#fileBytes) return;
+    this.#writer.sync();
+    this.close();
+  }
+
+  /** Makes everything that was added durable. */
+  sync(): void {
+    this.#writer?.sync();
+    if (this.#hasNewName) this.#disk.syncDirectory(this.#directory);
+    this.#hasNewName = false;
+  }
+
+  /** Seals the file at hand as it was last synced. */
+  close(): void {
+    this.#writer?.close();
+    this.#writer = null;
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * What a storage needs of its machine, and what it tells its threads. The server runs writer and tasks in threads
+ * (server/src/storage); the simulator runs the same code in its only one (one-thread.ts). Everything here can be sent as a message.
+ */
+import { type Disk, throwIfBroken } from "@quorate/world";
+import {
+  type DatabaseCut,
+  type RevisionRange,
+  SnapshotDamagedError,
+  type SnapshotForm,
+  type SnapshotLifetime,
+  type SnapshotTask,
+  type StorageBatch,
+  StorageDamagedError,
+} from "../backend/storage.ts";
+
+export interface StorageDisk {
+  readonly disk: Disk;
+  /** Bytes that can still be written in this directory; infinite if that is not known. */
+  freeBytes(directory: string): number;
+}
+
+export interface StorageMachine extends StorageDisk {
+  /** Makes a StorageWriter (storage-writer.ts). */
+  startWriter(setup: WriterSetup): WriterThread;
+  /** Calls `runTask` (tasks.ts). `done` is never called synchronously, and only when the task has closed its files. */
+  startTask(task: Task, done: (outcome: TaskOutcome) => void): SnapshotTask;
+  /** Calls `run` soon, but not synchronously. */
+  later(run: () => void): void;
+}
+
+export interface WriterThread {
+  /** One request at a time. Each gets one answer, never synchronously; "failed" if the thread has died. */
+  ask(request: WriterRequest, answered: (answer: WriterAnswer) => void): void;
+  /** Closes the writer while no request is under way. `done` is never called synchronously. */
+  end(done: () => void): void;
+}
+
+export interface WriterSetup {
+  readonly directory: string;
+  readonly manifestBytes: number;
+  /** The size at which a file is sealed; the limits of tidying follow from it. */
+  readonly fileBytes: number;
+}
+
+export type WriterRequest =
+  | { readonly kind: "commit"; readonly batch: StorageBatch }
+  /** One step of giving space back. It may remove files and replace the manifest, so no task may be reading them. */
+  | { readonly kind: "tidy" }
+  /** The next steps give back even what is not worth it. */
+  | { readonly kind: "defragment" };
+
+export type WriterAnswer = WriterReport | { readonly kind: "failed"; readonly problem: Problem };
+
+export interface WriterReport {
+  readonly kind: "done";
+  /** What was appended to the manifest (catalog.ts). */
+  readonly edit: Uint8Array | null;
+  /** The tables as a new manifest has them (tables.ts). */
+  readonly section: Uint8Array | null;
+  readonly manifestBytes: number;
+  /** A step of tidying has something to do. */
+  readonly isUntidy: boolean;
+  readonly isDefragmenting: boolean;
+  /** Why this step gave up, and a defragmentation with it. The database is as it was. */
+  readonly obstacle: Problem | null;
+}
+
+export type Task =
+  | {
+      readonly kind: "write";
+      /** The snapshot to make. */
+      readonly path: string;
+      readonly form: SnapshotForm;
+      readonly lifetime: SnapshotLifetime;
+      readonly directory: string;
+      readonly manifestBytes: number;
+      /** Bytes to leave free on the snapshot's disk. */
+      readonly reserveBytes: number;
+    }
+  | {
+      readonly kind: "read";
+      readonly path: string;
+      /** The database to make. */
+      readonly directory: string;
+      readonly fileBytes: number;
+    };
+
+export type TaskOutcome =
+  | { readonly kind: "done"; readonly cut: DatabaseCut | null }
+  | { readonly kind: "failed"; readonly problem: Problem };
+
+/** An error as it crosses between threads, which keep neither its class nor its fields. */
+export interface Problem {
+  readonly detail: string;
+  /** The operating system's name for it, or "ECANCELED"; "" if it has none. */
+  readonly code: string;
+  /** Set for a StorageDamagedError. */
+  readonly damage?: readonly [path: string, offset: number, detail: string, revisions: RevisionRange | null];
+  /** Set for a SnapshotDamagedError. */
+  readonly snapshotDamage?: readonly [path: string, place: string, detail: string];
+}
+
+/** Throws a broken invariant on, which ends the thread and then the process. */
+export function problemOf(error: unknown): Problem {
+  throwIfBroken(error);
+  if (!(error instanceof Error)) return { detail: String(error), code: "" };
+  const problem = { detail: error.message, code: "code" in error && typeof error.code === "string" ? error.code : "" };
+  if (error instanceof StorageDamagedError) {
+    return { ...problem, damage: [error.path, error.offset, error.detail, error.revisions] };
+  }
+  if (!(error instanceof SnapshotDamagedError)) return problem;
+  return { ...problem, snapshotDamage: [error.path, error.place, error.detail] };
+}
+
+/**
+ * Throws an Error with the code "ENOSPC" unless `neededBytes` can be written with `reserveBytes` left free. Work that can wait gives up
+ * early: a full disk ends the member when its log or a commit meets it.
+ * @param purpose what is to be written, for the message: "a snapshot".
+ */
+export function checkSpace(
+  { freeBytes }: StorageDisk,
+  directory: string,
+  { purpose, neededBytes, reserveBytes }: { purpose: string; neededBytes: number; reserveBytes: number },
+): void {
+  const free = freeBytes(directory);
+  if (free >= neededBytes + reserveBytes) return;
+  const need = `${purpose} needs ${mebibytes(neededBytes)} and leaves ${mebibytes(reserveBytes)} free`;
+  const message = `no space left in ${directory}: ${need}, ${mebibytes(free)} are free`;
+  throw Object.assign(new Error(message), { code: "ENOSPC" });
+}
+
+function mebibytes(bytes: number): string {
+  return `${Math.ceil(bytes / 1024 ** 2)} MiB`;
+}

@@ -1,0 +1,280 @@
+/**
+ * Reads the records of a catalog's files. No byte leaves here before its block has passed its checksum; whatever does not pass, or
+ * cannot be read, is a StorageDamagedError that names the revisions.
+ *
+ * A single record costs a read of one block, unless the cache has it. The cache is a ring of checked blocks as the file has them:
+ * new ones overwrite the oldest. Scans read ahead into a buffer of their own, so that a compaction does not empty the cache.
+ *
+ * Hot: bench/cold.ts.
+ */
+import { crc32 } from "node:zlib";
+import { type Disk, type DiskFile, NO_BYTES } from "@quorate/world";
+import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
+import { BlockCursor, isIntact } from "./block.ts";
+import type { Catalog } from "./catalog.ts";
+import { Expander, Words } from "./compression.ts";
+import type { RevisionFile } from "./revision-file.ts";
+
+export interface RecordReaderOptions {
+  readonly disk: Disk;
+  readonly directory: string;
+  readonly catalog: Catalog;
+  /** Memory for blocks. Default: none. */
+  readonly cacheBytes?: number;
+  /** Files that stay open, each with its dictionary. Default 2. */
+  readonly openFilesMax?: number;
+}
+
+/** A scan that goes on reads twice as much each time, up to this. */
+const AHEAD_BYTES_MAX = 256 * 1024;
+/** A block that would take more than this share of the cache is not put there. */
+const CACHED_SHARE_MAX = 1 / 16;
+/** Errors by which a disk or a file system says that it has lost bytes. */
+const LOST: readonly unknown[] = ["EIO", "EBADMSG", "EUCLEAN", "ENOENT"];
+
+interface OpenFile {
+  readonly handle: DiskFile;
+  dictionary: Words | null;
+  /** For each block, where it ends in the endless sequence of bytes that have gone through the cache; 0 if it never did. */
+  cachedUntil: Float64Array;
+}
+
+export class RecordReader {
+  readonly #disk: Disk;
+  readonly #directory: string;
+  readonly #catalog: Catalog;
+  readonly #cacheBytes: number;
+  readonly #openFilesMax: number;
+  /** In the order in which they were opened. */
+  readonly #open = new Map<RevisionFile, OpenFile>();
+  readonly #expander = new Expander();
+
+  #cache: Buffer = NO_BYTES;
+  #cacheEnd = 0;
+  /** The block of the last single record, with the cursor at that record: the next one often follows it. */
+  #foundFile: RevisionFile | null = null;
+  #foundBlock = 0;
+  readonly #found = new BlockCursor();
+
+  /** Blocks [#aheadStart, #aheadEnd) of a file, not checked yet. They stay for the next slice of a scan. */
+  #ahead: Buffer = NO_BYTES;
+  #aheadFile: RevisionFile | null = null;
+  #aheadStart = 0;
+  #aheadEnd = 0;
+  readonly #scanned = new BlockCursor();
+
+  constructor(options: RecordReaderOptions) {
+    this.#disk = options.disk;
+    this.#directory = options.directory;
+    this.#catalog = options.catalog;
+    this.#cacheBytes = options.cacheBytes ?? 0;
+    this.#openFilesMax = options.openFilesMax ?? 2;
+  }
+
+  /** As Storage.readRecord. */
+  read(main: number, sub: number, isTombstone: boolean, span: RecordSpan): boolean {
+    const file = this.#find(main, sub, isTombstone);
+    if (file === null) return false;
+    const found = this.#found;
+    span.buffer = found.isCompressed ? this.#expand(file, this.#foundBlock, found) : found.bytes;
+    span.start = found.isCompressed ? 0 : found.start;
+    span.end = span.start + found.sizeBytes;
+    span.position = -1;
+    return true;
+  }
+
+  /** Marks a record as dropped in its file, and returns that; null if there is no such record. */
+  drop(main: number, sub: number, isTombstone: boolean): RevisionFile | null {
+    const file = this.#find(main, sub, isTombstone);
+    file?.drop(this.#found.ordinal, this.#found.sizeBytes);
+    return file;
+  }
+
+  /** As Storage.scanRecords. */
+  scan(main: number, sub: number, visitor: RecordVisitor): void {
+    const { files } = this.#catalog;
+    for (let i = this.#catalog.find(main, sub); i < files.length; i++) {
+      if (!this.scanFile(files[i]!, main, sub, visitor)) return;
+    }
+  }
+
+  /** {@link scan} within one file; false if the visitor ended it. */
+  scanFile(file: RevisionFile, main: number, sub: number, visitor: RecordVisitor): boolean {
+    const cursor = this.#scanned;
+    for (let block = file.blockOf(main, sub); block < file.blockCount; block++) {
+      if (file.isDead(block)) continue;
+      const bytes = this.scannedBlock(file, block);
+      cursor.open(bytes, 0, bytes.length, file.firstOrdinalOf(block));
+      while (cursor.next()) {
+        if (cursor.isBefore(main, sub) || file.isDropped(cursor.ordinal)) continue;
+        const record = cursor.isCompressed ? this.#expand(file, block, cursor) : bytes;
+        const start = cursor.isCompressed ? 0 : cursor.start;
+        if (!visitor.visit(cursor.main, cursor.sub, cursor.isTombstone, record, start, start + cursor.sizeBytes)) {
+          return false;
+        }
+      }
+    }
+    return true;
+  }
+
+  /** A block, checked, for one who will ask for the next. Borrowed until then. */
+  scannedBlock(file: RevisionFile, block: number): Uint8Array {
+    const isThere = file === this.#aheadFile && block >= this.#aheadStart && block < this.#aheadEnd;
+    if (!isThere) this.#readAhead(file, block);
+    const origin = file.offsetOf(this.#aheadStart);
+    const bytes = this.#ahead.subarray(file.offsetOf(block) - origin, file.offsetOf(block + 1) - origin);
+    this.#check(file, block, bytes);
+    return bytes;
+  }
+
+  /** The file's dictionary, checked. */
+  dictionaryOf(file: RevisionFile): Words {
+    const open = this.#opened(file);
+    if (open.dictionary?.capacity === file.dictionaryBytes) return open.dictionary;
+    const dictionary = new Words(file.dictionaryBytes);
+    const bytes = dictionary.bytes.subarray(0, file.dictionaryBytes);
+    this.#fill(file, bytes, 0);
+    if (crc32(bytes) !== file.dictionaryChecksum) {
+      throw file.damage(this.#directory, "the dictionary does not have its checksum");
+    }
+    open.dictionary = dictionary;
+    return dictionary;
+  }
+
+  /** Closes a file if it is open. */
+  release(file: RevisionFile): void {
+    this.#open.get(file)?.handle.close();
+    this.#open.delete(file);
+  }
+
+  /** Closes all files and lets go of the cache. The reader may be used again. */
+  close(): void {
+    for (const file of this.#open.keys()) this.release(file);
+    this.#cache = NO_BYTES;
+    this.#ahead = NO_BYTES;
+    this.#foundFile = null;
+    this.#aheadFile = null;
+    this.#found.bytes = NO_BYTES;
+    this.#scanned.bytes = NO_BYTES;
+  }
+
+  /** Puts `#found` at a record that is not dropped, and returns its file; null if there is none. */
+  #find(main: number, sub: number, isTombstone: boolean): RevisionFile | null {
+    const file = this.#catalog.files[this.#catalog.find(main, sub)];
+    if (file === undefined) return null;
+    const found = this.#found;
+    const next = this.#foundBlock + 1;
+    const isAtHand =
+      file === this.#foundFile &&
+      (found.isBefore(main, sub) || (found.main === main && found.sub === sub)) &&
+      (next === file.blockCount || file.beginsAfter(next, main, sub));
+    if (!isAtHand) {
+      const block = file.blockOf(main, sub);
+      if (file.isDead(block)) return null;
+      this.#load(file, block);
+    }
+    while (found.isBefore(main, sub)) if (!found.next()) return null;
+    const isFound = found.main === main && found.sub === sub && found.isTombstone === isTombstone;
+    return isFound && !file.isDropped(found.ordinal) ? file : null;
+  }
+
+  #load(file: RevisionFile, block: number): void {
+    this.#foundFile = null;
+    const sizeBytes = file.offsetOf(block + 1) - file.offsetOf(block);
+    if (sizeBytes > this.#cacheBytes * CACHED_SHARE_MAX) {
+      const bytes = Buffer.allocUnsafe(sizeBytes);
+      this.#readBlock(file, block, bytes);
+      this.#found.open(bytes, 0, sizeBytes, file.firstOrdinalOf(block));
+    } else {
+      const start = this.#cached(file, block, sizeBytes);
+      this.#found.open(this.#cache, start, start + sizeBytes, file.firstOrdinalOf(block));
+    }
+    this.#foundFile = file;
+    this.#foundBlock = block;
+  }
+
+  /** Where the block begins in the cache, into which it is read if it is not there. */
+  #cached(file: RevisionFile, block: number, sizeBytes: number): number {
+    const cacheBytes = this.#cacheBytes;
+    const open = this.#opened(file);
+    if (block >= open.cachedUntil.length) {
+      const known = open.cachedUntil;
+      open.cachedUntil = new Float64Array(Math.max(file.blockCount, 2 * known.length));
+      open.cachedUntil.set(known);
+    }
+    const position = open.cachedUntil[block]! - sizeBytes;
+    if (position >= 0 && position >= this.#cacheEnd - cacheBytes) return position % cacheBytes;
+    // The system provides this memory only as it is written.
+    if (this.#cache.length === 0) this.#cache = Buffer.allocUnsafeSlow(cacheBytes);
+    const roomBytes = cacheBytes - (this.#cacheEnd % cacheBytes);
+    if (sizeBytes > roomBytes) this.#cacheEnd += roomBytes;
+    const start = this.#cacheEnd % cacheBytes;
+    this.#cacheEnd += sizeBytes;
+    this.#readBlock(file, block, this.#cache.subarray(start, start + sizeBytes));
+    open.cachedUntil[block] = this.#cacheEnd;
+    return start;
+  }
+
+  #readAhead(file: RevisionFile, block: number): void {
+    const goesOn = file === this.#aheadFile && block >= this.#aheadEnd;
+    const lastBytes = goesOn ? file.offsetOf(this.#aheadEnd) - file.offsetOf(this.#aheadStart) : 0;
+    const start = file.offsetOf(block);
+    const limit = start + Math.min(2 * lastBytes, AHEAD_BYTES_MAX);
+    let end = block + 1;
+    while (end < file.blockCount && file.offsetOf(end + 1) <= limit) end++;
+    const sizeBytes = file.offsetOf(end) - start;
+    if (this.#ahead.length < sizeBytes || this.#ahead.length > AHEAD_BYTES_MAX) {
+      this.#ahead = Buffer.allocUnsafeSlow(Math.max(sizeBytes, Math.min(2 * sizeBytes, AHEAD_BYTES_MAX)));
+    }
+    this.#aheadFile = null;
+    this.#fill(file, this.#ahead.subarray(0, sizeBytes), start, block);
+    this.#aheadFile = file;
+    this.#aheadStart = block;
+    this.#aheadEnd = end;
+  }
+
+  #readBlock(file: RevisionFile, block: number, into: Uint8Array): void {
+    this.#fill(file, into, file.offsetOf(block), block);
+    this.#check(file, block, into);
+  }
+
+  #check(file: RevisionFile, block: number, bytes: Uint8Array): void {
+    if (isIntact(bytes, file.id, file.offsetOf(block))) return;
+    throw file.damage(this.#directory, "a block does not have its checksum", block);
+  }
+
+  #fill(file: RevisionFile, into: Uint8Array, offset: number, block?: number): void {
+    let readBytes: number;
+    try {
+      readBytes = this.#opened(file).handle.read(into, into.length, offset);
+    } catch (error) {
+      throw this.#asDamage(error, file, block);
+    }
+    if (readBytes < into.length) throw file.damage(this.#directory, "the file is cut short", block);
+  }
+
+  #expand(file: RevisionFile, block: number, { bytes, start, end, sizeBytes }: BlockCursor): Uint8Array {
+    const record = this.#expander.expand(bytes, start, end, sizeBytes, this.dictionaryOf(file));
+    if (record === null) throw file.damage(this.#directory, "a record cannot be expanded", block);
+    return record;
+  }
+
+  #opened(file: RevisionFile): OpenFile {
+    let open = this.#open.get(file);
+    if (open !== undefined) return open;
+    if (this.#open.size >= this.#openFilesMax) this.release(this.#open.keys().next().value!);
+    try {
+      const handle = this.#disk.open(`${this.#directory}/${file.name}`, "read");
+      open = { handle, dictionary: null, cachedUntil: new Float64Array(0) };
+    } catch (error) {
+      throw this.#asDamage(error, file);
+    }
+    this.#open.set(file, open);
+    return open;
+  }
+
+  #asDamage(error: unknown, file: RevisionFile, block?: number): unknown {
+    const { code, message } = error as { code?: unknown; message: string };
+    return LOST.includes(code) ? file.damage(this.#directory, message, block) : error;
+  }
+}

@@ -1,0 +1,272 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { systemError } from "@quorate/wal/testing";
+import {
+  DefragmentError,
+  RecordSpan,
+  SnapshotError,
+  StorageFailedError,
+  StorageVersionError,
+} from "../backend/storage.ts";
+import { collect, Rng, recordBytes } from "../backend/testing/records.ts";
+import { bucketsOf, record, snapshotSuite, writeSnapshot } from "../backend/testing/snapshot-suite.ts";
+import { batchOf, close, commit, defragment, dropsOf, storageSuite } from "../backend/testing/storage-suite.ts";
+import type { RevisionStorage } from "./revision-storage.ts";
+import { DIRECTORY, SimulatedStorages } from "./testing/simulated-storages.ts";
+
+storageSuite("RevisionStorage with small files", () => {
+  const storages = new SimulatedStorages(1, 64 * 1024);
+  return { open: () => storages.open(), dispose: () => {} };
+});
+
+snapshotSuite("RevisionStorage with small files", () => {
+  const storages = new SimulatedStorages(1, 64 * 1024);
+  const { disk } = storages;
+  disk.makeDirectory("/made");
+  let count = 0;
+  return {
+    open: () => storages.open(),
+    dispose: () => {},
+    path: (name) => `/${name}.snapshot`,
+    readFile: (path) => (disk.exists(path) ? Buffer.from(disk.contents(path)) : null),
+    writeFile: (path, bytes) => writeFile(storages, path, bytes),
+    readSnapshot: (path) => storages.readSnapshot(path, `/made/${count++}`),
+    made: () => disk.readDirectory("/made"),
+  };
+});
+
+function writeFile({ disk }: SimulatedStorages, path: string, bytes: Uint8Array): void {
+  if (disk.exists(path)) disk.remove(path);
+  disk.open(path, "create").write(bytes, 0, bytes.length, 0);
+}
+
+/** Commits the revisions [from, until), each with 200 bytes that do not compress. */
+function fill(storage: RevisionStorage, from: number, until: number): Promise<void> {
+  const rng = new Rng(from);
+  const value = (): string => Buffer.from(recordBytes(rng, 200)).toString("latin1");
+  return commit(storage, batchOf(mains(from, until).map((main) => [`${main}/0`, record(main, value())])));
+}
+
+function drop(storage: RevisionStorage, dropped: readonly number[]): Promise<void> {
+  return commit(storage, { ...batchOf([]), drops: dropsOf(...dropped.map((main) => `${main}/0`)) });
+}
+
+function mains(from: number, until: number): number[] {
+  return Array.from({ length: until - from }, (_, i) => from + i);
+}
+
+function mainsIn(storage: RevisionStorage): number[] {
+  return collect(storage).map((text) => Number.parseInt(text, 10));
+}
+
+test("space comes back by itself, and what lives of many files is joined in few", async () => {
+  // covers: ST-12
+  const storages = new SimulatedStorages(1);
+  const storage = storages.open();
+  await fill(storage, 2, 2002);
+  const [fullBytes, fileCount] = [storage.diskBytes(), storages.files().length];
+  await drop(
+    storage,
+    mains(2, 2002).filter((main) => main % 20 !== 0),
+  );
+  await storages.idle();
+  assert.ok(storage.diskBytes() < fullBytes / 10, `${storage.diskBytes()} of ${fullBytes} bytes`);
+  assert.ok(storages.files().length <= fileCount / 8, `${storages.files().length} of ${fileCount} files`);
+  assert.equal(storage.sizeBytes(), storage.sizeInUseBytes());
+  assert.deepEqual(
+    mainsIn(storage),
+    mains(1, 101).map((i) => 20 * i),
+  );
+});
+
+test("files in which nothing lives go without being read, and little waste is left alone", async () => {
+  const storages = new SimulatedStorages(1);
+  const storage = storages.open();
+  await fill(storage, 2, 2002);
+  const files = storages.files();
+  await drop(storage, [...mains(2, 1000), 1500, 1700]);
+  storages.disk.onCall = (call) => (call === "read" ? assert.fail("a file is read") : null);
+  await storages.idle();
+  assert.deepEqual(storages.files(), files.slice(14));
+  assert.ok(storage.sizeInUseBytes() < storage.sizeBytes());
+});
+
+test("records that are alike take a fraction of their size, and count in full for the quota", async () => {
+  const storage = new SimulatedStorages(1, 2 ** 24).open();
+  const template = Buffer.from(recordBytes(new Rng(1), 1500)).toString("hex");
+  const alike = (main: number): string => template.replaceAll("a0", String(main % 97).padStart(2, "0"));
+  await commit(storage, batchOf(mains(2, 1002).map((main) => [`${main}/0`, alike(main)])));
+  assert.ok(storage.sizeInUseBytes() > 3_000_000);
+  assert.ok(storage.diskBytes() < 150_000, `${storage.diskBytes()} bytes`);
+});
+
+test("starts and rests leave no small files, and the manifest does not grow with the number of commits", async () => {
+  const storages = new SimulatedStorages(1, 2 ** 20);
+  let storage = storages.open();
+  for (let main = 2; main < 400; main++) {
+    await commit(
+      storage,
+      batchOf([[`${main}/0`, "the same in every record of this test"]], [`meta index=${"9".repeat(200)}`]),
+    );
+    await storages.idle();
+    if (main % 7 === 0) storage.rest();
+    if (main % 50 !== 0) continue;
+    await close(storage);
+    storage = storages.open();
+  }
+  assert.equal(storages.files().length, 1);
+  assert.ok(storages.disk.contents(`${DIRECTORY}/manifest`).length < 10_000);
+  assert.deepEqual(mainsIn(storage), mains(2, 400));
+});
+
+test("tidying keeps up with commits that follow each other without a pause", async () => {
+  const storage = new SimulatedStorages(1).open();
+  for (let from = 2; from < 6000; from += 100) {
+    await fill(storage, from, from + 100);
+    await drop(
+      storage,
+      mains(from, from + 100).filter((main) => main % 10 !== 0),
+    );
+  }
+  assert.ok(storage.sizeBytes() < 2 * storage.sizeInUseBytes(), `${storage.sizeBytes()}, ${storage.sizeInUseBytes()}`);
+});
+
+test("a directory of another format is refused and not touched", async () => {
+  // covers: ST-17
+  const storages = new SimulatedStorages(1);
+  const storage = storages.open();
+  await fill(storage, 2, 10);
+  await close(storage);
+  writeFile(storages, `${DIRECTORY}/manifest.new`, Buffer.from("of a later release"));
+  const names = storages.disk.readDirectory(DIRECTORY);
+  writeFile(storages, `${DIRECTORY}/version`, Buffer.from("quorate-storage 3\n"));
+  assert.throws(() => storages.open(), { kind: "StorageVersion", message: /"quorate-storage 3".*"quorate-storage 2"/ });
+  assert.deepEqual(storages.disk.readDirectory(DIRECTORY), names);
+  storages.disk.remove(`${DIRECTORY}/version`);
+  assert.throws(() => storages.open(), StorageVersionError);
+});
+
+test("a table of a later release is kept through everything", async () => {
+  const storages = new SimulatedStorages(1);
+  let storage = storages.open();
+  const table = "times" as "meta";
+  await commit(storage, { ...batchOf([]), changes: [{ table, key: Buffer.from("k"), value: Buffer.from("v") }] });
+  await defragment(storage);
+  await close(storage);
+  storage = storages.open();
+  assert.equal(storage.get(table, Buffer.from("k"))?.toString(), "v");
+});
+
+test("a record that is not greater than the last one fails its commit as a whole, and all later ones", async () => {
+  const storages = new SimulatedStorages(1);
+  const storage = storages.open();
+  await fill(storage, 5, 6);
+  await assert.rejects(commit(storage, batchOf([["5/0", "again"]], ["meta a=1"])), /5\/0 is not greater/);
+  await assert.rejects(fill(storage, 6, 7), StorageFailedError);
+  await assert.rejects(defragment(storage), StorageFailedError);
+  assert.deepEqual(mainsIn(storage), [5]);
+  await close(storage);
+  assert.equal(storages.open().get("meta", Buffer.from("a")), undefined);
+});
+
+test("a full disk fails the commit; reads go on, and with room again nothing is lost", async () => {
+  // covers: WA-10 WA-08
+  const storages = new SimulatedStorages(1);
+  let storage = storages.open();
+  await fill(storage, 2, 100);
+  storages.disk.capacityBytes = 400_000;
+  await assert.rejects(fill(storage, 100, 1000), { kind: "StorageFailed", code: "ENOSPC" });
+  assert.deepEqual(mainsIn(storage), mains(2, 100));
+  await close(storage);
+  storage = storages.open();
+  assert.deepEqual(mainsIn(storage), mains(2, 100), "it opens without room");
+  storages.disk.capacityBytes = Number.POSITIVE_INFINITY;
+  await fill(storage, 100, 1000);
+  assert.deepEqual(mainsIn(storage), mains(2, 1000));
+});
+
+test("rewriting and snapshots give up for want of room, leave nothing, and the storage goes on", async () => {
+  // covers: ST-11 WA-10 (etcd#13701, etcd#18842)
+  const storages = new SimulatedStorages(1);
+  const storage = storages.open();
+  await fill(storage, 2, 500);
+  const files = storages.files();
+  storages.freeBytes = 1000;
+  await drop(
+    storage,
+    mains(2, 500).filter((main) => main % 2 === 1),
+  );
+  await assert.rejects(defragment(storage), { kind: "Defragment", code: "ENOSPC", message: /rewriting a file needs/ });
+  await assert.rejects(writeSnapshot(storage, "/snapshot"), { kind: "Snapshot", code: "ENOSPC" });
+  storages.freeBytes = Number.POSITIVE_INFINITY;
+  storages.disk.onCall = (call, path) => (call === "write" ? systemError("ENOSPC", call, path) : null);
+  await assert.rejects(defragment(storage), DefragmentError);
+  await assert.rejects(writeSnapshot(storage, "/snapshot"), SnapshotError);
+  assert.deepEqual([storages.files(), storages.disk.exists("/snapshot")], [files, false]);
+  storages.disk.onCall = null;
+  await fill(storage, 500, 501);
+  await storages.idle();
+  assert.ok(storage.sizeBytes() < 1.2 * storage.sizeInUseBytes(), "the next commit takes it up again");
+  assert.equal(collect(storage).length, 250);
+});
+
+test("those who ask for a defragmentation share it, and closing gives it up", async () => {
+  const storages = new SimulatedStorages(1);
+  const storage = storages.open();
+  await fill(storage, 2, 500);
+  await drop(
+    storage,
+    mains(2, 500).filter((main) => main % 10 === 1),
+  );
+  const asked = [defragment(storage), defragment(storage)].map((each) => assert.rejects(each, { code: "ECANCELED" }));
+  await Promise.all([...asked, close(storage)]);
+  assert.equal(collect(storages.open()).length, 449);
+});
+
+for (const form of ["bbolt", "files"] as const) {
+  test(`a snapshot as ${form} is of one moment, while commits add and drop beside it`, async () => {
+    // covers: SN-03
+    const storages = new SimulatedStorages(1);
+    const storage = storages.open();
+    await fill(storage, 2, 500);
+    await drop(storage, mains(100, 130));
+    await commit(storage, batchOf([], ["lease a=1", "members b=2"]));
+    await storages.idle();
+    const expected = collect(storage);
+    const writing = writeSnapshot(storage, "/snapshot", { form });
+    await Promise.all([drop(storage, mains(2, 400)).then(() => fill(storage, 500, 600)), writing]);
+    const { sizeBytes, revision } = await writing;
+    assert.deepEqual([sizeBytes, revision], [storages.disk.contents("/snapshot").length, 499]);
+    const copy = await storages.readSnapshot("/snapshot", "/copy").read;
+    assert.deepEqual(collect(copy), expected);
+    await fill(copy, 500, 501);
+    await writeSnapshot(copy, "/again");
+    const { key, lease, members } = bucketsOf(Buffer.from(storages.disk.contents("/again")));
+    assert.deepEqual([Object.keys(key!).length, lease, members], [469, { a: "1" }, { b: "2" }]);
+  });
+}
+
+test("a record is read from the disk once while the cache has it, and again when newer ones have taken its place", async () => {
+  const storages = new SimulatedStorages(1);
+  const storage = storages.open();
+  await fill(storage, 2, 2002);
+  const expected = collect(storage);
+  let reads = 0;
+  storages.disk.onCall = (call) => {
+    if (call === "read") reads++;
+    return null;
+  };
+  const span = new RecordSpan();
+  const check = (main: number): void => {
+    assert.ok(storage.readRecord(main, 0, false, span));
+    assert.equal(
+      `${main}/0 ${Buffer.from(span.buffer.subarray(span.start, span.end)).toString("latin1")}`,
+      expected[main - 2],
+    );
+  };
+  for (const main of [1000, 100, 1000, 101, 999, 100]) check(main);
+  assert.equal(reads, 2);
+  const rng = new Rng(1);
+  for (let i = 0; i < 5000; i++) check(2 + rng.below(i % 2 === 0 ? 2000 : 200));
+  assert.ok(reads > 1000 && reads < 4000, `${reads} reads`);
+});

@@ -1,0 +1,358 @@
+/**
+ * Storage in files of consecutive revisions (directory.ts). The caller's thread reads them; a writer in another makes all changes
+ * (storage-writer.ts), and answers each with the edit that it has made durable.
+ *
+ *     this thread                               writer
+ *     commit ── batch, in shared memory ──────▶ records, edit, synced
+ *     applies the edit to its catalog ◀──────── edit; whether there is space to give back
+ *     done(null)
+ *     tidy ───────────────────────────────────▶ one short step, between commits, until nothing is left
+ *
+ *     writeSnapshot ──────────────────────────▶ a thread of its own (tasks.ts); commits go on, tidying waits
+ *
+ * Invariants:
+ *  - the catalog here names only bytes that are durable and never change, so reads need no lock;
+ *  - the writer has one request at a time. It is started by the first, so that neither a start nor an idle member pays for a thread;
+ *  - snapshots and defragmentations run one after the other, in the order in which they were asked for;
+ *  - when a request fails, every later commit fails. Reads and snapshots go on.
+ */
+import { assert } from "@quorate/world";
+import {
+  type DatabaseCut,
+  DefragmentError,
+  type RecordSpan,
+  type RecordVisitor,
+  SnapshotDamagedError,
+  SnapshotError,
+  type SnapshotOptions,
+  type SnapshotTask,
+  type Storage,
+  type StorageBatch,
+  StorageDamagedError,
+  StorageFailedError,
+  type Table,
+} from "../backend/storage.ts";
+import type { Catalog } from "./catalog.ts";
+import { openDirectory, removeDirectory } from "./directory.ts";
+import { FILE_BYTES } from "./file-writer.ts";
+import {
+  type Problem,
+  problemOf,
+  type StorageMachine,
+  type WriterReport,
+  type WriterRequest,
+  type WriterThread,
+} from "./machine.ts";
+import { RecordReader } from "./record-reader.ts";
+import { Tables } from "./tables.ts";
+
+export interface RevisionStorageOptions {
+  readonly machine: StorageMachine;
+  /** Created if missing; its parent must exist. */
+  readonly directory: string;
+  /** Memory for blocks that were read, taken as it is used. Default 16 MiB. The system's own cache lies behind it. */
+  readonly cacheBytes?: number;
+  /** The size of its records, expanded, at which a file is sealed. Default 128 MiB. */
+  readonly fileBytes?: number;
+  /** Disk that snapshots leave free for commits and the log. Default 256 MiB. */
+  readonly reserveBytes?: number;
+  /** Told of damage that is found after opening, by whoever, before the read throws or the work fails. It must not call the storage. */
+  readonly onDamage?: (error: StorageDamagedError) => void;
+}
+
+const DEFAULT_CACHE_BYTES = 16 * 1024 * 1024;
+const DEFAULT_RESERVE_BYTES = 256 * 1024 * 1024;
+/** Enough for a store of 32 to 64 GiB. In a larger one, a read may have to open its file first. */
+const OPEN_FILES_MAX = 512;
+/** The size of an empty database of etcd's. */
+const EMPTY_BYTES = 20_480;
+const CANCELLED: Problem = { detail: "the storage is being closed", code: "ECANCELED" };
+
+type Done = (error: Error | null) => void;
+
+interface Defragmentation {
+  readonly kind: "defragmentation";
+  readonly callers: Done[];
+  isBegun: boolean;
+}
+
+interface Snapshot {
+  readonly kind: "snapshot";
+  readonly path: string;
+  readonly options: SnapshotOptions;
+  readonly done: (error: Error | null, cut: DatabaseCut | null) => void;
+  running: SnapshotTask | null;
+  isCancelled: boolean;
+}
+
+export class RevisionStorage implements Storage {
+  readonly #options: RevisionStorageOptions;
+  readonly #catalog: Catalog;
+  readonly #reader: RecordReader;
+  #manifestBytes: number;
+  #sizeBytes = 0;
+  #droppedBytes = 0;
+
+  #writer: WriterThread | null = null;
+  /** The writer has a request, or is being ended. */
+  #isBusy = false;
+  #isUntidy = false;
+  /** A step of tidying goes before the next commit, or commits without a pause would never let one in. */
+  #isTidyingsTurn = false;
+  #commit: { readonly batch: StorageBatch; readonly done: Done } | null = null;
+  /** In order of arrival; the first is under way or about to be. */
+  readonly #upkeep: (Defragmentation | Snapshot)[] = [];
+  #failure: StorageFailedError | null = null;
+  #isClosing = false;
+  #closed: Done | null = null;
+
+  /**
+   * Opens the directory, synchronously: that reads the manifest, and no record.
+   * @throws StorageVersionError if another format wrote it, StorageDamagedError, or the disk's error.
+   */
+  constructor(options: RevisionStorageOptions) {
+    const { machine, directory, cacheBytes = DEFAULT_CACHE_BYTES } = options;
+    const { disk } = machine;
+    const { catalog, sizeBytes } = openDirectory(disk, directory);
+    this.#options = options;
+    this.#catalog = catalog;
+    this.#manifestBytes = sizeBytes;
+    this.#reader = new RecordReader({ disk, directory, catalog, cacheBytes, openFilesMax: OPEN_FILES_MAX });
+    this.#measure();
+  }
+
+  /**
+   * Builds a database from a snapshot of either form, in a directory that must not exist yet, and opens it. The file is not changed.
+   * `done`, which is never called synchronously, gets the storage; or a {@link SnapshotDamagedError} or a SnapshotError, and then the
+   * directory is removed. A crash on the way leaves a directory that opens as an empty database: applied index 0.
+   */
+  static readSnapshot(
+    options: RevisionStorageOptions & { readonly path: string },
+    done: (error: Error | null, storage: RevisionStorage | null) => void,
+  ): SnapshotTask {
+    const { machine, path, directory, fileBytes = FILE_BYTES } = options;
+    return machine.startTask({ kind: "read", path, directory, fileBytes }, (outcome) => {
+      if (outcome.kind === "failed") return done(snapshotError("read", path, outcome.problem), null);
+      let storage: RevisionStorage;
+      try {
+        storage = new RevisionStorage(options);
+      } catch (error) {
+        const problem = problemOf(error);
+        removeDirectory(machine.disk, directory);
+        return done(snapshotError("read", path, problem), null);
+      }
+      done(null, storage);
+    });
+  }
+
+  get(table: Table, key: Uint8Array): Uint8Array | undefined {
+    const value = this.#catalog.tables.get(table, key);
+    return value === undefined ? undefined : Buffer.from(value);
+  }
+
+  scan(table: Table, visit: (key: Uint8Array, value: Uint8Array) => void): void {
+    this.#catalog.tables.scan(table, visit);
+  }
+
+  readRecord(main: number, sub: number, isTombstone: boolean, span: RecordSpan): boolean {
+    try {
+      return this.#reader.read(main, sub, isTombstone, span);
+    } catch (error) {
+      throw this.#reported(error);
+    }
+  }
+
+  scanRecords(main: number, sub: number, visitor: RecordVisitor): void {
+    try {
+      this.#reader.scan(main, sub, visitor);
+    } catch (error) {
+      throw this.#reported(error);
+    }
+  }
+
+  sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
+  sizeInUseBytes(): number {
+    return this.#sizeBytes - this.#droppedBytes;
+  }
+
+  diskBytes(): number {
+    return this.#catalog.total("diskBytes") + this.#manifestBytes;
+  }
+
+  commit(batch: StorageBatch, done: Done): void {
+    assert(!this.#isClosing, "nothing is asked of a closed storage");
+    assert(this.#commit === null, "one commit at a time");
+    this.#commit = { batch, done };
+    this.#goOn();
+  }
+
+  defragment(done: Done): void {
+    assert(!this.#isClosing, "nothing is asked of a closed storage");
+    const shared = this.#upkeep.find((each) => each.kind === "defragmentation");
+    if (shared === undefined) this.#upkeep.push({ kind: "defragmentation", callers: [done], isBegun: false });
+    else shared.callers.push(done);
+    this.#goOn();
+  }
+
+  writeSnapshot(path: string, done: Snapshot["done"], options: SnapshotOptions = {}): SnapshotTask {
+    assert(!this.#isClosing, "nothing is asked of a closed storage");
+    const snapshot: Snapshot = { kind: "snapshot", path, options, done, running: null, isCancelled: false };
+    this.#upkeep.push(snapshot);
+    this.#goOn();
+    return { cancel: () => cancel(snapshot) };
+  }
+
+  /** Ends the writer's thread, unless it has work. */
+  rest(): void {
+    const hasWork = this.#isBusy || this.#isUntidy || this.#upkeep.length > 0;
+    if (!hasWork && !this.#isClosing) this.#endWriter();
+  }
+
+  close(done: Done): void {
+    assert(!this.#isClosing, "the storage is closed once");
+    this.#isClosing = true;
+    this.#closed = done;
+    for (const each of this.#upkeep) if (each.kind === "snapshot") cancel(each);
+    this.#goOn();
+  }
+
+  /** Begins whatever is next. Every change of state ends with this. */
+  #goOn(): void {
+    if (this.#isBusy) return;
+    const upkeep = this.#upkeep[0];
+    if (upkeep?.kind === "snapshot" && upkeep.running === null) this.#beginSnapshot(upkeep);
+    const mayTidy = upkeep?.kind !== "snapshot" && !this.#isClosing && this.#failure === null;
+    const wantsTidying = mayTidy && (this.#isUntidy || upkeep !== undefined);
+    if (this.#commit !== null && !(wantsTidying && this.#isTidyingsTurn)) this.#beginCommit(this.#commit.batch);
+    else if (wantsTidying) this.#tidy(upkeep ?? null);
+    else if (upkeep?.kind === "defragmentation") this.#without(() => this.#endDefragmentation(CANCELLED));
+    else if (upkeep === undefined && this.#closed !== null) this.#close(this.#closed);
+  }
+
+  #beginCommit(batch: StorageBatch): void {
+    const end = (): void => {
+      const { done } = this.#commit!;
+      this.#commit = null;
+      this.#isTidyingsTurn = true;
+      done(this.#failure);
+    };
+    const isEmpty = batch.recordCount === 0 && batch.drops.length === 0 && batch.changes.length === 0;
+    if (isEmpty || this.#failure !== null) this.#without(end);
+    else this.#ask({ kind: "commit", batch }, end);
+  }
+
+  #tidy(defragmentation: Defragmentation | null): void {
+    const kind = defragmentation?.isBegun === false ? "defragment" : "tidy";
+    if (defragmentation !== null) defragmentation.isBegun = true;
+    this.#isTidyingsTurn = false;
+    this.#ask({ kind }, (report) => {
+      if (defragmentation !== null && report?.isDefragmenting !== true)
+        this.#endDefragmentation(report?.obstacle ?? null);
+    });
+  }
+
+  #endDefragmentation(obstacle: Problem | null): void {
+    const { callers } = this.#upkeep.shift() as Defragmentation;
+    const error = this.#failure ?? (obstacle === null ? null : new DefragmentError(obstacle.detail, obstacle.code));
+    for (const done of callers) done(error);
+  }
+
+  #beginSnapshot(snapshot: Snapshot): void {
+    const { machine, directory, reserveBytes = DEFAULT_RESERVE_BYTES } = this.#options;
+    const { path } = snapshot;
+    const { form = "bbolt", lifetime = "durable" } = snapshot.options;
+    const manifestBytes = this.#manifestBytes;
+    const task = { kind: "write", path, form, lifetime, directory, manifestBytes, reserveBytes } as const;
+    snapshot.running = machine.startTask(task, (outcome) => {
+      this.#upkeep.shift();
+      if (outcome.kind === "done") snapshot.done(null, outcome.cut);
+      else {
+        this.#report(outcome.problem);
+        snapshot.done(snapshotError("write", path, outcome.problem), null);
+      }
+      this.#goOn();
+    });
+    if (snapshot.isCancelled) snapshot.running.cancel();
+  }
+
+  #close(closed: Done): void {
+    if (this.#writer !== null) return this.#endWriter();
+    this.#closed = null;
+    this.#reader.close();
+    this.#options.machine.later(() => closed(null));
+  }
+
+  /** `answered` gets null if the request has failed, and the storage with it. */
+  #ask(request: WriterRequest, answered: (report: WriterReport | null) => void): void {
+    const { machine, directory, fileBytes = FILE_BYTES } = this.#options;
+    this.#writer ??= machine.startWriter({ directory, manifestBytes: this.#manifestBytes, fileBytes });
+    this.#isBusy = true;
+    this.#writer.ask(request, (answer) => {
+      if (answer.kind === "done") this.#follow(answer);
+      else {
+        const operation = request.kind === "commit" ? "commit" : "give space back";
+        this.#failure = new StorageFailedError(operation, answer.problem.detail, answer.problem.code);
+        this.#report(answer.problem);
+      }
+      this.#resume(() => answered(answer.kind === "done" ? answer : null));
+    });
+  }
+
+  /** Takes a turn like a request, without the writer. */
+  #without(then: () => void): void {
+    this.#isBusy = true;
+    this.#options.machine.later(() => this.#resume(then));
+  }
+
+  #endWriter(): void {
+    const writer = this.#writer;
+    if (writer === null) return;
+    this.#writer = null;
+    this.#isBusy = true;
+    writer.end(() => this.#resume(() => {}));
+  }
+
+  #resume(then: () => void): void {
+    this.#isBusy = false;
+    then();
+    this.#goOn();
+  }
+
+  #follow({ edit, section, manifestBytes, isUntidy, obstacle }: WriterReport): void {
+    if (edit !== null) for (const file of this.#catalog.apply(edit)) this.#reader.release(file);
+    if (section !== null) this.#catalog.tables = new Tables(section);
+    this.#manifestBytes = manifestBytes;
+    this.#isUntidy = isUntidy;
+    this.#measure();
+    if (obstacle !== null) this.#report(obstacle);
+  }
+
+  #measure(): void {
+    this.#sizeBytes = EMPTY_BYTES + this.#catalog.total("sizeBytes") + this.#catalog.tables.sizeBytes;
+    this.#droppedBytes = this.#catalog.total("droppedBytes");
+  }
+
+  #report({ damage }: Problem): void {
+    if (damage !== undefined) this.#reported(new StorageDamagedError(...damage));
+  }
+
+  #reported(error: unknown): unknown {
+    if (error instanceof StorageDamagedError) this.#options.onDamage?.(error);
+    return error;
+  }
+}
+
+function cancel(snapshot: Snapshot): void {
+  snapshot.isCancelled = true;
+  snapshot.running?.cancel();
+}
+
+function snapshotError(operation: "read" | "write", path: string, problem: Problem): Error {
+  if (problem.snapshotDamage !== undefined) return new SnapshotDamagedError(...problem.snapshotDamage);
+  const error = new SnapshotError(operation, path, problem.detail, problem.code);
+  if (problem.damage !== undefined) error.cause = new StorageDamagedError(...problem.damage);
+  return error;
+}

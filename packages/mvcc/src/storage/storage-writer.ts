@@ -1,0 +1,306 @@
+/**
+ * Makes all changes to an open database. It is synchronous, and meant for a thread of its own.
+ *
+ *     commit   append the records, sync ──▶ mark the dropped ones ──▶ append the edit to the manifest, sync
+ *     tidy     the first that applies:  delete files that the manifest has given up
+ *                                       copy some more of the files being rewritten; at the end exchange them in the manifest
+ *                                       give up files in which nothing lives
+ *                                       begin to rewrite files in which little lives (rewrite.ts)
+ *                                       replace a manifest that has grown long
+ *
+ * Invariants:
+ *  - what an edit refers to is durable, with its name, before the edit is written;
+ *  - a file is deleted only in a later request than the one that gave it up, so the reader has closed it by then. It is the last close
+ *    that frees a file's space, and that takes too long for the event loop;
+ *  - after an error the catalog here may be ahead of the manifest, so the writer is not asked again. Only a step of tidying may give
+ *    up and go on, for want of room or because what it reads is damaged, while it has changed nothing.
+ */
+import type { DiskFile } from "@quorate/world";
+import { FRAME_HEADER_BYTES, FrameView } from "../backend/record-frame.ts";
+import { type StorageBatch, StorageDamagedError } from "../backend/storage.ts";
+import type { Catalog } from "./catalog.ts";
+import { Appender } from "./file-writer.ts";
+import {
+  checkSpace,
+  type Problem,
+  problemOf,
+  type StorageDisk,
+  type WriterAnswer,
+  type WriterReport,
+  type WriterRequest,
+  type WriterSetup,
+} from "./machine.ts";
+import { appendEdit, MANIFEST, readManifest, replaceManifest } from "./manifest.ts";
+import { RecordReader } from "./record-reader.ts";
+import type { RevisionFile } from "./revision-file.ts";
+import { emptiestOf, isWasteful, Rewrite, withNeighbours } from "./rewrite.ts";
+import { sectionOf, Tables } from "./tables.ts";
+
+/** These three are shares of a full file: 2 MiB, 256 KiB and 64 MiB unless that is made smaller. */
+const STEP_SHARE = 1 / 64;
+const MANIFEST_GROWTH_SHARE = 1 / 512;
+const RESERVE_SHARE = 1 / 2;
+/** Errors after which the same may succeed later. */
+const SHORTAGES: readonly string[] = ["ENOSPC", "EDQUOT", "EFBIG", "EMFILE", "ENFILE"];
+
+/** Answers the requests of one storage. It opens the database at the first. */
+export class StorageWriter {
+  readonly #machine: StorageDisk;
+  readonly #setup: WriterSetup;
+  #database: WrittenDatabase | null = null;
+
+  constructor(machine: StorageDisk, setup: WriterSetup) {
+    this.#machine = machine;
+    this.#setup = setup;
+  }
+
+  /** Throws only broken invariants. */
+  answer(request: WriterRequest): WriterAnswer {
+    try {
+      this.#database ??= new WrittenDatabase(this.#machine, this.#setup);
+      return this.#database.answer(request);
+    } catch (error) {
+      return { kind: "failed", problem: problemOf(error) };
+    }
+  }
+
+  /** Never throws: everything committed is durable already, and the next start removes what is left over. */
+  close(): void {
+    try {
+      this.#database?.close();
+    } catch (error) {
+      problemOf(error);
+    }
+  }
+}
+
+type Change = Partial<Pick<WriterReport, "edit" | "section" | "obstacle">>;
+
+class WrittenDatabase {
+  readonly #machine: StorageDisk;
+  readonly #directory: string;
+  readonly #fileBytes: number;
+  readonly #catalog: Catalog;
+  readonly #reader: RecordReader;
+  readonly #appender: Appender;
+  #manifest: DiskFile;
+  #manifestBytes: number;
+  /** The manifest's size when it had one edit. */
+  #wholeBytes: number;
+  #rewrite: Rewrite | null = null;
+  /** Files that the manifest has given up. */
+  readonly #obsolete: RevisionFile[] = [];
+  /** Files that could not be read. They stay as they are. */
+  readonly #damaged = new Set<RevisionFile>();
+  /** A defragmentation rewrites the files with lower ids, so that it ends whatever is dropped meanwhile. 0 if there is none. */
+  #defragmentedId = 0;
+  /** Tidying has met a shortage, and waits for the next commit. */
+  #isShort = false;
+  /** Size of the records committed since the last step, which copies as much: tidying keeps pace with any load. */
+  #committedBytes = 0;
+
+  constructor(machine: StorageDisk, { directory, manifestBytes, fileBytes }: WriterSetup) {
+    const { disk } = machine;
+    const { catalog, firstEnd } = readManifest(disk, directory, manifestBytes);
+    this.#machine = machine;
+    this.#directory = directory;
+    this.#fileBytes = fileBytes;
+    this.#catalog = catalog;
+    this.#reader = new RecordReader({ disk, directory, catalog });
+    this.#appender = new Appender(disk, directory, catalog, fileBytes);
+    this.#manifest = disk.open(`${directory}/${MANIFEST}`, "write");
+    this.#manifestBytes = manifestBytes;
+    this.#wholeBytes = firstEnd;
+  }
+
+  answer(request: WriterRequest): WriterReport {
+    if (request.kind === "defragment") this.#defragmentedId = this.#catalog.nextFileId;
+    this.#isShort = false;
+    const change = request.kind === "commit" ? this.#commit(request.batch) : this.#tidy();
+    const isDefragmenting = this.#defragmentedId > 0;
+    const isUntidy = this.#obsolete.length > 0 || isDefragmenting || (!this.#isShort && this.#hasWork());
+    const manifestBytes = this.#manifestBytes;
+    return {
+      kind: "done",
+      edit: null,
+      section: null,
+      obstacle: null,
+      ...change,
+      manifestBytes,
+      isUntidy,
+      isDefragmenting,
+    };
+  }
+
+  close(): void {
+    this.#appender.close();
+    this.#reader.close();
+    try {
+      // For the confirmed end of the last commit.
+      this.#manifest.sync();
+    } finally {
+      this.#manifest.close();
+      this.#abandonRewrite();
+    }
+  }
+
+  #commit({ regions, drops, changes }: StorageBatch): Change {
+    if (regions.length > 0) this.#resumeLastFile();
+    for (const { shared, start, end } of regions) {
+      const frames = new FrameView(shared);
+      for (let at = start; at < end; at = frames.next(at)) {
+        const from = at + FRAME_HEADER_BYTES;
+        const until = from + frames.sizeBytes(at);
+        this.#appender.add(frames.main(at), frames.sub(at), frames.isTombstone(at), frames.bytes, from, until);
+      }
+      this.#committedBytes += end - start;
+    }
+    this.#appender.sync();
+    this.#drop(drops);
+    return this.#note([], sectionOf(changes));
+  }
+
+  /** Without this, each start and each rest would leave a small file. */
+  #resumeLastFile(): void {
+    const last = this.#catalog.files.at(-1);
+    if (this.#appender.file !== null || last === undefined || last.sizeBytes >= this.#fileBytes) return;
+    if (this.#rewrite?.sources.includes(last) || this.#damaged.has(last)) return;
+    try {
+      this.#appender.resume(this.#reader.dictionaryOf(last).bytes.subarray(0, last.dictionaryBytes));
+    } catch (error) {
+      // New records go into a file of their own. Whoever reads this one reports it.
+      if (!(error instanceof StorageDamagedError)) throw error;
+    }
+  }
+
+  #drop(drops: ArrayLike<number>): void {
+    for (let i = 0; i < drops.length; i += 2) {
+      const file = this.#reader.drop(drops[i]!, drops[i + 1]! >>> 1, (drops[i + 1]! & 1) === 1);
+      if (file !== null && this.#rewrite?.sources.includes(file)) this.#rewrite.drops.push(drops[i]!, drops[i + 1]!);
+    }
+  }
+
+  /** Makes the changes of the catalog durable. `removed` were taken out of it. */
+  #note(removed: readonly RevisionFile[], section?: Uint8Array): Change {
+    const edit = this.#catalog.takeEdit(removed, section);
+    this.#manifestBytes = appendEdit(this.#manifest, this.#manifestBytes, edit);
+    for (const file of removed) this.#reader.release(file);
+    this.#obsolete.push(...removed);
+    return { edit };
+  }
+
+  #hasWork(): boolean {
+    const hasDeadFile = this.#catalog.files.some(isDead);
+    return this.#rewrite !== null || hasDeadFile || this.#nextToRewrite() !== null || this.#isManifestLong();
+  }
+
+  #tidy(): Change {
+    const obsolete = this.#obsolete.pop();
+    if (obsolete !== undefined) {
+      this.#delete(obsolete);
+      return {};
+    }
+    if (this.#rewrite === null && this.#catalog.files.some(isDead)) return this.#giveUpDeadFiles();
+    try {
+      this.#rewrite ??= this.#beginRewrite();
+      const budgetBytes = Math.max(this.#fileBytes * STEP_SHARE, this.#committedBytes);
+      this.#committedBytes = 0;
+      if (this.#rewrite?.step(budgetBytes)) return {};
+      if (this.#rewrite === null) this.#checkSpace("a new manifest", this.#manifestBytes);
+    } catch (error) {
+      return { obstacle: this.#giveUp(error) };
+    }
+    return this.#rewrite === null ? this.#shortenManifest() : this.#finishRewrite(this.#rewrite);
+  }
+
+  #giveUpDeadFiles(): Change {
+    const { files } = this.#catalog;
+    const dead = files.filter(isDead);
+    if (dead.includes(this.#appender.file!)) this.#appender.close();
+    for (const file of dead) files.splice(files.indexOf(file), 1);
+    return this.#note(dead);
+  }
+
+  #nextToRewrite(): RevisionFile | null {
+    const files = this.#catalog.files.filter((file) => !this.#damaged.has(file));
+    const older = files.filter((file) => file.id < this.#defragmentedId);
+    return emptiestOf(older, true) ?? (isWasteful(this.#catalog, this.#fileBytes) ? emptiestOf(files, false) : null);
+  }
+
+  #beginRewrite(): Rewrite | null {
+    const file = this.#nextToRewrite();
+    if (file === null) return null;
+    const sources = withNeighbours(this.#catalog.files, file, this.#fileBytes, (other) => !this.#damaged.has(other));
+    let neededBytes = 0;
+    for (const source of sources) neededBytes += Math.min(source.diskBytes, source.liveBytes);
+    this.#checkSpace("rewriting a file", neededBytes);
+    if (sources.includes(this.#appender.file!)) this.#appender.close();
+    return new Rewrite(this.#machine.disk, this.#directory, this.#reader, sources, this.#catalog.newFile());
+  }
+
+  #finishRewrite({ sources, file, drops }: Rewrite): Change {
+    this.#rewrite!.close();
+    this.#rewrite = null;
+    const { files } = this.#catalog;
+    const hasRecords = file.blockCount > 0;
+    if (hasRecords) this.#machine.disk.syncDirectory(this.#directory);
+    else this.#obsolete.push(file);
+    files.splice(files.indexOf(sources[0]!), sources.length, ...(hasRecords ? [file] : []));
+    this.#drop(drops);
+    return this.#note(sources);
+  }
+
+  /** Throws the error on unless tidying can do without the step that met it. */
+  #giveUp(error: unknown): Problem {
+    const problem = problemOf(error);
+    if (problem.damage === undefined && !SHORTAGES.includes(problem.code)) throw error;
+    if (problem.damage === undefined) this.#isShort = true;
+    else this.#damaged.add(this.#rewrite!.source!);
+    this.#abandonRewrite();
+    this.#defragmentedId = 0;
+    return problem;
+  }
+
+  #abandonRewrite(): void {
+    const rewrite = this.#rewrite;
+    if (rewrite === null) return;
+    this.#rewrite = null;
+    rewrite.close();
+    this.#delete(rewrite.file);
+  }
+
+  #isManifestLong(): boolean {
+    const toleratedBytes = Math.max(this.#wholeBytes / 4, this.#fileBytes * MANIFEST_GROWTH_SHARE);
+    return this.#manifestBytes - this.#wholeBytes > toleratedBytes;
+  }
+
+  /** The last step of a defragmentation. */
+  #shortenManifest(): Change {
+    const isDue = this.#defragmentedId > 0 || this.#isManifestLong();
+    this.#defragmentedId = 0;
+    if (!isDue) return {};
+    const { disk } = this.#machine;
+    const section = this.#catalog.tables.toSection();
+    this.#wholeBytes = replaceManifest(disk, this.#directory, this.#catalog.toEdit(section));
+    this.#manifest.close();
+    this.#manifest = disk.open(`${this.#directory}/${MANIFEST}`, "write");
+    this.#manifestBytes = this.#wholeBytes;
+    this.#catalog.tables = new Tables(section);
+    return { section };
+  }
+
+  /** The reserve is for commits and the log meanwhile, so small work needs less. */
+  #checkSpace(purpose: string, neededBytes: number): void {
+    const reserveBytes = Math.min(4 * neededBytes, this.#fileBytes * RESERVE_SHARE);
+    checkSpace(this.#machine, this.#directory, { purpose, neededBytes, reserveBytes });
+  }
+
+  #delete(file: RevisionFile): void {
+    const path = `${this.#directory}/${file.name}`;
+    if (this.#machine.disk.exists(path)) this.#machine.disk.remove(path);
+  }
+}
+
+function isDead(file: RevisionFile): boolean {
+  return file.liveBytes === 0;
+}

@@ -1,0 +1,169 @@
+/**
+ * The small tables, in memory as the bytes that the manifest has of them. They are read at a start and seldom afterwards, so a
+ * commit only adds its bytes, and these are parsed when somebody asks.
+ *
+ *     section   for each table that it changes: name │ rows       (both with their length before them)
+ *     row       key, with its length │ 0 if the key is removed, else the value's length + 1 │ value
+ *
+ * A manifest's first section has each table whole and in the order of its keys. Tables go by name, and one that this release
+ * does not know is kept as it is: a later release can add some without another format.
+ */
+import { Reader, Writer } from "@quorate/protobuf";
+import { compareBytes, NO_BYTES } from "@quorate/world";
+import type { TableChange } from "../backend/storage.ts";
+
+type RowVisitor = (key: Uint8Array, value: Uint8Array) => void;
+
+export class Tables {
+  readonly #tables = new Map<string, Table>();
+
+  /** @param section the first one; kept. Default: no rows. */
+  constructor(section: Uint8Array = NO_BYTES) {
+    eachTable(section, (name, rows) => this.#tables.set(name, new Table(rows)));
+  }
+
+  /**
+   * About what the rows take: a row that was replaced or removed counts until the manifest is written anew. The table "meta" is
+   * left out, because every commit replaces some of its few rows.
+   */
+  get sizeBytes(): number {
+    let total = 0;
+    for (const [name, table] of this.#tables) if (name !== "meta") total += table.sizeBytes;
+    return total;
+  }
+
+  /** Takes over a later section, which is kept. */
+  apply(section: Uint8Array): void {
+    eachTable(section, (name, rows) => {
+      if (!this.#tables.has(name)) this.#tables.set(name, new Table(NO_BYTES));
+      this.#tables.get(name)!.add(rows);
+    });
+  }
+
+  /** The value is borrowed. */
+  get(name: string, key: Uint8Array): Uint8Array | undefined {
+    return this.#tables.get(name)?.get(key);
+  }
+
+  /** In ascending order of keys; both are borrowed. */
+  scan(name: string, visit: RowVisitor): void {
+    this.#tables.get(name)?.scan(visit);
+  }
+
+  /** All rows, as a first section. */
+  toSection(): Uint8Array {
+    const section = new SectionWriter();
+    for (const [name, table] of this.#tables) table.scan((key, value) => section.add(name, key, value));
+    return section.finish();
+  }
+}
+
+export function sectionOf(changes: readonly TableChange[]): Uint8Array {
+  const section = new SectionWriter();
+  for (const { table, key, value } of changes) section.add(table, key, value);
+  return section.finish();
+}
+
+export class SectionWriter {
+  readonly #tables = new Map<string, Writer>();
+
+  /** Key and value are copied; null removes the key. */
+  add(name: string, key: Uint8Array, value: Uint8Array | null): void {
+    if (!this.#tables.has(name)) this.#tables.set(name, new Writer());
+    const rows = this.#tables.get(name)!;
+    writeWithLength(rows, key);
+    rows.varint(value === null ? 0 : value.length + 1);
+    if (value !== null) rows.raw(value, 0, value.length);
+  }
+
+  finish(): Uint8Array {
+    const section = new Writer();
+    for (const [name, rows] of this.#tables) {
+      writeWithLength(section, Buffer.from(name));
+      writeWithLength(section, rows.bytes());
+    }
+    return new Uint8Array(section.bytes());
+  }
+}
+
+export function writeWithLength(writer: Writer, bytes: Uint8Array): void {
+  writer.varint(bytes.length);
+  writer.raw(bytes, 0, bytes.length);
+}
+
+class Table {
+  sizeBytes: number;
+  readonly #sorted: Uint8Array;
+  /** Later rows that nobody has asked for yet, oldest first. */
+  readonly #unparsed: Uint8Array[] = [];
+  /** The other later rows, by their keys as latin1, which sorts as the bytes do. */
+  readonly #changes = new Map<string, Uint8Array | null>();
+
+  constructor(sorted: Uint8Array) {
+    this.#sorted = sorted;
+    this.sizeBytes = sorted.length;
+  }
+
+  add(rows: Uint8Array): void {
+    this.#unparsed.push(rows);
+    this.sizeBytes += rows.length;
+  }
+
+  get(key: Uint8Array): Uint8Array | undefined {
+    let found = this.#parsedChanges().get(textOf(key));
+    if (found !== undefined) return found ?? undefined;
+    eachRow(this.#sorted, (other, value) => {
+      if (compare(key, other) === 0) found = value;
+    });
+    return found ?? undefined;
+  }
+
+  scan(visit: RowVisitor): void {
+    const changes = this.#parsedChanges();
+    const changed = [...changes.keys()].sort();
+    let next = 0;
+    const visitChanged = (): void => {
+      const key = changed[next++]!;
+      const value = changes.get(key)!;
+      if (value !== null) visit(Buffer.from(key, "latin1"), value);
+    };
+    eachRow(this.#sorted, (key, value) => {
+      const text = next < changed.length ? textOf(key) : "";
+      while (next < changed.length && changed[next]! < text) visitChanged();
+      if (changed[next] === text) visitChanged();
+      else if (value !== null) visit(key, value);
+    });
+    while (next < changed.length) visitChanged();
+  }
+
+  #parsedChanges(): Map<string, Uint8Array | null> {
+    for (const rows of this.#unparsed.splice(0)) eachRow(rows, (key, value) => this.#changes.set(textOf(key), value));
+    return this.#changes;
+  }
+}
+
+function eachTable(section: Uint8Array, visit: (name: string, rows: Uint8Array) => void): void {
+  const reader = new Reader();
+  reader.reset(section, 0, section.length);
+  while (reader.position < reader.end) visit(textOf(reader.bytes()), reader.bytes());
+}
+
+function eachRow(rows: Uint8Array, visit: (key: Uint8Array, value: Uint8Array | null) => void): void {
+  const reader = new Reader();
+  reader.reset(rows, 0, rows.length);
+  while (reader.position < reader.end) {
+    const key = reader.bytes();
+    const length = reader.uint64() - 1;
+    const start = reader.position;
+    if (length > 0) reader.position += length;
+    visit(key, length < 0 ? null : rows.subarray(start, start + length));
+  }
+}
+
+function compare(one: Uint8Array, other: Uint8Array): number {
+  return compareBytes(one, 0, one.length, other, 0, other.length);
+}
+
+function textOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
+}

@@ -1,0 +1,79 @@
+/** Storages on a simulated disk, with files so small that a few records fill one. */
+import { SimDisk } from "@quorate/wal/testing";
+import { SeededRandom } from "@quorate/world/simulated";
+import type { StorageDamagedError } from "../../backend/storage.ts";
+import { readingOf } from "../../backend/testing/snapshot-suite.ts";
+import { inOneThread } from "../one-thread.ts";
+import { RevisionStorage, type RevisionStorageOptions } from "../revision-storage.ts";
+
+export const DIRECTORY = "/db";
+
+export class SimulatedStorages {
+  readonly disk: SimDisk;
+  /** What the disk reports as free. */
+  freeBytes: number = Number.POSITIVE_INFINITY;
+  /** What the storages have told `onDamage`. */
+  readonly damages: StorageDamagedError[] = [];
+  readonly #fileBytes: number;
+  #scheduled = 0;
+  #life = 0;
+
+  constructor(seed: number, fileBytes: number = 16 * 1024) {
+    this.disk = new SimDisk({ random: new SeededRandom(seed) });
+    this.#fileBytes = fileBytes;
+  }
+
+  open(directory: string = DIRECTORY): RevisionStorage {
+    return new RevisionStorage(this.#optionsOf(directory));
+  }
+
+  readSnapshot(path: string, directory: string): ReturnType<typeof readingOf<RevisionStorage>> {
+    return readingOf((done) => RevisionStorage.readSnapshot({ ...this.#optionsOf(directory), path }, done));
+  }
+
+  /** Resolves when the storages have nothing left to do. */
+  async idle(): Promise<void> {
+    do await new Promise(setImmediate);
+    while (this.#scheduled > 0);
+  }
+
+  /** Ends the process, and with "power" the machine too. The storages that were open do nothing any more. */
+  end(by: "kill" | "power"): void {
+    this.#life++;
+    this.disk.onCall = null;
+    if (by === "kill") this.disk.kill();
+    else this.disk.crash();
+  }
+
+  /** The paths of the revision files, by age. */
+  files(directory: string = DIRECTORY): string[] {
+    const names = this.disk.readDirectory(directory).filter((name) => name.endsWith(".rev"));
+    return names.map((name) => `${directory}/${name}`);
+  }
+
+  /** Changes one bit of a file; a second call changes it back. */
+  flip(path: string, position: number): void {
+    const byte = new Uint8Array(1);
+    this.disk.open(path, "read").read(byte, 1, position);
+    this.disk.damage(path, position, Uint8Array.of(byte[0]! ^ (1 << (position % 8))));
+  }
+
+  #optionsOf(directory: string): RevisionStorageOptions {
+    const life = this.#life;
+    const schedule = (run: () => void): void => {
+      this.#scheduled++;
+      setImmediate(() => {
+        this.#scheduled--;
+        if (life === this.#life) run();
+      });
+    };
+    return {
+      machine: inOneThread({ disk: this.disk, schedule, freeBytes: () => this.freeBytes }),
+      directory,
+      fileBytes: this.#fileBytes,
+      cacheBytes: 80 * 1024,
+      reserveBytes: 1024 * 1024,
+      onDamage: (error) => this.damages.push(error),
+    };
+  }
+}

@@ -1,0 +1,101 @@
+import assert from "node:assert/strict";
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { Backend, RevisionStorage, type Storage } from "@quorate/mvcc";
+import { silentLog } from "@quorate/world";
+import { storageMachine } from "../storage/storage-threads.ts";
+import { DatabaseDirectories } from "./database-directories.ts";
+
+const root = mkdtempSync(join(tmpdir(), "database-directories-"));
+after(() => rmSync(root, { recursive: true }));
+
+type Done = (error: Error | null) => void;
+
+function ended(begin: (done: Done) => unknown): Promise<void> {
+  return new Promise((resolve, reject) => {
+    begin((error) => (error === null ? resolve() : reject(error)));
+  });
+}
+
+let made: Promise<string> | undefined;
+
+/** Puts a snapshot file of a database that has applied the entry 9 at `path`. */
+async function writeSnapshot(path: string): Promise<void> {
+  made ??= makeSnapshot(join(root, "made.db"));
+  copyFileSync(await made, path);
+}
+
+async function makeSnapshot(path: string): Promise<string> {
+  const storage = new RevisionStorage({ machine: storageMachine(), directory: mkdtempSync(join(root, "source-")) });
+  const backend = new Backend({ storage });
+  backend.applied(9, 1);
+  await ended((done) => backend.flush(done));
+  await ended((done) => storage.writeSnapshot(path, done));
+  await ended((done) => storage.close(done));
+  return path;
+}
+
+function received(databases: DatabaseDirectories, path: string): Promise<Storage> {
+  return new Promise((resolve, reject) => {
+    databases.receive(path, 9, (error, storage) => (storage === null ? reject(error) : resolve(storage)));
+  });
+}
+
+function make(name: string): DatabaseDirectories {
+  mkdirSync(join(root, name), { recursive: true });
+  return new DatabaseDirectories(join(root, name), join(root, name, "snap"), silentLog);
+}
+
+test("a snapshot file without a name is read by several at once", async () => {
+  const databases = make("shared");
+  const path = databases.outgoingPath();
+  await writeSnapshot(path);
+  const bytes = readFileSync(path);
+  const file = databases.openOutgoing(path);
+  assert.equal(existsSync(path), false);
+  const read = (position: number): Promise<Buffer> =>
+    new Promise((resolve, reject) => {
+      const into = Buffer.alloc(4096);
+      file.read(into, position, (error) => (error === null ? resolve(into) : reject(error)));
+    });
+  const pages = await Promise.all([read(8192), read(0), read(4096)]);
+  assert.deepEqual(Buffer.concat([pages[1], pages[2], pages[0]]), bytes.subarray(0, 12_288));
+  file.close();
+});
+
+// covers: SN-02
+test("a snapshot that comes again while what was made of it is being discarded is refused, and taken later", async () => {
+  const databases = make("again");
+  const [first] = databases.open() as [Storage];
+  const path = databases.outgoingPath();
+  await writeSnapshot(path);
+  const unused = await received(databases, path);
+  await writeSnapshot(`${path}.again`);
+  databases.discard(unused);
+  await assert.rejects(received(databases, `${path}.again`), /still in use/);
+  assert.equal(existsSync(`${path}.again`), false);
+  await writeSnapshot(`${path}.third`);
+  const used = await received(databases, `${path}.third`);
+  assert.equal(new Backend({ storage: used }).flushedIndex, 9);
+  for (const storage of [first, used]) await ended((done) => storage.close(done));
+});
+
+// covers: SN-04 (etcd#14246)
+test("a database that was not built or removed to its end does not keep the member from starting", async () => {
+  const databases = make("cut-off");
+  const [first] = databases.open() as [Storage];
+  const path = databases.outgoingPath();
+  await writeSnapshot(path);
+  for (const storage of [first, await received(databases, path)]) await ended((done) => storage.close(done));
+  const unfinished = join(root, "cut-off", "db.0000000000000009");
+  renameSync(join(unfinished, "manifest"), join(unfinished, "manifest.new"));
+  const found = make("cut-off").open();
+  assert.deepEqual(
+    found.map((storage) => new Backend({ storage }).flushedIndex),
+    [0],
+  );
+  await ended((done) => found[0]!.close(done));
+  assert.equal(existsSync(unfinished), false);
+});

@@ -1,0 +1,187 @@
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { Backend, RevisionStorage } from "@quorate/mvcc";
+import {
+  batchOf,
+  close,
+  collect,
+  commit,
+  defragment,
+  dropsOf,
+  readingOf,
+  snapshotSuite,
+  storageSuite,
+} from "@quorate/mvcc/testing";
+import { storageMachine } from "./storage-threads.ts";
+import { expectedLease, expectedRecords, LEASE_KEY } from "./testing/kill-child.ts";
+
+const root = mkdtempSync(join(tmpdir(), "quorate-storage-"));
+after(() => rmSync(root, { recursive: true }));
+
+const machine = storageMachine();
+const ON_LINUX = { skip: process.platform !== "linux" && "needs Linux" };
+
+function open(directory: string): RevisionStorage {
+  return new RevisionStorage({ machine, directory });
+}
+
+function newDirectory(): string {
+  return mkdtempSync(join(root, "test-"));
+}
+
+storageSuite("RevisionStorage in threads", () => {
+  const directory = newDirectory();
+  return { open: () => open(directory), dispose: () => {} };
+});
+
+snapshotSuite("RevisionStorage in threads", () => {
+  const directory = newDirectory();
+  mkdirSync(join(directory, "made"));
+  let count = 0;
+  return {
+    open: () => open(join(directory, "storage")),
+    dispose: () => {},
+    path: (name) => join(directory, `${name}.snapshot`),
+    readFile: (path) => (existsSync(path) ? readFileSync(path) : null),
+    writeFile: (path, bytes) => writeFileSync(path, bytes),
+    readSnapshot: (path) =>
+      readingOf((done) =>
+        RevisionStorage.readSnapshot({ machine, path, directory: join(directory, "made", `${count++}`) }, done),
+      ),
+    made: () => readdirSync(join(directory, "made")),
+  };
+});
+
+function threadCount(): number {
+  return (process.report.getReport() as { workers: unknown[] }).workers.length;
+}
+
+test("there is a thread from the first commit until a rest", async () => {
+  const storage = open(newDirectory());
+  assert.equal(threadCount(), 0);
+  await commit(storage, batchOf([["2/0", "a"]]));
+  assert.equal(threadCount(), 1);
+  storage.rest();
+  await commit(storage, batchOf([]));
+  assert.equal(threadCount(), 0);
+  await close(storage);
+});
+
+test("files that a tool makes have the rights and the owner of the database", async () => {
+  const directory = newDirectory();
+  const storage = open(directory);
+  const owner = process.getuid?.() === 0 ? 4321 : statSync(directory).uid;
+  chmodSync(join(directory, "version"), 0o660);
+  chownSync(join(directory, "version"), owner, -1);
+  await commit(storage, {
+    ...batchOf([
+      ["2/0", "a"],
+      ["3/0", "b"],
+    ]),
+    drops: dropsOf("2/0"),
+  });
+  await defragment(storage);
+  await close(storage);
+  const rights = readdirSync(directory)
+    .map((name) => statSync(join(directory, name)))
+    .map(({ mode, uid }) => [mode & 0o777, uid]);
+  assert.deepEqual(rights, Array(3).fill([0o660, owner]));
+});
+
+test("no deleted file stays open, and none at all after closing", ON_LINUX, async () => {
+  const directory = newDirectory();
+  const storage = open(directory);
+  const openFiles = (): string[] =>
+    readdirSync("/proc/self/fd")
+      .flatMap((name) => (existsSync(`/proc/self/fdinfo/${name}`) ? readlinkSync(`/proc/self/fd/${name}`) : []))
+      .filter((path) => path.startsWith(directory));
+  await commit(storage, {
+    ...batchOf([
+      ["2/0", "a"],
+      ["3/0", "b"],
+    ]),
+    drops: dropsOf("2/0"),
+  });
+  assert.deepEqual(collect(storage), ["3/0 b"]);
+  await defragment(storage);
+  assert.deepEqual(
+    openFiles().filter((path) => path.endsWith("(deleted)")),
+    [],
+  );
+  await close(storage);
+  assert.deepEqual(openFiles(), []);
+});
+
+/** Runs a program of testing/ under a limit of the shell's. */
+function runLimited(limit: string, name: string, directory: string): string {
+  const program = join(import.meta.dirname, "testing", name);
+  const { status, stdout, stderr } = spawnSync(
+    "sh",
+    ["-c", `ulimit ${limit}; exec "$0" "$@"`, process.execPath, program, directory],
+    { encoding: "utf8" },
+  );
+  assert.deepEqual({ status, stderr }, { status: 0, stderr: "" });
+  return stdout;
+}
+
+test("a storage does all it can do in three gigabytes of address space", ON_LINUX, () => {
+  assert.equal(runLimited("-v 3145728", "storage-life.ts", newDirectory()), "1 1");
+});
+
+test(
+  "a disk that takes no more fails the commit; reads go on, and with room again nothing is lost",
+  ON_LINUX,
+  async () => {
+    // covers: WA-10 WA-08
+    const directory = newDirectory();
+    const { code, committed, readable } = JSON.parse(runLimited("-f 2048", "full-child.ts", directory));
+    assert.deepEqual([code, readable, committed > 0], ["EFBIG", committed, true]);
+    const storage = open(directory);
+    assert.equal(collect(storage).length, committed);
+    await commit(storage, batchOf([[`${committed + 2}/0`, "more"]]));
+    assert.equal(collect(storage).length, committed + 1);
+    await close(storage);
+  },
+);
+
+test("a process killed at any moment leaves whole entries, at least those that it called durable", async () => {
+  // covers: AP-01 AP-04 X-10
+  const directory = newDirectory();
+  for (const count of [1, 5, 20, 40]) {
+    const reported = await runAndKill(directory, count);
+    const storage = open(directory);
+    const { flushedIndex } = new Backend({ storage });
+    assert.ok(flushedIndex >= reported, `${flushedIndex} of ${reported} entries`);
+    assert.deepEqual(collect(storage), expectedRecords(flushedIndex));
+    assert.equal(storage.get("lease", LEASE_KEY)?.toString(), expectedLease(flushedIndex));
+    await close(storage);
+  }
+});
+
+/** Starts the child and kills it after it has reported `count` durable indexes; returns the last one. */
+function runAndKill(directory: string, count: number): Promise<number> {
+  const program = join(import.meta.dirname, "testing/kill-child.ts");
+  const child = spawn(process.execPath, [program, directory], { stdio: ["ignore", "pipe", "inherit"] });
+  let output = "";
+  child.stdout.setEncoding("utf8").on("data", (text: string) => {
+    output += text;
+    if (output.split("\n").length > count) child.kill("SIGKILL");
+  });
+  return new Promise((resolve) => child.on("close", () => resolve(Number(output.trim().split("\n").at(-1)))));
+}

@@ -1,0 +1,143 @@
+/** Runs a storage's writer and tasks in threads of their own (storage-worker.ts). */
+import { existsSync, rmSync } from "node:fs";
+import * as nodeModule from "node:module";
+import { dirname } from "node:path";
+import { Worker } from "node:worker_threads";
+import {
+  type Problem,
+  removeDirectory,
+  type SnapshotTask,
+  type StorageMachine,
+  type Task,
+  type TaskOutcome,
+  type WriterAnswer,
+  type WriterRequest,
+  type WriterSetup,
+  type WriterThread,
+} from "@quorate/mvcc";
+import { type Disk, throwIfBroken } from "@quorate/world";
+import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../world/address-space.ts";
+import { storageDisk } from "./storage-disk.ts";
+import type { StorageWorkerData } from "./storage-worker.ts";
+
+/** @param disk for the caller's thread. Default: one like those of the other threads. */
+export function storageMachine(isSynced = true, disk?: Disk): StorageMachine {
+  const own = storageDisk(isSynced);
+  return {
+    disk: disk ?? own.disk,
+    freeBytes: own.freeBytes,
+    later: (run) => queueMicrotask(run),
+    startWriter: (setup) => new Writer(setup, isSynced),
+    startTask: (task, done) => startTask(task, isSynced, done),
+  };
+}
+
+/** It keeps the process alive only while it has a request to answer, or is ending. */
+class Writer implements WriterThread {
+  readonly #thread: Worker | null;
+  #answered: ((answer: WriterAnswer) => void) | null = null;
+  #ended: (() => void) | null = null;
+  /** Why the thread is gone; null while it runs. */
+  #death: Problem | null = null;
+
+  constructor(setup: WriterSetup, isSynced: boolean) {
+    this.#thread = startThread("quorate-storage", { work: { kind: "writer", setup }, isSynced }, (problem) => {
+      this.#death = problem;
+      this.#answer({ kind: "failed", problem });
+      this.#ended?.();
+    });
+    this.#thread?.on("message", (answer: WriterAnswer) => this.#answer(answer));
+  }
+
+  ask(request: WriterRequest, answered: (answer: WriterAnswer) => void): void {
+    const problem = this.#death;
+    if (problem !== null) return queueMicrotask(() => answered({ kind: "failed", problem }));
+    this.#answered = answered;
+    this.#send(request);
+  }
+
+  end(done: () => void): void {
+    if (this.#death !== null) return queueMicrotask(done);
+    this.#ended = done;
+    this.#send(null);
+  }
+
+  #send(request: WriterRequest | null): void {
+    this.#thread?.ref();
+    this.#thread?.postMessage(request);
+  }
+
+  #answer(answer: WriterAnswer): void {
+    const answered = this.#answered;
+    this.#answered = null;
+    this.#thread?.unref();
+    answered?.(answer);
+  }
+}
+
+function startTask(task: Task, isSynced: boolean, done: (outcome: TaskOutcome) => void): SnapshotTask {
+  const cancelled = new Int32Array(new SharedArrayBuffer(4));
+  const wasThere = existsSync(task.kind === "write" ? task.path : task.directory);
+  let outcome: TaskOutcome | null = null;
+  const thread = startThread("quorate-snapshot", { work: { kind: "task", task, cancelled }, isSynced }, (problem) => {
+    if (outcome === null && !wasThere) removeMade(task, isSynced);
+    done(outcome ?? { kind: "failed", problem });
+  });
+  thread?.on("message", (message: TaskOutcome) => {
+    outcome = message;
+  });
+  return { cancel: () => void Atomics.store(cancelled, 0, 1) };
+}
+
+/** Removes what a thread that died has left. If that fails, the next start does. */
+function removeMade(task: Task, isSynced: boolean): void {
+  try {
+    if (task.kind === "write") rmSync(task.path, { force: true });
+    else removeDirectory(storageDisk(isSynced).disk, task.directory);
+  } catch (error) {
+    throwIfBroken(error);
+  }
+}
+
+/** Calls `ended`, never synchronously, when the thread is gone, or if there can be none: the result is null then. */
+function startThread(name: string, workerData: StorageWorkerData, ended: (problem: Problem) => void): Worker | null {
+  let thread: Worker;
+  try {
+    const freeBytes = freeAddressBytes();
+    checkThreadSpace(freeBytes);
+    // Compiled code has the compiled worker beside it.
+    const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
+    thread = new Worker(new URL(`./storage-worker.${extension}`, import.meta.url), {
+      name,
+      workerData,
+      env: environmentVariables(),
+      // These threads make only short-lived views, so a small nursery is enough and saves memory.
+      resourceLimits: { maxYoungGenerationSizeMb: 2, ...codeRangeLimit(freeBytes) },
+      // A thread would inherit Node's options, and ends at once if --input-type is among them.
+      execArgv: [],
+    });
+  } catch (error) {
+    const { message, code = "" } = error as NodeJS.ErrnoException;
+    queueMicrotask(() => ended({ detail: message, code }));
+    return null;
+  }
+  let crash = "";
+  thread.on("error", (error) => {
+    // It comes as a copy, which has lost its class.
+    if (error.name === "BrokenInvariant") throw error;
+    crash = `the thread crashed: ${error.message}`;
+  });
+  thread.on("exit", (code) => ended({ detail: crash || `the thread ended with code ${code}`, code: "" }));
+  return thread;
+}
+
+/**
+ * The environment variables of the process, and its compile cache if it has one: a thread does not inherit a cache that was enabled
+ * by a call.
+ */
+function environmentVariables(): NodeJS.ProcessEnv {
+  // Node 20 has no compile cache.
+  const cache = nodeModule.getCompileCacheDir?.();
+  // The directory in use belongs to this version of Node, and lies inside the one that was configured.
+  return cache === undefined ? process.env : { NODE_COMPILE_CACHE: dirname(cache), ...process.env };
+}

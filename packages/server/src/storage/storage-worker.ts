@@ -1,0 +1,39 @@
+/** A thread of a storage: its writer, which answers requests until it is told to end, or one task. Started by storage-threads.ts. */
+import { parentPort, workerData } from "node:worker_threads";
+import { runTask, StorageWriter, type Task, type WriterRequest, type WriterSetup } from "@quorate/mvcc/storage-thread";
+import { storageDisk } from "./storage-disk.ts";
+
+export type StorageWork =
+  | { readonly kind: "writer"; readonly setup: WriterSetup }
+  /** The word of `cancelled` is not 0 once the task should give up. */
+  | { readonly kind: "task"; readonly task: Task; readonly cancelled: Int32Array<SharedArrayBuffer> };
+
+export interface StorageWorkerData {
+  readonly work: StorageWork;
+  readonly isSynced: boolean;
+}
+
+/** After a step of tidying the thread leaves processor and disk to others for as long as the step took, up to this. */
+const PAUSE_MS_MAX = 20;
+
+const { work, isSynced } = workerData as StorageWorkerData;
+const port = parentPort!;
+const machine = storageDisk(isSynced);
+
+if (work.kind === "task") {
+  port.postMessage(runTask(machine, work.task, () => Atomics.load(work.cancelled, 0) !== 0));
+} else {
+  const writer = new StorageWriter(machine, work.setup);
+  const never = new Int32Array(new SharedArrayBuffer(4));
+  port.on("message", (request: WriterRequest | null) => {
+    if (request === null) {
+      writer.close();
+      port.close();
+      return;
+    }
+    const startedMs = performance.now();
+    const answer = writer.answer(request);
+    if (request.kind !== "commit") Atomics.wait(never, 0, 0, Math.min(performance.now() - startedMs, PAUSE_MS_MAX));
+    port.postMessage(answer);
+  });
+}
