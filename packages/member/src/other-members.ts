@@ -163,6 +163,7 @@ export class OtherMembers {
       },
       receiveSnapshot: (message, path, done) => installation.receive(message, path, done),
       peerGone: (id) => this.#owner.gone(id, "has ended"),
+      peerConnected: () => consensus.greet(),
       reportUnreachable: (id) => {
         consensus.reportUnreachable(id);
         this.#owner.unreachable(id);

@@ -264,6 +264,11 @@ export class RawNode {
     this.#raft.step(new Message(MessageType.TransferLeader, NO_NODE, to));
   }
 
+  /** Has a leader send its heartbeats at once, without time passing. Does nothing elsewhere. */
+  sendHeartbeats(): void {
+    this.#raft.step(new Message(MessageType.Beat, NO_NODE, NO_NODE));
+  }
+
   /** Reports that a message to `id` could not be sent. */
   reportUnreachable(id: NodeId): void {
     this.#raft.step(new Message(MessageType.Unreachable, NO_NODE, id));

@@ -4,6 +4,7 @@ import { MemberRemoveRequest } from "@quorate/api/messages";
 import { NO_NODE, type NodeId, Role } from "@quorate/raft";
 import { silentLog } from "@quorate/world";
 import { ManualWorld } from "@quorate/world/simulated";
+import { put } from "../snapshots/testing/follower-behind.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { Leadership, Succession } from "./leadership.ts";
 
@@ -244,4 +245,20 @@ test("five members that remove their leader elect the next one at once, and leav
   assert.equal(leaders.size, 1);
   assert.ok(!leaders.has(old.id) && !leaders.has(0n));
   for (const { member } of others) assert.equal(member.consensus.term, term + 1);
+});
+
+test("a follower that connects again catches up without waiting for the next heartbeat", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const { leader } = cluster;
+  const [away, other] = cluster.followers;
+  cluster.cutOff(away!);
+  put(cluster, "missed");
+  cluster.advance(300);
+  cluster.reconnect(away!);
+  other!.owner!.peerConnected(away!.id);
+  cluster.settle();
+  assert.ok(away!.member.state.store.revision < leader.member.state.store.revision, "only the leader greets");
+  leader.owner!.peerConnected(away!.id);
+  cluster.settle();
+  assert.equal(away!.member.state.store.revision, leader.member.state.store.revision);
 });

@@ -383,6 +383,13 @@ export class Consensus {
     return this.#raft.pendingSnapshotIndex === snapshotIndex;
   }
 
+  /** Call when another member has connected: it hears from its leader at once, whose entries wait for its answer. */
+  greet(): void {
+    if (this.#isStopped) return;
+    this.#raft.sendHeartbeats();
+    this.#schedule();
+  }
+
   reportUnreachable(id: NodeId): void {
     if (this.#isStopped) return;
     this.#raft.reportUnreachable(id);

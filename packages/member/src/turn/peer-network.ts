@@ -54,6 +54,8 @@ export interface PeerNetworkOwner {
    * until the member is back.
    */
   peerGone(id: NodeId): void;
+  /** A member has opened a connection for messages to it, as it does when it starts. */
+  peerConnected(id: NodeId): void;
   /** Messages that were sent to this member lately may be lost. */
   reportUnreachable(id: NodeId): void;
   /** The transfer of a snapshot to this member has ended. */

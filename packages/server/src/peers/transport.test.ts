@@ -585,3 +585,8 @@ test("after the stop the owner is not called any more", async () => {
   assert.equal(a.unreachable.length, told);
   assert.deepEqual(a.stepped, []);
 });
+
+test("the owner hears once of a member that has connected", async () => {
+  const [a, b] = await pair();
+  assert.deepEqual([a.greeted, b.greeted], [[2n], [1n]]);
+});

@@ -379,8 +379,12 @@ export class PeerTransport implements PeerNetwork, PeerNews {
 
   #attach(id: NodeId, kind: StreamKind, response: ServerResponse): void {
     const peer = this.#peers.get(id)!;
-    if (kind === "stream Message") peer.messageWriter.attach(response);
-    else peer.appendWriter.attach(response);
+    if (kind === "stream Message") {
+      peer.messageWriter.attach(response);
+      if (!this.#isStopped) this.#owner.peerConnected(id);
+    } else {
+      peer.appendWriter.attach(response);
+    }
   }
 }
 

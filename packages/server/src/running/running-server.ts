@@ -72,6 +72,8 @@ import { StartWait } from "./start-wait.ts";
 const DRAIN_MS = 1000;
 /** A start waits for the warm-up no longer than this; a quiet machine needs half of it. */
 const WARM_UP_MS = 300;
+/** The warm-up begins after this time, in which the member connects: its leader can prepare what it has missed meanwhile. */
+const CONNECT_MS = 30;
 /**
  * Segments of the log are filled before they are used, so that each sync costs less. Without syncs that only makes the start
  * slower, and a test's folder larger.
@@ -414,9 +416,10 @@ export class RunningServer {
   async #warmUp(): Promise<void> {
     const { config, log, world, rpc } = this.#opened;
     if (config.initialCluster.length < 2 || !config.isSynced) return;
-    const { warmUp } = await import("../warm-up/warm-up.ts");
     const { clock, timers } = world;
-    await warmUp({ clock, timers, waitMs: WARM_UP_MS, isIdle: () => rpc.connectionCount === 0, log });
+    await new Promise<void>((resolve) => timers.after(CONNECT_MS, resolve));
+    const { warmUp } = await import("../warm-up/warm-up.ts");
+    await warmUp({ clock, timers, waitMs: WARM_UP_MS - CONNECT_MS, isIdle: () => rpc.connectionCount === 0, log });
   }
 
   #failed(error: Error): void {

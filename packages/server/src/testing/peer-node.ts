@@ -47,6 +47,7 @@ export class PeerNode {
   readonly transport: PeerTransport;
   readonly directory: string = mkdtempSync(join(tmpdir(), "peer-node-"));
   readonly stepped: Message[] = [];
+  readonly greeted: NodeId[] = [];
   readonly unreachable: NodeId[] = [];
   readonly snapshotsEnded: { readonly id: NodeId; readonly status: string }[] = [];
   readonly snapshotsReceived: { readonly message: Message; readonly path: string }[] = [];
@@ -97,6 +98,7 @@ export class PeerNode {
           done(this.snapshotProblem);
         },
         peerGone: () => {},
+        peerConnected: (peer) => this.#note(this.greeted, peer),
         reportUnreachable: (peer) => this.#note(this.unreachable, peer),
         reportSnapshot: (peer, status) => this.#note(this.snapshotsEnded, { id: peer, status }),
         openSnapshot: (message, done) => done(null, this.snapshot(message)),
