@@ -5,7 +5,7 @@
  * A single record costs a read of one block, unless the cache has it. The cache is a ring of checked blocks as the file has them:
  * new ones overwrite the oldest. Scans read ahead into a buffer of their own, so that a compaction does not empty the cache.
  *
- * Hot: bench/cold.ts.
+ * Hot: bench/cold-reads.ts.
  */
 import { crc32 } from "node:zlib";
 import { type Disk, type DiskFile, NO_BYTES } from "@quorate/world";

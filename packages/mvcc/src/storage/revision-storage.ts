@@ -33,7 +33,7 @@ import {
   type Table,
 } from "../backend/storage.ts";
 import type { Catalog } from "./catalog.ts";
-import { openDirectory, removeDirectory } from "./directory.ts";
+import { openDirectory } from "./directory.ts";
 import { FILE_BYTES } from "./file-writer.ts";
 import {
   type Problem,
@@ -123,8 +123,8 @@ export class RevisionStorage implements Storage {
 
   /**
    * Builds a database from a snapshot of either form, in a directory that must not exist yet, and opens it. The file is not changed.
-   * `done`, which is never called synchronously, gets the storage; or a {@link SnapshotDamagedError} or a SnapshotError, and then the
-   * directory is removed. A crash on the way leaves a directory that opens as an empty database: applied index 0.
+   * `done`, which is never called synchronously, gets the storage; or a {@link SnapshotDamagedError} or a SnapshotError, and then
+   * nothing unfinished is left. A crash on the way leaves a directory that opens as an empty database: applied index 0.
    */
   static readSnapshot(
     options: RevisionStorageOptions & { readonly path: string },
@@ -137,9 +137,7 @@ export class RevisionStorage implements Storage {
       try {
         storage = new RevisionStorage(options);
       } catch (error) {
-        const problem = problemOf(error);
-        removeDirectory(machine.disk, directory);
-        return done(snapshotError("read", path, problem), null);
+        return done(snapshotError("read", path, problemOf(error)), null);
       }
       done(null, storage);
     });

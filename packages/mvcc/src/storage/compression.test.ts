@@ -1,0 +1,86 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Rng, recordBytes } from "../backend/testing/records.ts";
+import { Compressor, DICTIONARY_BYTES_MAX, Expander, Words } from "./compression.ts";
+
+const SEEDS = Number(process.env.QUORATE_SEEDS ?? 12);
+
+function wordsOf(bytes: Uint8Array): Words {
+  const words = new Words(bytes.length);
+  words.bytes.set(bytes);
+  return words;
+}
+
+/** Noise, runs, repetitions of itself and pieces of earlier records, at every length. */
+function madeUp(rng: Rng, earlier: readonly Buffer[]): Buffer {
+  let record = Buffer.alloc(0);
+  for (let left = 1 + rng.below(12); left > 0; left--) {
+    const length = 1 + rng.below([6, 40, 400, 5000][rng.below(4)]!);
+    const from = [record, earlier[rng.below(earlier.length)] ?? record][rng.below(2)]!;
+    const start = rng.below(2) === 0 ? record.length : rng.below(from.length + 1);
+    const pieces = [
+      recordBytes(rng, length),
+      Buffer.alloc(length, recordBytes(rng, 1 + rng.below(7))),
+      from.subarray(start, start + length),
+    ];
+    record = Buffer.concat([record, pieces[Math.min(rng.below(4), 2)]!]);
+  }
+  return record;
+}
+
+test("every record expands to what it was, with the dictionary of any later time and across restarts", () => {
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const rng = new Rng(seed);
+    let compressor = new Compressor(new Uint8Array(0));
+    const records: Buffer[] = [];
+    const compressed: (Buffer | null)[] = [];
+    for (let i = 0; i < 300 * (1 + (seed % 4) ** 2); i++) {
+      if (rng.below(100) === 0) compressor = new Compressor(compressor.dictionary);
+      const record = madeUp(rng, records);
+      const length = compressor.compress(Buffer.concat([Buffer.alloc(3), record]), 3, 3 + record.length);
+      records.push(record);
+      compressed.push(length < 0 ? null : Buffer.from(compressor.output.subarray(0, length)));
+    }
+    assert.ok(compressor.dictionary.length <= DICTIONARY_BYTES_MAX);
+    assert.ok(compressed.filter(Boolean).length > records.length / 2);
+    const dictionary = wordsOf(compressor.dictionary);
+    const expander = new Expander();
+    for (const [i, bytes] of compressed.entries()) {
+      const { length } = records[i]!;
+      const expanded = bytes && expander.expand(bytes, 0, bytes.length, length, dictionary)!.subarray(0, length);
+      assert.ok(expanded === null || expanded.equals(records[i]!), `seed ${seed}, record ${i}`);
+    }
+  }
+});
+
+test("bytes that no compressor wrote are refused or expand to something, and never throw", () => {
+  const rng = new Rng(1);
+  const dictionary = wordsOf(recordBytes(rng, 500));
+  const expander = new Expander();
+  let refusedCount = 0;
+  for (let i = 0; i < 2000 * SEEDS; i++) {
+    const bytes = recordBytes(rng, rng.below(30));
+    if (expander.expand(bytes, 0, bytes.length, rng.below(100), dictionary) === null) refusedCount++;
+  }
+  assert.ok(refusedCount > 1000 * SEEDS);
+});
+
+test("noise, and records that are very small or very large, are left as they are", () => {
+  const compressor = new Compressor(recordBytes(new Rng(1), DICTIONARY_BYTES_MAX));
+  for (const record of [recordBytes(new Rng(2), 5000), Buffer.alloc(20), Buffer.alloc(3 * 1024 * 1024)]) {
+    assert.equal(compressor.compress(record, 0, record.length), -1);
+  }
+});
+
+test("a kind of record that comes late gets its share of the dictionary", () => {
+  const rng = new Rng(1);
+  const compressor = new Compressor(new Uint8Array(0));
+  const sizeOfNext = (template: Uint8Array): number => {
+    const record = Buffer.concat([recordBytes(rng, 16), template]);
+    return compressor.compress(record, 0, record.length);
+  };
+  const [early, late] = [recordBytes(rng, 200), recordBytes(rng, 10_000)];
+  for (let i = 0; i < 5000; i++) sizeOfNext(early);
+  for (let i = 0; i < 3; i++) sizeOfNext(late);
+  assert.ok(sizeOfNext(late) > 0 && sizeOfNext(late) < 50);
+});
