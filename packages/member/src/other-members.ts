@@ -30,7 +30,7 @@ import type { PeerNetwork, PeerNetworkOwner } from "./turn/peer-network.ts";
 interface OtherMembersParts {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "membership">;
-  readonly consensus: Pick<Consensus, "role" | "progress" | "step" | "reportUnreachable" | "reportSnapshot">;
+  readonly consensus: Pick<Consensus, "role" | "greet" | "progress" | "step" | "reportUnreachable" | "reportSnapshot">;
   readonly outgoing: Pick<OutgoingSnapshots, "open" | "heldIndex">;
   readonly installation: Pick<SnapshotInstallation, "receive">;
   /** Makes the network that connects this member with the others. */
