@@ -1,8 +1,11 @@
 /** Fills a new database record by record: from a snapshot in bbolt's form, or from a database of an earlier format. */
 import type { Disk } from "@quorate/world";
 import type { SnapshotTarget } from "../backend/snapshot-file.ts";
+import { TABLES } from "../backend/storage.ts";
 import type { Fill } from "./directory.ts";
 import { Appender, FILE_BYTES } from "./file-writer.ts";
+import { recoverManifest } from "./manifest.ts";
+import { RecordReader } from "./record-reader.ts";
 import { SectionWriter, Tables } from "./tables.ts";
 
 /**
@@ -32,4 +35,24 @@ export function fillFrom(
     tables.apply(rows.finish());
     return tables.toSection();
   };
+}
+
+/**
+ * Reads back a database that is not open, whatever format its directory states: all records, then the tables in the order of `TABLES`.
+ * @throws StorageDamagedError
+ */
+export function readDirectoryInto(disk: Disk, directory: string, target: SnapshotTarget): void {
+  const { catalog } = recoverManifest(disk, directory);
+  const reader = new RecordReader({ disk, directory, catalog });
+  try {
+    reader.scan(0, 0, {
+      visit: (main, sub, isTombstone, bytes, start, end) => {
+        target.addRecord(main, sub, isTombstone, bytes, start, end);
+        return true;
+      },
+    });
+  } finally {
+    reader.close();
+  }
+  for (const table of TABLES) catalog.tables.scan(table, (key, value) => target.addRow(table, key, value));
 }

@@ -129,6 +129,11 @@ export function removeDirectory(disk: Disk, directory: string): void {
   disk.syncDirectory(parentOf(directory));
 }
 
+/** Whether the file is one that {@link fillDirectory} makes. */
+export function isDatabaseFile(name: string): boolean {
+  return name === MANIFEST || name === NEW_MANIFEST || isRevisionFileName(name);
+}
+
 export function parentOf(path: string): string {
   const end = path.lastIndexOf("/");
   return end < 0 ? "." : path.slice(0, Math.max(end, 1));

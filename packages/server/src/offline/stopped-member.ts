@@ -41,6 +41,7 @@ export async function withStoppedMember<Result>(
   }
   const lock = await retryWhileBusy(timeoutMs, isInUse, () => DirectoryLock.acquire(memberDirectory));
   try {
+    await databases.convert();
     const storages = databases.open();
     try {
       if (storages.length === 1) return await work(storages[0]!);

@@ -65,7 +65,8 @@ export function snapshotDirectoryOf(config: Config): string {
 /**
  * `discover` finds out who a new member is, or who the others are if its first start ended early and left a log without entries,
  * which is `stored` then. It is not called for a member that has begun. `findSurvivors` is asked before --force-new-cluster removes
- * other members; default: there are none, for tools that never do.
+ * other members; default: there are none, for tools that never do. `onConverting` hears how far the conversion of an earlier release's
+ * database is.
  *
  * Rejects with {@link DataDirectoryError}, DirectoryLockError, BootstrapError, or the error of the log or the database; all locks are
  * free then.
@@ -75,6 +76,7 @@ export async function openDataDirectory(
   world: World,
   discover: (stored: LogIdentity | null) => Promise<Bootstrap>,
   findSurvivors: FindSurvivors = () => Promise.resolve([]),
+  onConverting: (text: string) => void = () => {},
 ): Promise<OpenedMember> {
   const memberDirectory = `${config.dataDirectory}/member`;
   refuseForeign(config, world.disk);
@@ -107,6 +109,7 @@ export async function openDataDirectory(
         "an etcd was started on this data directory by mistake; the empty database that it left can be removed";
       world.log.warn(text, { path: leftover });
     }
+    await databases.convert(onConverting);
     const storages = databases.open();
     const options = { settings: config, storages, databases, memberDirectory, world, created, findSurvivors };
     return { parts: await openMember({ ...options, identify: discover }), locks };

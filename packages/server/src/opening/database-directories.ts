@@ -19,6 +19,7 @@ import {
   type StorageMachine,
 } from "@quorate/mvcc";
 import { assert, type Log } from "@quorate/world";
+import { needsConversion } from "../storage/format-1/files.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 
 const FIRST = "db";
@@ -48,6 +49,19 @@ export class DatabaseDirectories implements Databases {
   /** True if there is a database. */
   holdState(): boolean {
     return holdDatabase(this.#directory);
+  }
+
+  /**
+   * Converts the databases that an earlier release has written; call it before {@link open}, which refuses those. `onProgress` gets a
+   * line for people every few seconds. Rejects with StorageDamagedError or ConversionError.
+   */
+  async convert(onProgress: (text: string) => void = () => {}): Promise<void> {
+    const directories = namesIn(this.#directory)
+      .map((name) => `${this.#directory}/${name}`)
+      .filter((directory) => needsConversion(this.#machine.disk, directory));
+    if (directories.length === 0) return;
+    const { convertInThread } = await import("../storage/format-1/in-thread.ts");
+    await convertInThread(directories, { log: this.#log, onProgress });
   }
 
   /** Opens all complete databases. Makes the first one if there is none. */

@@ -18,6 +18,8 @@ export interface ServerObservers {
   readonly peers?: PeerObserver;
   /** Called when nothing has been written for a while: a good moment to release memory. */
   readonly resting?: () => void;
+  /** Called every few seconds while a start converts the database of an earlier release, with a line for people. */
+  readonly converting?: (text: string) => void;
 }
 
 /** One observer that calls both: `first`, which must not use the slot, and then `second`. */

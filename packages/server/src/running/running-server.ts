@@ -20,6 +20,7 @@ import {
   CorruptionMonitor,
   checkBeforeServing,
   conditionOf,
+  type FindSurvivors,
   gatewayMethods,
   type LogIdentity,
   Member,
@@ -162,13 +163,17 @@ export class RunningServer {
         const { discover } = await import("../bootstrap/discover-cluster.ts");
         return discover(stored, config, world, client);
       };
-      const directory = await openDataDirectory(config, world, discoverOthers, async (others, membership) => {
+      const askSurvivors: FindSurvivors = async (others, membership) => {
         const { Callers, findSurvivors } = await import("../bootstrap/survivors.ts");
         const callers = new Callers(membership);
         listeners.listenForPeers((headers) => callers.heard(headers));
         const { timers } = world;
         const around = { client, timers, ownUrls: config.advertisePeerUrls, callers };
         return findSurvivors(others, membership.clusterId, around);
+      };
+      const directory = await openDataDirectory(config, world, discoverOthers, askSurvivors, (text) => {
+        listeners.openToEarlyProbes();
+        observers.converting?.(text);
       });
       locks = directory.locks;
       const tracing = await tracingOf(config, world, log);

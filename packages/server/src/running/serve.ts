@@ -86,7 +86,11 @@ async function run(config: Config, args: readonly string[], log: ZapLog, observe
   try {
     // Loaded here, so that --help and a refused configuration do not wait for it.
     const { LastingServer } = await import("./lasting-server.ts");
-    server = await LastingServer.open(config, log, { resting: releaseMemory, ...observers });
+    server = await LastingServer.open(config, log, {
+      resting: releaseMemory,
+      converting: (text) => manager.working(text),
+      ...observers,
+    });
   } catch (error) {
     if (error instanceof BrokenInvariant) throw error;
     const { logRefusal } = await import("./start-refusal.ts");

@@ -100,7 +100,11 @@ function removeMade(task: Task, isSynced: boolean): void {
 }
 
 /** Calls `ended`, never synchronously, when the thread is gone, or if there can be none: the result is null then. */
-function startThread(name: string, workerData: StorageWorkerData, ended: (problem: Problem) => void): Worker | null {
+export function startThread(
+  name: string,
+  workerData: StorageWorkerData,
+  ended: (problem: Problem) => void,
+): Worker | null {
   let thread: Worker;
   try {
     const freeBytes = freeAddressBytes();

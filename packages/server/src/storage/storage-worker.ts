@@ -1,10 +1,19 @@
-/** A thread of a storage: its writer, which answers requests until it is told to end, or one task. Started by storage-threads.ts. */
+/** A thread of a storage: its writer, which answers requests until it is told to end, one task, or a conversion. Started by storage-threads.ts. */
 import { parentPort, workerData } from "node:worker_threads";
-import { runTask, StorageWriter, type Task, type WriterRequest, type WriterSetup } from "@quorate/mvcc/storage-thread";
+import {
+  problemOf,
+  runTask,
+  StorageWriter,
+  type Task,
+  type WriterRequest,
+  type WriterSetup,
+} from "@quorate/mvcc/storage-thread";
+import type { ConversionMessage } from "./format-1/conversion.ts";
 import { storageDisk } from "./storage-disk.ts";
 
 export type StorageWork =
   | { readonly kind: "writer"; readonly setup: WriterSetup }
+  | { readonly kind: "conversion"; readonly directories: readonly string[] }
   /** The word of `cancelled` is not 0 once the task should give up. */
   | { readonly kind: "task"; readonly task: Task; readonly cancelled: Int32Array<SharedArrayBuffer> };
 
@@ -22,6 +31,15 @@ const machine = storageDisk(isSynced);
 
 if (work.kind === "task") {
   port.postMessage(runTask(machine, work.task, () => Atomics.load(work.cancelled, 0) !== 0));
+} else if (work.kind === "conversion") {
+  const { convertDirectories } = await import("./format-1/conversion.ts");
+  const post = (message: ConversionMessage): void => port.postMessage(message);
+  try {
+    convertDirectories(machine, work.directories, (progress) => post({ kind: "progress", progress }));
+    post({ kind: "end", problem: null });
+  } catch (error) {
+    post({ kind: "end", problem: problemOf(error) });
+  }
 } else {
   const writer = new StorageWriter(machine, work.setup);
   const never = new Int32Array(new SharedArrayBuffer(4));

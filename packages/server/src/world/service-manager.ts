@@ -64,6 +64,12 @@ export class ServiceManager {
     this.#send(`STATUS=${text.replaceAll(/\s/g, " ")}`);
   }
 
+  /** As {@link status}, for a start that makes progress: a unit's TimeoutStartSec does not end it during the next minute. */
+  working(text: string): void {
+    this.status(text);
+    this.#send("EXTEND_TIMEOUT_USEC=60000000");
+  }
+
   stopping(): void {
     this.#send("STOPPING=1\nSTATUS=stopping");
   }

@@ -1,0 +1,268 @@
+/**
+ * Converts a member's database directories of format 1 in place. It is synchronous, and meant for a thread (in-thread.ts).
+ *
+ *     version              "quorate-storage 1"
+ *     db                   LMDB, with one named tree for each of etcd's buckets; a crash may have left none
+ *     db-lock, db.new*, db.defragmented*, space.new      of no use to anybody while no process has the directory open
+ *
+ * The steps, each for all directories before the next begins:
+ *
+ *     copy      manifest and revision files are written beside `db`, and synced     │ the earlier release opens the directory
+ *     compare   they are read back, and must have what was read from `db`           │ as before; we begin again
+ *     switch    `version` is replaced, in one step                                  ┼
+ *     clear     the files of format 1 are removed                                   │ it refuses the directory; we go on
+ *
+ * The log and the checkpoint of the key index speak of entries and revisions, not of places in files, and stay as they are.
+ */
+import { crc32 } from "node:zlib";
+import {
+  fillDirectory,
+  fillFrom,
+  formatOf,
+  isDatabaseFile,
+  isHistoryKey,
+  type Problem,
+  readDirectoryInto,
+  readHistoryKey,
+  type SnapshotTarget,
+  StorageDamagedError,
+  type StorageDisk,
+  TABLES,
+  withFile,
+  writeFormat,
+} from "@quorate/mvcc/storage-thread";
+import type { Disk } from "@quorate/world";
+import { FORMAT_1, isOfFormat1, OLD_DATABASE } from "./files.ts";
+import { LmdbFile } from "./lmdb-file.ts";
+
+export interface ConversionProgress {
+  readonly step: "copy" | "compare";
+  /** The bytes in use in the old files. The new ones take no more than about this, and usually much less. */
+  readonly totalBytes: number;
+  /** How many of those the step has been through. */
+  readonly doneBytes: number;
+  /** What the new files take so far. */
+  readonly writtenBytes: number;
+  readonly freeBytes: number;
+}
+
+/** What a thread that converts posts: any number of reports, then its end. */
+export type ConversionMessage =
+  | { readonly kind: "progress"; readonly progress: ConversionProgress }
+  | { readonly kind: "end"; readonly problem: Problem | null };
+
+/** The tree of the records. */
+const RECORDS = "key";
+/** Bytes between two reports, and between two looks at the free space. */
+const STRETCH_BYTES = 8 * 1024 * 1024;
+/** The copy gives up rather than take the last bytes of a disk that others may share. */
+const RESERVE_BYTES = 32 * 1024 * 1024;
+
+/**
+ * Brings the directories to the present format; those that have it already lose what is left of format 1. `report` is called
+ * before anything is written, and after each stretch.
+ * @throws StorageDamagedError for a damaged `db`, an Error with the code "ENOSPC" if there is too little space, or another of the
+ * disk. Unless the switch has begun, the new files are removed then, and the earlier release opens the directories as before.
+ */
+export function convertDirectories(
+  machine: StorageDisk,
+  directories: readonly string[],
+  report: (progress: ConversionProgress) => void,
+): void {
+  const { disk } = machine;
+  const old = directories.filter((directory) => formatOf(disk, directory) === FORMAT_1);
+  const filled = old.filter((directory) => disk.exists(`${directory}/${OLD_DATABASE}`));
+  if (filled.length > 0) copyAll(machine, filled, report);
+  for (const directory of old) writeFormat(disk, directory);
+  for (const directory of directories) {
+    // A process may have ended between the switch and its sync. A power failure must not bring back format 1 without its file.
+    disk.syncDirectory(directory);
+    removeFiles(disk, directory, isOfFormat1);
+    disk.syncDirectory(directory);
+  }
+}
+
+function copyAll(machine: StorageDisk, directories: string[], report: (progress: ConversionProgress) => void): void {
+  const { disk } = machine;
+  let totalBytes = 0;
+  for (const directory of directories) totalBytes += withOldFile(disk, directory, (file) => file.usedBytes);
+  for (const directory of directories) {
+    removeCopy(disk, directory);
+    removeFiles(disk, directory, (name) => isOfFormat1(name) && name !== OLD_DATABASE);
+  }
+  const meter = new Meter(machine, directories, totalBytes, report);
+  try {
+    const copies = directories.map((directory) => copy(disk, directory, meter));
+    meter.beginComparing();
+    for (const each of copies) compare(disk, each, meter);
+  } catch (error) {
+    for (const directory of directories) removeCopy(disk, directory);
+    throw error;
+  }
+}
+
+interface Copy {
+  readonly directory: string;
+  readonly usedBytes: number;
+  /** Of what was read from the old file. */
+  readonly tally: Tally;
+}
+
+function copy(disk: Disk, directory: string, meter: Meter): Copy {
+  return withOldFile(disk, directory, (file) => {
+    const tally = new Tally();
+    const startBytes = meter.doneBytes;
+    const read = (target: SnapshotTarget): void => {
+      const revision = { main: 0, sub: 0, isTombstone: false };
+      file.scan(RECORDS, (key, keyStart, keyEnd, value, start, end) => {
+        const { main: lastMain, sub: lastSub } = revision;
+        readHistoryKey(key, keyStart, keyEnd, revision);
+        const { main, sub, isTombstone } = revision;
+        const isNumber = Number.isSafeInteger(main) && Number.isSafeInteger(2 * sub + 1);
+        if (!isHistoryKey(key, keyStart, keyEnd) || !isNumber || (main === lastMain && sub === lastSub)) {
+          const detail = `the record after revision ${lastMain} has the key ${key.toString("hex", keyStart, keyEnd)}`;
+          throw new StorageDamagedError(`${directory}/${OLD_DATABASE}`, 0, detail);
+        }
+        tally.addRecord(main, sub, isTombstone, value, start, end);
+        target.addRecord(main, sub, isTombstone, value, start, end);
+        meter.reach(startBytes + file.scannedBytes);
+      });
+      for (const table of TABLES) {
+        file.scan(table, (key, keyStart, keyEnd, value, start, end) => {
+          tally.addRow(table, key.subarray(keyStart, keyEnd), value.subarray(start, end));
+          target.addRow(table, key.subarray(keyStart, keyEnd), value.subarray(start, end));
+        });
+      }
+    };
+    fillDirectory(disk, directory, fillFrom(disk, directory, read));
+    return { directory, usedBytes: file.usedBytes, tally };
+  });
+}
+
+function compare(disk: Disk, { directory, usedBytes, tally }: Copy, meter: Meter): void {
+  const found = new Tally();
+  const startBytes = meter.doneBytes;
+  try {
+    readDirectoryInto(disk, directory, {
+      addRecord: (main, sub, isTombstone, bytes, start, end) => {
+        found.addRecord(main, sub, isTombstone, bytes, start, end);
+        meter.reach(startBytes + Math.floor((usedBytes * found.sizeBytes) / tally.sizeBytes));
+      },
+      addRow: (table, key, value) => found.addRow(table, key, value),
+    });
+  } catch (error) {
+    // A member sets a damaged database aside, but the old one is intact.
+    if (!(error instanceof StorageDamagedError)) throw error;
+    throw new Error(`the new files do not read back: ${error.message}`, { cause: error });
+  }
+  if (found.text !== tally.text) throw new Error(`the new files in ${directory} have ${found.text}, not ${tally.text}`);
+}
+
+/** The counts and a checksum of records and rows, in their order. */
+class Tally implements SnapshotTarget {
+  sizeBytes = 0;
+  #recordCount = 0;
+  #rowCount = 0;
+  #checksum = 0;
+  readonly #head = new Float64Array(4);
+
+  get text(): string {
+    return `${this.#recordCount} records and ${this.#rowCount} rows with the checksum ${this.#checksum}`;
+  }
+
+  addRecord(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void {
+    const head = this.#head;
+    head[0] = main;
+    head[1] = sub;
+    head[2] = isTombstone ? 1 : 0;
+    head[3] = end - start;
+    this.#add(head);
+    this.#add(bytes.subarray(start, end));
+    this.#recordCount++;
+  }
+
+  addRow(table: string, key: Uint8Array, value: Uint8Array): void {
+    for (const part of [Buffer.from(`${table} ${key.length} ${value.length}`), key, value]) this.#add(part);
+    this.#rowCount++;
+  }
+
+  #add(part: Uint8Array | Float64Array): void {
+    // For an empty view without memory behind it, zlib returns its first value instead of the one it was given.
+    if (part.byteLength > 0) this.#checksum = crc32(part, this.#checksum);
+    this.sizeBytes += part.byteLength;
+  }
+}
+
+/** Reports how far the work is, and ends a copy for which the disk has no room. */
+class Meter {
+  doneBytes = 0;
+  readonly #machine: StorageDisk;
+  readonly #directories: readonly string[];
+  readonly #totalBytes: number;
+  readonly #report: (progress: ConversionProgress) => void;
+  #step: ConversionProgress["step"] = "copy";
+  #reportedBytes = 0;
+
+  /** Makes the first report. */
+  constructor(
+    machine: StorageDisk,
+    directories: readonly string[],
+    totalBytes: number,
+    report: (progress: ConversionProgress) => void,
+  ) {
+    this.#machine = machine;
+    this.#directories = directories;
+    this.#totalBytes = totalBytes;
+    this.#report = report;
+    this.#look();
+  }
+
+  beginComparing(): void {
+    this.#step = "compare";
+    this.doneBytes = 0;
+    this.#look();
+  }
+
+  reach(doneBytes: number): void {
+    this.doneBytes = doneBytes;
+    if (doneBytes - this.#reportedBytes >= STRETCH_BYTES) this.#look();
+  }
+
+  #look(): void {
+    const { doneBytes } = this;
+    const totalBytes = this.#totalBytes;
+    const freeBytes = this.#machine.freeBytes(this.#directories[0]!);
+    this.#reportedBytes = doneBytes;
+    this.#report({ step: this.#step, totalBytes, doneBytes, writtenBytes: this.#writtenBytes(), freeBytes });
+    // Nobody knows beforehand how well the records compress, so a copy that may fit is tried.
+    if (this.#step === "copy" && freeBytes < Math.min(totalBytes - doneBytes, RESERVE_BYTES)) {
+      throw Object.assign(new Error("the disk is nearly full"), { code: "ENOSPC" });
+    }
+  }
+
+  #writtenBytes(): number {
+    const { disk } = this.#machine;
+    let total = 0;
+    for (const directory of this.#directories) {
+      for (const name of disk.readDirectory(directory)) {
+        if (isDatabaseFile(name))
+          total += withFile(disk.open(`${directory}/${name}`, "read"), (file) => file.sizeBytes());
+      }
+    }
+    return total;
+  }
+}
+
+function withOldFile<Result>(disk: Disk, directory: string, use: (file: LmdbFile) => Result): Result {
+  return withFile(disk.open(`${directory}/${OLD_DATABASE}`, "read"), (file) => use(new LmdbFile(file)));
+}
+
+/** Removes what an attempt has written. The earlier release may have changed `db` since, so none of it can be used. */
+function removeCopy(disk: Disk, directory: string): void {
+  removeFiles(disk, directory, isDatabaseFile);
+  disk.syncDirectory(directory);
+}
+
+function removeFiles(disk: Disk, directory: string, isUnwanted: (name: string) => boolean): void {
+  for (const name of disk.readDirectory(directory)) if (isUnwanted(name)) disk.remove(`${directory}/${name}`);
+}
