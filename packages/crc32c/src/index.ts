@@ -4,10 +4,13 @@
  */
 
 /**
- * Eight tables of 256, which take in eight bytes a step ("slicing by 8"): 300 bytes take about 0.5 µs. The first call fills them,
- * because most members never need them.
+ * Sixteen tables of 256, which take in sixteen bytes a step ("slicing by 16"). The first call fills them, because most members never
+ * need them.
  */
-const TABLES = new Int32Array(8 * 256);
+const TABLES = new Int32Array(16 * 256);
+
+/** From this many bytes on it pays to make a view that reads them by words. */
+const WORDS_BYTES_MIN = 128;
 
 /**
  * Continues `crc` over `bytes[start, end)`. Start with 0. The result is an unsigned 32-bit number, and
@@ -18,20 +21,32 @@ export function crc32c(bytes: Uint8Array, crc = 0, start = 0, end: number = byte
   if (t[1] === 0) fill(t);
   let c = ~crc;
   let i = start;
-  for (const stop = end - 7; i < stop; i += 8) {
-    c ^= bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24);
-    c =
-      t[1792 + (c & 255)]! ^
-      t[1536 + ((c >>> 8) & 255)]! ^
-      t[1280 + ((c >>> 16) & 255)]! ^
-      t[1024 + (c >>> 24)]! ^
-      t[768 + bytes[i + 4]!]! ^
-      t[512 + bytes[i + 5]!]! ^
-      t[256 + bytes[i + 6]!]! ^
-      t[bytes[i + 7]!]!;
+  if (end - start >= WORDS_BYTES_MIN) {
+    const view = new DataView(bytes.buffer, bytes.byteOffset, end);
+    for (const stop = end - 15; i < stop; i += 16) {
+      c =
+        ofWord(c ^ view.getInt32(i, true), 3072) ^
+        ofWord(view.getInt32(i + 4, true), 2048) ^
+        ofWord(view.getInt32(i + 8, true), 1024) ^
+        ofWord(view.getInt32(i + 12, true), 0);
+    }
+  }
+  for (const stop = end - 3; i < stop; i += 4) {
+    c = ofWord(c ^ (bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24)), 0);
   }
   for (; i < end; i++) c = t[(c ^ bytes[i]!) & 255]! ^ (c >>> 8);
   return ~c >>> 0;
+}
+
+/** What four bytes add to the checksum, by the four tables that begin at `first`. */
+function ofWord(word: number, first: number): number {
+  const t = TABLES;
+  return (
+    t[first + 768 + (word & 255)]! ^
+    t[first + 512 + ((word >>> 8) & 255)]! ^
+    t[first + 256 + ((word >>> 16) & 255)]! ^
+    t[first + (word >>> 24)]!
+  );
 }
 
 /** Table k, which begins at k * 256, holds the checksum of each byte followed by k zero bytes. */
@@ -41,7 +56,7 @@ function fill(tables: Int32Array): void {
     for (let bit = 0; bit < 8; bit++) c = c & 1 ? (c >>> 1) ^ 0x82f63b78 : c >>> 1;
     tables[byte] = c;
   }
-  for (let k = 1; k < 8; k++) {
+  for (let k = 1; k < 16; k++) {
     for (let byte = 0; byte < 256; byte++) {
       const previous = tables[(k - 1) * 256 + byte]!;
       tables[k * 256 + byte] = tables[previous & 255]! ^ (previous >>> 8);

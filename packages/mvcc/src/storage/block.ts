@@ -13,9 +13,13 @@ import type { Writer } from "@quorate/protobuf";
 import { NO_BYTES } from "@quorate/world";
 import { type Compressor, copyRecord } from "./compression.ts";
 
-/** A block ends with the record that fills it, or with this many: a read walks over those before its own. */
-export const BLOCK_BYTES = 4096;
-export const BLOCK_RECORDS = 64;
+/**
+ * Whether a block ends here. Small blocks make a single read cheap: one of 1 KiB costs two thirds of one of 4 KiB. But each has a row in
+ * the index in memory, which four records share unless they are large, and a read walks over the records before its own.
+ */
+export function isFull(storedBytes: number, recordCount: number): boolean {
+  return storedBytes >= 4096 || (storedBytes >= 1024 && recordCount >= 4) || recordCount >= 32;
+}
 
 const CHECKSUM_BYTES = 4;
 /** The CRC-32 of any bytes that are followed by their own. */

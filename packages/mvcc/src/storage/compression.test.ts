@@ -1,15 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Rng, recordBytes } from "../backend/testing/records.ts";
-import { Compressor, DICTIONARY_BYTES_MAX, Expander, Words } from "./compression.ts";
+import { Compressor, DICTIONARY_BYTES_MAX, Expander } from "./compression.ts";
 
 const SEEDS = Number(process.env.QUORATE_SEEDS ?? 12);
-
-function wordsOf(bytes: Uint8Array): Words {
-  const words = new Words(bytes.length);
-  words.bytes.set(bytes);
-  return words;
-}
 
 /** Noise, runs, repetitions of itself and pieces of earlier records, at every length. */
 function madeUp(rng: Rng, earlier: readonly Buffer[]): Buffer {
@@ -43,11 +37,11 @@ test("every record expands to what it was, with the dictionary of any later time
     }
     assert.ok(compressor.dictionary.length <= DICTIONARY_BYTES_MAX);
     assert.ok(compressed.filter(Boolean).length > records.length / 2);
-    const dictionary = wordsOf(compressor.dictionary);
-    const expander = new Expander();
+    const expander = new Expander(compressor.dictionary);
+    const start = expander.recordStart;
     for (const [i, bytes] of compressed.entries()) {
       const { length } = records[i]!;
-      const expanded = bytes && expander.expand(bytes, 0, bytes.length, length, dictionary)!.subarray(0, length);
+      const expanded = bytes && expander.expand(bytes, 0, bytes.length, length)!.subarray(start, start + length);
       assert.ok(expanded === null || expanded.equals(records[i]!), `seed ${seed}, record ${i}`);
     }
   }
@@ -55,14 +49,27 @@ test("every record expands to what it was, with the dictionary of any later time
 
 test("bytes that no compressor wrote are refused or expand to something, and never throw", () => {
   const rng = new Rng(1);
-  const dictionary = wordsOf(recordBytes(rng, 500));
-  const expander = new Expander();
+  const expander = new Expander(recordBytes(rng, 500));
   let refusedCount = 0;
   for (let i = 0; i < 2000 * SEEDS; i++) {
     const bytes = recordBytes(rng, rng.below(30));
-    if (expander.expand(bytes, 0, bytes.length, rng.below(100), dictionary) === null) refusedCount++;
+    if (expander.expand(bytes, 0, bytes.length, rng.below(100)) === null) refusedCount++;
   }
   assert.ok(refusedCount > 1000 * SEEDS);
+});
+
+test("a large record expands like any other", () => {
+  const compressor = new Compressor(new Uint8Array(0));
+  const record = Buffer.alloc(1_500_000, recordBytes(new Rng(1), 70_001));
+  const length = compressor.compress(record, 0, record.length);
+  const expander = new Expander(compressor.dictionary);
+  const start = expander.recordStart;
+  assert.ok(
+    expander
+      .expand(compressor.output, 0, length, record.length)!
+      .subarray(start, start + record.length)
+      .equals(record),
+  );
 });
 
 test("noise, and records that are very small or very large, are left as they are", () => {

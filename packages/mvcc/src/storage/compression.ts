@@ -1,6 +1,6 @@
 /**
  * Compresses single records against a dictionary that their file shares, so that any record can be expanded without its
- * neighbours, in about the time that copying it takes (docs/decisions/0009-revision-files.md).
+ * neighbours, in a few microseconds (docs/decisions/0009-revision-files.md).
  *
  * It is LZ77 without entropy coding. A compressed record is a row of sequences, of which the last may end after its literals:
  *
@@ -22,6 +22,7 @@ export const DICTIONARY_BYTES_MAX: number = 128 * 1024;
 /** Records of other sizes are stored as they are. The upper limit bounds the memory of compressor and expander. */
 const RECORD_BYTES_MIN = 24;
 const RECORD_BYTES_MAX = 2 * 1024 * 1024;
+const KEPT_RECORD_BYTES_MAX = 64 * 1024;
 
 const MATCH_BYTES_MIN = 4;
 /** A match elsewhere than at the expected place pays for its source from this length on. */
@@ -33,7 +34,7 @@ const HASHED_BYTES = 8;
 const DICTIONARY_HASH_BITS = 16;
 const RECORD_HASH_BITS = 13;
 /** From this many bytes on, a call into the engine copies faster than a loop over words. */
-const NATIVE_BYTES_MIN = 256;
+const NATIVE_BYTES_MIN = 64;
 /** Loops over words may read and write this far beyond their end. */
 const SLACK_BYTES = 8;
 
@@ -48,7 +49,7 @@ const SAMPLE_BYTES_MAX = 32 * 1024;
 const KNOWN_RATIO = 16;
 
 /** Bytes with a view that reads and writes them by words. */
-export class Words {
+class Words {
   readonly bytes: Buffer;
   readonly view: DataView;
   readonly capacity: number;
@@ -209,44 +210,65 @@ export function copyRecord(from: Uint8Array, start: number, end: number, into: U
   return from instanceof Buffer ? at + from.copy(into, at, start, end) : copyBytes(from, start, end, into, at);
 }
 
-/** Expands records, one at a time. */
+/** Expands the records of one file, one at a time. */
 export class Expander {
-  #output = new Words(0);
+  /** Length of the dictionary. An expanded record begins here. */
+  readonly recordStart: number;
+  /** The dictionary, and behind it the last record: copying within one buffer is fastest. */
+  #window: Words;
   /** Where {@link #varint} reads. */
   #at = 0;
 
+  /** @param dictionary copied. */
+  constructor(dictionary: Uint8Array) {
+    this.recordStart = dictionary.length;
+    this.#window = new Words(dictionary.length);
+    this.#window.bytes.set(dictionary);
+  }
+
+  get dictionary(): Uint8Array {
+    return this.#window.bytes.subarray(0, this.recordStart);
+  }
+
   /**
-   * Expands `bytes[start, end)` to a record of `sizeBytes`, which begins at 0 of the result and is borrowed until the next call.
-   * Null if the bytes are no compressed record of that size.
+   * Expands `bytes[start, end)` to a record of `sizeBytes`, which lies at {@link recordStart} of the result and is borrowed until the
+   * next call. Null if the bytes are no compressed record of that size.
    */
-  expand(bytes: Uint8Array, start: number, end: number, sizeBytes: number, dictionary: Words): Buffer | null {
+  expand(bytes: Uint8Array, start: number, end: number, sizeBytes: number): Buffer | null {
     if (sizeBytes > RECORD_BYTES_MAX) return null;
-    if (sizeBytes > this.#output.capacity) this.#output = new Words(Math.min(2 * sizeBytes, RECORD_BYTES_MAX));
-    const output = this.#output;
-    let written = 0;
-    let shift = 0;
+    const { recordStart } = this;
+    const recordEnd = recordStart + sizeBytes;
+    const window = recordEnd > this.#window.capacity ? this.#largerWindow(sizeBytes) : this.#window;
+    let at = recordStart;
+    let shift = recordStart;
     this.#at = start;
     while (this.#at < end) {
       const token = bytes[this.#at++]!;
       const count = token >> 4 === 15 ? 15 + this.#varint(bytes) : token >> 4;
-      if (count > end - this.#at || count > sizeBytes - written) return null;
-      written = copyBytes(bytes, this.#at, this.#at + count, output.bytes, written);
+      if (count > end - this.#at || count > recordEnd - at) return null;
+      at = copyBytes(bytes, this.#at, this.#at + count, window.bytes, at);
       this.#at += count;
       if (this.#at === end) break;
       const length = MATCH_BYTES_MIN + ((token & 15) === 15 ? 15 + this.#varint(bytes) : token & 15);
       const code = this.#varint(bytes);
-      if (length > sizeBytes - written) return null;
-      if ((code & 1) === 1) {
-        if (code === 1 || code >> 1 > written) return null;
-        repeat(output, written - (code >> 1), written, length);
-      } else {
-        shift += (code >> 2) ^ -((code >> 1) & 1);
-        if (written + shift < 0 || written + shift + length > dictionary.capacity) return null;
-        copyWords(dictionary, written + shift, output, written, length);
-      }
-      written += length;
+      const isInRecord = (code & 1) === 1;
+      if (!isInRecord) shift -= (code >> 2) ^ -((code >> 1) & 1);
+      const source = at - (isInRecord ? code >> 1 : shift);
+      const isThere = isInRecord ? source >= recordStart && source < at : source >= 0 && source + length <= recordStart;
+      if (!isThere || length > recordEnd - at) return null;
+      copyMatch(window, source, at, length);
+      at += length;
     }
-    return written === sizeBytes && this.#at === end ? output.bytes : null;
+    return at === recordEnd && this.#at === end ? window.bytes : null;
+  }
+
+  /** Hundreds of files may be open, so the room for a large record is not kept. */
+  #largerWindow(sizeBytes: number): Words {
+    const isKept = sizeBytes <= KEPT_RECORD_BYTES_MAX;
+    const window = new Words(this.recordStart + (isKept ? Math.min(2 * sizeBytes, KEPT_RECORD_BYTES_MAX) : sizeBytes));
+    window.bytes.set(this.dictionary);
+    if (isKept) this.#window = window;
+    return window;
   }
 
   /** Reads four bytes at most, which hold every number that a compressor writes. */
@@ -262,19 +284,13 @@ export class Expander {
 }
 
 /** Copies forwards, so that a match which overlaps its own beginning repeats it. */
-function repeat(words: Words, source: number, at: number, length: number): void {
-  const { bytes } = words;
-  if (at - source >= length) copyWords(words, source, words, at, length);
-  else if (at - source === 1) bytes.fill(bytes[source]!, at, at + length);
-  else for (let i = 0; i < length; i++) bytes[at + i] = bytes[source + i]!;
-}
-
-function copyWords(from: Words, source: number, into: Words, at: number, length: number): void {
-  if (length >= NATIVE_BYTES_MIN) {
-    from.bytes.copy(into.bytes, at, source, source + length);
+function copyMatch({ bytes, view }: Words, source: number, at: number, length: number): void {
+  if (length < NATIVE_BYTES_MIN && at - source >= 4) {
+    for (let i = 0; i < length; i += 4) view.setInt32(at + i, view.getInt32(source + i, true), true);
     return;
   }
-  const fromView = from.view;
-  const intoView = into.view;
-  for (let i = 0; i < length; i += 4) intoView.setInt32(at + i, fromView.getInt32(source + i, true), true);
+  // Each round doubles what can be repeated.
+  for (let to = at; to < at + length; to += to - source) {
+    bytes.copyWithin(to, source, source + Math.min(to - source, at + length - to));
+  }
 }

@@ -2,7 +2,7 @@
 import { crc32 } from "node:zlib";
 import { Writer } from "@quorate/protobuf";
 import { type Disk, type DiskFile, NO_BYTES } from "@quorate/world";
-import { appendChecksum, BLOCK_BYTES, BLOCK_RECORDS, writeContents } from "./block.ts";
+import { appendChecksum, isFull, writeContents } from "./block.ts";
 import type { Catalog } from "./catalog.ts";
 import { Compressor } from "./compression.ts";
 import type { RevisionFile } from "./revision-file.ts";
@@ -48,7 +48,7 @@ export class FileWriter {
     writeContents(pending, this.#compressor, bytes, start, end);
     this.file.addRecord(main, sub, end - start);
     this.#isSynced = false;
-    if (++this.#recordCount < BLOCK_RECORDS && pending.position - this.#blockStart < BLOCK_BYTES) return;
+    if (!isFull(pending.position - this.#blockStart, ++this.#recordCount)) return;
     this.#endBlock();
     if (pending.position >= PORTION_BYTES) this.sync();
   }

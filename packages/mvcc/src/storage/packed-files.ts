@@ -46,7 +46,7 @@ export function packFiles(catalog: Catalog, reader: RecordReader, into: DiskFile
   piece.raw(edit, 0, edit.length);
   appendChecksum(piece, 0, 0, 0);
   for (const file of catalog.files) {
-    piece.raw(reader.dictionaryOf(file).bytes, 0, file.dictionaryBytes);
+    piece.raw(reader.dictionaryOf(file), 0, file.dictionaryBytes);
     for (let block = 0; block < file.blockCount; block++) {
       const sizeBytes = file.offsetOf(block + 1) - file.offsetOf(block);
       piece.raw(file.isDead(block) ? new Uint8Array(sizeBytes) : reader.scannedBlock(file, block), 0, sizeBytes);

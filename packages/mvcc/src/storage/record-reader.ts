@@ -3,7 +3,7 @@
  * cannot be read, is a StorageDamagedError that names the revisions.
  *
  * A single record costs a read of one block, unless the cache has it. The cache is a ring of checked blocks as the file has them:
- * new ones overwrite the oldest. Scans read ahead into a buffer of their own, so that a compaction does not empty the cache.
+ * new ones overwrite the oldest. Scans go past it (read-ahead.ts), so that a compaction does not empty it.
  *
  * Hot: bench/cold-reads.ts.
  */
@@ -12,7 +12,8 @@ import { type Disk, type DiskFile, NO_BYTES } from "@quorate/world";
 import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
 import { BlockCursor, isIntact } from "./block.ts";
 import type { Catalog } from "./catalog.ts";
-import { Expander, Words } from "./compression.ts";
+import { Expander } from "./compression.ts";
+import { ReadAhead } from "./read-ahead.ts";
 import type { RevisionFile } from "./revision-file.ts";
 
 export interface RecordReaderOptions {
@@ -25,8 +26,8 @@ export interface RecordReaderOptions {
   readonly openFilesMax?: number;
 }
 
-/** A scan that goes on reads twice as much each time, up to this. */
-const AHEAD_BYTES_MAX = 256 * 1024;
+/** Single reads that have gone through this many blocks in a row are taken for a scan. */
+const RUN_BLOCKS = 4;
 /** A block that would take more than this share of the cache is not put there. */
 const CACHED_SHARE_MAX = 1 / 16;
 /** Errors by which a disk or a file system says that it has lost bytes. */
@@ -34,7 +35,7 @@ const LOST: readonly unknown[] = ["EIO", "EBADMSG", "EUCLEAN", "ENOENT"];
 
 interface OpenFile {
   readonly handle: DiskFile;
-  dictionary: Words | null;
+  expander: Expander | null;
   /** For each block, where it ends in the endless sequence of bytes that have gone through the cache; 0 if it never did. */
   cachedUntil: Float64Array;
 }
@@ -47,7 +48,8 @@ export class RecordReader {
   readonly #openFilesMax: number;
   /** In the order in which they were opened. */
   readonly #open = new Map<RevisionFile, OpenFile>();
-  readonly #expander = new Expander();
+  /** Where the record that was expanded last begins. */
+  #expandedStart = 0;
 
   #cache: Buffer = NO_BYTES;
   #cacheEnd = 0;
@@ -56,11 +58,12 @@ export class RecordReader {
   #foundBlock = 0;
   readonly #found = new BlockCursor();
 
-  /** Blocks [#aheadStart, #aheadEnd) of a file, not checked yet. They stay for the next slice of a scan. */
-  #ahead: Buffer = NO_BYTES;
-  #aheadFile: RevisionFile | null = null;
-  #aheadStart = 0;
-  #aheadEnd = 0;
+  /** How many blocks in a row each followed the one before. */
+  #followedBlocks = 0;
+  readonly #run = new ReadAhead((file, into, block) => this.#fill(file, into, file.offsetOf(block), block));
+
+  /** Scans have their own, because their visitors may read. */
+  readonly #ahead = new ReadAhead((file, into, block) => this.#fill(file, into, file.offsetOf(block), block));
   readonly #scanned = new BlockCursor();
 
   constructor(options: RecordReaderOptions) {
@@ -77,7 +80,7 @@ export class RecordReader {
     if (file === null) return false;
     const found = this.#found;
     span.buffer = found.isCompressed ? this.#expand(file, this.#foundBlock, found) : found.bytes;
-    span.start = found.isCompressed ? 0 : found.start;
+    span.start = found.isCompressed ? this.#expandedStart : found.start;
     span.end = span.start + found.sizeBytes;
     span.position = -1;
     return true;
@@ -108,7 +111,7 @@ export class RecordReader {
       while (cursor.next()) {
         if (cursor.isBefore(main, sub) || file.isDropped(cursor.ordinal)) continue;
         const record = cursor.isCompressed ? this.#expand(file, block, cursor) : bytes;
-        const start = cursor.isCompressed ? 0 : cursor.start;
+        const start = cursor.isCompressed ? this.#expandedStart : cursor.start;
         if (!visitor.visit(cursor.main, cursor.sub, cursor.isTombstone, record, start, start + cursor.sizeBytes)) {
           return false;
         }
@@ -119,26 +122,15 @@ export class RecordReader {
 
   /** A block, checked, for one who will ask for the next. Borrowed until then. */
   scannedBlock(file: RevisionFile, block: number): Uint8Array {
-    const isThere = file === this.#aheadFile && block >= this.#aheadStart && block < this.#aheadEnd;
-    if (!isThere) this.#readAhead(file, block);
-    const origin = file.offsetOf(this.#aheadStart);
-    const bytes = this.#ahead.subarray(file.offsetOf(block) - origin, file.offsetOf(block + 1) - origin);
-    this.#check(file, block, bytes);
-    return bytes;
+    return this.#checked(file, block, this.#ahead.bytesOf(file, block));
   }
 
   /** The file's dictionary, checked. */
-  dictionaryOf(file: RevisionFile): Words {
-    const open = this.#opened(file);
-    if (open.dictionary?.capacity === file.dictionaryBytes) return open.dictionary;
-    const dictionary = new Words(file.dictionaryBytes);
-    const bytes = dictionary.bytes.subarray(0, file.dictionaryBytes);
-    this.#fill(file, bytes, 0);
-    if (crc32(bytes) !== file.dictionaryChecksum) {
-      throw file.damage(this.#directory, "the dictionary does not have its checksum");
-    }
-    open.dictionary = dictionary;
-    return dictionary;
+  dictionaryOf(file: RevisionFile): Uint8Array {
+    const dictionary = Buffer.allocUnsafe(file.dictionaryBytes);
+    this.#fill(file, dictionary, 0);
+    if (crc32(dictionary) === file.dictionaryChecksum) return dictionary;
+    throw file.damage(this.#directory, "the dictionary does not have its checksum");
   }
 
   /** Closes a file if it is open. */
@@ -147,15 +139,8 @@ export class RecordReader {
     this.#open.delete(file);
   }
 
-  /** Closes all files and lets go of the cache. The reader may be used again. */
   close(): void {
     for (const file of this.#open.keys()) this.release(file);
-    this.#cache = NO_BYTES;
-    this.#ahead = NO_BYTES;
-    this.#foundFile = null;
-    this.#aheadFile = null;
-    this.#found.bytes = NO_BYTES;
-    this.#scanned.bytes = NO_BYTES;
   }
 
   /** Puts `#found` at a record that is not dropped, and returns its file; null if there is none. */
@@ -179,11 +164,12 @@ export class RecordReader {
   }
 
   #load(file: RevisionFile, block: number): void {
+    const isNext = file === this.#foundFile && block === this.#foundBlock + 1;
+    this.#followedBlocks = isNext ? this.#followedBlocks + 1 : 0;
     this.#foundFile = null;
     const sizeBytes = file.offsetOf(block + 1) - file.offsetOf(block);
-    if (sizeBytes > this.#cacheBytes * CACHED_SHARE_MAX) {
-      const bytes = Buffer.allocUnsafe(sizeBytes);
-      this.#readBlock(file, block, bytes);
+    if (this.#followedBlocks >= RUN_BLOCKS || sizeBytes > this.#cacheBytes * CACHED_SHARE_MAX) {
+      const bytes = this.#checked(file, block, this.#run.bytesOf(file, block));
       this.#found.open(bytes, 0, sizeBytes, file.firstOrdinalOf(block));
     } else {
       const start = this.#cached(file, block, sizeBytes);
@@ -210,36 +196,15 @@ export class RecordReader {
     if (sizeBytes > roomBytes) this.#cacheEnd += roomBytes;
     const start = this.#cacheEnd % cacheBytes;
     this.#cacheEnd += sizeBytes;
-    this.#readBlock(file, block, this.#cache.subarray(start, start + sizeBytes));
+    const bytes = this.#cache.subarray(start, start + sizeBytes);
+    this.#fill(file, bytes, file.offsetOf(block), block);
+    this.#checked(file, block, bytes);
     open.cachedUntil[block] = this.#cacheEnd;
     return start;
   }
 
-  #readAhead(file: RevisionFile, block: number): void {
-    const goesOn = file === this.#aheadFile && block >= this.#aheadEnd;
-    const lastBytes = goesOn ? file.offsetOf(this.#aheadEnd) - file.offsetOf(this.#aheadStart) : 0;
-    const start = file.offsetOf(block);
-    const limit = start + Math.min(2 * lastBytes, AHEAD_BYTES_MAX);
-    let end = block + 1;
-    while (end < file.blockCount && file.offsetOf(end + 1) <= limit) end++;
-    const sizeBytes = file.offsetOf(end) - start;
-    if (this.#ahead.length < sizeBytes || this.#ahead.length > AHEAD_BYTES_MAX) {
-      this.#ahead = Buffer.allocUnsafeSlow(Math.max(sizeBytes, Math.min(2 * sizeBytes, AHEAD_BYTES_MAX)));
-    }
-    this.#aheadFile = null;
-    this.#fill(file, this.#ahead.subarray(0, sizeBytes), start, block);
-    this.#aheadFile = file;
-    this.#aheadStart = block;
-    this.#aheadEnd = end;
-  }
-
-  #readBlock(file: RevisionFile, block: number, into: Uint8Array): void {
-    this.#fill(file, into, file.offsetOf(block), block);
-    this.#check(file, block, into);
-  }
-
-  #check(file: RevisionFile, block: number, bytes: Uint8Array): void {
-    if (isIntact(bytes, file.id, file.offsetOf(block))) return;
+  #checked(file: RevisionFile, block: number, bytes: Uint8Array): Uint8Array {
+    if (isIntact(bytes, file.id, file.offsetOf(block))) return bytes;
     throw file.damage(this.#directory, "a block does not have its checksum", block);
   }
 
@@ -254,7 +219,11 @@ export class RecordReader {
   }
 
   #expand(file: RevisionFile, block: number, { bytes, start, end, sizeBytes }: BlockCursor): Uint8Array {
-    const record = this.#expander.expand(bytes, start, end, sizeBytes, this.dictionaryOf(file));
+    const open = this.#opened(file);
+    // The dictionary of the last file may have grown.
+    if (open.expander?.recordStart !== file.dictionaryBytes) open.expander = new Expander(this.dictionaryOf(file));
+    this.#expandedStart = open.expander.recordStart;
+    const record = open.expander.expand(bytes, start, end, sizeBytes);
     if (record === null) throw file.damage(this.#directory, "a record cannot be expanded", block);
     return record;
   }
@@ -265,7 +234,7 @@ export class RecordReader {
     if (this.#open.size >= this.#openFilesMax) this.release(this.#open.keys().next().value!);
     try {
       const handle = this.#disk.open(`${this.#directory}/${file.name}`, "read");
-      open = { handle, dictionary: null, cachedUntil: new Float64Array(0) };
+      open = { handle, expander: null, cachedUntil: new Float64Array(0) };
     } catch (error) {
       throw this.#asDamage(error, file);
     }

@@ -166,7 +166,7 @@ class WrittenDatabase {
     if (this.#appender.file !== null || last === undefined || last.sizeBytes >= this.#fileBytes) return;
     if (this.#rewrite?.sources.includes(last) || this.#damaged.has(last)) return;
     try {
-      this.#appender.resume(this.#reader.dictionaryOf(last).bytes.subarray(0, last.dictionaryBytes));
+      this.#appender.resume(this.#reader.dictionaryOf(last));
     } catch (error) {
       // New records go into a file of their own. Whoever reads this one reports it.
       if (!(error instanceof StorageDamagedError)) throw error;
