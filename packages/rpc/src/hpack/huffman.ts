@@ -2,7 +2,7 @@
  * The Huffman code of RFC 7541 Appendix B, used by the decoder and the encoder.
  *
  * The code is canonical (codes of one length count upwards in symbol order), so the lengths alone define it and the
- * tables are built from them when the module loads. Decoding walks a state machine four bits at a time: a state is an
+ * tables are built from them. Decoding walks a state machine four bits at a time: a state is an
  * inner node of the code tree, and each of its sixteen entries packs
  *
  *     bit 17      16       15..8      7..0
@@ -59,7 +59,9 @@ const CODES = new Uint32Array(257);
 const LENGTHS = new Uint8Array(257);
 /** 1 for states in which a string may end: the root, and up to seven 1-bits below it, which are padding. */
 const MAY_END = new Uint8Array(256);
-const transitions: Uint32Array = buildTransitions();
+const TREE: readonly number[] = buildTree();
+/** Built by the first decoding: that is hot enough for V8's optimizing compiler, which takes 5 MB of a process. */
+let builtTransitions: Uint32Array | null = null;
 
 /** How many bytes `text` (one byte per character) takes when it is encoded. */
 export function huffmanLength(text: string): number {
@@ -104,6 +106,8 @@ export function huffmanEncode(text: string, into: Uint8Array, at: number): numbe
  * within the string, more than seven bits of padding, or padding of other bits than 1. `into` needs 8/5 of the encoded length.
  */
 export function huffmanDecode(from: Uint8Array, start: number, end: number, into: Uint8Array): number {
+  builtTransitions ??= buildTransitions();
+  const transitions = builtTransitions;
   let state = 0;
   let written = 0;
   for (let i = start; i < end; i++) {
@@ -127,7 +131,8 @@ function span(first: number, last: number): number[] {
   return Array.from({ length: last - first + 1 }, (_, i) => first + i);
 }
 
-function buildTransitions(): Uint32Array {
+/** Also fills in CODES, LENGTHS and MAY_END. */
+function buildTree(): number[] {
   let code = 0;
   let previousBits = 0;
   // The tree: children of node n at [2n] and [2n+1]; an inner node's number, or ~symbol for a leaf.
@@ -153,13 +158,18 @@ function buildTransitions(): Uint32Array {
       code++;
     }
   }
-  const table = new Uint32Array(nodes * 16);
-  for (let state = 0; state < nodes; state++) {
-    for (let nibble = 0; nibble < 16; nibble++) table[state * 16 + nibble] = walk(children, state, nibble);
-  }
   for (let node = 0, depth = 0; depth < 8; depth++) {
     MAY_END[node] = 1;
     node = children[node * 2 + 1]!;
+  }
+  return children;
+}
+
+function buildTransitions(): Uint32Array {
+  const nodes = TREE.length / 2;
+  const table = new Uint32Array(nodes * 16);
+  for (let state = 0; state < nodes; state++) {
+    for (let nibble = 0; nibble < 16; nibble++) table[state * 16 + nibble] = walk(TREE, state, nibble);
   }
   return table;
 }
