@@ -462,3 +462,22 @@ test("a physical compaction answers when it is carried out and flushed, also if 
   assert.equal(first.status!.code, 0);
   assert.match(second.status!.message, /required revision has been compacted/);
 });
+
+test("without writes storage rests first, and the member once, some seconds later", async () => {
+  const simulated = await SimulatedMember.serving();
+  putNow(simulated, "k", "v");
+  simulated.advance(1500);
+  let storageRests = 0;
+  simulated.storage.rest = () => void storageRests++;
+  const { state, options } = simulated.member;
+  const restsAfter = (ms: number): [boolean, number] => {
+    const rests = state.rest(options.clock.monotonicMs() + ms);
+    return [rests, storageRests];
+  };
+  assert.deepEqual([1000, 5000, 11_000, 12_000].map(restsAfter), [
+    [false, 0],
+    [false, 1],
+    [true, 2],
+    [false, 3],
+  ]);
+});

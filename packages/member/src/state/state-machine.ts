@@ -71,7 +71,12 @@ export type CompactedDone = (error: "LeaderChanged" | null) => void;
 
 const APPLY_PACE = 4096;
 
-/** After this long without a write, storage releases the memory that only writes need. */
+/**
+ * After this long without a write, storage ends its thread. That comes well before the member rests, because V8 keeps a thread's
+ * memory for some seconds.
+ */
+const STORAGE_REST_AFTER_MS = 4000;
+/** After this long without a write, the process may release the memory that only writes need. */
 const REST_AFTER_MS = 10_000;
 
 export class StateMachine {
@@ -85,7 +90,7 @@ export class StateMachine {
   #applier: Applier;
   #writeBehind: WriteBehind;
   #compaction: CompactionDriver;
-  /** Time of the flush after which storage last released memory. */
+  /** Time of the flush after which the member last rested. */
   #restedSinceMs = -1;
   #isStopped = false;
   /** A snapshot is being installed, and the old state is not written any more. */
@@ -232,12 +237,14 @@ export class StateMachine {
     this.#compaction.run();
   }
 
-  /** Lets storage release memory after a while without writes, once each time. Returns true if it did so now. */
+  /** Lets storage release memory after a while without writes. Returns true, once each time, if the process should do so too. */
   rest(nowMs: number): boolean {
     const { lastFlushMs } = this.#writeBehind;
+    if (this.#isAbandoned || nowMs - lastFlushMs <= STORAGE_REST_AFTER_MS) return false;
+    // Storage that is still giving space back does not rest, so it is asked again each time.
+    this.backend.storage.rest();
     if (lastFlushMs === this.#restedSinceMs || nowMs - lastFlushMs <= REST_AFTER_MS) return false;
     this.#restedSinceMs = lastFlushMs;
-    this.backend.storage.rest();
     return true;
   }
 

@@ -9,7 +9,7 @@ import { CompactionTimes } from "../counters/member-counters.ts";
 import { CompactionDriver } from "./compaction-driver.ts";
 import { WriteBehind, type WriteBehindParts } from "./write-behind.ts";
 
-/** More than LMDB can commit at once, were each to cost a page of its own. */
+/** Far more than one commit should have. */
 const TOO_MANY = 140_000;
 const RECORD = Buffer.alloc(300);
 
@@ -42,7 +42,7 @@ beforeEach(() => {
   );
 });
 
-test("who writes many keys of small tables is held back before a batch is more than LMDB commits at once", () => {
+test("who writes many keys of small tables is held back before a batch grows large", () => {
   let written = 0;
   for (; written < TOO_MANY && !writeBehind.isBehind; written++) {
     const key = Buffer.alloc(4);
@@ -71,7 +71,7 @@ test("an entry that deletes millions of keys makes nobody wait until it is flush
     backend.append(main, 0, false, value, 0, value.length);
     backend.applied(main, 1);
   }
-  assert.ok(main < 2200, `${main} values of 64 KiB`);
+  assert.ok(main < 1100, `${main} values of 64 KiB`);
   while (storage.step() || world.fireNext(world.nowMs + 1000)) {
     // All that is under way, and what follows it.
   }

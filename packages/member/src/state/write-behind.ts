@@ -63,10 +63,10 @@ export interface WriteBehindOwner {
 const FLUSH_BYTES = 16 * 1024 * 1024;
 /**
  * With more unflushed state than this the log takes nothing more until a flush has ended, and compactions pause. That bounds
- * memory and the size of a transaction: LMDB commits at most 131,071 changed pages at once. New records fill pages one after the
- * other, but a removed record or a changed key may cost a page of its own.
+ * memory, the log's size on disk, and the time that a commit holds the loop: changed keys of small tables and dropped records are
+ * handed to storage, and entered into its catalog, in one turn each.
  */
-const BEHIND_BYTES = 128 * 1024 * 1024;
+const BEHIND_BYTES = 64 * 1024 * 1024;
 const BEHIND_CHANGES = 24_000;
 const BEHIND_DROPS = 48_000;
 /**
