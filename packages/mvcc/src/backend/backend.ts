@@ -239,6 +239,11 @@ export class Backend {
     assert(this.storage.readRecord(main, sub, isTombstone, span), "a record that left memory is in storage");
   }
 
+  /** As Storage.fetchRecord, for a record that may still be in memory at `position`. */
+  fetch(position: number, main: number, sub: number, done: () => void): boolean {
+    return position < this.#log.firstPosition && this.storage.fetchRecord(main, sub, done);
+  }
+
   /**
    * Shows the visitor all records from (main, sub) on, ascending, each once, until it returns false. Synchronous; a
    * caller may stop and go on from the next revision any time later. The bytes are borrowed until `visit` returns.

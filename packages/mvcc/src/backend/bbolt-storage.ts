@@ -71,6 +71,14 @@ export class BboltStorage implements Storage {
     });
   }
 
+  shouldFetch(): boolean {
+    return false;
+  }
+
+  fetchRecord(): boolean {
+    return false;
+  }
+
   sizeBytes(): number {
     return this.#reader.sizeBytes;
   }

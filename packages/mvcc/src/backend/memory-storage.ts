@@ -147,6 +147,14 @@ export class MemoryStorage implements Storage {
     });
   }
 
+  shouldFetch(): boolean {
+    return false;
+  }
+
+  fetchRecord(): boolean {
+    return false;
+  }
+
   sizeBytes(): number {
     return this.image.sizeBytes;
   }

@@ -40,6 +40,13 @@ export interface Storage {
   scan(table: Table, visit: (key: Uint8Array, value: Uint8Array) => void): void;
   /** Points `span` at a committed record, borrowed until the next call of any method. False if it is absent. */
   readRecord(main: number, sub: number, isTombstone: boolean, span: RecordSpan): boolean;
+  /** To be asked once for each read that could wait: true if reads have waited for the disk lately, so that it should be fetched first. */
+  shouldFetch(): boolean;
+  /**
+   * Has the disk bring a committed record without holding this thread, so that {@link readRecord} finds it in memory. Returns false if
+   * there is nothing to wait for. Otherwise it calls `done` later, whatever came of it, and also if the storage is closed by then.
+   */
+  fetchRecord(main: number, sub: number, done: () => void): boolean;
   /**
    * Shows the visitor committed records in ascending order, from (main, sub) on, until it returns false. The bytes are
    * borrowed until `visit` returns or reads; it may read, but must not commit or scan.

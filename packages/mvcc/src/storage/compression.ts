@@ -24,6 +24,9 @@ const RECORD_BYTES_MIN = 24;
 const RECORD_BYTES_MAX = 2 * 1024 * 1024;
 const KEPT_RECORD_BYTES_MAX = 64 * 1024;
 
+/** After this many records that did not compress, as encrypted ones do not, only one in as many is tried. */
+const PLAIN_RUN = 16;
+
 const MATCH_BYTES_MIN = 4;
 /** A match elsewhere than at the expected place pays for its source from this length on. */
 const FOUND_BYTES_MIN = 6;
@@ -69,6 +72,8 @@ export class Compressor {
   #window = new Words(DICTIONARY_BYTES_MAX);
   #dictionaryBytes = 0;
   #creditBytes = 0;
+  /** Records in a row that were left as they are. */
+  #plainCount = 0;
   /** By hash, the last place in the window that had it. Entries may be stale: the bytes there are compared. */
   readonly #inDictionary = new Int32Array(1 << DICTIONARY_HASH_BITS);
   readonly #inRecord = new Int32Array(1 << RECORD_HASH_BITS);
@@ -89,12 +94,15 @@ export class Compressor {
   compress(bytes: Uint8Array, start: number, end: number): number {
     const sizeBytes = end - start;
     if (sizeBytes < RECORD_BYTES_MIN || sizeBytes > RECORD_BYTES_MAX) return -1;
+    if (++this.#plainCount > PLAIN_RUN && this.#plainCount % PLAIN_RUN !== 0) return -1;
     if (DICTIONARY_BYTES_MAX + sizeBytes > this.#window.capacity) this.#makeRoom(sizeBytes);
     copyRecord(bytes, start, end, this.#window.bytes, DICTIONARY_BYTES_MAX);
     let length = this.#encode(sizeBytes);
-    if (this.#dictionaryBytes < DICTIONARY_BYTES_MAX && this.#learn(sizeBytes, length))
-      length = this.#encode(sizeBytes);
-    return length > sizeBytes - (sizeBytes >> 3) ? -1 : length;
+    const isLearnt = this.#dictionaryBytes < DICTIONARY_BYTES_MAX && this.#learn(sizeBytes, length);
+    if (isLearnt) length = this.#encode(sizeBytes);
+    if (length > sizeBytes - (sizeBytes >> 3)) return -1;
+    if (!isLearnt) this.#plainCount = 0;
+    return length;
   }
 
   #makeRoom(sizeBytes: number): void {

@@ -2,7 +2,7 @@
  * What a storage needs of its machine, and what it tells its threads. The server runs writer and tasks in threads
  * (server/src/storage); the simulator runs the same code in its only one (one-thread.ts). Everything here can be sent as a message.
  */
-import { type Disk, throwIfBroken } from "@quorate/world";
+import { type Clock, type Disk, throwIfBroken } from "@quorate/world";
 import {
   type DatabaseCut,
   type RevisionRange,
@@ -25,6 +25,9 @@ export interface StorageMachine extends StorageDisk {
   startWriter(setup: WriterSetup): WriterThread;
   /** Calls `runTask` (tasks.ts). `done` is never called synchronously, and only when the task has closed its files. */
   startTask(task: Task, done: (outcome: TaskOutcome) => void): SnapshotTask;
+  readonly clock: Pick<Clock, "monotonicMs">;
+  /** Reads a part of a file in another thread, only so that the system's cache has it. Calls `done` later, whatever came of it. */
+  fetch(path: string, offset: number, sizeBytes: number, done: () => void): void;
   /** Calls `run` soon, but not synchronously. */
   later(run: () => void): void;
 }

@@ -10,13 +10,17 @@ export interface OneThreadOptions {
   readonly schedule: (run: () => void) => void;
   /** Default: there is always room. */
   readonly freeBytes?: () => number;
+  /** Default: reads take no time. */
+  readonly clock?: StorageMachine["clock"];
 }
 
 /** Work and its answer are scheduled apart, so that a crash can come between them. */
-export function inOneThread({ disk, schedule, freeBytes }: OneThreadOptions): StorageMachine {
+export function inOneThread({ disk, schedule, freeBytes, clock }: OneThreadOptions): StorageMachine {
   const machine: StorageMachine = {
     disk,
     freeBytes: freeBytes ?? (() => Number.POSITIVE_INFINITY),
+    clock: clock ?? { monotonicMs: () => 0 },
+    fetch: (_path, _offset, _sizeBytes, done) => schedule(done),
     later: schedule,
     startWriter: (setup) => {
       const writer = new StorageWriter(machine, setup);

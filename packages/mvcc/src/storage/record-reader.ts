@@ -8,11 +8,12 @@
  * Hot: bench/cold-reads.ts.
  */
 import { crc32 } from "node:zlib";
-import { type Disk, type DiskFile, NO_BYTES } from "@quorate/world";
+import { type Clock, type Disk, type DiskFile, NO_BYTES } from "@quorate/world";
 import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
 import { BlockCursor, isIntact } from "./block.ts";
 import type { Catalog } from "./catalog.ts";
 import { Expander } from "./compression.ts";
+import { DiskWaits } from "./disk-waits.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import type { RevisionFile } from "./revision-file.ts";
 
@@ -24,6 +25,8 @@ export interface RecordReaderOptions {
   readonly cacheBytes?: number;
   /** Files that stay open, each with its dictionary. Default 2. */
   readonly openFilesMax?: number;
+  /** Times the reads of single blocks, for {@link RecordReader.waits}. Default: they take no time. */
+  readonly clock?: Pick<Clock, "monotonicMs">;
 }
 
 /** Single reads that have gone through this many blocks in a row are taken for a scan. */
@@ -41,6 +44,8 @@ interface OpenFile {
 }
 
 export class RecordReader {
+  readonly waits: DiskWaits = new DiskWaits();
+  readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #catalog: Catalog;
@@ -67,6 +72,7 @@ export class RecordReader {
   readonly #scanned = new BlockCursor();
 
   constructor(options: RecordReaderOptions) {
+    this.#clock = options.clock ?? { monotonicMs: () => 0 };
     this.#disk = options.disk;
     this.#directory = options.directory;
     this.#catalog = options.catalog;
@@ -133,6 +139,12 @@ export class RecordReader {
     throw file.damage(this.#directory, "the dictionary does not have its checksum");
   }
 
+  isCached(file: RevisionFile, block: number): boolean {
+    const position =
+      (this.#open.get(file)?.cachedUntil[block] ?? 0) - (file.offsetOf(block + 1) - file.offsetOf(block));
+    return position >= 0 && position >= this.#cacheEnd - this.#cacheBytes;
+  }
+
   /** Closes a file if it is open. */
   release(file: RevisionFile): void {
     this.#open.get(file)?.handle.close();
@@ -188,8 +200,7 @@ export class RecordReader {
       open.cachedUntil = new Float64Array(Math.max(file.blockCount, 2 * known.length));
       open.cachedUntil.set(known);
     }
-    const position = open.cachedUntil[block]! - sizeBytes;
-    if (position >= 0 && position >= this.#cacheEnd - cacheBytes) return position % cacheBytes;
+    if (this.isCached(file, block)) return (open.cachedUntil[block]! - sizeBytes) % cacheBytes;
     // The system provides this memory only as it is written.
     if (this.#cache.length === 0) this.#cache = Buffer.allocUnsafeSlow(cacheBytes);
     const roomBytes = cacheBytes - (this.#cacheEnd % cacheBytes);
@@ -197,7 +208,9 @@ export class RecordReader {
     const start = this.#cacheEnd % cacheBytes;
     this.#cacheEnd += sizeBytes;
     const bytes = this.#cache.subarray(start, start + sizeBytes);
+    const startedMs = this.#clock.monotonicMs();
     this.#fill(file, bytes, file.offsetOf(block), block);
+    this.waits.read(sizeBytes, this.#clock.monotonicMs() - startedMs);
     this.#checked(file, block, bytes);
     open.cachedUntil[block] = this.#cacheEnd;
     return start;

@@ -270,3 +270,18 @@ test("a record is read from the disk once while the cache has it, and again when
   for (let i = 0; i < 5000; i++) check(2 + rng.below(i % 2 === 0 ? 2000 : 200));
   assert.ok(reads > 1000 && reads < 4000, `${reads} reads`);
 });
+
+test("after a read that waited for the disk, a record that the cache lacks is fetched", async () => {
+  const storages = new SimulatedStorages(1);
+  const storage = storages.open();
+  await fill(storage, 2, 500);
+  assert.equal(storage.shouldFetch(), false);
+  storages.disk.onCall = () => {
+    storages.nowMs += 5;
+    return null;
+  };
+  storage.readRecord(100, 0, false, new RecordSpan());
+  assert.equal(storage.shouldFetch(), true);
+  assert.equal(storage.fetchRecord(100, 0, () => assert.fail("the cache has it")), false);
+  await new Promise<void>((done) => assert.equal(storage.fetchRecord(400, 0, done), true));
+});

@@ -112,12 +112,12 @@ export class RevisionStorage implements Storage {
    */
   constructor(options: RevisionStorageOptions) {
     const { machine, directory, cacheBytes = DEFAULT_CACHE_BYTES } = options;
-    const { disk } = machine;
+    const { disk, clock } = machine;
     const { catalog, sizeBytes } = openDirectory(disk, directory);
     this.#options = options;
     this.#catalog = catalog;
     this.#manifestBytes = sizeBytes;
-    this.#reader = new RecordReader({ disk, directory, catalog, cacheBytes, openFilesMax: OPEN_FILES_MAX });
+    this.#reader = new RecordReader({ disk, directory, catalog, cacheBytes, clock, openFilesMax: OPEN_FILES_MAX });
     this.#measure();
   }
 
@@ -158,6 +158,21 @@ export class RevisionStorage implements Storage {
     } catch (error) {
       throw this.#reported(error);
     }
+  }
+
+  shouldFetch(): boolean {
+    return this.#reader.waits.shouldFetch();
+  }
+
+  fetchRecord(main: number, sub: number, done: () => void): boolean {
+    const file = this.#catalog.files[this.#catalog.find(main, sub)];
+    if (file === undefined) return false;
+    const block = file.blockOf(main, sub);
+    if (this.#reader.isCached(file, block)) return false;
+    const { machine, directory } = this.#options;
+    const offset = file.offsetOf(block);
+    machine.fetch(`${directory}/${file.name}`, offset, file.offsetOf(block + 1) - offset, done);
+    return true;
   }
 
   scanRecords(main: number, sub: number, visitor: RecordVisitor): void {

@@ -227,6 +227,17 @@ export class Store {
     return true;
   }
 
+  /**
+   * Has the disk bring the key's current record, without holding the thread; see Storage.shouldFetch. Returns false
+   * if there is nothing to wait for, and otherwise calls `done` later.
+   */
+  fetch(key: Uint8Array, keyStart: number, keyEnd: number, done: () => void): boolean {
+    const { index, backend, revision } = this.#state;
+    const slot = index.find(key, keyStart, keyEnd);
+    const node = slot === NONE ? NONE : index.nodeAt(slot, revision);
+    return node !== NONE && backend.fetch(index.position(node), index.main(node), index.sub(node), done);
+  }
+
   /** Finds the versions of one key that are kept. Throws CompactedError or FutureRevisionError. */
   versions(input: VersionsInput): KeyVersions {
     return versionsOf(this.#state, input);

@@ -17,13 +17,18 @@ import {
 } from "@quorate/mvcc";
 import { type Disk, throwIfBroken } from "@quorate/world";
 import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../world/address-space.ts";
+import { MachineClock } from "../world/clock.ts";
+import { Fetches } from "./fetches.ts";
 import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData } from "./storage-worker.ts";
 
 /** @param disk for the caller's thread. Default: one like those of the other threads. */
 export function storageMachine(isSynced = true, disk?: Disk): StorageMachine {
   const own = storageDisk(isSynced);
+  const fetches = new Fetches();
   return {
+    clock: new MachineClock(),
+    fetch: (path, offset, sizeBytes, done) => fetches.add(path, offset, sizeBytes, done),
     disk: disk ?? own.disk,
     freeBytes: own.freeBytes,
     later: (run) => queueMicrotask(run),

@@ -7,7 +7,7 @@
  * The bytes of a request are borrowed until its handler returns, so a read that has to wait keeps a copy ({@link WaitingRead}).
  * All reads share the time of a turn (answers/request-turns.ts), except small reads of a single key. A read that takes more
  * than a slice continues in later turns (answers/long-answer.ts). An answer too large for a buffer is sent piece by piece, as
- * fast as the client takes it (answers/parted-answer.ts).
+ * fast as the client takes it (answers/parted-answer.ts). A read of one key that the disk has to bring waits for it in another thread.
  *
  * Hot: bench/range.ts.
  */
@@ -22,7 +22,7 @@ import {
   writeRangeTail,
 } from "@quorate/api";
 import { RangeResponse } from "@quorate/api/messages";
-import { isSerializableTxn, type RangeScan, RecordSpan } from "@quorate/mvcc";
+import { isSerializableTxn, type RangeScan, RecordSpan, type Store } from "@quorate/mvcc";
 import type { CallOwner, Method, ServerCall } from "@quorate/rpc";
 import { NO_BYTES } from "@quorate/world";
 import { answerWriter, failStreamThrown, failThrown, failWith, respondWith } from "../../answers/answer.ts";
@@ -66,7 +66,7 @@ export class KvReads {
         failWith(call, refused);
       } else if (!view.serializable && !this.#member.consensus.mayReadNow) {
         this.#member.consensus.read(this.#waiting(call, buffer, start, end, this.#rangeAgain));
-      } else if (!this.#answerRange(call, view)) {
+      } else if (!this.#isFetching(call, view, buffer, start, end) && !this.#answerRange(call, view)) {
         this.#member.requestTurns.wait(this.#waiting(call, buffer, start, end, this.#rangeAgain));
       }
     } catch (error) {
@@ -103,6 +103,12 @@ export class KvReads {
   }
 
   readonly #rangeAgain: ReadAnswer = (call, request) => {
+    const view = this.#rangeView;
+    view.decode(request, 0, request.length);
+    return this.#isFetching(call, view, request, 0, request.length) || this.#answerRange(call, view);
+  };
+
+  readonly #rangeFetched: ReadAnswer = (call, request) => {
     this.#rangeView.decode(request, 0, request.length);
     return this.#answerRange(call, this.#rangeView);
   };
@@ -121,6 +127,25 @@ export class KvReads {
 
   #waiting(call: ServerCall, buffer: Uint8Array, start: number, end: number, answer: ReadAnswer): WaitingRead {
     return new WaitingRead(this.#member, this.#callers, call, Buffer.from(buffer.subarray(start, end)), answer);
+  }
+
+  /** While storage waits for its disk, a read of one key waits in its place, so that others go on. True if this one does. */
+  #isFetching(call: ServerCall, view: RangeView, buffer: Uint8Array, start: number, end: number): boolean {
+    const { backend, store, auth } = this.#member.state;
+    if (!isPlainGet(view) || view.revision !== 0 || !backend.storage.shouldFetch()) return false;
+    if (!auth.isKnown(callerOf(call)) || refusalOfRead(auth, call, view) !== null) return false;
+    return this.#fetch(store, call, view, buffer.subarray(start, end));
+  }
+
+  #fetch(store: Store, call: ServerCall, view: RangeView, request: Uint8Array): boolean {
+    let waiting: WaitingRead;
+    const fetched = (): void => {
+      waiting.turnCame();
+      this.#member.flush();
+    };
+    if (!store.fetch(view.buffer, view.keyStart, view.keyEnd, fetched)) return false;
+    waiting = this.#waiting(call, request, 0, request.length, this.#rangeFetched);
+    return true;
   }
 
   #streamRange(call: ServerCall, view: RangeView): boolean {

@@ -12,6 +12,8 @@ export class SimulatedStorages {
   readonly disk: SimDisk;
   /** What the disk reports as free. */
   freeBytes: number = Number.POSITIVE_INFINITY;
+  /** Stands still unless a test moves it. */
+  nowMs = 0;
   /** What the storages have told `onDamage`. */
   readonly damages: StorageDamagedError[] = [];
   readonly #fileBytes: number;
@@ -68,7 +70,7 @@ export class SimulatedStorages {
       });
     };
     return {
-      machine: inOneThread({ disk: this.disk, schedule, freeBytes: () => this.freeBytes }),
+      machine: inOneThread({ disk: this.disk, schedule, freeBytes: () => this.freeBytes, clock: { monotonicMs: () => this.nowMs } }),
       directory,
       fileBytes: this.#fileBytes,
       cacheBytes: 80 * 1024,
