@@ -5,6 +5,7 @@
  * covers: SN-10, SN-11, SN-12
  */
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import {
   copyFileSync,
   existsSync,
@@ -545,12 +546,13 @@ describe("a stopped member's directory", () => {
     const data = `${member.directory}/data`;
     try {
       await withCalls(server, async (calls) => {
-        const value = Buffer.alloc(100_000, "x");
-        for (let i = 0; i < 50; i++) {
+        const value = randomBytes(100_000);
+        // Too little for the member to give the space back by itself.
+        for (let i = 0; i < 30; i++) {
           await calls.put("k", value);
         }
         await calls.unary("etcdserverpb.KV/Compact", CompactionRequest, CompactionResponse, {
-          revision: 51,
+          revision: 31,
           physical: true,
         });
       });
@@ -560,9 +562,12 @@ describe("a stopped member's directory", () => {
         assert.match(end.stderr, /it is in use by process \d+/);
       }
       await server.kill("SIGTERM");
-      const before = statSync(`${data}/member/db/db`).size;
+      const database = `${data}/member/db`;
+      const sizeBytes = (): number =>
+        readdirSync(database).reduce((sum, name) => sum + statSync(`${database}/${name}`).size, 0);
+      const before = sizeBytes();
       await utl(["defrag", `--data-dir=${data}`]);
-      assert.ok(statSync(`${data}/member/db/db`).size < before / 4);
+      assert.ok(sizeBytes() < before / 4);
       const migrate = ["utl", "migrate", `--data-dir=${data}`, "--target-version=3.6"];
       for (const said of ["updated storage version", "storage version up-to-date"]) {
         const { code, stderr } = await runQuorate(migrate);

@@ -27,6 +27,9 @@ import {
   StatusRequest,
   StatusResponse,
 } from "@quorate/api/messages";
+import { RevisionStorage, removeDirectory } from "@quorate/mvcc";
+import { close, readingOf, writeSnapshot } from "@quorate/mvcc/testing";
+import { storageMachine } from "../packages/server/src/storage/storage-threads.ts";
 import { Cluster, type ClusterMember } from "./harness/cluster.ts";
 import { until as untilTrue } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
@@ -165,18 +168,22 @@ function until(claim: string, isSo: () => Promise<boolean>): Promise<boolean> {
   return untilTrue(claim, () => isSo().catch(() => false));
 }
 
-/** Replaces a text in a stopped member's database; LMDB has no checksums that would tell. */
-function alterDatabase(directory: string, from: string, to: string): void {
+/** Replaces a text in a stopped member's database, with checksums that fit: as a fault in the member's memory would. */
+async function alterDatabase(directory: string, from: string, to: string): Promise<void> {
   assert.equal(from.length, to.length);
-  const path = join(directory, "data/member/db/db");
-  const bytes = readFileSync(path);
-  let count = 0;
-  for (let at = bytes.indexOf(from); at >= 0; at = bytes.indexOf(from, at + 1)) {
-    bytes.write(to, at);
-    count++;
-  }
-  assert.ok(count > 0, "there is something to alter");
-  writeFileSync(path, bytes);
+  const machine = storageMachine();
+  const path = join(directory, "data/member/db");
+  const storage = new RevisionStorage({ machine, directory: path });
+  const snapshot = join(directory, "altered.db");
+  await writeSnapshot(storage, snapshot);
+  await close(storage);
+  const text = readFileSync(snapshot, "latin1");
+  assert.ok(text.includes(from), "there is something to alter");
+  writeFileSync(snapshot, text.replaceAll(from, to), "latin1");
+  removeDirectory(machine.disk, path);
+  await close(
+    await readingOf((done) => RevisionStorage.readSnapshot({ machine, path: snapshot, directory: path }, done)).read,
+  );
 }
 
 /** A downgrade of an older one would be another call, and its cluster another version. */
@@ -229,14 +236,14 @@ describe("a member whose database was altered", { timeout: 300_000 }, () => {
   const VALUE = "the value that is altered";
   const untilStored = (group: Group, at: number): Promise<boolean> =>
     until("it is in the database", async () =>
-      readFileSync(join(group.member(at).directory, "data/member/db/db")).includes(VALUE),
+      readFileSync(join(group.member(at).directory, "data/member/db/0000000000000001.rev")).includes(VALUE),
     );
 
   const GATE = "--feature-gates=InitialCorruptCheck=true";
 
   const stopAndAlter = async (group: Group): Promise<void> => {
     await group.member(2).end("SIGTERM");
-    alterDatabase(group.member(2).directory, VALUE, VALUE.toUpperCase());
+    await alterDatabase(group.member(2).directory, VALUE, VALUE.toUpperCase());
   };
 
   /** Starts the altered member. Whoever of `leaders` leads finds out, each by itself. */

@@ -266,8 +266,8 @@ function aboutAlarm(alarm: Alarm, report: ClusterReport): Finding {
   const title = `Alarm ${type} at ${member === undefined ? unlisted : nameOf(member)}.`;
   if (type === "NOSPACE") {
     const advice =
-      "Its database has reached the quota and the whole cluster refuses writes but deletes. Compact, and defragment if " +
-      "that frees too little. If you delete keys first, ask for the status again: the revision has changed. The alarm ends by " +
+      "Its database has reached the quota and the whole cluster refuses writes but deletes. Compact; only members of etcd's " +
+      "need a defragmentation too. If you delete keys first, ask for the status again: the revision has changed. The alarm ends by " +
       "itself; at a member of etcd's, or after a restart with a larger --quota-backend-bytes, disarm it.";
     return finding("down", "alarm", title, { advice, commands: [compaction(report), DEFRAGMENT, DISARM], alarm });
   }
@@ -334,13 +334,13 @@ function aboutSpace(report: ClusterReport): Finding[] {
     const percentOf = (bytes: number): number => Math.round((100 * bytes) / quotaBytes);
     const has = `The database of ${name} has ${percentOf(databaseBytes)} % of its quota`;
     if (databaseBytesInUse >= NEARLY_FULL * quotaBytes) {
-      const advice = "Compact old revisions and defragment, or raise --quota-backend-bytes.";
+      const advice = "Compact old revisions, and defragment members of etcd's; or raise --quota-backend-bytes.";
       const commands = [compaction(report), DEFRAGMENT];
       const title = `${has}; at 100 % the cluster refuses writes.`;
       return finding("degraded", "database-nearly-full", title, { advice, commands });
     }
     const advice =
-      "Quorate writes into what is free; a member of etcd's refuses writes at 100 %, and defragmenting gives the rest back.";
+      "Quorate counts what is in use; a member of etcd's refuses writes at 100 %, and defragmenting gives the rest back.";
     const title = `${has}, ${percentOf(databaseBytesInUse)} % in use.`;
     return finding("note", "database-nearly-full", title, { advice, commands: [DEFRAGMENT] });
   });

@@ -66,7 +66,7 @@ export interface MemberFlags {
   readonly autoDisarmNospace?: boolean | undefined;
   /** Most connections of clients; 0: as many as there are files for. Default: `32768`. */
   readonly maxClientConnections?: number | undefined;
-  /** How bbolt keeps its free pages: map or array. No effect here: the database is LMDB. */
+  /** How bbolt keeps its free pages: map or array. No effect here: the database has no pages. */
   readonly backendBboltFreelistType?: string | undefined;
   /** Longest time before applied state is flushed; 0: 1s. Default: `"0s"`. */
   readonly backendBatchInterval?: Duration | undefined;

@@ -23,7 +23,7 @@ env: {}
 clusterDomain: cluster.local
 
 storage:
-  # The database may take 2 GiB (--quota-backend-bytes), as much again while it is defragmented, and the log some.
+  # The database may take 2 GiB (--quota-backend-bytes), as much again for a snapshot, and the log some.
   size: 10Gi
   # Without a name: the default class.
   className: ""

@@ -159,7 +159,7 @@ const KNOWN: Partial<Record<ErrorKind, Problem>> = {
   NoSpace: {
     status: 507,
     error: "the database has reached its quota (--quota-backend-bytes)",
-    hint: "delete keys, compact and defragment, then turn the alarm off: quorate ctl alarm disarm",
+    hint: "delete keys and compact, then turn the alarm off: quorate ctl alarm disarm",
   },
   RequestTooLarge: {
     status: 413,

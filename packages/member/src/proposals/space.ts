@@ -6,10 +6,8 @@
  *    ▲                                                        └── freed: at most 9/10 of the quota in use, and the
  *    └───────────────────────────────────────────────────────────  write that did not fit would fit now
  *
- * The space in use counts, together with what is not durable yet and what still waits to be committed. Free pages inside the file
- * don't count: they are used before the file grows. (etcd counts the whole file, which only a defragmentation makes smaller.)
- * A page counts in full while it holds one live record, so a compaction may free little until a defragmentation has put the
- * records together.
+ * The space in use counts, together with what is not durable yet and what still waits to be committed. Compacted records don't
+ * count: storage gives their space back by itself. (etcd counts the whole file, which only a defragmentation makes smaller.)
  *
  * Invariants:
  *  - a member ends only its own alarm by itself, and only if it has seen its database full or has started with the alarm. An alarm

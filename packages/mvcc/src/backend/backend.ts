@@ -162,10 +162,7 @@ export class Backend {
     return openRecords > LARGE_ENTRY_RECORDS ? this.#log.endPosition - this.#sealedPosition : 0;
   }
 
-  /**
-   * Size that the storage will have once everything is flushed: the measure for the space quota. New records fill free
-   * pages first, so the size grows only when they outgrow those.
-   */
+  /** Size of the storage as it is told to clients: never less than what is in use. */
   sizeBytes(): number {
     return Math.max(this.storage.sizeBytes(), this.sizeInUseBytes());
   }

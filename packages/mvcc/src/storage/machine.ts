@@ -25,6 +25,8 @@ export interface StorageMachine extends StorageDisk {
   startWriter(setup: WriterSetup): WriterThread;
   /** Calls `runTask` (tasks.ts). `done` is never called synchronously, and only when the task has closed its files. */
   startTask(task: Task, done: (outcome: TaskOutcome) => void): SnapshotTask;
+  /** Files that the reader may keep open, each with its dictionary in memory. */
+  readonly openFilesMax: number;
   readonly clock: Pick<Clock, "monotonicMs">;
   /** Reads a part of a file in another thread, only so that the system's cache has it. Calls `done` later, whatever came of it. */
   fetch(path: string, offset: number, sizeBytes: number, done: () => void): void;

@@ -21,6 +21,7 @@ export function inOneThread({ disk, schedule, freeBytes, clock }: OneThreadOptio
     freeBytes: freeBytes ?? (() => Number.POSITIVE_INFINITY),
     clock: clock ?? { monotonicMs: () => 0 },
     fetch: (_path, _offset, _sizeBytes, done) => schedule(done),
+    openFilesMax: 3,
     later: schedule,
     startWriter: (setup) => {
       const writer = new StorageWriter(machine, setup);

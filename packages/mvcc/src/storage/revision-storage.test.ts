@@ -282,6 +282,9 @@ test("after a read that waited for the disk, a record that the cache lacks is fe
   };
   storage.readRecord(100, 0, false, new RecordSpan());
   assert.equal(storage.shouldFetch(), true);
-  assert.equal(storage.fetchRecord(100, 0, () => assert.fail("the cache has it")), false);
+  assert.equal(
+    storage.fetchRecord(100, 0, () => assert.fail("the cache has it")),
+    false,
+  );
   await new Promise<void>((done) => assert.equal(storage.fetchRecord(400, 0, done), true));
 });

@@ -62,8 +62,6 @@ export interface RevisionStorageOptions {
 
 const DEFAULT_CACHE_BYTES = 16 * 1024 * 1024;
 const DEFAULT_RESERVE_BYTES = 256 * 1024 * 1024;
-/** Enough for a store of 32 to 64 GiB. In a larger one, a read may have to open its file first. */
-const OPEN_FILES_MAX = 512;
 /** The size of an empty database of etcd's. */
 const EMPTY_BYTES = 20_480;
 const CANCELLED: Problem = { detail: "the storage is being closed", code: "ECANCELED" };
@@ -112,12 +110,12 @@ export class RevisionStorage implements Storage {
    */
   constructor(options: RevisionStorageOptions) {
     const { machine, directory, cacheBytes = DEFAULT_CACHE_BYTES } = options;
-    const { disk, clock } = machine;
+    const { disk, clock, openFilesMax } = machine;
     const { catalog, sizeBytes } = openDirectory(disk, directory);
     this.#options = options;
     this.#catalog = catalog;
     this.#manifestBytes = sizeBytes;
-    this.#reader = new RecordReader({ disk, directory, catalog, cacheBytes, clock, openFilesMax: OPEN_FILES_MAX });
+    this.#reader = new RecordReader({ disk, directory, catalog, cacheBytes, clock, openFilesMax });
     this.#measure();
   }
 

@@ -100,7 +100,7 @@ export const FLAGS: readonly Flag[] = [
     "string",
     "map",
     "How bbolt keeps its free pages: map or array.",
-    "the database is LMDB",
+    "the database has no pages",
   ),
   flag("backend-batch-interval", "duration", "0s", "Longest time before applied state is flushed; 0: 1s."),
   flag("backend-batch-limit", "integer", "0", "Most operations before applied state is flushed; 0: 10000."),

@@ -15,6 +15,7 @@
 
 import type { ConnectionUse } from "@quorate/rpc";
 import type { Clock, Log, LogFields } from "@quorate/world";
+import { moreDatabaseFiles } from "../world/process-figures.ts";
 
 type Endpoint = "client" | "peer" | "metrics";
 
@@ -22,7 +23,7 @@ type Endpoint = "client" | "peer" | "metrics";
 export type Doors = Readonly<Record<Endpoint, Door>>;
 
 /**
- * For files, threads and our own connections. An idle member has 40 open; snapshots, a defragmentation and password
+ * For files, threads and our own connections. An idle member has 40 open; snapshots, reads of the database and password
  * checks add some ten each while they run.
  */
 const INTERNAL = 82;
@@ -79,7 +80,7 @@ export function placesWithin(
   descriptorLimit: number,
   mostClients: number,
 ): Readonly<Record<Endpoint | "visitors", number>> {
-  const left = descriptorLimit - INTERNAL;
+  const left = descriptorLimit - INTERNAL - moreDatabaseFiles(descriptorLimit);
   const share = Math.min(1, left / (ENOUGH - INTERNAL));
   const peer = Math.floor(Math.min(PEERS_MOST, Math.max(PEERS_LEAST * share, descriptorLimit / 32)));
   const metrics = Math.floor(METRICS * share);

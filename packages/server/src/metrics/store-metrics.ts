@@ -262,6 +262,9 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
     "Current backend storage quota size in bytes.",
     () => member.options.quotaBytes,
   );
+  registry.sampled("gauge", "quorate_disk_bytes", "What the files of the database take on the disk.", () =>
+    member.state.backend.storage.diskBytes(),
+  );
   registry.sampled(
     "gauge",
     "quorate_unflushed_bytes",

@@ -166,11 +166,11 @@ test("a database without its log is refused, and neither is touched", async () =
 test("a database cut short refuses the start, naming the file", async () => {
   const directory = join(root, "cut-short");
   await close(await openFor(configFor(directory), worldOf(new NodeDisk())));
-  const database = join(directory, "member/db/db");
+  const database = join(directory, "member/db/manifest");
   truncateSync(database, statSync(database).size >> 1);
   await assert.rejects(openFor(configFor(directory), worldOf(new NodeDisk())), {
     kind: "StorageDamaged",
-    message: /member\/db\/db is damaged at offset \d+: /,
+    message: /member\/db\/manifest is damaged at offset \d+: /,
   });
 });
 

@@ -18,15 +18,20 @@ import {
 import { type Disk, throwIfBroken } from "@quorate/world";
 import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../world/address-space.ts";
 import { MachineClock } from "../world/clock.ts";
+import { descriptorLimit, moreDatabaseFiles } from "../world/process-figures.ts";
 import { Fetches } from "./fetches.ts";
 import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData } from "./storage-worker.ts";
+
+/** These fit among the descriptors that every member keeps back (http/door.ts). */
+const OPEN_FILES_MIN = 8;
 
 /** @param disk for the caller's thread. Default: one like those of the other threads. */
 export function storageMachine(isSynced = true, disk?: Disk): StorageMachine {
   const own = storageDisk(isSynced);
   const fetches = new Fetches();
   return {
+    openFilesMax: OPEN_FILES_MIN + moreDatabaseFiles(descriptorLimit()),
     clock: new MachineClock(),
     fetch: (path, offset, sizeBytes, done) => fetches.add(path, offset, sizeBytes, done),
     disk: disk ?? own.disk,

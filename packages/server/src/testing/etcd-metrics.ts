@@ -145,7 +145,7 @@ promhttp_metric_handler_requests_total counter {code}
 
 /** Series that Quorate leaves out, by the reason. */
 export const WITHOUT_MEANING: Readonly<Record<string, readonly string[]>> = {
-  "LMDB puts pages together as they are changed, and a commit has no such parts": [
+  "the database has no pages, so a commit has no such parts": [
     "etcd_debugging_disk_backend_commit_rebalance_duration_seconds",
     "etcd_debugging_disk_backend_commit_spill_duration_seconds",
     "etcd_debugging_disk_backend_commit_write_duration_seconds",

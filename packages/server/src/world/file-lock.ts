@@ -1,7 +1,7 @@
 /**
  * An exclusive lock on a file, held until it is released or the process ends, however it does. The kernel keeps the lock with
- * the file, so that it excludes processes in other containers, too. It is one of fcntl's, as LMDB uses them, so every file
- * system that can hold our database has it.
+ * the file, so that it excludes processes in other containers, too. It is one of fcntl's, which nearly every
+ * file system has.
  *
  * Node cannot take such a lock, but the SQLite in it can, and where Node has none, the system's own calls do.
  * The two kinds exclude each other. In another program's process the second kind comes first: that program

@@ -70,7 +70,12 @@ export class SimulatedStorages {
       });
     };
     return {
-      machine: inOneThread({ disk: this.disk, schedule, freeBytes: () => this.freeBytes, clock: { monotonicMs: () => this.nowMs } }),
+      machine: inOneThread({
+        disk: this.disk,
+        schedule,
+        freeBytes: () => this.freeBytes,
+        clock: { monotonicMs: () => this.nowMs },
+      }),
       directory,
       fileBytes: this.#fileBytes,
       cacheBytes: 80 * 1024,
