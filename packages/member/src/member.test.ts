@@ -19,6 +19,7 @@ import {
   RangeRequest,
   RangeResponse,
 } from "@quorate/api/messages";
+import { collect } from "@quorate/mvcc/testing";
 import { systemError } from "@quorate/wal/testing";
 import { SeededRandom } from "@quorate/world/simulated";
 import { createLog } from "./opening/open-member.ts";
@@ -157,7 +158,7 @@ test("the identity and the configuration last", async () => {
   const { id } = simulated.member;
   const { membership } = simulated.member.state;
   simulated.advance(1000);
-  assert.notEqual(simulated.image.table("meta").get(Buffer.from("confState").toString("hex")), undefined);
+  assert.notEqual(simulated.storage.get("meta", Buffer.from("confState")), undefined);
   for (const end of ["crash", "stop"] as const) {
     simulated[end]();
     await simulated.boot();
@@ -174,8 +175,8 @@ test("a member that was alone and had flushed nothing starts behind its log", as
     put(simulated, `k${i}`, "v");
     simulated.saveLog();
   }
+  assert.deepEqual(collect(simulated.storage), []);
   simulated.crash();
-  assert.equal(simulated.image.records.length, 0);
   await simulated.boot();
   assert.equal(contents(simulated).keys.size, 10);
 });
@@ -214,7 +215,7 @@ test("when a save of the log fails nothing is answered and the member asks to en
   assert.match(String(simulated.failure), /EIO/);
   assert.equal(call.status, null);
   simulated.advance(3000);
-  assert.equal(simulated.image.records.length, 0, "what was not saved is not stored either");
+  assert.deepEqual(collect(simulated.storage), [], "what was not saved is not stored either");
   simulated.disk.onCall = null;
   simulated.crash();
   await simulated.boot();
@@ -225,9 +226,10 @@ test("when a save of the log fails nothing is answered and the member asks to en
 test("when a flush fails the member asks to end, and the log still has everything", async () => {
   const simulated = await SimulatedMember.serving();
   putNow(simulated, "a", "1");
-  simulated.storage.failNextCommit(new Error("ENOSPC"));
+  simulated.disk.onCall = (call, path) => (path.endsWith(".rev") ? systemError("ENOSPC", call, path) : null);
   simulated.advance(200);
   assert.match(String(simulated.failure), /ENOSPC/);
+  simulated.disk.onCall = null;
   simulated.crash();
   await simulated.boot();
   assert.equal(contents(simulated).keys.get("a"), "1");
@@ -254,10 +256,12 @@ test("a clean stop flushes everything and fails what waits", async () => {
   const waiting = put(simulated, "b", "2");
   assert.equal(simulated.stop(), null);
   assert.equal(waiting.status!.message, "etcdserver: server stopped");
-  assert.equal(simulated.image.records.length, 1);
   const late = put(simulated, "c", "3");
   assert.equal(late.status!.message, "etcdserver: server stopped");
-  await simulated.boot();
+  await simulated.open();
+  assert.equal(collect(simulated.storage).length, 1);
+  simulated.member.start();
+  simulated.settle();
   assert.equal(contents(simulated).keys.get("a"), "1");
 });
 

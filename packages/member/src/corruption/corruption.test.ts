@@ -18,6 +18,7 @@ import {
   RangeResponse,
   TxnRequest,
 } from "@quorate/api/messages";
+import { collect } from "@quorate/mvcc/testing";
 import { silentLog } from "@quorate/world";
 import type { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
@@ -49,14 +50,20 @@ function compact(cluster: SimulatedCluster): void {
   cluster.advance(1000);
 }
 
-/** A bit of the database flips. */
-function corrupt(machine: ClusterMachine, value = "value"): void {
-  const record = machine.storage.image.records.find((each) => Buffer.from(each.bytes).includes(value));
+/** Alters the first value that is still right, in a way that no checksum notices: as if it had been stored wrongly. */
+function corrupt({ storage }: ClusterMachine): void {
+  const record = collect(storage).find((text) => text.endsWith("value"));
   assert.ok(record !== undefined, "there is something to alter");
-  Buffer.from(record.bytes.buffer, record.bytes.byteOffset, record.bytes.length).write(
-    "VALUE",
-    record.bytes.length - 5,
-  );
+  const altered = Number.parseInt(record, 10);
+  const scanRecords = storage.scanRecords.bind(storage);
+  storage.scanRecords = (fromMain, fromSub, visitor) =>
+    scanRecords(fromMain, fromSub, {
+      visit: (main, sub, isTombstone, bytes, start, end) => {
+        const copy = Buffer.from(bytes.subarray(start, end));
+        if (main === altered) copy.write("VALUE", copy.length - 5);
+        return visitor.visit(main, sub, isTombstone, copy, 0, copy.length);
+      },
+    });
 }
 
 /** Ids of the members with the alarm, as every member has it. */

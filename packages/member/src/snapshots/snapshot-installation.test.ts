@@ -171,7 +171,7 @@ test("whichever step of installing a snapshot is the last, a start has what was 
       const revision = member.state.store.revision;
       found.add(`${member.consensus.appliedIndex > before ? "after" : "before"} at ${revision}`);
       assert.equal(follower.failure, null, `${steps} ${end}`);
-      assert.equal(follower.databases.count, 1, `${steps} ${end}`);
+      assert.equal(follower.databases.directories.length, 1, `${steps} ${end}`);
     }
   }
   assert.deepEqual([...found], ["before at 2", "after at 12"]);

@@ -20,7 +20,8 @@ import {
 } from "@quorate/api/messages";
 import { AuthStore } from "@quorate/auth";
 import { encodeChange, encodeMember, type Member, type MembershipChange } from "@quorate/membership";
-import { TABLES } from "@quorate/mvcc";
+import { TABLES, type Table } from "@quorate/mvcc";
+import { collect } from "@quorate/mvcc/testing";
 import { Writer } from "@quorate/protobuf";
 import { ConfChangeType, type ConfState, Entry, EntryType, encodeConfChange, index, term } from "@quorate/raft";
 import { BrokenInvariant, endlessPace } from "@quorate/world";
@@ -75,10 +76,19 @@ class Bench {
     assert.equal(this.simulated.member.state.backend.appliedIndex, at);
   }
 
+  /** The keys and values that the database has in a table. */
+  rows(table: Table): Buffer[] {
+    const rows: Buffer[] = [];
+    this.simulated.storage.scan(table, (key, value) => rows.push(Buffer.from(key), Buffer.from(value)));
+    return rows;
+  }
+
   flush(): void {
     const { backend } = this.simulated.member.state;
     backend.flush((error) => assert.equal(error, null));
-    this.simulated.storage.step();
+    while (this.simulated.databases.step()) {
+      // Until the commit is durable.
+    }
     assert.equal(backend.flushedIndex, this.#index);
   }
 }
@@ -162,11 +172,11 @@ test("what is applied depends on entries alone, not on clocks, waiters or member
   everything(other);
   one.flush();
   other.flush();
-  assert.deepEqual(one.simulated.image.records, other.simulated.image.records);
+  assert.deepEqual(collect(one.simulated.storage), collect(other.simulated.storage));
   for (const table of TABLES) {
-    assert.deepEqual(one.simulated.image.table(table), other.simulated.image.table(table), table);
+    assert.deepEqual(one.rows(table), other.rows(table), table);
   }
-  assert.ok(one.simulated.image.table("alarm").size > 0);
+  assert.ok(one.rows("alarm").length > 0);
 });
 
 test("an operation this build does not know, or bytes that are none, stop it before anything is changed", async () => {
@@ -229,7 +239,7 @@ test("the configuration is kept with the entry that made it, whatever the ids", 
   const bench = await Bench.open();
   bench.entry(EntryType.ConfChange, conf());
   bench.flush();
-  const stored = bench.simulated.image.table("meta").get(Buffer.from("confState").toString("hex"));
+  const stored = bench.simulated.storage.get("meta", Buffer.from("confState"));
   assert.equal(Buffer.from(stored!).toString(), '{"voters":[9],"auto_leave":false}');
   for (const state of [
     confState({}),

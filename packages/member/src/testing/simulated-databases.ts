@@ -1,69 +1,97 @@
 /**
- * The databases of a simulated machine, in place of server/src/opening/database-directories.ts. Images stand for the files: they
- * survive the process, and the storages that use them do not. A discarded image stays until its storage has closed, so that
- * a crash may leave it behind.
+ * The databases of a simulated machine, in place of server/src/opening/database-directories.ts: the real storage, in the same
+ * directories, on the simulated disk that also has the log. Its threads' work is done in steps, when the owner says.
  */
-import { Backend, MemoryImage, MemoryStorage, type Storage } from "@quorate/mvcc";
+import {
+  Backend,
+  inOneThread,
+  RevisionStorage,
+  type RevisionStorageOptions,
+  removeDirectory,
+  type Storage,
+  StorageDamagedError,
+} from "@quorate/mvcc";
 import type { SimDisk } from "@quorate/wal/testing";
+import { assert } from "@quorate/world";
 import type { Databases, OutgoingFile } from "../state/databases.ts";
 
-type Schedule = (complete: () => void) => void;
+type Schedule = (run: () => void) => void;
+
+const FIRST = "db";
+const NAME = /^db(\.[0-9a-f]{16})?$/;
+const OUTGOING = /^outgoing-\d+\.db$/;
 
 export class SimulatedDatabases implements Databases {
+  /** The free space that the disk reports to the member. */
+  roomBytes: number = Number.POSITIVE_INFINITY;
+  /** The records of these revisions cannot be read from the databases that were opened at the start; null: all can. */
+  rotten: { readonly first: number; readonly last: number } | null = null;
   readonly #disk: SimDisk;
   readonly #directory: string;
-  readonly #images: MemoryImage[] = [];
-  #storages: MemoryStorage[] = [];
-  #schedule: Schedule | undefined;
+  readonly #fileBytes: number;
+  /** The directories of the open databases. */
+  readonly #paths = new Map<Storage, string>();
+  /** Work that waits for {@link step}. */
+  #steps: (() => void)[] = [];
+  #schedule: Schedule = () => {};
+  #found: (storage: Storage, error: StorageDamagedError) => void = () => {};
   #outgoingCount = 0;
-  /** The free space that the disk reports. */
-  roomBytes: number = Number.POSITIVE_INFINITY;
-  /** Databases that are being made from snapshots. */
-  #readings: ReturnType<typeof MemoryStorage.readSnapshot>[] = [];
-  /** Reads of snapshot files under way. */
-  readonly #reads: (() => void)[] = [];
 
-  constructor(disk: SimDisk, directory: string) {
+  /** `fileBytes` is the size at which the storage seals a file, and that of its cache. */
+  constructor(disk: SimDisk, directory: string, fileBytes: number) {
     this.#disk = disk;
     this.#directory = directory;
+    this.#fileBytes = fileBytes;
   }
 
-  /** The image of the oldest database. */
-  get image(): MemoryImage {
-    return this.#images[0]!;
+  /** The directories of all databases, including unfinished ones, and discarded ones that have not closed yet. */
+  get directories(): string[] {
+    return this.#pathsOf(NAME);
   }
 
-  /** The number of images, including discarded ones that have not closed yet. */
-  get count(): number {
-    return this.#images.length;
-  }
-
-  /** Called when a process starts: opens a storage on each complete image. */
+  /** Called when a process starts: opens each complete database. Without `schedule`, work waits for {@link step}. */
   open(schedule?: Schedule): Storage[] {
-    this.#schedule = schedule;
-    if (this.#images.length === 0) this.#images.push(new MemoryImage());
-    this.#storages = this.#images.map((image) => this.#over(image));
-    const unfinished = this.#storages.slice(1).filter((storage) => new Backend({ storage }).flushedIndex === 0);
-    for (const storage of unfinished) this.#forget(storage);
-    return [...this.#storages];
+    this.crash();
+    const steps = this.#steps;
+    this.#schedule = schedule ?? ((run) => steps.push(run));
+    for (const path of this.#pathsOf(OUTGOING)) this.removeFile(path);
+    const first = `${this.#directory}/${FIRST}`;
+    const storages: Storage[] = [];
+    for (const directory of this.directories) {
+      const storage = this.#open(directory);
+      if (directory !== first && new Backend({ storage }).flushedIndex === 0) this.discard(storage);
+      else storages.push(storage);
+    }
+    return storages.length > 0 ? storages : [this.#open(first)];
   }
 
-  receive(path: string, _index: number, done: (error: Error | null, storage: Storage | null) => void): void {
-    const schedule = this.#schedule === undefined ? {} : { schedule: this.#schedule };
-    const reading = MemoryStorage.readSnapshot({ path, disk: this.#disk, ...schedule }, (error, storage) => {
-      this.#readings = this.#readings.filter((each) => each !== reading);
+  receive(path: string, index: number, done: (error: Error | null, storage: Storage | null) => void): void {
+    const directory = `${this.#directory}/${FIRST}.${index.toString(16).padStart(16, "0")}`;
+    if ([...this.#paths.values()].includes(directory)) {
       this.removeFile(path);
-      if (storage !== null) {
-        this.#images.push(storage.image);
-        this.#storages.push(storage);
-      }
+      this.#schedule(() => done(new Error(`${directory} is still in use`), null));
+      return;
+    }
+    removeDirectory(this.#disk, directory);
+    RevisionStorage.readSnapshot({ ...this.#optionsOf(directory), path }, (error, storage) => {
+      this.removeFile(path);
+      if (storage !== null) this.#paths.set(storage, directory);
       done(error, storage);
     });
-    this.#readings.push(reading);
   }
 
   discard(storage: Storage): void {
-    storage.close(() => this.#forget(storage as MemoryStorage));
+    const directory = this.#paths.get(storage);
+    assert(directory !== undefined, "a discarded database is one of ours");
+    storage.close(() => {
+      this.#paths.delete(storage);
+      forbidReads(storage);
+      removeDirectory(this.#disk, directory);
+    });
+  }
+
+  watchDamage(found: (storage: Storage, error: StorageDamagedError) => void): void {
+    this.#found = found;
   }
 
   outgoingPath(): string {
@@ -72,20 +100,14 @@ export class SimulatedDatabases implements Databases {
   }
 
   openOutgoing(path: string): OutgoingFile {
-    const file = this.#disk.open(path, "read");
-    const bytes = Buffer.alloc(file.sizeBytes());
-    file.read(bytes, bytes.length, 0);
-    file.close();
+    const bytes = Buffer.from(this.#disk.contents(path).buffer);
     this.removeFile(path);
     let isClosed = false;
     return {
-      read: (into, position, done) => {
-        const complete = (): void => {
+      read: (into, position, done) =>
+        this.#schedule(() => {
           if (!isClosed) done(null, bytes.copy(into, 0, position));
-        };
-        if (this.#schedule === undefined) this.#reads.push(complete);
-        else this.#schedule(complete);
-      },
+        }),
       close: () => {
         isClosed = true;
       },
@@ -100,34 +122,72 @@ export class SimulatedDatabases implements Databases {
     return this.roomBytes;
   }
 
-  /** Completes one read, commit or other work under way; false if there is none. */
+  /** Does the oldest work that waits, or tells its outcome: a commit takes two steps. False if there is none. */
   step(): boolean {
-    const read = this.#reads.shift();
-    read?.();
-    return (
-      read !== undefined || this.#storages.some((each) => each.step()) || this.#readings.some((each) => each.step())
-    );
+    const run = this.#steps.shift();
+    run?.();
+    return run !== undefined;
   }
 
   /** Called when the process ends: nothing under way is completed. */
   crash(): void {
-    for (const storage of this.#storages) storage.crash();
-    for (const reading of this.#readings) reading.cancel();
-    this.#storages = [];
-    this.#readings = [];
-    this.#reads.length = 0;
+    for (const storage of this.#paths.keys()) forbidReads(storage);
+    this.#paths.clear();
+    this.#steps = [];
+    this.#found = () => {};
   }
 
-  #over(image: MemoryImage): MemoryStorage {
-    return new MemoryStorage({
-      image,
-      disk: this.#disk,
-      ...(this.#schedule === undefined ? {} : { schedule: this.#schedule }),
-    });
+  #pathsOf(pattern: RegExp): string[] {
+    const names = this.#disk.readDirectory(this.#directory).filter((name) => pattern.test(name));
+    return names.map((name) => `${this.#directory}/${name}`);
   }
 
-  #forget(storage: MemoryStorage): void {
-    this.#storages = this.#storages.filter((each) => each !== storage);
-    this.#images.splice(this.#images.indexOf(storage.image), 1);
+  #open(directory: string): Storage {
+    const storage = new RevisionStorage(this.#optionsOf(directory));
+    this.#paths.set(storage, directory);
+    if (this.rotten !== null) this.#rot(storage);
+    return storage;
   }
+
+  #optionsOf(directory: string): RevisionStorageOptions {
+    return {
+      machine: inOneThread({ disk: this.#disk, schedule: this.#schedule }),
+      directory,
+      fileBytes: this.#fileBytes,
+      cacheBytes: this.#fileBytes,
+      onDamage: (error) => {
+        for (const [storage, each] of this.#paths) if (each === directory) this.#found(storage, error);
+      },
+    };
+  }
+
+  /** Has the storage throw for the revisions that are {@link rotten} at the time of a read. */
+  #rot(storage: Storage): void {
+    const check = (main: number): void => {
+      const { rotten } = this;
+      if (rotten === null || main < rotten.first || main > rotten.last) return;
+      const error = new StorageDamagedError("simulated", 0, "rot", rotten);
+      this.#found(storage, error);
+      throw error;
+    };
+    const readRecord = storage.readRecord.bind(storage);
+    const scanRecords = storage.scanRecords.bind(storage);
+    storage.readRecord = (main, ...rest) => {
+      check(main);
+      return readRecord(main, ...rest);
+    };
+    storage.scanRecords = (main, sub, visitor) =>
+      scanRecords(main, sub, {
+        visit: (each, ...rest) => {
+          check(each);
+          return visitor.visit(each, ...rest);
+        },
+      });
+  }
+}
+
+/** A storage that has ended may still answer from its memory, which would hide that a member asks it. */
+function forbidReads(storage: Storage): void {
+  const refuse = (): void => assert(false, "a database that has ended is not read");
+  Object.assign(storage, { get: refuse, scan: refuse, readRecord: refuse, scanRecords: refuse });
 }

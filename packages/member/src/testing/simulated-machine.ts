@@ -4,13 +4,13 @@
  * (simulated-member.ts), or for a whole cluster from one seed (packages/sim).
  *
  *   send() ──▶ services ──▶ Member ──┬─▶ Wal ──▶ SimDisk ──▶ defer
- *                                    └─▶ Backend ──▶ MemoryStorage ──▶ schedule
+ *                                    └─▶ Backend ──▶ RevisionStorage ──▶ schedule ──▶ the same SimDisk
  */
 import { Buffer } from "node:buffer";
 import type { Init, MessageType } from "@quorate/api/messages";
 import { SimpleTokens } from "@quorate/auth";
 import { clusterIdOf, memberIdOf } from "@quorate/membership";
-import type { MemoryImage, MemoryStorage } from "@quorate/mvcc";
+import type { Storage } from "@quorate/mvcc";
 import type { Method, StreamHandler } from "@quorate/rpc";
 import { Wal } from "@quorate/wal";
 import { SimDisk } from "@quorate/wal/testing";
@@ -44,6 +44,8 @@ export interface SimulatedMachineOptions {
   readonly cluster?: Readonly<Record<string, string>>;
   /** Default 2 MiB: an entry may take half of one. */
   readonly segmentBytes?: number;
+  /** The size at which the storage seals a file. Default 64 KiB, so that tests meet many files. */
+  readonly fileBytes?: number;
   /** Gets a function that completes each durable write. Default: `disk.runPending` completes them. */
   readonly defer?: (run: () => void) => void;
 }
@@ -54,7 +56,7 @@ export interface ProcessWorld {
   readonly timers: Timers;
   /** Default: silent. */
   readonly log?: Log;
-  /** Gets a function that completes each commit of storage. Default: `databases.step` completes them. */
+  /** Gets each step of the storage's work. Default: `databases.step` takes them. */
   readonly schedule?: (complete: () => void) => void;
   /** Gets the parts before the member is built from them. */
   readonly opened?: (parts: MemberParts) => void;
@@ -99,7 +101,7 @@ export class SimulatedMachine {
     });
     this.disk.makeDirectory("/data");
     this.disk.makeDirectory(MEMBER_DIRECTORY);
-    this.databases = new SimulatedDatabases(this.disk, MEMBER_DIRECTORY);
+    this.databases = new SimulatedDatabases(this.disk, MEMBER_DIRECTORY, options.fileBytes ?? 64 * 1024);
     this.disk.syncDirectory("/");
     this.disk.syncDirectory("/data");
     this.settings = { ...DEFAULT_SETTINGS, ...options.settings };
@@ -119,13 +121,9 @@ export class SimulatedMachine {
     return this.#opened.parts;
   }
 
-  get image(): MemoryImage {
-    return this.databases.image;
-  }
-
   /** The database in use. */
-  get storage(): MemoryStorage {
-    return this.member.state.backend.storage as MemoryStorage;
+  get storage(): Storage {
+    return this.member.state.backend.storage;
   }
 
   worldOf(process: ProcessWorld): World {

@@ -2,7 +2,7 @@
  * A simulated machine with one member that the test drives by hand. Nothing happens, and no time passes, until the test says so.
  *
  *   put() ──▶ services ──▶ Member ──┬─▶ Wal ──▶ SimDisk ─ ─ ─ runPending      (happen: one of these)
- *                                   └─▶ Backend ──▶ MemoryStorage ─ ─ step
+ *                                   └─▶ Backend ──▶ RevisionStorage ─ ─ step
  *
  * `settle` runs everything that needs no time to pass; the other methods run parts of it.
  */
@@ -95,7 +95,7 @@ export class SimulatedMember extends SimulatedMachine {
     }
   }
 
-  /** Lets one thing happen, by `choice`: a turn, the end of a write, the end of a commit, or a timer. */
+  /** Lets one thing happen, by `choice`: a turn, the end of a write, a step of the storage, or a timer. */
   happen(choice: number): void {
     switch (choice % 4) {
       case 0:

@@ -116,7 +116,7 @@ test("refused entries are entries: they move the applied index and are refused a
 
 // covers: QU-01, QU-02
 test("over the quota the alarm goes through the log, and what gives space back still works", async () => {
-  const simulated = await withLeases({ quotaBytes: 20000 });
+  const simulated = await withLeases({ quotaBytes: 40_000 });
   const value = Buffer.alloc(5000, 1);
   const calls: FakeCall[] = [];
   for (let i = 0; i < 6; i++) {
@@ -137,7 +137,7 @@ test("over the quota the alarm goes through the log, and what gives space back s
 
 // covers: QU-04
 test("what is proposed counts against the quota before it is applied", async () => {
-  const simulated = await withLeases({ quotaBytes: 20000 });
+  const simulated = await withLeases({ quotaBytes: 40_000 });
   const value = Buffer.alloc(5000, 1);
   const calls = [...Array(6).keys()].map((i) => simulated.send(PUT, PutRequest, { key: Buffer.from(`k${i}`), value }));
   simulated.settle();

@@ -46,12 +46,9 @@ async function behind(
 
 function install(cluster: SimulatedCluster, follower: ClusterMachine): void {
   const old = follower.member.state.store;
-  const { storage } = follower;
   cluster.reconnect(follower);
   for (let i = 0; i < 100 && follower.member.state.store === old; i++) cluster.advance(100);
   assert.notEqual(follower.member.state.store, old, "a snapshot was installed");
-  // The old database can't be read any more.
-  storage.crash();
 }
 
 function slowly(path: string): FakeCall {

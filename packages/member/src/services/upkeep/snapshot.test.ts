@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { PutRequest, SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
 import { BboltReader } from "@quorate/bbolt";
 import type { Storage } from "@quorate/mvcc";
+import { collect } from "@quorate/mvcc/testing";
 import { BrokenInvariant } from "@quorate/world";
 import {
   CLIENT_SNAPSHOT_FILES_MAX,
@@ -82,7 +83,7 @@ test("pieces count down to nothing, the digest of all of them follows, and each 
 
 test("a snapshot has everything that was applied when it was asked for, in storage or not", async () => {
   const simulated = await withKeys(20);
-  assert.equal(simulated.storage.image.records.length, 0, "nothing is in storage yet");
+  assert.deepEqual(collect(simulated.storage), [], "nothing is in storage yet");
   const call = ask(simulated);
   simulated.settle();
   assert.equal(recordsOf(call), 20);

@@ -151,7 +151,8 @@ function filesOf(simulated: SimulatedMember): Buffer[] {
     file.close();
     return bytes;
   });
-  return [...files, ...[...simulated.image.table("authUsers").values()].map((value) => Buffer.from(value))];
+  simulated.storage.scan("authUsers", (_name, user) => files.push(Buffer.from(user)));
+  return files;
 }
 
 // covers: SA-08
