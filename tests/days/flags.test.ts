@@ -41,12 +41,12 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
     await machines.dispose();
   });
 
-  it("names the command for a damaged database, and the member keeps its files aside when that has run", (t) =>
+  it("names the command for a damaged log, and the member keeps its files aside when that has run", (t) =>
     machines.during(async () => {
       await b.member.end("SIGTERM");
-      // All but the two pages that describe it.
-      const database = join(b.dataDirectory, "member/db/db");
-      writeFileSync(database, readFileSync(database).fill(0xa5, 8192));
+      const log = join(b.directory, "log");
+      const segment = join(log, readdirSync(log).find((name) => name.endsWith(".wal"))!);
+      writeFileSync(segment, readFileSync(segment).fill("rot", 10, 13));
       assert.match(
         await b.serve().untilEnded(),
         /cannot start: .*; if most of the other members are well, run \\"quorate cluster replace b/,

@@ -28,9 +28,11 @@ export {
   type LogIdentity,
 } from "./opening/bootstrap.ts";
 export { type FindSurvivors, ForcedMark, type Survivor } from "./opening/forced-start.ts";
+export { LogOfMember } from "./opening/log-of-member.ts";
 export {
   createLog,
   DataDirectoryError,
+  isDatabaseDamage,
   type MemberParts,
   type OpeningSettings,
   openMember,
@@ -38,6 +40,8 @@ export {
 } from "./opening/open-member.ts";
 export { OwnerFile } from "./opening/owner-file.ts";
 export {
+  type DatabaseOutcome,
+  type DatabaseWish,
   type DowngradeOutcome,
   type Failed,
   type HashKv,
@@ -71,6 +75,7 @@ export {
   seenByBcrypt,
 } from "./services/users/passwords.ts";
 export { AppliedState, CONF_STATE_KEY, confStateJson } from "./state/applied-state.ts";
+export { damageText, MemberHalted } from "./state/damage.ts";
 export type { Databases, OutgoingFile } from "./state/databases.ts";
 export type { Consensus } from "./turn/consensus.ts";
 export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "./turn/peer-network.ts";

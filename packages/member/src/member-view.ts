@@ -16,6 +16,7 @@ import type { AppliedWaits } from "./proposals/applied-waits.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { Space } from "./proposals/space.ts";
 import type { ClientSnapshots } from "./snapshots/client-snapshots.ts";
+import type { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import type { StateMachine } from "./state/state-machine.ts";
 import type { Consensus } from "./turn/consensus.ts";
 import type { LogWriter } from "./turn/log-writer.ts";
@@ -45,6 +46,7 @@ export interface MemberView {
     | "appliedTerm"
     | "auth"
     | "backend"
+    | "damage"
     | "hub"
     | "lessor"
     | "membership"
@@ -92,6 +94,7 @@ export interface MemberView {
    */
   readonly watchReplay: Pick<Slices, "begin">;
   readonly clientSnapshots: Pick<ClientSnapshots, "open">;
+  readonly outgoingSnapshots: Pick<OutgoingSnapshots, "open">;
   readonly logWriter: Pick<LogWriter, "writtenBytes">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
 

@@ -20,7 +20,8 @@
  */
 import { HeaderEncoder } from "@quorate/api";
 import { type Member as ClusterMember, idText, isOlderThanCluster, type Membership } from "@quorate/membership";
-import { NO_NODE, type NodeId, Role } from "@quorate/raft";
+import { StorageDamagedError } from "@quorate/mvcc";
+import { type Entry, NO_NODE, type NodeId, Role } from "@quorate/raft";
 import { Intervals, Slices } from "@quorate/world";
 import { LongReads } from "./answers/long-reads.ts";
 import { RequestTurns } from "./answers/request-turns.ts";
@@ -40,6 +41,7 @@ import { Space } from "./proposals/space.ts";
 import { ClientSnapshots } from "./snapshots/client-snapshots.ts";
 import { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import { SnapshotInstallation } from "./snapshots/snapshot-installation.ts";
+import { MemberHalted } from "./state/damage.ts";
 import { StateMachine, type StateMachineOwner } from "./state/state-machine.ts";
 import { Consensus, type ConsensusOwner } from "./turn/consensus.ts";
 import { LogWriter } from "./turn/log-writer.ts";
@@ -49,8 +51,13 @@ import type { RequestIds } from "./turn/request-ids.ts";
 export interface MemberOwner {
   /** Sends the answers that were given since the last call. */
   flush(): void;
-  /** The member cannot go on: end the process. */
+  /**
+   * The member cannot go on: end the process. After {@link MemberHalted} it is enough to cut all connections at once and to stop the
+   * member.
+   */
   failed(error: Error): void;
+  /** The database is damaged; the member goes on if it can (state/damage.ts). Must not call the member. Default: nothing. */
+  damaged?(error: StorageDamagedError): void;
   /** The member knows a leader and has published its name: let clients in. */
   ready(): void;
   /** The member was removed from the cluster: end the process, without haste. */
@@ -94,6 +101,7 @@ export class Member implements MemberView {
   readonly rightsReview: RightsReview;
   readonly watchReplay: Slices;
   readonly clientSnapshots: ClientSnapshots;
+  readonly outgoingSnapshots: OutgoingSnapshots;
   readonly logWriter: LogWriter;
   readonly network: PeerNetwork;
   readonly #owner: MemberOwner;
@@ -101,7 +109,6 @@ export class Member implements MemberView {
   readonly #duties: LeaderDuties;
   readonly #others: OtherMembers;
   readonly #succession: Succession;
-  readonly #outgoingSnapshots: OutgoingSnapshots;
   readonly #installation: SnapshotInstallation;
   readonly #publisher: Publisher;
   readonly #autoCompactor: AutoCompactor | null;
@@ -115,6 +122,8 @@ export class Member implements MemberView {
   #isPublished = false;
   #isReady = false;
   #isStopping = false;
+  /** The state in memory may hold a part of an entry, and is not written any more. */
+  #isHalted = false;
   /** At the last sweep an entry was taking many turns to apply. */
   #wasHeldUp = false;
 
@@ -191,7 +200,7 @@ export class Member implements MemberView {
     );
 
     // The other members get entries, or a snapshot where the log does not reach back far enough.
-    this.#outgoingSnapshots = new OutgoingSnapshots(state, {
+    this.outgoingSnapshots = new OutgoingSnapshots(state, {
       databases,
       clock,
       timers,
@@ -207,7 +216,7 @@ export class Member implements MemberView {
         memberId,
         state,
         consensus,
-        outgoing: this.#outgoingSnapshots,
+        outgoing: this.outgoingSnapshots,
         installation: this.#installation,
         network: (networkOwner) => outward.network(networkOwner, this),
       },
@@ -293,6 +302,7 @@ export class Member implements MemberView {
     this.#intervals.every(TOKEN_EXPIRY_MS, () => tokens.expire());
     // What the log says is committed is applied first: for a new member that is the configuration itself.
     this.consensus.begin();
+    if (this.#isHalted) return;
     const { voters } = this.state.confState;
     if (voters.length === 1 && voters[0] === this.id) this.consensus.campaign();
     // A leader sends a heartbeat well within the ticks that are left, and while there is one the others refuse their votes.
@@ -309,11 +319,19 @@ export class Member implements MemberView {
    * Calls back in any case; {@link stop} follows.
    */
   prepareStop(limitMs: number, done: () => void): void {
-    this.#succession.handOver(limitMs, done);
+    if (this.#isHalted) done();
+    else this.#succession.handOver(limitMs, done);
   }
 
   /** Fails what waits, writes what was applied into storage, closes everything and calls back. */
   stop(done: (error: Error | null) => void): void {
+    this.#stopWork();
+    // A snapshot that is being installed replaces the state first, and the new state is the one to close.
+    this.logWriter.whenIdle(() => (this.#isHalted ? this.state.drop(done) : this.state.close(done)));
+  }
+
+  #stopWork(): void {
+    if (this.#isStopping) return;
     this.#isStopping = true;
     this.#intervals.stop();
     this.#autoCompactor?.stop();
@@ -323,7 +341,7 @@ export class Member implements MemberView {
     this.rightsReview.stop();
     this.#others.stop();
     this.#succession.stop();
-    this.#outgoingSnapshots.stop();
+    this.outgoingSnapshots.stop();
     this.#installation.stop();
     this.clientSnapshots.stop();
     this.state.stop();
@@ -332,14 +350,26 @@ export class Member implements MemberView {
     this.consensus.stop();
     this.proposals.stop();
     this.#owner.flush();
-    // A snapshot that is being installed replaces the state first, and the new state is the one to close.
-    this.logWriter.whenIdle(() => this.state.close(done));
+  }
+
+  /** As {@link StateMachine.apply}. An entry that needs a damaged record can be neither completed nor taken back. */
+  #apply(entries: readonly Entry[], first: number): number {
+    try {
+      return this.state.apply(entries, first);
+    } catch (error) {
+      if (!(error instanceof StorageDamagedError)) throw error;
+      this.#isHalted = true;
+      this.state.abandon();
+      this.#stopWork();
+      this.#owner.failed(new MemberHalted(error));
+      return first;
+    }
   }
 
   #consensusOwner(): ConsensusOwner {
     const { state, counters } = this;
     return {
-      apply: (entries, first) => state.apply(entries, first),
+      apply: (entries, first) => this.#apply(entries, first),
       leaderChanged: (leader, role) => this.#leaderChanged(leader, role),
       proposalsDropped: (dropped) => this.proposals.dropped(dropped),
       changeDropped: (change) => this.proposals.changeDropped(change),
@@ -386,6 +416,7 @@ export class Member implements MemberView {
         this.#owner.flush();
       },
       failed: (error) => this.#owner.failed(error),
+      damaged: (error) => this.#owner.damaged?.(error),
     };
   }
 

@@ -169,7 +169,7 @@ export class OtherMembers {
         this.#owner.unreachable(id);
       },
       reportSnapshot: (id, status) => consensus.reportSnapshot(id, status),
-      openSnapshot: (message, done) => outgoing.open(message, done),
+      openSnapshot: (message, done, form) => outgoing.open(message, done, form),
       isRemoved: (id) => state.membership.isRemoved(id),
       removedFromCluster: (by) => this.#toldRemoved(by),
     };

@@ -1,7 +1,9 @@
 /** Lets services answer a call or end it with an error. They share one writer for small answers and one table of errors. */
 import { ERRORS, type ErrorKind, RequestRefusal, StatusCode } from "@quorate/api";
+import { StorageDamagedError } from "@quorate/mvcc";
 import { MalformedMessage, MESSAGE_SIZE_MAX, TooManyValues, Writer } from "@quorate/protobuf";
 import type { ServerCall } from "@quorate/rpc";
+import { damageText } from "../state/damage.ts";
 
 /** Shared by all services: reset it, encode an answer and send it without returning in between. Sending copies the bytes. */
 export const answerWriter: Writer = new Writer(64 * 1024);
@@ -29,9 +31,16 @@ export function failTooLarge(call: ServerCall, sizeBytes: number): void {
   call.fail(StatusCode.ResourceExhausted, text);
 }
 
+/** Ends a call whose answer needs records that are damaged. */
+export function failDamaged(call: ServerCall, error: StorageDamagedError): void {
+  if (!call.isOpen) return;
+  const done = call.isCarriedOut ? "the request was carried out, but its answer cannot be read: " : "";
+  call.fail(StatusCode.DataLoss, `etcdserver: ${done}${damageText(error)}`);
+}
+
 /**
- * Ends a call with the status for an exception that was thrown while its request was decoded or checked. Throws it again if it is
- * neither about malformed bytes nor an error of the API: then it is a bug.
+ * Ends a call with the status for an exception that was thrown while its request was decoded, checked or answered. Throws it again if
+ * it is neither about malformed bytes or damaged records nor an error of the API: then it is a bug.
  */
 export function failThrown(call: ServerCall, error: unknown): void {
   failWithThrown(call, error, "grpc: error unmarshalling request");
@@ -48,6 +57,7 @@ function failWithThrown(call: ServerCall, error: unknown, malformed: string): vo
     return;
   }
   if (error instanceof TooManyValues) return failWith(call, "RequestTooLarge");
+  if (error instanceof StorageDamagedError) return failDamaged(call, error);
   if (!(error instanceof RequestRefusal)) throw error;
   failWith(call, error.kind);
 }

@@ -16,7 +16,7 @@ import type { BodySource, ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
 import { answerWriter, failThrown, failTooLarge, failWith, respondWith } from "./answer.ts";
 import { type LongRead, SLICE_KEYS } from "./long-reads.ts";
-import { PartedWriter, respondParted, TURN_RECORDS, WHOLE_BYTES_MAX } from "./parted-answer.ts";
+import { copyingCost, PartedWriter, respondParted, TURN_RECORDS, WHOLE_BYTES_MAX } from "./parted-answer.ts";
 
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "longReads" | "options" | "state">;
@@ -59,7 +59,8 @@ interface FoundAnswer {
 }
 
 /** Sends an answer that is too large for a message as an error, a large one in pieces, and any other whole. */
-function respondMeasured(member: ServedMember, call: ServerCall, { lists, revision, write }: FoundAnswer): void {
+function respondMeasured(member: ServedMember, call: ServerCall, answer: FoundAnswer): void {
+  const { lists, write } = answer;
   let count = 0;
   let sizeBytes = 0;
   for (const records of lists) {
@@ -69,14 +70,19 @@ function respondMeasured(member: ServedMember, call: ServerCall, { lists, revisi
   if (sizeBytes > MESSAGE_SIZE_MAX) {
     failTooLarge(call, sizeBytes);
   } else if (sizeBytes > WHOLE_BYTES_MAX || count > TURN_RECORDS) {
-    const writer = new PartedWriter();
-    write(writer);
-    respondParted(member, call, writer, revision);
+    if (member.state.damage.text === null) respondInPieces(member, call, answer);
+    else member.longReads.add(new Checking(member, call, answer));
   } else {
     answerWriter.reset();
     write(answerWriter);
     respondWith(call, answerWriter);
   }
+}
+
+function respondInPieces(member: ServedMember, call: ServerCall, { revision, write }: FoundAnswer): void {
+  const writer = new PartedWriter();
+  write(writer);
+  respondParted(member, call, writer, revision);
 }
 
 /** A step towards an answer. It pins the revision, if there is one, and ends early with the call or if the store is replaced. */
@@ -191,6 +197,37 @@ class Measuring extends AnswerStep {
     }
     if (this.#nextList < lists.length) return true;
     respondMeasured(this.member, this.call, this.#answer);
+    return false;
+  }
+}
+
+/**
+ * Reads all records of an answer from a database that is known to be damaged. Once the first piece is sent, an answer can only be
+ * cut off, and its client would ask again and again without learning why.
+ */
+class Checking extends AnswerStep {
+  readonly heldBytes: number;
+  readonly #answer: FoundAnswer;
+  #nextList = 0;
+  #nextRecord = 0;
+
+  constructor(member: ServedMember, call: ServerCall, answer: FoundAnswer) {
+    super(member, call, answer.revision);
+    this.#answer = answer;
+    this.heldBytes = answer.lists.reduce((sum, records) => sum + records.heldBytes, 0);
+  }
+
+  protected override work(): boolean {
+    const { lists } = this.#answer;
+    let left = TURN_RECORDS;
+    for (; this.#nextList < lists.length; this.#nextList++, this.#nextRecord = 0) {
+      const records = lists[this.#nextList]!;
+      while (this.#nextRecord < records.length) {
+        if (left <= 0) return true;
+        left -= copyingCost(1, records.toBytes(this.#nextRecord++).length);
+      }
+    }
+    respondInPieces(this.member, this.call, this.#answer);
     return false;
   }
 }

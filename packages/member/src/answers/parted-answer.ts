@@ -5,7 +5,7 @@
  *
  * gRPC and protobuf put lengths first. That works because the size of all records is known before the first is copied.
  */
-import type { RecordList, Store } from "@quorate/mvcc";
+import { type RecordList, StorageDamagedError, type Store } from "@quorate/mvcc";
 import { MESSAGE_SIZE_MAX, varintSize, Writer, writeVarint } from "@quorate/protobuf";
 import type { BodySource, ServerCall } from "@quorate/rpc";
 import type { Timer } from "@quorate/world";
@@ -156,7 +156,14 @@ class PartedBody implements BodySource {
         this.#member.longReads.goOn(new NextRecords(this));
         return null;
       }
-      this.#fill(Math.min(maxBytes, PIECE_BYTES));
+      try {
+        this.#fill(Math.min(maxBytes, PIECE_BYTES));
+      } catch (error) {
+        if (!(error instanceof StorageDamagedError)) throw error;
+        // The client asks again, and is told the reason then (long-answer.ts).
+        this.#call.cutOff();
+        return null;
+      }
     }
     const start = this.#sent;
     this.#sent = Math.min(piece.position, start + maxBytes);

@@ -8,7 +8,9 @@
  */
 
 import type { Member as ClusterMember } from "@quorate/membership";
+import { StorageDamagedError } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
+import { failDamaged } from "../answers/answer.ts";
 import type { LongRead } from "../answers/long-reads.ts";
 import type { Histogram } from "../counters/instruments.ts";
 import type { MemberView } from "../member-view.ts";
@@ -22,8 +24,8 @@ const SLICE_RECORDS = 1000;
 
 /**
  * Hashes all keys at `revision`, for `caller` or for members. Calls back once, perhaps at once. The outcome is null if a snapshot
- * from the leader has replaced the store, the member stops, too many reads are under way, or `isWanted` has become false. Throws
- * CompactedError or FutureRevisionError.
+ * from the leader has replaced the store, the member stops, too many reads are under way, `isWanted` has become false, or a record
+ * is damaged, which ends `caller`. Throws CompactedError or FutureRevisionError.
  */
 export function hashKv(
   member: ServedMember,
@@ -76,7 +78,14 @@ function hashInSlices(
     heldBytes: 0,
     step: () => {
       const isReplaced = member.state.store !== store;
-      if (!isReplaced && task.step(SLICE_RECORDS)) return true;
+      try {
+        if (!isReplaced && task.step(SLICE_RECORDS)) return true;
+      } catch (error) {
+        if (!(error instanceof StorageDamagedError)) throw error;
+        if (caller !== null) failDamaged(caller, error);
+        ended(false);
+        return false;
+      }
       if (!isReplaced) seconds.observe((clock.monotonicMs() - startedMs) / 1000);
       ended(!isReplaced);
       return false;

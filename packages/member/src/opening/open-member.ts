@@ -114,8 +114,35 @@ export function createLog(bootstrap: Bootstrap, directory: string, world: World)
   world.log.info("starting local member", { "local-member-id": idText(memberId), "cluster-id": idText(clusterId) });
 }
 
-/** Takes over the storages. Rejects with {@link DataDirectoryError}, or with the log's error if that cannot be opened. */
+/**
+ * Takes over the storages. Rejects with {@link DataDirectoryError}, or with the error of the log or the database. After damage
+ * both are closed, so that this process can mend them and open them again.
+ */
 export async function openMember(options: OpenOptions): Promise<MemberParts> {
+  const held: Held = { wal: null, storages: options.storages };
+  try {
+    return await openHolding(options, held);
+  } catch (error) {
+    if (!isDatabaseDamage(error)) throw error;
+    held.wal?.close();
+    await Promise.all(held.storages.map((storage) => new Promise((closed) => storage.close(closed))));
+    throw error;
+  }
+}
+
+/** Whether a start has failed for a reason that a whole database would take away. */
+export function isDatabaseDamage(error: unknown): error is Error {
+  const { kind } = (error ?? {}) as { kind?: unknown };
+  return kind === "StorageDamaged" || kind === "RecordCorrupt" || kind === "WalSnapshotMissing";
+}
+
+/** What is open. */
+interface Held {
+  wal: Wal | null;
+  storages: readonly Storage[];
+}
+
+async function openHolding(options: OpenOptions, held: Held): Promise<MemberParts> {
   const { settings, databases, memberDirectory, world } = options;
   const { disk, clock, timers, log, random } = world;
   const candidates = options.storages
@@ -143,6 +170,8 @@ export async function openMember(options: OpenOptions): Promise<MemberParts> {
   });
   const used = candidates.find((each) => (replay.snapshotMark?.index ?? 0) <= each.flushedIndex)!;
   for (const { storage } of candidates) if (storage !== used.storage) databases.discard(storage);
+  held.wal = wal;
+  held.storages = [used.storage];
 
   await defragmentAtStart(used.storage, settings.bootstrapDefragBytes, log);
   const identity = decodeIdentity(replay.metadata);
@@ -277,7 +306,7 @@ function encodeIdentity({ kind, memberId, clusterId }: Bootstrap): Uint8Array {
   return bytes;
 }
 
-function decodeIdentity(metadata: Uint8Array): LogIdentity {
+export function decodeIdentity(metadata: Uint8Array): LogIdentity {
   const isJoined = metadata.length === IDENTITY_BYTES + 1 && metadata[IDENTITY_BYTES] === JOINED;
   if (metadata.length !== IDENTITY_BYTES && !isJoined) {
     throw new DataDirectoryError(`the log's identity has ${metadata.length} bytes, expected ${IDENTITY_BYTES}`);
@@ -294,6 +323,6 @@ function describe({ memberId, clusterId }: LogIdentity): string {
   return `member ${idText(memberId)} of cluster ${idText(clusterId)}`;
 }
 
-function segmentSize(world: World): { segmentBytes?: number } {
+export function segmentSize(world: World): { segmentBytes?: number } {
   return world.segmentBytes === undefined ? {} : { segmentBytes: world.segmentBytes };
 }

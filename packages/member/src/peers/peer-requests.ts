@@ -8,9 +8,11 @@
 
 import type { SelfReport } from "@quorate/health";
 import type { Member } from "@quorate/membership";
+import type { SnapshotForm } from "@quorate/mvcc";
 import { NO_NODE, type NodeId } from "@quorate/raft";
 import type { Timer } from "@quorate/world";
 import type { MemberView } from "../member-view.ts";
+import type { OutgoingSnapshot } from "../turn/peer-network.ts";
 
 /** What the peer port asks its own member on behalf of others. Every `done` is called once, now or later. */
 export interface PeerRequests {
@@ -32,7 +34,25 @@ export interface PeerRequests {
   leaseTimeToLive(id: bigint, withKeys: boolean, done: (outcome: TimeToLiveOutcome) => void): void;
   /** Whether a downgrade is under way, by a linearizable read. */
   downgradeEnabled(done: (outcome: DowngradeOutcome) => void): void;
+  /** Gives the whole database to a member whose own is damaged. Needs no leader. */
+  database(wish: DatabaseWish, done: (outcome: DatabaseOutcome) => void): void;
 }
+
+export interface DatabaseWish {
+  /** The member that asks. */
+  readonly memberId: bigint;
+  /** The database must have applied this entry: the log of the member that asks has no earlier ones. */
+  readonly leastIndex: number;
+  /** null only asks whether a database could be given. */
+  readonly form: SnapshotForm | null;
+}
+
+export type DatabaseOutcome =
+  /** `snapshot` is null if no form was asked for. */
+  | { readonly kind: "given"; readonly snapshot: OutgoingSnapshot | null }
+  /** It may be given a little later. */
+  | { readonly kind: "behind" }
+  | Failed;
 
 /** Any failure that has no outcome of its own; the text is for people. */
 export interface Failed {

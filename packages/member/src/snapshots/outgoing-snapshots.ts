@@ -1,10 +1,10 @@
 /**
  * Snapshots for other members: a follower that needs entries which the log no longer holds gets the whole database instead,
- * as a bbolt file.
+ * as a bbolt file or, if it reads them, as storage's own files packed into one.
  *
  *   raft wants to send one ─▶ storage writes its newest state into a file, in a worker ─▶ network ─▶ follower
  *
- * One file serves every follower whose need it covers. While a file is being written or sent, and for a while after, the log
+ * One file serves every follower whose need and form it fits. While a file is being written or sent, and for a while after, the log
  * keeps the entries behind it: a follower that has just installed a snapshot must find the next entry, or it needs another
  * snapshot at once. Raft asks again at every heartbeat, so after a file that could not be written the next attempt waits,
  * longer each time: a full disk is not filled ten times a second.
@@ -12,7 +12,7 @@
  * How a follower installs what it gets: snapshot-installation.ts. Snapshots for clients: client-snapshots.ts.
  */
 import { encodeV2Store } from "@quorate/membership";
-import type { DatabaseCut } from "@quorate/mvcc";
+import type { DatabaseCut, SnapshotForm } from "@quorate/mvcc";
 import { EMPTY_CONF_STATE, index, Message, MessageType, type Term } from "@quorate/raft";
 import type { Clock, Timer, Timers } from "@quorate/world";
 import type { Histogram } from "../counters/instruments.ts";
@@ -54,11 +54,13 @@ const RETRY_LAST_MS = 30_000;
 interface Waiter {
   readonly message: Message;
   readonly done: OpenDone;
+  readonly form: SnapshotForm;
 }
 
 /** One file for other members. */
 interface OutgoingFile {
   readonly path: string;
+  readonly form: SnapshotForm;
   /** A follower that gets the file will need the entries after this one. */
   keepsIndex: number;
   /** null until it is written. */
@@ -70,7 +72,7 @@ interface OutgoingFile {
 export class OutgoingSnapshots {
   readonly #options: OutgoingSnapshotsOptions;
   readonly #state: OutgoingState;
-  /** The files being written or sent. There is one, unless a follower needs newer state than it holds. */
+  /** The files being written or sent. There is one, unless a follower needs newer state than it holds, or another form. */
   readonly #files = new Set<OutgoingFile>();
   /** The file that was removed last: until `untilMs`, the log still keeps the entries after its `index`. */
   #lately = { index: Number.POSITIVE_INFINITY, untilMs: Number.NEGATIVE_INFINITY };
@@ -99,10 +101,11 @@ export class OutgoingSnapshots {
    * Opens a file to send in place of raft's MsgSnap. It is at or past the message's index. `done` gets SnapshotNotWritten if the
    * file could not be written; calls that follow soon after that wait for the next attempt.
    */
-  open(message: Message, done: OpenDone): void {
+  open(message: Message, done: OpenDone, form: SnapshotForm = "bbolt"): void {
     for (const file of this.#files) {
+      if (file.form !== form) continue;
       if (file.cut === null) {
-        file.waiters.push({ message, done });
+        file.waiters.push({ message, done, form });
         return;
       }
       if (reaches(file.cut, message)) {
@@ -110,17 +113,18 @@ export class OutgoingSnapshots {
         return;
       }
     }
-    if (this.#retry === null) this.#write({ message, done });
-    else this.#waiting.push({ message, done });
+    if (this.#retry === null) this.#write({ message, done, form });
+    else this.#waiting.push({ message, done, form });
   }
 
   /** Writes a new file. Raft's message names an index that storage has reached by now, so the file reaches it as well. */
   #write(waiter: Waiter): void {
     const { storage, flushedIndex } = this.#state.backend;
     const path = this.#options.databases.outgoingPath();
-    const file: OutgoingFile = { path, keepsIndex: flushedIndex, cut: null, users: 0, waiters: [waiter] };
+    const { form } = waiter;
+    const file: OutgoingFile = { path, form, keepsIndex: flushedIndex, cut: null, users: 0, waiters: [waiter] };
     this.#files.add(file);
-    storage.writeSnapshot(path, (error, cut) => {
+    const written = (error: Error | null, cut: DatabaseCut | null): void => {
       const waiters = file.waiters;
       file.waiters = [];
       if (this.#isStopped || error !== null || cut === null) {
@@ -141,8 +145,9 @@ export class OutgoingSnapshots {
         else late.push(each);
       }
       this.#release(file);
-      for (const each of late) this.open(each.message, each.done);
-    });
+      for (const each of late) this.open(each.message, each.done, form);
+    };
+    storage.writeSnapshot(path, written, { lifetime: "process", form });
   }
 
   #holdBack(cause: Error): SnapshotNotWritten {
@@ -150,7 +155,7 @@ export class OutgoingSnapshots {
     this.#retryMs = retryMs;
     this.#retry = this.#options.timers.after(retryMs, () => {
       this.#retry = null;
-      for (const { message, done } of this.#waiting.splice(0)) this.open(message, done);
+      for (const { message, done, form } of this.#waiting.splice(0)) this.open(message, done, form);
     });
     return new SnapshotNotWritten(cause, retryMs);
   }

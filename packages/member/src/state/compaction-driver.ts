@@ -6,7 +6,7 @@
  * So the pauses shrink and the slices grow with the load: three records are visited for each one written, where one and a half
  * and a share of the keys would be enough.
  */
-import type { Store } from "@quorate/mvcc";
+import { StorageDamagedError, type Store } from "@quorate/mvcc";
 import type { Log, Timers } from "@quorate/world";
 import type { CompactionTimes } from "../counters/member-counters.ts";
 
@@ -22,6 +22,8 @@ export interface CompactionOptions {
   readonly hasRoom: () => boolean;
   /** A slice is done, and what it removed is to be flushed. */
   readonly stepped: () => void;
+  /** A slice has met damaged records. No compaction is carried out any more: each would have to read them. */
+  readonly stuck: (error: StorageDamagedError) => void;
 }
 
 /** Interval at which `hasRoom` is asked again. */
@@ -66,7 +68,16 @@ export class CompactionDriver {
     const { writtenRecords } = this.#store;
     const wanted = (writtenRecords - this.#lastWritten) * RECORDS_PER_WRITE;
     this.#lastWritten = writtenRecords;
-    const hasMore = times.step(this.#store, Math.min(Math.max(wanted, batchLimit), batchLimit * LIMITS_MAX));
+    let hasMore: boolean;
+    try {
+      hasMore = times.step(this.#store, Math.min(Math.max(wanted, batchLimit), batchLimit * LIMITS_MAX));
+    } catch (error) {
+      if (!(error instanceof StorageDamagedError)) throw error;
+      this.#isStopped = true;
+      this.#options.log.warn("compactions free no space as long as the database is damaged", { error });
+      this.#options.stuck(error);
+      return;
+    }
     this.#options.stepped();
     if (hasMore) {
       const hasTime = wanted <= batchLimit && this.#store.pendingCompactions === 1;

@@ -20,7 +20,7 @@
 import type { AuthStore } from "@quorate/auth";
 import type { Lessor } from "@quorate/lease";
 import type { Membership } from "@quorate/membership";
-import { type Backend, type Store, WatchHub } from "@quorate/mvcc";
+import { type Backend, type StorageDamagedError, type Store, WatchHub } from "@quorate/mvcc";
 import type { ConfState, Entry, HardState, SnapshotMetadata } from "@quorate/raft";
 import { index } from "@quorate/raft";
 import type { Wal } from "@quorate/wal";
@@ -33,6 +33,7 @@ import type { Alarms } from "./alarms.ts";
 import type { AppliedState } from "./applied-state.ts";
 import { Applier, type ApplierOwner } from "./applier.ts";
 import { CompactionDriver } from "./compaction-driver.ts";
+import { Damage } from "./damage.ts";
 import type { Databases } from "./databases.ts";
 import type { IndexFile } from "./index-file.ts";
 import { WriteBehind, type WriteBehindOptions } from "./write-behind.ts";
@@ -64,10 +65,12 @@ export interface StateMachineOwner extends ApplierOwner {
   flushed(): void;
   /** Storage or log could not be written; the process must end. */
   failed(error: Error): void;
+  /** See {@link Damage}. */
+  damaged(error: StorageDamagedError): void;
 }
 
-/** Called with null when the compactions are carried out and durable, with an error if a snapshot has replaced their store. */
-export type CompactedDone = (error: "LeaderChanged" | null) => void;
+/** Called with null when the compactions are carried out and durable, with an error if their store was replaced or is damaged. */
+export type CompactedDone = (error: "LeaderChanged" | StorageDamagedError | null) => void;
 
 const APPLY_PACE = 4096;
 
@@ -81,6 +84,7 @@ const REST_AFTER_MS = 10_000;
 
 export class StateMachine {
   readonly hub: WatchHub;
+  readonly damage: Damage;
   readonly #parts: StateMachineParts;
   readonly #options: StateMachineOptions;
   readonly #owner: StateMachineOwner;
@@ -90,6 +94,8 @@ export class StateMachine {
   #applier: Applier;
   #writeBehind: WriteBehind;
   #compaction: CompactionDriver;
+  /** What keeps compactions of this state from being carried out; null if nothing does. */
+  #obstacle: StorageDamagedError | null = null;
   /** Time of the flush after which the member last rested. */
   #restedSinceMs = -1;
   #isStopped = false;
@@ -104,7 +110,11 @@ export class StateMachine {
     this.#parts = parts;
     this.#options = options;
     this.#owner = owner;
-    this.hub = new WatchHub({ source: state.store });
+    this.damage = new Damage(options.log, (error) => owner.damaged(error));
+    parts.databases.watchDamage((storage, error) => {
+      if (storage === this.backend.storage) this.damage.found(error);
+    });
+    this.hub = new WatchHub({ source: this.damage.guard(state.store) });
     this.#state = state;
     this.#writeBehind = this.#writeBehindOf(state);
     this.#compaction = this.#compactionOf(state);
@@ -218,6 +228,7 @@ export class StateMachine {
 
   /** Calls back when every compaction accepted so far is carried out and flushed, or its store has been replaced. */
   whenCompacted(done: CompactedDone): void {
+    if (this.#obstacle !== null) return done(this.#obstacle);
     this.#compactionWaits.add(done);
     this.store.whenCompacted({
       compacted: () => {
@@ -248,7 +259,7 @@ export class StateMachine {
     return true;
   }
 
-  /** Stops writing this state, because a snapshot is about to replace it. {@link replace} follows. */
+  /** Stops writing this state, because a snapshot is about to replace it or it cannot go on. {@link replace} or {@link drop} follows. */
   abandon(): void {
     this.#isAbandoned = true;
     this.#writeBehind.abandon();
@@ -265,13 +276,14 @@ export class StateMachine {
     const replaced = this.#writeBehind;
     old.lessor.demote();
     this.#isAbandoned = false;
+    this.#obstacle = null;
     this.#underWayMs = 0;
     this.#state = state;
     this.#writeBehind = this.#writeBehindOf(state);
     this.#compaction = this.#compactionOf(state);
     this.#applier = this.#applierOf(state, term);
     this.#follow(state);
-    this.hub.restored(state.store);
+    this.hub.restored(this.damage.guard(state.store));
     const { logStorage, databases } = this.#parts;
     logStorage.flushed({ index: index(state.backend.appliedIndex), term, confState: state.confState });
     for (const done of this.#compactionWaits) done("LeaderChanged");
@@ -290,6 +302,13 @@ export class StateMachine {
   /** Flushes what was applied, marks the log and closes both. Must not be called between {@link abandon} and {@link replace}. */
   close(done: (error: Error | null) => void): void {
     this.#writeBehind.close(done);
+  }
+
+  /** Closes log and storage as a killed process leaves them. The log must be idle. */
+  drop(done: (error: Error | null) => void): void {
+    this.abandon();
+    this.#parts.wal.close();
+    this.backend.storage.close(done);
   }
 
   #writeBehindOf({ backend, store }: AppliedState): WriteBehind {
@@ -328,6 +347,11 @@ export class StateMachine {
       times: compaction,
       hasRoom: () => this.#writeBehind.takesDrops && !this.#applier.isUnderWay,
       stepped: () => this.#writeBehind.applied(0),
+      stuck: (error) => {
+        this.#obstacle = error;
+        for (const done of this.#compactionWaits) done(error);
+        this.#compactionWaits.clear();
+      },
     });
   }
 

@@ -124,7 +124,12 @@ test("the more is written, the larger a compaction's slices and the shorter its 
     },
   };
   const options = { batchLimit: 1000, sleepMs: 10, timers: world, log: silentLog, times: new CompactionTimes(world) };
-  new CompactionDriver(store as unknown as Store, { ...options, hasRoom: () => true, stepped: () => {} }).run();
+  new CompactionDriver(store as unknown as Store, {
+    ...options,
+    hasRoom: () => true,
+    stepped: () => {},
+    stuck: assert.ifError,
+  }).run();
   for (const { written } of steps) {
     writtenRecords += written;
     assert.ok(world.fireNext(world.nowMs + 1000));
@@ -164,6 +169,7 @@ test("a compaction waits for storage to take what it has dropped, and then goes 
     times: new CompactionTimes(world),
     hasRoom: () => writeBehind.takesDrops,
     stepped: () => writeBehind.applied(0),
+    stuck: assert.ifError,
   });
   driver.run();
   for (let i = 0; i < 1000; i++) world.fireNext(world.nowMs + 1000);

@@ -11,6 +11,7 @@
  *  - messages to one member keep their order as long as none is dropped;
  *  - queues are bounded, so that a slow or dead member costs the others nothing.
  */
+import type { SnapshotForm } from "@quorate/mvcc";
 import { type Message, MessageType, type NodeId } from "@quorate/raft";
 import { ENTRY_BYTES_MAX } from "@quorate/wal";
 import type { Clock, Timers } from "@quorate/world";
@@ -60,8 +61,12 @@ export interface PeerNetworkOwner {
   reportUnreachable(id: NodeId): void;
   /** The transfer of a snapshot to this member has ended. */
   reportSnapshot(id: NodeId, status: "finished" | "failed"): void;
-  /** Provides the file to send for this MsgSnap: the newest state there is, at or past the message's index. */
-  openSnapshot(message: Message, done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void): void;
+  /** Provides the file to send for this MsgSnap: the newest state there is, at or past the message's index. Default form: "bbolt". */
+  openSnapshot(
+    message: Message,
+    done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void,
+    form?: SnapshotForm,
+  ): void;
   isRemoved(id: NodeId): boolean;
   /** Another member says, for the first time, that this one was removed from the cluster. */
   removedFromCluster(by: NodeId): void;
@@ -70,7 +75,7 @@ export interface PeerNetworkOwner {
 export interface OutgoingSnapshot {
   /** The MsgSnap to send: index, term and configuration are those of the file. */
   readonly message: Message;
-  /** The bbolt file. */
+  /** The file, in the form that was asked for. */
   readonly path: string;
   readonly sizeBytes: number;
   /** Call once when the file is not needed any more, whatever became of the transfer. */

@@ -11,11 +11,12 @@ import { close, existsSync, mkdirSync, openSync, read, readdirSync, rmSync } fro
 import type { Databases, OutgoingFile } from "@quorate/member";
 import {
   Backend,
+  formatOf,
   RevisionStorage,
   type RevisionStorageOptions,
   removeDirectory,
   type Storage,
-  type StorageDamagedError,
+  StorageDamagedError,
   type StorageMachine,
 } from "@quorate/mvcc";
 import { assert, type Log } from "@quorate/world";
@@ -24,18 +25,19 @@ import { storageMachine } from "../storage/storage-threads.ts";
 
 const FIRST = "db";
 const NAME = /^db(\.[0-9a-f]{16})?$/;
+/** What every release, earlier or later, writes into `version`. */
+const ANY_FORMAT = /^quorate-storage \d+$/;
 /** Snapshots on their way out, and in (peers/snapshot-receiver.ts). Other files there are somebody else's, and stay. */
 const OWN_SNAPSHOT = /^(outgoing-\d+\.db|tmp\d+-\d+|[0-9a-f]{16}\.snap\.db)$/;
 
 export class DatabaseDirectories implements Databases {
-  /** Called when an open database turns out to be damaged, as RevisionStorageOptions.onDamage is. */
-  onDamage: (error: StorageDamagedError) => void = () => {};
   readonly #directory: string;
   readonly #snapshotDirectory: string;
   readonly #log: Log;
   readonly #machine: StorageMachine;
   readonly #names = new Map<Storage, string>();
   #outgoingCount = 0;
+  #found: (storage: Storage, error: StorageDamagedError) => void = () => {};
 
   /** Both directories must belong to this member alone. `snapshotDirectory` is made if it is missing. */
   constructor(directory: string, snapshotDirectory: string, log: Log, machine: StorageMachine = storageMachine()) {
@@ -108,6 +110,10 @@ export class DatabaseDirectories implements Databases {
     });
   }
 
+  watchDamage(found: (storage: Storage, error: StorageDamagedError) => void): void {
+    this.#found = found;
+  }
+
   outgoingPath(): string {
     this.#outgoingCount++;
     return `${this.#snapshotDirectory}/outgoing-${this.#outgoingCount}.db`;
@@ -128,6 +134,11 @@ export class DatabaseDirectories implements Databases {
   }
 
   #open(name: string): Storage {
+    const directory = `${this.#directory}/${name}`;
+    const format = formatOf(this.#machine.disk, directory);
+    if (format !== null && !ANY_FORMAT.test(format)) {
+      throw new StorageDamagedError(`${directory}/version`, 0, `${JSON.stringify(format)} is the format of no release`);
+    }
     const storage = new RevisionStorage(this.#optionsOf(name));
     this.#names.set(storage, name);
     return storage;
@@ -137,7 +148,9 @@ export class DatabaseDirectories implements Databases {
     return {
       machine: this.#machine,
       directory: `${this.#directory}/${name}`,
-      onDamage: (error) => this.onDamage(error),
+      onDamage: (error) => {
+        for (const [storage, each] of this.#names) if (each === name) this.#found(storage, error);
+      },
     };
   }
 }

@@ -7,7 +7,7 @@
  * limit. What goes wrong is a value (`unreachable`), never a rejected promise.
  */
 
-import type { Agent, OutgoingHttpHeaders } from "node:http";
+import type { Agent, IncomingMessage, OutgoingHttpHeaders } from "node:http";
 import {
   LeaseInternalRequest,
   LeaseInternalResponse,
@@ -31,8 +31,10 @@ import {
 import { decodeMember, idText, type Member, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { type Timers, throwIfBroken } from "@quorate/world";
 import type { Credentials } from "../tls/credentials.ts";
-import { headerOf, idOf } from "./compatibility.ts";
+import { headerOf, idOf, type LocalIdentity } from "./compatibility.ts";
+import { BEHIND, DATABASE_PATH, databaseHeaders, saveDatabase } from "./database-transfer.ts";
 import { Dialer, readSmallBody } from "./dialer.ts";
+import { SNAPSHOT_ANSWER_MS } from "./limits.ts";
 import type { FollowedRequests } from "./peer-observer.ts";
 
 /** A voter of a cluster with an authority of its own asks another one for the authority's key here. */
@@ -74,6 +76,9 @@ export type VersionOutcome =
 
 export type KeyOutcome = { readonly kind: "answered"; readonly keyPem: string } | Unreachable;
 
+/** "behind": it may be offered a little later. */
+export type DatabaseOffer = { readonly kind: "offered" } | { readonly kind: "behind" } | Failed | Unreachable;
+
 export type ReportOutcome =
   | { readonly kind: "reported"; readonly report: SelfReport }
   /** The member is no Quorate, or an old one, and makes no reports. */
@@ -109,6 +114,9 @@ interface Ask {
 
 /** The longest pause in an answer's body. */
 const ANSWER_SILENCE_MS = 5_000;
+const OFFER_MS = 2_000;
+/** The longest pause within a database's file. */
+const DATABASE_SILENCE_MS = 30_000;
 /** URLs whose connections are kept: more than clusters have members. */
 const AGENTS = 32;
 /** The largest answer, enough for a list of thousands of members. */
@@ -198,6 +206,50 @@ export class PeerClient {
       if (Number.isNaN(new Date(said.atMs as number).getTime())) return null;
       return { kind: "answered", news: said as unknown as Supersession } as const;
     });
+  }
+
+  /** Whether a member could give `local` a database that has applied `leastIndex` (database-transfer.ts). */
+  databaseOffer(urls: readonly string[], local: LocalIdentity, leastIndex: number): Promise<DatabaseOffer> {
+    const ask: Ask = {
+      method: "GET",
+      path: DATABASE_PATH,
+      headers: databaseHeaders(local, leastIndex),
+      limitMs: OFFER_MS,
+    };
+    return this.#ask(urls, ask, ({ status, body }): DatabaseOffer => {
+      if (status === 200) return { kind: "offered" };
+      if (status === BEHIND) return { kind: "behind" };
+      return { kind: "failed", message: status === 404 ? "it is etcd, or an earlier release" : textOf(body) };
+    });
+  }
+
+  /** Writes that database into a file at `path`, and resolves with its index. Unlike the other requests it rejects, with the reason. */
+  async database(urls: readonly string[], local: LocalIdentity, leastIndex: number, path: string): Promise<number> {
+    let problem: unknown;
+    for (const url of parseUrls(urls.join(","))) {
+      const headers = { ...databaseHeaders(local, leastIndex), "Content-Length": 0 };
+      const request = this.#dialer.request(url, { method: "POST", path: DATABASE_PATH, headers });
+      // The other member writes the file before it answers.
+      const timer = this.#timers.after(SNAPSHOT_ANSWER_MS, () => request.destroy(new Error("request timed out")));
+      try {
+        const response = await new Promise<IncomingMessage>((resolve, reject) => {
+          request.on("response", resolve).on("error", reject).end();
+        });
+        timer.cancel();
+        response.setTimeout(DATABASE_SILENCE_MS, () => response.destroy(new Error("i/o timeout")));
+        if (response.statusCode === 200) return await saveDatabase(response, path);
+        const limits = { silenceMs: ANSWER_SILENCE_MS };
+        const body = await new Promise<Buffer | null>((resolve) => readSmallBody(response, limits, resolve));
+        problem = new Error(body === null ? `status ${response.statusCode}` : textOf(body));
+      } catch (error) {
+        throwIfBroken(error);
+        problem = error;
+      } finally {
+        timer.cancel();
+        request.destroy();
+      }
+    }
+    throw problem;
   }
 
   /** How a member is. One that makes no reports is asked for its version instead. */

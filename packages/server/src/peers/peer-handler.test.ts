@@ -75,6 +75,7 @@ const requests: PeerRequests = {
     }
   },
   downgradeEnabled: (done) => done({ kind: "answered", isEnabled: true }),
+  database: ({ leastIndex }, done) => done(leastIndex > 7 ? { kind: "behind" } : { kind: "given", snapshot: null }),
 };
 
 let node: PeerNode;
@@ -96,6 +97,11 @@ const post = (path: string, body: Uint8Array | string, headers = FROM_US): PortR
   body,
 });
 
+const database = (leastIndex: string, headers = FROM_US): PortRequest => ({
+  path: "/members/database",
+  headers: { ...headers, "x-server-from": "5", "x-quorate-least-index": leastIndex },
+});
+
 function message(type: MessageType, fields: Partial<Message> = {}): Message {
   return Object.assign(new Message(type, 0xabn, 5n), { term: 1 as Term, ...fields });
 }
@@ -112,6 +118,10 @@ for (const [what, asked, status, body] of [
   ["an unknown path of raft", { path: "/raft/nothing" }, 404, "404 page not found\n"],
   ["/health, which is for clients", { path: "/health" }, 404, "404 page not found\n"],
   ["POST /members", { method: "POST", path: "/members" }, 405, NOT_ALLOWED],
+  ["a wish for a database", database("7"), 200, ""],
+  ["a wish for a later database", database("8"), 409, "this member has not applied enough entries yet\n"],
+  ["a wish for a database at no index", database("-1"), 400, "error unmarshalling request\n"],
+  ["another cluster's wish for a database", database("7", peerHeaders(1n)), 412, "cluster ID mismatch\n"],
   ["GET /raft", { path: "/raft" }, 405, NOT_ALLOWED],
   ["GET /leases", { path: "/leases" }, 405, NOT_ALLOWED],
   ["DELETE /raft/snapshot", { method: "DELETE", path: "/raft/snapshot" }, 405, NOT_ALLOWED],

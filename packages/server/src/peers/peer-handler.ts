@@ -17,10 +17,12 @@ import { decodeMessage, MalformedMessage, type Message, type NodeId } from "@quo
 import { type HttpResponse, json, text } from "../http/responses.ts";
 import { UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
 import { headerOf, idOf, incompatibilityOf } from "./compatibility.ts";
+import { DATABASE_PATH, DatabaseGiver } from "./database-transfer.ts";
 import { readSmallBody } from "./dialer.ts";
 import { POSTED_BYTES, POSTED_MESSAGE_BYTES } from "./limits.ts";
 import type { PeerSurroundings, Received } from "./peer-surroundings.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
+import { FILES_FORMAT, FILES_PATH } from "./snapshot-sender.ts";
 import type { StreamKind } from "./stream-writer.ts";
 
 /** What the peer port needs of the transport. */
@@ -49,6 +51,7 @@ export class PeerHandler {
   readonly #streams: StreamsOfPeers;
   readonly #requests: PeerRequests;
   readonly #snapshots: SnapshotReceiver;
+  readonly #giver: DatabaseGiver;
   /** How much memory the messages that are being posted may take together. */
   #reservedBytes = 0;
 
@@ -57,6 +60,7 @@ export class PeerHandler {
     this.#streams = streams;
     this.#requests = requests;
     this.#snapshots = snapshots;
+    this.#giver = new DatabaseGiver(around, requests);
   }
 
   handle(request: IncomingMessage, response: ServerResponse): void {
@@ -68,6 +72,9 @@ export class PeerHandler {
     if (request.headers.origin !== undefined) respond(FROM_PAGE);
     else if (path === "/raft") this.#message(request, respond);
     else if (path === "/raft/snapshot") this.#snapshot(request, respond);
+    else if (path === FILES_PATH && request.method === "GET") respond(text(200, FILES_FORMAT));
+    else if (path === FILES_PATH) this.#snapshot(request, respond);
+    else if (path === DATABASE_PATH) this.#database(request, response, respond);
     else if (path === "/raft/probing") respond(this.#probe());
     else if (path.startsWith("/raft/stream/")) this.#stream(path, request, response, respond);
     else if (path === "/members") this.#allow("GET", request, respond, () => respond(this.#members()));
@@ -137,6 +144,12 @@ export class PeerHandler {
       this.#introduceSender(request);
       // A rejection can only be a bug of ours. Nothing catches it, so that it ends the process.
       void this.#snapshots.receive(request).then(reply);
+    });
+  }
+
+  #database(request: IncomingMessage, response: ServerResponse, respond: Respond): void {
+    this.#allow(request.method === "GET" ? "GET" : "POST", request, respond, () => {
+      if (!this.#isRefused(request, respond)) this.#giver.answer(request, response, respond);
     });
   }
 

@@ -4,6 +4,7 @@
  */
 import type { OutgoingSnapshot } from "@quorate/member";
 import { idText, type ServiceUrl } from "@quorate/membership";
+import type { SnapshotForm } from "@quorate/mvcc";
 import type { Message, NodeId } from "@quorate/raft";
 import type { Clock, Log, Timers } from "@quorate/world";
 import type { PeerMetrics, PeerSeries } from "../metrics/peer-metrics.ts";
@@ -39,7 +40,11 @@ export interface PeerNews {
   /** The transfer of a snapshot to this member has ended. */
   snapshotEnded(id: NodeId, status: "finished" | "failed"): void;
   /** Asks the member for the file to send in place of a MsgSnap. */
-  openSnapshot(message: Message, done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void): void;
+  openSnapshot(
+    message: Message,
+    form: SnapshotForm,
+    done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void,
+  ): void;
   /** This member has told us that we were removed. */
   removedFromCluster(by: NodeId): void;
 }

@@ -4,6 +4,10 @@
  *
  *   u64be length | MsgSnap | bbolt file … end        trailer X-Quorate-Crc32: checksum of the whole body
  *
+ * A member that reads storage's own files is sent those, packed into one, which saves both sides from rewriting every record. It is asked
+ * before each transfer, and the files are posted to a path that names their format. So whatever has taken its place since it answered,
+ * etcd or another release, refuses them by 404 and is sent bbolt the next time.
+ *
  * There is one transfer per member, and OUTGOING_SNAPSHOTS in all. However a transfer ends, raft is told and the file
  * is released, once. A MsgSnap for a member that is being sent one already is dropped: raft hears when the first ends.
  */
@@ -13,6 +17,7 @@ import { crc32 } from "node:zlib";
 import type { OutgoingSnapshot } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { idText } from "@quorate/membership";
+import { FORMAT, type SnapshotForm } from "@quorate/mvcc";
 import type { Message, NodeId } from "@quorate/raft";
 import type { Timer } from "@quorate/world";
 import type { PeerSeries } from "../metrics/peer-metrics.ts";
@@ -28,6 +33,11 @@ import type { PeerSurroundings } from "./peer-surroundings.ts";
  * snapshot damaged on its way is not installed; etcd ignores it.
  */
 export const CHECKSUM_TRAILER = "X-Quorate-Crc32";
+
+/** The format of storage's own files, as members name it to each other. */
+export const FILES_FORMAT: string = FORMAT.replace(" ", "-");
+/** A member that reads them answers a GET here with {@link FILES_FORMAT}, and takes them by a POST. */
+export const FILES_PATH: string = `/raft/snapshot/${FILES_FORMAT}`;
 
 export class SnapshotSender {
   readonly #around: PeerSurroundings;
@@ -56,17 +66,43 @@ export class SnapshotSender {
     const free = (): void => {
       if (this.#slots.get(to) === slot) this.#slots.delete(to);
     };
-    news.openSnapshot(message, (error, snapshot) => {
+    const opened = (form: SnapshotForm, error: Error | null, snapshot: OutgoingSnapshot | null): void => {
       if (snapshot === null) {
         failures.add();
         log.warn("failed to open a database snapshot to send", { "remote-peer-id": idText(to), error });
         if (this.#slots.get(to) === slot) news.snapshotEnded(to, "failed");
         free();
       } else if (this.#slots.get(to) === slot) {
-        slot.transfer = new Transfer(snapshot, peer, this.#around, free);
+        slot.transfer = new Transfer(snapshot, form, peer, this.#around, free);
       } else {
         snapshot.release();
       }
+    };
+    void this.#formFor(peer).then((form) => {
+      if (this.#slots.get(to) !== slot) return;
+      news.openSnapshot(message, form, (error, snapshot) => opened(form, error, snapshot));
+    });
+  }
+
+  /** Asks the member. Anything but a clear yes means bbolt. */
+  #formFor(peer: Peer): Promise<SnapshotForm> {
+    const { dialer, local, timers, timeouts } = this.#around;
+    return new Promise((resolve) => {
+      const headers = requestHeaders(local);
+      const request = dialer.request(peer.picker.pick(), { method: "GET", path: FILES_PATH, headers });
+      const timer = timers.after(timeouts.readMs, () => end("bbolt"));
+      const end = (form: SnapshotForm): void => {
+        timer.cancel();
+        request.destroy();
+        resolve(form);
+      };
+      request.on("error", () => end("bbolt"));
+      request.on("response", (response) => {
+        readSmallBody(response, { silenceMs: timeouts.readMs }, (body) => {
+          end(response.statusCode === 200 && body?.toString() === FILES_FORMAT ? "files" : "bbolt");
+        });
+      });
+      request.end();
     });
   }
 
@@ -103,7 +139,7 @@ class Transfer {
   #isSent = false;
   #stalls: Timer | null = null;
 
-  constructor(snapshot: OutgoingSnapshot, peer: Peer, around: PeerSurroundings, ended: () => void) {
+  constructor(snapshot: OutgoingSnapshot, form: SnapshotForm, peer: Peer, around: PeerSurroundings, ended: () => void) {
     this.#snapshot = snapshot;
     this.#peer = peer;
     this.#around = around;
@@ -113,11 +149,11 @@ class Transfer {
     this.#envelope = encodeFrame(snapshot.message);
     this.#startedMs = around.clock.monotonicMs();
     this.#movedMs = this.#startedMs;
-    around.log.info("sending database snapshot", this.#fields());
+    around.log.info("sending database snapshot", { ...this.#fields(), form });
     this.#url = peer.picker.pick();
     this.#request = around.dialer.request(this.#url, {
       method: "POST",
-      path: "/raft/snapshot",
+      path: form === "files" ? FILES_PATH : "/raft/snapshot",
       headers: {
         ...requestHeaders(around.local),
         "Content-Type": "application/octet-stream",

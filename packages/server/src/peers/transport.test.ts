@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -20,6 +21,7 @@ import { freePort } from "../../../local-cluster/src/ports.ts";
 import { ESTABLISHED, type LogLine, PeerNode, type PeerNodeOptions } from "../testing/peer-node.ts";
 import { encodeFrame } from "./frames.ts";
 import { STREAM_BACKLOG_BYTES, STREAM_QUEUE_BYTES } from "./limits.ts";
+import { FILES_FORMAT, FILES_PATH } from "./snapshot-sender.ts";
 
 const nodes: PeerNode[] = [];
 after(() => {
@@ -431,11 +433,49 @@ test("a member that is removed while it gets a snapshot gets no more of it", asy
   let released = 0;
   const path = join(a.directory, "out.db");
   writeFileSync(path, Buffer.alloc(1000));
-  a.snapshot = () => ({ message: snapMessage(5), path, sizeBytes: 1000, release: () => released++ });
-  a.send(snapMessage(5));
-  a.transport.removePeer(2n);
-  await new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
+  await new Promise<void>((resolve) => {
+    a.snapshot = () => {
+      a.transport.removePeer(2n);
+      resolve();
+      return { message: snapMessage(5), path, sizeBytes: 1000, release: () => released++ };
+    };
+    a.send(snapMessage(5));
+  });
   assert.equal(released, 1);
+});
+
+test("storage's own files go only to a member that says, before each transfer, that it reads them", async (t) => {
+  const a = await start({ id: 1n });
+  const path = join(a.directory, "out.db");
+  writeFileSync(path, Buffer.alloc(1000));
+  const seen: string[] = [];
+  a.snapshot = (_asked, form) => {
+    seen.push(form!);
+    return { message: snapMessage(5), path, sizeBytes: 1000, release: () => {} };
+  };
+  let announcement: readonly [number, string];
+  const receiver = createHttpServer((request, response) => {
+    if (request.method === "POST") seen.push(request.url!);
+    const [status, body] =
+      request.url === FILES_PATH && request.method === "GET"
+        ? announcement
+        : [request.method === "POST" ? 204 : 404, ""];
+    request.resume().on("end", () => response.writeHead(status).end(body));
+  }).listen(0, "127.0.0.1");
+  t.after(() => receiver.close().closeAllConnections());
+  await once(receiver, "listening");
+  a.transport.addPeer(2n, [`http://127.0.0.1:${(receiver.address() as AddressInfo).port}`]);
+  const answers = [
+    [200, FILES_FORMAT],
+    [404, "404 page not found"],
+    [200, "OK"],
+  ] as const;
+  for (const [i, answer] of answers.entries()) {
+    announcement = answer;
+    a.send(snapMessage(5));
+    await a.until("its end", () => a.snapshotsEnded.length > i);
+  }
+  assert.deepEqual(seen, ["files", FILES_PATH, "bbolt", "/raft/snapshot", "bbolt", "/raft/snapshot"]);
 });
 
 // The limit of five seconds is half a second here.

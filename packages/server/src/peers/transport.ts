@@ -14,6 +14,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner, PeerRequests } from "@quorate/member";
 import { idText, parseUrls, type ServiceUrl } from "@quorate/membership";
+import type { SnapshotForm } from "@quorate/mvcc";
 import {
   EntriesForgotten,
   isLocalType,
@@ -306,10 +307,14 @@ export class PeerTransport implements PeerNetwork, PeerNews {
   }
 
   /** @internal */
-  openSnapshot(message: Message, done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void): void {
+  openSnapshot(
+    message: Message,
+    form: SnapshotForm,
+    done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void,
+  ): void {
     this.#around.timers.nextTurn(() => {
       if (this.#isStopped) return;
-      this.#owner.openSnapshot(message, done);
+      this.#owner.openSnapshot(message, done, form);
     });
   }
 

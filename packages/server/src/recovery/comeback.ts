@@ -1,6 +1,7 @@
 /**
  * A member whose data is of no more use gets it from the others. It never takes its old place: it may have forgotten a vote, or an entry
  * that it has confirmed. Its files are kept aside (directories.ts), and it joins as a new member at the same address.
+ * Where only the database is damaged, mending.ts is tried first.
  *
  *   what is wrong           with --address or --join                          with etcd's flags
  *   damaged files           invites itself, if most of the others are well    ┐ once the cluster awaits a new member
@@ -54,12 +55,15 @@ export async function comeBack(
 }
 
 /** What an operator can do for a member that {@link comeBack} has found no way for. */
-export function comebackAdvice({ name, authority }: Config, trouble: Trouble): string {
+export function comebackAdvice({ name, authority, dataDirectory }: Config, trouble: Trouble): string {
   const wayIn =
     authority === null
       ? `run "quorate cluster ${trouble === "damaged" ? `replace ${name}" against them` : 'resize" with all addresses'}, and start this one as that says`
       : BY_INVITATION;
   if (trouble !== "damaged") return `to let it in again, ${wayIn}; its files are kept aside then`;
+  if (readRoster(dataDirectory)?.members.length === 1) {
+    return 'this member has no others to get its data from: go on with "quorate cluster restore" and a backup';
+  }
   const ifWell = authority === null ? wayIn : `start this one again, or ${wayIn}`;
   return (
     `if most of the other members are well, ${ifWell}: it keeps the damaged files aside and gets its data from them. If not, ` +

@@ -5,6 +5,7 @@
  *                    superseded           another cluster has taken the place of its own; says so, and keeps it from starting
  *                    removed              it has heard that it was removed
  *                    forgetful            it has been shown to lack entries that it had confirmed, and counts as damaged
+ *                    damaged              its database is, and says where; it goes on until another member gives one (mending.ts)
  *              member.rescued/            a successor, whole and durable, which the next start puts in its place,
  *              member.restored/             and for which a running member starts again
  *              member.following/
@@ -35,9 +36,9 @@ export function successorPath(dataDirectory: string, kind: SuccessorKind): strin
   return `${dataDirectory}/member.${kind}`;
 }
 
-type Mark = "superseded" | "removed" | "forgetful";
+type Mark = "superseded" | "removed" | "forgetful" | "damaged";
 
-/** Durably. A failure is a warning, because the member is about to end anyway. */
+/** Durably. A failure is a warning, because the member is about to end anyway, or finds it out again. */
 export function writeMark(dataDirectory: string, mark: Mark, text: string, log: Log): void {
   try {
     writePrivateFile(markPath(dataDirectory, mark), text);
@@ -48,6 +49,11 @@ export function writeMark(dataDirectory: string, mark: Mark, text: string, log: 
 
 export function markPath(dataDirectory: string, mark: Mark): string {
   return `${dataDirectory}/member/${mark}`;
+}
+
+/** Where a whole database waits to take the place of a damaged one. */
+export function mendedPath(dataDirectory: string): string {
+  return `${dataDirectory}/member/mended`;
 }
 
 /** The successor that waits in the directory; null if none does. */

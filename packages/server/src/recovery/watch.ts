@@ -1,18 +1,24 @@
 /**
  * A running member's part in a rescue or a restore. Twice a second it brings its roster up to date, looks for a successor in its data
  * directory, and asks the members that it has no connection with whether another cluster has taken the place of theirs (lineage.ts).
+ * If its database is damaged, it also asks the others whether one of them could give it a whole one (mending.ts).
  */
 import { compareEnds } from "@quorate/health";
 import type { Member } from "@quorate/member";
+import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/world";
 import type { PeerClient, Supersession } from "../peers/peer-client.ts";
 import { successorIn, withdraw } from "./directories.ts";
 import { encodeRoster, rosterOf, writeRoster } from "./roster.ts";
 
-/** Why a member has to stop being the one that it is. */
+/** Why a member has to stop, and be opened anew. */
 export type Replacement =
   | { readonly kind: "successor" }
+  /** Its database is damaged, and another member offers a whole one. */
+  | { readonly kind: "mendable" }
+  /** It cannot go on with its damaged database. */
+  | { readonly kind: "halted"; readonly error: Error }
   /** `peerUrl`: of the member that has told it. */
   | ({ readonly kind: "superseded"; readonly peerUrl: string } & Supersession);
 
@@ -21,7 +27,7 @@ const ANSWER_MS = 1000;
 
 interface RecoveryWatchOptions {
   readonly member: Member;
-  readonly client: Pick<PeerClient, "supersession">;
+  readonly client: Pick<PeerClient, "databaseOffer" | "supersession">;
   readonly dataDirectory: string;
   readonly log: Log;
   /** May be called more than once. */
@@ -29,10 +35,13 @@ interface RecoveryWatchOptions {
 }
 
 export class RecoveryWatch {
+  /** The member is not stopped for mending before this monotonic time. */
+  mendsFromMs = 0;
   readonly #options: RecoveryWatchOptions;
   /** The questions under way, by whom they go to. */
   readonly #asking = new Map<bigint, Promise<void>>();
   #writtenRoster = "";
+  #isSeeking = false;
 
   constructor(options: RecoveryWatchOptions) {
     this.#options = options;
@@ -44,7 +53,25 @@ export class RecoveryWatch {
       this.keepRoster();
       this.#lookForSuccessor();
       void this.askOthers();
+      void this.#seekDatabase();
     });
+  }
+
+  async #seekDatabase(): Promise<void> {
+    const { member, client, replaced } = this.#options;
+    const { damage, membership, backend } = member.state;
+    if (damage.text === null || this.#isSeeking || member.options.clock.monotonicMs() < this.mendsFromMs) return;
+    this.#isSeeking = true;
+    const versions = { serverVersion: VERSIONS.etcd, minClusterVersion: VERSIONS.minCluster };
+    const local = { memberId: member.id, clusterId: membership.clusterId, ...versions, peerUrls: [] };
+    const others = membership.members().filter(({ id }) => id !== member.id);
+    await Promise.all(
+      others.map(async ({ peerUrls }) => {
+        const offer = await client.databaseOffer(peerUrls, local, backend.flushedIndex);
+        if (offer.kind === "offered") replaced({ kind: "mendable" });
+      }),
+    );
+    this.#isSeeking = false;
   }
 
   /** Resolves when each member without a connection has answered or failed to, within a second. */

@@ -3,11 +3,12 @@
  * restore or damaged files put another member in its place (recovery/), which is opened here without anybody having to start it.
  *
  *   ┌▶ a successor takes over ─▶ open ─▶ serve ─┬─ a successor waits, or a new cluster expects this member ─▶ stop ─┐
+ *   │     damaged database: mend ◀────┤         ├─ its database is damaged, and another can be had ─▶ stop ─▶ mend ─┤
  *   │     files of no use: come back ◀┘         └─ a new cluster goes on without it: `onSuperseded`                 │
  *   └───────────────────────────────────────────────────────────────────────────────────────────────────────────────┘
  */
 import { existsSync, readFileSync, rmSync } from "node:fs";
-import { BootstrapError, type World } from "@quorate/member";
+import { BootstrapError, isDatabaseDamage, type World } from "@quorate/member";
 import { Wal } from "@quorate/wal";
 import { throwIfBroken } from "@quorate/world";
 import type { RemovedNewcomer } from "../authority/newcomer.ts";
@@ -15,13 +16,25 @@ import type { Config } from "../config/config.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { isDamage } from "../opening/data-directory.ts";
 import type { Trouble } from "../recovery/comeback.ts";
-import { buildFollower, markPath, offer, successorIn, takeOver, writeMark } from "../recovery/directories.ts";
+import {
+  buildFollower,
+  markPath,
+  mendedPath,
+  offer,
+  successorIn,
+  takeOver,
+  writeMark,
+} from "../recovery/directories.ts";
 import type { Replacement } from "../recovery/watch.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { MachineRandom } from "../world/random.ts";
 import type { ServerObservers } from "./observers.ts";
 import { RunningServer } from "./running-server.ts";
+
+/** After a mending that has failed, the member runs this long before it stops for the next: twice as long each time, up to a limit. */
+const MEND_PAUSE_FIRST_MS = 5000;
+const MEND_PAUSE_LAST_MS = 60 * 60 * 1000;
 
 export class LastingServer {
   /** These three are called as those of {@link RunningServer} are. */
@@ -39,6 +52,7 @@ export class LastingServer {
   #stopped: Promise<void> | null = null;
   #hasServed = false;
   #isStopping = false;
+  #mendPauseMs = 0;
 
   /** Rejects with the reason if the start is refused. */
   static async open(config: Config, log: ZapLog, observers: ServerObservers = {}): Promise<LastingServer> {
@@ -101,15 +115,37 @@ export class LastingServer {
     }
     const isServeWaiting = !this.#hasServed;
     this.#hasServed = false;
-    this.#reopening = this.#reopen(replacement);
+    const { kind } = replacement;
+    this.#reopening =
+      kind === "mendable" || kind === "halted"
+        ? this.#mend(kind === "halted" ? replacement.error : null)
+        : this.#reopen(replacement);
     if (isServeWaiting) return;
     try {
       await this.#reopening;
       if (!this.#isStopping) await this.serve();
     } catch (error) {
       throwIfBroken(error);
-      this.onFailure(error as Error);
+      const { advice } = error as { advice?: string };
+      this.onFailure(advice === undefined ? (error as Error) : new Error(advice, { cause: error }));
     }
+  }
+
+  /** `halt`: why the member cannot go on as it is; null if it can. */
+  async #mend(halt: Error | null): Promise<void> {
+    const { config, world } = this.#current;
+    if (halt === null) this.#log.warn("this member stops for a moment, to get a whole database from another one");
+    else this.#log.warn("this member cannot go on with its database", { error: halt });
+    await this.#stopCurrent();
+    const { mend } = await import("../recovery/mending.ts");
+    const mending = (): Promise<boolean> => mend(config, worldOf(this.#log), { canRun: halt === null });
+    const isMended = !this.#isStopping && (await this.#current.answeringProbes(mending));
+    if (this.#isStopping) return;
+    const pauseMs = Math.min(Math.max(2 * this.#mendPauseMs, MEND_PAUSE_FIRST_MS), MEND_PAUSE_LAST_MS);
+    this.#mendPauseMs = isMended ? 0 : pauseMs;
+    const next = await openUsable(config, this.#log, this.#observers, isMended ? {} : { halt });
+    next.mendsFromMs = world.clock.monotonicMs() + this.#mendPauseMs;
+    this.#goOnWith(next);
   }
 
   async #reopen(replacement: Replacement): Promise<void> {
@@ -144,9 +180,8 @@ export class LastingServer {
   }
 }
 
-/** Opens the member that the directory has, or the one that takes its place. */
-async function openUsable(config: Config, log: ZapLog, observers: ServerObservers): Promise<RunningServer> {
-  const world: World = {
+function worldOf(log: ZapLog): World {
+  return {
     disk: new NodeDisk(),
     clock: new MachineClock(),
     timers: new MachineTimers(),
@@ -154,6 +189,23 @@ async function openUsable(config: Config, log: ZapLog, observers: ServerObserver
     log: log.for("recovery"),
     raftLog: log,
   };
+}
+
+interface Damaged {
+  /** The member has halted for this reason, and could not be mended. Default null. */
+  readonly halt?: Error | null;
+  /** Mending has been tried, and is not tried again. Default false. */
+  readonly wasMended?: boolean;
+}
+
+/** Opens the member that the directory has, or the one that takes its place. */
+async function openUsable(
+  config: Config,
+  log: ZapLog,
+  observers: ServerObservers,
+  { halt = null, wasMended = false }: Damaged = {},
+): Promise<RunningServer> {
+  const world = worldOf(log);
   if (successorIn(config.dataDirectory) === "rescued") {
     const { callOffIfObsolete } = await import("../recovery/late-rescue.ts");
     await callOffIfObsolete(config, world);
@@ -186,8 +238,13 @@ async function openUsable(config: Config, log: ZapLog, observers: ServerObserver
     const text = `this member's log lacks entries that it had confirmed, as an old copy does (only if all members were put back, delete ${forgetful})`;
     return comingBack("damaged", new Error(text));
   }
+  if (halt !== null) return comingBack("damaged", halt);
   const isFirstStart = !existsSync(config.dataDirectory);
   try {
+    if (existsSync(mendedPath(config.dataDirectory))) {
+      const { finishMending } = await import("../recovery/mending.ts");
+      await finishMending(config, world);
+    }
     return await RunningServer.open(config, log, observers);
   } catch (error) {
     const hasLog = error instanceof BootstrapError && Wal.exists({ disk: world.disk, directory: config.walDirectory });
@@ -198,6 +255,11 @@ async function openUsable(config: Config, log: ZapLog, observers: ServerObserver
     const isRefused = error instanceof BootstrapError && config.authority?.invitation && !config.authority.gathering;
     if (isRefused && isFirstStart && !hasLog) rmSync(config.dataDirectory, { recursive: true, force: true });
     if (!isDamage(error)) throw error;
+    if (isDatabaseDamage(error) && !wasMended) {
+      world.log.error("the database is damaged", { error });
+      const { mend } = await import("../recovery/mending.ts");
+      if (await mend(config, world, { canRun: false })) return openUsable(config, log, observers, { wasMended: true });
+    }
     return comingBack("damaged", error);
   }
 }

@@ -11,6 +11,7 @@
  *
  * An opened server can be stopped at any time, even while it waits for a quorum.
  */
+import { existsSync, readFileSync } from "node:fs";
 import type { Certificate } from "@quorate/health";
 import {
   type AdmissionOptions,
@@ -20,10 +21,12 @@ import {
   CorruptionMonitor,
   checkBeforeServing,
   conditionOf,
+  damageText,
   type FindSurvivors,
   gatewayMethods,
   type LogIdentity,
   Member,
+  MemberHalted,
   peerRequestsOf,
   selfReportOf,
   type World,
@@ -52,7 +55,7 @@ import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } fr
 import { askHashOf, askVersionsOf, leaderLinkOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-observer.ts";
 import { PeerTransport } from "../peers/transport.ts";
-import { writeMark } from "../recovery/directories.ts";
+import { markPath, writeMark } from "../recovery/directories.ts";
 import { answerSuperseded } from "../recovery/lineage.ts";
 import { RecoveryWatch, type Replacement } from "../recovery/watch.ts";
 import { Credentials, expiriesOf, logTls } from "../tls/credentials.ts";
@@ -93,6 +96,8 @@ interface Opened {
   readonly world: World;
   readonly locks: readonly DirectoryLock[];
   readonly listeners: Listeners;
+  /** Makes listeners for --listen-metrics-urls alone. */
+  readonly probeListeners: () => Listeners;
   readonly handlers: TrafficHandlers;
   readonly tracing: Tracing | null;
   readonly member: Member;
@@ -112,7 +117,7 @@ export class RunningServer {
   onFailure: (error: Error) => void = () => {};
   /** Called when the member was removed from the cluster; the process should end. */
   onRemoved: () => void = () => {};
-  /** Called once when a rescue or a restore has made this member obsolete; it should be stopped. */
+  /** Called once when a rescue, a restore or damage has made this member obsolete; it should be stopped. */
   onReplaced: (replacement: Replacement) => void = () => {};
   /** Called every now and then while the start waits, with a line for people that says for what. */
   onWaiting: (text: string) => void = () => {};
@@ -218,11 +223,14 @@ export class RunningServer {
         {
           ready: () => server.#becameReady(),
           failed: (error) => server.#failed(error),
+          damaged: (error) => writeMark(config.dataDirectory, "damaged", damageText(error), log.for("recovery")),
           removed: () => void server.#removed(),
           flush: () => rpc.flush(),
           resting: observers.resting ?? (() => {}),
         },
       );
+
+      recallDamage(member, config, log);
 
       const counting: AdmissionOptions = { clientRequests: (type, version) => metrics.clientRequests(type, version) };
       const leaderLink = leaderLinkOf(client, member.requestTimeoutMs);
@@ -282,6 +290,10 @@ export class RunningServer {
         world,
         locks,
         listeners,
+        probeListeners: () => {
+          const onlyMetrics = { ...config, listenClientUrls: [], listenClientHttpUrls: [], listenPeerUrls: [] };
+          return new Listeners(onlyMetrics, tls, doors, world, log.for("http/listener"));
+        },
         handlers,
         tracing,
         member,
@@ -325,6 +337,11 @@ export class RunningServer {
     return this.#opened.world;
   }
 
+  /** Keeps the member from being stopped for mending before this monotonic time. */
+  set mendsFromMs(atMs: number) {
+    this.#watch.mendsFromMs = atMs;
+  }
+
   /** The other members of the cluster, as far as this one knows. */
   get otherMembers(): readonly ClusterMember[] {
     const { id, state } = this.#opened.member;
@@ -359,6 +376,7 @@ export class RunningServer {
     if (this.#isEnding) return false;
     // Makes the other members known here. If they were let in before, their requests would be refused as those of strangers.
     member.start();
+    if (this.#isEnding) return false;
     // The other members are needed to become ready at all; clients come afterwards.
     listeners.openToPeers(handlers);
     duties?.start(member, client, this.#intervals, () => void this.#removed());
@@ -428,6 +446,11 @@ export class RunningServer {
   }
 
   #failed(error: Error): void {
+    if (error instanceof MemberHalted) {
+      // Its state may hold a part of an entry, which no client must read.
+      this.#opened.listeners.abandon();
+      return this.#end(() => this.onReplaced({ kind: "halted", error }));
+    }
     this.#failedStart(error);
     this.onFailure(error);
   }
@@ -446,6 +469,18 @@ export class RunningServer {
     this.#isEnding = true;
     this.#becameReady();
     tell();
+  }
+
+  /** Call after {@link stop}. Tells probes that the process lives for as long as `work` takes, so that it is not ended for being slow. */
+  async answeringProbes<T>(work: () => Promise<T>): Promise<T> {
+    const listeners = this.#opened.probeListeners();
+    try {
+      await listeners.listen();
+      listeners.openToEarlyProbes();
+      return await work();
+    } finally {
+      listeners.abandon();
+    }
   }
 
   /** Resolves when everything acknowledged is where the next start finds it. A start under way ends. */
@@ -469,6 +504,15 @@ export class RunningServer {
     for (const lock of locks) lock.release();
     log.info("closed etcd server", { name: config.name, "data-dir": config.dataDirectory });
   }
+}
+
+/** Tells the member of damage that an earlier run has found, and that it might not come upon again for long. */
+function recallDamage(member: Member, { dataDirectory }: Config, log: Log): void {
+  const path = markPath(dataDirectory, "damaged");
+  if (!existsSync(path)) return;
+  const text = readFileSync(path, "utf8");
+  member.state.damage.recall(text);
+  log.warn(`${text}; it serves the rest until another member can give it a whole one, or a backup is restored`);
 }
 
 /** Frees ports and directories after a start that was refused. */

@@ -5,6 +5,7 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { SnapshotForm } from "@quorate/mvcc";
 import type { Message, NodeId } from "@quorate/raft";
 import type { Clock, Log, LogFields, LogLevel, Timers } from "@quorate/world";
 import type { PeerRequests } from "../../../member/src/peers/peer-requests.ts";
@@ -60,7 +61,7 @@ export class PeerNode {
   snapshotProblem: Error | null = null;
   /** Called when a snapshot has arrived, before it is answered. */
   onSnapshot: () => void = () => {};
-  snapshot: (message: Message) => OutgoingSnapshot = () => {
+  snapshot: (message: Message, form?: SnapshotForm) => OutgoingSnapshot = () => {
     throw new Error("no snapshot was expected");
   };
   /** Holds the metrics of its peers. */
@@ -101,7 +102,7 @@ export class PeerNode {
         peerConnected: (peer) => this.#note(this.greeted, peer),
         reportUnreachable: (peer) => this.#note(this.unreachable, peer),
         reportSnapshot: (peer, status) => this.#note(this.snapshotsEnded, { id: peer, status }),
-        openSnapshot: (message, done) => done(null, this.snapshot(message)),
+        openSnapshot: (message, done, form) => done(null, this.snapshot(message, form)),
         isRemoved: (peer) => this.removed.has(peer),
         removedFromCluster: () => {
           this.removals++;
@@ -234,4 +235,5 @@ const NO_REQUESTS: PeerRequests = {
   leaseKeepAlive: unexpected,
   leaseTimeToLive: unexpected,
   downgradeEnabled: unexpected,
+  database: unexpected,
 };

@@ -299,6 +299,7 @@ const unused = (): never => {
 const NO_DATABASES: Databases = {
   receive: unused,
   discard: unused,
+  watchDamage: () => {},
   outgoingPath: unused,
   openOutgoing: unused,
   freeBytes: unused,

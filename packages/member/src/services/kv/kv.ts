@@ -214,8 +214,13 @@ export class KvWrites {
     writePutResponse(writer, this.#member.header, outcome.revision, this.#member.state.appliedTerm);
     const prevKv = outcome.put?.prevKv ?? null;
     if (prevKv !== null && prevKv.length > 0) {
-      const bytes = prevKv.toBytes(0);
-      writePutPrevKv(writer, bytes, 0, bytes.length);
+      call.isCarriedOut = true;
+      try {
+        const bytes = prevKv.toBytes(0);
+        writePutPrevKv(writer, bytes, 0, bytes.length);
+      } catch (error) {
+        return failThrown(call, error);
+      }
     }
     respondWith(call, writer);
   }
@@ -247,7 +252,11 @@ export class KvWrites {
       return;
     }
     call.isCarriedOut = true;
-    respondDeleted(this.#member, call, outcome.revision, outcome.deleteRange!);
+    try {
+      respondDeleted(this.#member, call, outcome.revision, outcome.deleteRange!);
+    } catch (error) {
+      failThrown(call, error);
+    }
   }
 
   #txnApplied(call: ServerCall, outcome: Outcome): void {
@@ -257,7 +266,11 @@ export class KvWrites {
       return;
     }
     call.isCarriedOut = true;
-    respondAppliedTxn(this.#member, call, outcome.txn!);
+    try {
+      respondAppliedTxn(this.#member, call, outcome.txn!);
+    } catch (error) {
+      failThrown(call, error);
+    }
   }
 
   /** A client that asked for `physical` is answered when all compactions queued so far have deleted their records durably. */
@@ -277,7 +290,10 @@ export class KvWrites {
     const { error } = outcome;
     const isPhysical = pending.detail === true;
     if (isPhysical && (error === null || error === "Compacted")) {
-      this.#member.state.whenCompacted((problem) => answer(problem ?? error));
+      this.#member.state.whenCompacted((problem) => {
+        if (problem === null || problem === "LeaderChanged") answer(problem ?? error);
+        else failThrown(call, problem);
+      });
     } else answer(error);
   }
 }

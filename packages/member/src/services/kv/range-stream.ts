@@ -130,14 +130,20 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
 
   step(): boolean {
     const refused = this.#refusal();
-    if (refused !== null) this.#fail(refused);
-    else if (this.#scan?.step(SLICE_KEYS)) return true;
-    else {
-      if (this.#scan !== null) this.#begin(this.#scan.result);
-      this.#isWaiting = false;
-      this.#recordsLeft = TURN_RECORDS;
-      this.pump();
+    if (refused !== null) {
+      this.#fail(refused);
+      return false;
     }
+    try {
+      if (this.#scan?.step(SLICE_KEYS)) return true;
+    } catch (error) {
+      this.#failThrown(error);
+      return false;
+    }
+    if (this.#scan !== null) this.#begin(this.#scan.result);
+    this.#isWaiting = false;
+    this.#recordsLeft = TURN_RECORDS;
+    this.pump();
     return false;
   }
 
@@ -159,8 +165,7 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
         else if (!this.#sendChunk(this.#part)) return;
       }
     } catch (error) {
-      this.#release();
-      failStreamThrown(this.#call, error);
+      this.#failThrown(error);
     }
   }
 
@@ -242,6 +247,11 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
   #fail(error: ErrorKind): void {
     this.#release();
     failWith(this.#call, error);
+  }
+
+  #failThrown(error: unknown): void {
+    this.#release();
+    failStreamThrown(this.#call, error);
   }
 
   #release(): void {

@@ -1,15 +1,19 @@
 /**
  * Answers the requests of other members that are not messages of raft: those that a follower passes on to the leader
- * (peers/peer-requests.ts), and those for versions, members and hashes. server/src/peers/peer-handler.ts speaks HTTP around it.
+ * (peers/peer-requests.ts), and those for versions, members, hashes and the database. server/src/peers/peer-handler.ts speaks HTTP around it.
  */
 
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { Certificate } from "@quorate/health";
 import { CompactedError, FutureRevisionError } from "@quorate/mvcc";
+import { EMPTY_CONF_STATE, index, Message, MessageType, term } from "@quorate/raft";
+import { NO_BYTES } from "@quorate/world";
 import { hashKv } from "../../corruption/hashes.ts";
 import { Callers } from "../../front/callers.ts";
 import type { MemberView } from "../../member-view.ts";
 import type {
+  DatabaseOutcome,
+  DatabaseWish,
   DowngradeOutcome,
   Failed,
   HashKvOutcome,
@@ -44,6 +48,7 @@ export function peerRequestsOf(
     leaseKeepAlive: (id, done) => answerKeepAlive(member, id, done),
     leaseTimeToLive: (id, withKeys, done) => answerTimeToLive(member, id, withKeys, done),
     downgradeEnabled: (done) => answerDowngrade(member, done),
+    database: (wish, done) => answerDatabase(member, wish, done),
   };
 }
 
@@ -124,6 +129,29 @@ function answerDowngrade(member: MemberView, done: (outcome: DowngradeOutcome) =
   member.consensus.read({
     readReady: () => done({ kind: "answered", isEnabled: member.state.membership.downgradeTarget !== null }),
     readFailed: (reason) => done(failed(reason)),
+  });
+}
+
+function answerDatabase(member: MemberView, wish: DatabaseWish, done: (outcome: DatabaseOutcome) => void): void {
+  const { memberId, leastIndex, form } = wish;
+  const { damage, membership } = member.state;
+  if (damage.text !== null) return done({ kind: "failed", message: damage.text });
+  // One that --force-new-cluster has left behind has the same cluster id, and another history.
+  if (membership.isRemoved(memberId)) return done({ kind: "failed", message: "the member that asks was removed" });
+  const isBehind = member.consensus.appliedIndex < leastIndex || membership.member(memberId) === undefined;
+  if (isBehind || member.isStopping) return done({ kind: "behind" });
+  if (form === null) return done({ kind: "given", snapshot: null });
+  member.state.whenFlushed(() => {
+    if (member.isStopping) return done({ kind: "behind" });
+    const asked = new Message(MessageType.Snap, memberId, member.id);
+    const metadata = { confState: EMPTY_CONF_STATE, index: index(leastIndex), term: term(0) };
+    asked.snapshot = { data: NO_BYTES, metadata };
+    member.outgoingSnapshots.open(
+      asked,
+      (error, snapshot) =>
+        done(error === null ? { kind: "given", snapshot } : { kind: "failed", message: error.message }),
+      form,
+    );
   });
 }
 

@@ -76,6 +76,7 @@ function answerStatus(member: MemberView, call: ServerCall): void {
     const whose = memberId === 0n ? "" : `memberID:${memberId} `;
     errors.push(`${whose}alarm:${ALARM_NAMES.get(alarm) ?? alarm}`);
   }
+  if (member.state.damage.text !== null) errors.push(`etcdserver: ${member.state.damage.text}`);
   answer(call, StatusResponse, {
     header: headerOf(member),
     version: VERSIONS.etcd,

@@ -10,9 +10,9 @@
  */
 import { createHash } from "node:crypto";
 import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
-import type { DatabaseCut } from "@quorate/mvcc";
+import { type DatabaseCut, StorageDamagedError } from "@quorate/mvcc";
 import { type CallOwner, type Method, type ServerCall, StatusCode } from "@quorate/rpc";
-import { answerWriter, failThrown, failWith, sendWith } from "../../answers/answer.ts";
+import { answerWriter, failDamaged, failThrown, failWith, sendWith } from "../../answers/answer.ts";
 import type { MemberView } from "../../member-view.ts";
 import { type ClientSnapshot, SnapshotGivenUp, type SnapshotReader } from "../../snapshots/client-snapshots.ts";
 
@@ -124,6 +124,7 @@ class SnapshotStream implements CallOwner, SnapshotReader {
     // Storage has given the file up: the member stops, or a snapshot from the leader replaces the database.
     if (code === "ECANCELED") failWith(this.#call, this.#member.isStopping ? "Stopped" : "LeaderChanged");
     else if (error instanceof SnapshotGivenUp) this.#call.fail(StatusCode.Unavailable, `etcdserver: ${error.message}`);
+    else if (error.cause instanceof StorageDamagedError) failDamaged(this.#call, error.cause);
     else if (code === "ENOSPC") this.#call.fail(StatusCode.ResourceExhausted, `etcdserver: ${error.message}`);
     else this.#call.fail(StatusCode.Unknown, `etcdserver: ${error.message}`);
     this.#member.flush();

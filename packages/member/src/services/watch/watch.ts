@@ -26,6 +26,7 @@ import {
   fragmentEnds,
   NO_WATCH_ID,
   type SharedEvents,
+  type StorageDamagedError,
   TooManyWatchersError,
   type Watcher,
   WatchFilter,
@@ -37,10 +38,11 @@ import {
 import { MESSAGE_SIZE_MAX } from "@quorate/protobuf";
 import type { CallOwner, Method, ServerCall, StreamHandler } from "@quorate/rpc";
 import { NO_BYTES, type Pace } from "@quorate/world";
-import { answerWriter, failStreamThrown, failTooLarge, failWith, sendWith } from "../../answers/answer.ts";
+import { answerWriter, failDamaged, failStreamThrown, failTooLarge, failWith, sendWith } from "../../answers/answer.ts";
 import { requiresRights, StandingCaller } from "../../front/callers.ts";
 import type { Reviewed } from "../../front/rights-review.ts";
 import type { MemberView } from "../../member-view.ts";
+import type { HistoryReader } from "../../state/damage.ts";
 import { refusalOfWatch } from "../../state/key-permissions.ts";
 import {
   HAD_EVENTS,
@@ -76,7 +78,7 @@ export function watchMethods(member: ServedMember, backlog: WatchBacklog = new W
   ];
 }
 
-class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSender, Reviewed {
+class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSender, Reviewed, HistoryReader {
   readonly #member: ServedMember;
   readonly #call: ServerCall;
   readonly #backlog: WatchBacklog;
@@ -109,6 +111,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     this.#backlog = backlog;
     this.#answers = answers;
     this.#stream = member.state.hub.openStream(this);
+    member.state.damage.readers.add(this);
     call.owner = this;
   }
 
@@ -205,7 +208,17 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     if (revision > 0 && this.hasRoomForProgress) this.#control(NO_WATCH_ID, { revision });
   }
 
+  /** Only a stream that is behind may need what is lost. The others are ended so that their clients go on where they were. */
+  historyLost(error: StorageDamagedError, revision: number): void {
+    const isHit = ({ state, next }: Watcher): boolean => state === "unsynced" && next <= revision;
+    if ([...this.#stream.watchers.values()].some(isHit)) failDamaged(this.#call, error);
+    else failWith(this.#call, "LeaderChanged");
+    this.#member.state.damage.readers.delete(this);
+    this.#member.options.timers.nextTurn(() => this.#close());
+  }
+
   #close(): void {
+    this.#member.state.damage.readers.delete(this);
     if (this.#caller !== null) this.#member.rightsReview.remove(this);
     this.#notifications?.end();
     this.#backlog.changed(-this.#queuedBytes);

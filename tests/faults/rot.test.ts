@@ -1,0 +1,236 @@
+/** A byte is flipped in each kind of file of a member's database, with others to mend it and without. */
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import { PutRequest, PutResponse } from "@quorate/api/messages";
+import { StatusCode } from "@quorate/rpc";
+import { DICTIONARY_BYTES_MAX } from "../../packages/mvcc/src/storage/compression.ts";
+import { type Cluster, type ClusterMember, SharedCluster, withCluster } from "../harness/cluster.ts";
+import { runQuorate, until } from "../harness/processes.ts";
+import { Load } from "./load.ts";
+import { sameHash, verify } from "./verify.ts";
+
+const KEYS = 300;
+const MENDED = "the database is mended";
+const LOST = { code: StatusCode.DataLoss, message: /database is damaged at revisions \d+ to \d+/ };
+
+/** Alike enough to fill a dictionary, and different enough to fill many blocks. */
+const storedAt = (i: number): string =>
+  `${"the same for all ".repeat(10)}${createHash("sha512").update(`${i}`).digest("hex")}`;
+
+async function fill({ calls }: ClusterMember): Promise<void> {
+  await calls.put("rot/0", storedAt(0));
+  await Promise.all(Array.from({ length: KEYS - 1 }, (_, i) => calls.put(`rot/${i + 1}`, storedAt(i + 1))));
+}
+
+const inMember = (member: ClusterMember, name = ""): string => join(member.directory, "data/member", name);
+const databasesOf = (member: ClusterMember): string[] =>
+  readdirSync(inMember(member)).filter((name) => /^db/.test(name));
+
+/** Where a byte is flipped: the file's name, or its ending for the oldest such file, and the offset, from the end if negative. */
+const PLACES = {
+  block: [".rev", DICTIONARY_BYTES_MAX + 50],
+  "later block": [".rev", DICTIONARY_BYTES_MAX + 20_000],
+  dictionary: [".rev", 10],
+  manifest: ["manifest", -10],
+  version: ["version", 3],
+} as const;
+
+/** How each member's log ended when a byte was last flipped. */
+const logEnds = new WeakMap<ClusterMember, string>();
+
+/** What the member has logged since. */
+const logOf = (member: ClusterMember): string => member.log.split(logEnds.get(member)!).at(-1)!;
+
+function flip(member: ClusterMember, place: keyof typeof PLACES): void {
+  logEnds.set(member, member.log.slice(-1000));
+  const [ending, offset] = PLACES[place];
+  const directory = inMember(member, databasesOf(member)[0]);
+  const path = join(
+    directory,
+    readdirSync(directory)
+      .sort()
+      .find((name) => name.endsWith(ending))!,
+  );
+  const bytes = readFileSync(path);
+  bytes[offset < 0 ? bytes.length + offset : offset]! ^= 0x10;
+  writeFileSync(path, bytes);
+}
+
+async function restartWith(member: ClusterMember, change: () => void): Promise<void> {
+  await member.end("SIGTERM");
+  change();
+  await member.start();
+}
+
+const untilLogged = (member: ClusterMember, text: string): Promise<unknown> =>
+  until(`${member.name} logs "${text}"`, async () => logOf(member).includes(text));
+
+/** An entry that cannot be applied without a record of the oldest block, the first time. */
+const touch = ({ calls }: ClusterMember): Promise<unknown> =>
+  calls.unary("etcdserverpb.KV/Put", PutRequest, PutResponse, { key: Buffer.from("rot/1"), ignoreValue: true });
+
+async function assertMended(cluster: Cluster, member: ClusterMember): Promise<void> {
+  const id = await member.id();
+  await untilLogged(member, MENDED);
+  await cluster.untilHealthy();
+  const { header, errors } = await member.status();
+  assert.deepEqual([header!.memberId, errors], [id, []]);
+  assert.equal(await member.calls.get("rot/0"), storedAt(0));
+  await sameHash(cluster);
+  assert.equal(databasesOf(member).length, 1);
+  for (const name of ["damaged", "mending", "mended", "../aside"]) assert.ok(!existsSync(inMember(member, name)), name);
+}
+
+// covers: X-01
+describe("rot among three members", { timeout: 600_000 }, () => {
+  const shared = new SharedCluster(() => ({ size: 3 }));
+  const filled = new WeakSet<Cluster>();
+  const scene = (test: (cluster: Cluster) => Promise<void>) => () =>
+    shared.with(async (cluster) => {
+      if (!filled.has(cluster)) await fill(await cluster.leader());
+      filled.add(cluster);
+      for (const member of cluster.members) await member.id();
+      await test(cluster);
+    });
+  after(() => shared.dispose());
+
+  it(
+    "in a block is not answered by the leader, which mends itself under load",
+    scene(async (cluster) => {
+      const member = await cluster.follower();
+      const load = new Load(cluster);
+      await load.untilAnswered(100);
+      // From then on its watchers do not read the oldest revisions.
+      const revision = (await member.status()).header!.revision;
+      for (const watcher of load.watchers) await watcher.untilSeen(revision);
+      await restartWith(member, () => flip(member, "block"));
+      await cluster.untilHealthy();
+      await cluster.lead(member);
+      await assert.rejects(member.calls.get("rot/0"), LOST);
+      assert.match(logOf(member), /"the database is damaged".*"first-revision":2,.*\.rev/);
+      await untilLogged(member, MENDED);
+      await load.untilAnswered(100);
+      await verify(cluster, load);
+      await assertMended(cluster, member);
+    }),
+  );
+
+  it(
+    "that an entry needs halts the member, and the entry is applied after the mending",
+    scene(async (cluster) => {
+      const member = await cluster.follower();
+      await restartWith(member, () => flip(member, "block"));
+      await cluster.untilHealthy();
+      await touch(await cluster.leader());
+      await assertMended(cluster, member);
+      assert.match(logOf(member), /cannot go on with its database/);
+    }),
+  );
+
+  it(
+    "in a dictionary is mended at the start, with a database that is ahead of the member's log",
+    scene(async (cluster) => {
+      const member = await cluster.follower();
+      await member.end("SIGTERM");
+      await touch(await cluster.leader());
+      flip(member, "dictionary");
+      rmSync(inMember(member, "index"), { force: true });
+      await member.start();
+      await assertMended(cluster, member);
+    }),
+  );
+
+  it(
+    "in a version and a manifest at once is mended at the start from the third member, without a leader",
+    scene(async (cluster) => {
+      const [first, second] = cluster.members as [ClusterMember, ClusterMember];
+      await sameHash(cluster);
+      await Promise.all([first.end("SIGTERM"), second.end("SIGTERM")]);
+      flip(first, "version");
+      flip(second, "manifest");
+      await Promise.all([first.start(), second.start()]);
+      for (const member of [first, second]) await assertMended(cluster, member);
+    }),
+  );
+
+  it(
+    "is mended by the next start if the member had ended between two steps",
+    scene(async (cluster) => {
+      const member = await cluster.follower();
+      await restartWith(member, () => {
+        const name = databasesOf(member)[0]!;
+        mkdirSync(inMember(member, "mended"));
+        cpSync(inMember(member, name), inMember(member, `mended/${name}`), { recursive: true });
+        flip(member, "manifest");
+        renameSync(inMember(member, name), inMember(member, `mended/damaged-${name}`));
+      });
+      await assertMended(cluster, member);
+      assert.doesNotMatch(logOf(member), /getting a whole database/);
+    }),
+  );
+
+  it(
+    "in different blocks of all of them costs nobody its database, and they go on",
+    scene(async (cluster) => {
+      const [first, ...others] = cluster.members as [ClusterMember, ...ClusterMember[]];
+      await Promise.all(cluster.members.map((member) => member.end("SIGTERM")));
+      flip(first, "later block");
+      for (const member of others) flip(member, "block");
+      const before = cluster.members.map(databasesOf);
+      await Promise.all(cluster.members.map((member) => member.start()));
+      await cluster.untilHealthy();
+      await assert.rejects(others[0]!.calls.get("rot/0"), LOST);
+      await until("all know of their damage", async () =>
+        cluster.members.every((member) => existsSync(inMember(member, "damaged"))),
+      );
+      await until("a write is answered", () =>
+        first.calls.put("rot/more").then(
+          () => true,
+          () => false,
+        ),
+      );
+      await cluster.untilHealthy();
+      assert.equal(await first.calls.get("rot/0"), storedAt(0));
+      assert.deepEqual(cluster.members.map(databasesOf), before);
+    }),
+  );
+});
+
+describe("rot in a member that is alone", { timeout: 600_000 }, () => {
+  it("is told to clients and to the operator, and is never saved", () =>
+    withCluster({ size: 1 }, async ({ members: [member] }) => {
+      assert.ok(member !== undefined);
+      await fill(member);
+      await restartWith(member, () => flip(member, "block"));
+      await member.untilHealthy();
+      const backup = join(member.directory, "backup.db");
+      const saving = await runQuorate(["ctl", `--endpoints=${member.clientUrl}`, "snapshot", "save", backup]);
+      assert.match(saving.stderr, LOST.message);
+      assert.ok(saving.code !== 0 && !existsSync(backup));
+      await assert.rejects(member.calls.get("rot/0"), LOST);
+      assert.equal(await member.calls.get(`rot/${KEYS - 1}`), storedAt(KEYS - 1));
+      await member.calls.put("rot/more");
+
+      const assertEnds = async (reason: RegExp): Promise<void> => {
+        assert.equal((await member.ended()).code, 1);
+        assert.match(logOf(member), new RegExp(`${reason.source}.*quorate cluster restore.* and a backup`));
+      };
+      await assert.rejects(touch(member));
+      await assertEnds(/server failed.*cannot be applied.*\.rev.*revisions 2 to \d+/);
+      await member.start();
+      await assertEnds(/cannot start: .*cannot be applied.*revisions 2 to \d+/);
+      rmSync(inMember(member, "index"));
+      for (const [place, reason] of [
+        ["dictionary", /\.rev/],
+        ["manifest", /manifest/],
+        ["version", /version/],
+      ] as const) {
+        flip(member, place);
+        await member.start();
+        await assertEnds(new RegExp(`cannot start: .*${reason.source} is damaged`));
+      }
+    }));
+});
