@@ -40,8 +40,8 @@ export type Arch = keyof typeof LOADERS;
 
 /** Files of dependencies that a running member may read; their licences have to come along. */
 const NEEDED = /\.([cm]?js|json|node)$|(^|\/)(licen[cs]e|copying|notice)[^/]*$/i;
-/** Among these: native parts for other C libraries and other versions of Node, and hidden folders. */
-const NOT_NEEDED = /(^|\/)\.|musl|\.abi\d+\./;
+/** Among these: koffi's native part for another C library, and hidden folders. */
+const NOT_NEEDED = /(^|\/)\.|musl/;
 
 /** Parts of dist/ that only programs and the next `npm run build` need. */
 const NOT_RUN = ["client", "compiled-from"].map((name) => join(ROOT, "dist", name));

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -20,6 +20,8 @@ const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
  * large files, so that each starts quickly.
  */
 const PACKED_BYTES_MOST = 1_600_000;
+/** With its dependencies, apart from the optional one. */
+const INSTALLED_BYTES_MOST = 7_000_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
 
 interface Packed {
@@ -33,11 +35,11 @@ describe("the package", { timeout: 300_000 }, () => {
   after(() => rmSync(scratch, { recursive: true, force: true, maxRetries: 5 }));
 
   /** A folder with nothing but this package; returns where it is. */
-  function installed(name: string, source: string): string {
+  function installed(name: string, source: string, flags: readonly string[] = []): string {
     const folder = join(scratch, name);
     mkdirSync(folder);
     writeFileSync(join(folder, "package.json"), '{ "type": "module" }');
-    run("npm", [...INSTALL, source], folder);
+    run("npm", [...INSTALL, ...flags, source], folder);
     return folder;
   }
 
@@ -47,7 +49,7 @@ describe("the package", { timeout: 300_000 }, () => {
       .map(({ path }) => path)
       .filter(
         (path) =>
-          !/^(dist\/.*\.(c?js|d\.c?ts)|dist\/client\/(LICENSE|README\.md|package\.json)|dist\/LICENSES|dist\/console\/(app|icon|index)\.(css|html|js|svg)(\.gz)?|docs\/(recipes\/)?[a-z0-9-]+\.md|(README|CHANGELOG)\.md|LICENSE|package\.json)$/.test(
+          !/^(dist\/.*\.(c?js|d\.c?ts)|dist\/client\/(LICENSE|README\.md|package\.json)|dist\/console\/(app|icon|index)\.(css|html|js|svg)(\.gz)?|docs\/(recipes\/)?[a-z0-9-]+\.md|(README|CHANGELOG)\.md|LICENSE|package\.json)$/.test(
             path,
           ),
       );
@@ -64,7 +66,19 @@ describe("the package", { timeout: 300_000 }, () => {
       },
     );
     tryModule(folder);
-    refuseWithoutNativePart(folder);
+    await t.test("and runs members without any native code or script", async () => {
+      const plain = installed("plain", join(scratch, packed.filename), ["--omit=optional", "--ignore-scripts"]);
+      const files = readdirSync(join(plain, "node_modules"), { recursive: true, withFileTypes: true });
+      assert.deepEqual(
+        files.filter(({ name }) => name.endsWith(".node")),
+        [],
+      );
+      const paths = files.filter((each) => each.isFile()).map(({ parentPath, name }) => join(parentPath, name));
+      const sizeBytes = paths.reduce((total, path) => total + statSync(path).size, 0);
+      assert.ok(sizeBytes < INSTALLED_BYTES_MOST, `${sizeBytes} bytes`);
+      await tryCommand(plain);
+      tryEmbedding(plain);
+    });
   });
 
   it("is made whole by a clone where nothing is installed", () => {
@@ -177,15 +191,13 @@ function tryModule(folder: string): void {
   assert.equal(run(process.execPath, ["program.js"], folder), `${SETTINGS.version}\n`);
 }
 
-/** npm leaves optional packages out when it is told to, or when a lock file comes from another platform. */
-function refuseWithoutNativePart(folder: string): void {
-  rmSync(join(folder, "node_modules/@lmdb"), { recursive: true });
-  const { status, stderr } = spawnSync("node_modules/.bin/quorate", ["utl", "hashkv", "db"], {
-    cwd: folder,
-    encoding: "utf8",
-  });
-  assert.equal(status, 1);
-  assert.match(stderr, /^quorate: the database's native part is missing: install quorate again .*\n$/);
+/** A member in a program's process prefers koffi's lock, and has to do without. */
+function tryEmbedding(folder: string): void {
+  const source = `
+    import { startMember } from "quorate";
+    const member = await startMember({ dataDir: "embedded" });
+    await member.close();`;
+  run(process.execPath, ["--input-type=module", "--eval", source], folder);
 }
 
 async function putAndGet(endpoint: string): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * Builds the last release from the repository's history, with this checkout's dependencies, so that tests can run its members beside
+ * Builds earlier releases from the repository's history, with this checkout's dependencies, so that tests can run their members beside
  * those of today. The build is kept in node_modules/.cache, where the next run finds it.
  */
 import { execFileSync } from "node:child_process";
@@ -20,27 +20,24 @@ import { unless, without } from "../harness/programs.ts";
 const ROOT = join(import.meta.dirname, "../..");
 const MODULES = join(ROOT, "node_modules");
 const CACHE = join(MODULES, ".cache/quorate-releases");
-/** Names the last release: its tag or its commit. Whoever makes a release changes it. */
-const LAST_RELEASE = join(import.meta.dirname, "last-release");
+/** Its tag or its commit. Whoever makes a release changes the file. */
+export const LAST_RELEASE: string = readFileSync(join(import.meta.dirname, "last-release"), "utf8").trim();
 
-/** For the option `skip`: false if the last release can be built here, else why not. */
-export function withoutLastRelease(): string | false {
-  return (
-    without("git", "tar") ||
-    unless(lastCommit, "the last release is not in this checkout's history (git fetch --unshallow gets it)")
-  );
+/** For the option `skip`: false if the releases with these tags or commits can be built here, else why not. */
+export function withoutReleases(...names: readonly string[]): string | false {
+  const reason = "an earlier release is not in this checkout's history (git fetch --unshallow gets it)";
+  return without("git", "tar") || unless(() => names.map(commitOf), reason);
 }
 
-/** The main file of the last release. */
-export function lastRelease(): string {
-  const commit = lastCommit();
+/** The main file of the release with this tag or commit. */
+export function release(name: string): string {
+  const commit = commitOf(name);
   const built = join(CACHE, commit);
   if (!existsSync(built)) build(commit, built);
   return join(built, "dist/quorate.js");
 }
 
-function lastCommit(): string {
-  const name = readFileSync(LAST_RELEASE, "utf8").trim();
+function commitOf(name: string): string {
   return git("rev-parse", "--verify", "--quiet", `${name}^{commit}`).toString().trim();
 }
 

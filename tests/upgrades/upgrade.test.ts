@@ -1,8 +1,10 @@
 /**
  * A cluster goes from the last release to this one and back, one member after the other, while clients go on. docs/compatibility.md
- * promises both ways.
+ * promises both ways, and has the commands of the way back.
  */
 import assert from "node:assert/strict";
+import { existsSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import {
   LeaseGrantRequest,
@@ -14,12 +16,13 @@ import {
 } from "@quorate/api/messages";
 import { Load } from "../faults/load.ts";
 import { sameHash, verify } from "../faults/verify.ts";
-import { type ClusterMember, type Program, SharedCluster, THIS_PROGRAM } from "../harness/cluster.ts";
+import { type Cluster, type ClusterMember, type Program, SharedCluster, THIS_PROGRAM } from "../harness/cluster.ts";
+import { MAIN, NODE, RunningCommand, runQuorate, until } from "../harness/processes.ts";
 import { send } from "../harness/rpc.ts";
-import { lastRelease, withoutLastRelease } from "./release.ts";
+import { LAST_RELEASE, release, withoutReleases } from "./release.ts";
 
-const skip = withoutLastRelease();
-const main = skip === false ? lastRelease() : "";
+const skip = withoutReleases(LAST_RELEASE);
+const main = skip === false ? release(LAST_RELEASE) : "";
 const LEASE = { ID: 7n, TTL: 600 };
 const KEY = "leased";
 
@@ -34,10 +37,12 @@ describe("upgrades", { skip, timeout: 300_000 }, () => {
       const load = new Load(cluster);
       await load.untilAnswered(100);
       for (const program of [THIS_PROGRAM, before]) {
+        if (program === before) await failToRoll(cluster, before, load);
         // The leader is the last, and hands over to a member of the other release.
         const leader = await cluster.leader();
         for (const member of [...cluster.members.filter((each) => each !== leader), leader]) {
           await member.end("SIGTERM");
+          if (program === before) await takeBack(member);
           member.program = program;
           await member.start();
           await cluster.untilHealthy();
@@ -49,6 +54,42 @@ describe("upgrades", { skip, timeout: 300_000 }, () => {
       await verify(cluster, load);
     }));
 });
+
+/** Runs the manual's commands on a stopped member's directory. */
+async function takeBack({ directory }: ClusterMember): Promise<void> {
+  const page = readFileSync(join(import.meta.dirname, "../../docs/compatibility.md"), "utf8");
+  const [, commands] = /^## Go back.*?^```sh\n(.*?)^```$/ms.exec(page)!;
+  const script = `quorate() { "$NODE" "$MAIN" "$@"; }\nolder() { "$NODE" "$OLDER" "$@"; }\n${commands}`;
+  const env = { ...process.env, NODE, MAIN, OLDER: main, DATA: join(directory, "data") };
+  const { code, stderr } = await new RunningCommand("sh", ["-ec", script], { env }).end();
+  assert.equal(code, 0, stderr);
+}
+
+/** `cluster roll` to a release that cannot read the data stops at the first member, which this release then starts again. */
+async function failToRoll(cluster: Cluster, older: Program, load: Load): Promise<void> {
+  // The command asks for a restart by a file in the member's directory, and waits until that is gone.
+  const request = `'${cluster.members[0]!.directory}/../'{name}/restart`;
+  const run = `--run=: > ${request}; while [ -e ${request} ]; do sleep 0.1; done`;
+  const endpoints = `--endpoints=${cluster.members.map(({ clientUrl }) => clientUrl)}`;
+  const rolling = runQuorate(["cluster", "roll", endpoints, run, "--wait=1s", "--yes", "--no-snapshot"]);
+  const member = await until("a member is to be restarted", () =>
+    cluster.members.find(({ directory }) => existsSync(join(directory, "restart"))),
+  );
+  await member.end("SIGTERM");
+  member.program = older;
+  await member.start();
+  assert.equal((await member.ended()).code, 1);
+  assert.match(member.lastWords, /has format "quorate-storage 2"; this program reads "quorate-storage 1"/);
+  rmSync(join(member.directory, "restart"));
+  const { code, stderr } = await rolling;
+  assert.equal(code, 1);
+  assert.match(stderr, new RegExp(`restart of ${member.name}.*no further member was touched.*an older release`, "s"));
+  assert.equal(cluster.running.length, 2);
+  await load.untilAnswered(50);
+  member.program = THIS_PROGRAM;
+  await member.start();
+  await cluster.untilHealthy();
+}
 
 async function grant({ calls }: ClusterMember): Promise<void> {
   await calls.unary("etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, LeaseGrantResponse, LEASE);

@@ -57,20 +57,6 @@ These work without the word ctl:
 Each of them tells more with --help. Begin with:  quorate serve
 `;
 
-/**
- * The database is loaded with the command. It cannot be if npm has left out its part for this platform, or if that part needs a
- * newer C library.
- */
-function endWithoutNativePart(error: NodeJS.ErrnoException): never {
-  const isMissing = error.message.startsWith("No native build was found");
-  if (!isMissing && error.code !== "ERR_DLOPEN_FAILED") throw error;
-  const reason = isMissing
-    ? "is missing: install quorate again on this machine, with its optional dependencies"
-    : `does not run on this machine: ${error.message}`;
-  process.stderr.write(`quorate: the database's native part ${reason}\n`);
-  process.exit(1);
-}
-
 /** The first is the name of a file to which this one is linked, the second that of Node in the archive for machines without it. */
 const IS_ETCDCTL = [process.argv[1] ?? "", process.argv0].some((path) => basename(path) === "etcdctl");
 
@@ -130,7 +116,7 @@ switch (command) {
     break;
   }
   case "utl": {
-    const { utl } = await import("./utl/command.ts").catch(endWithoutNativePart);
+    const { utl } = await import("./utl/command.ts");
     process.exitCode = await utl(args);
     break;
   }

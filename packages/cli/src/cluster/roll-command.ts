@@ -125,11 +125,17 @@ async function roll(
       : access.addresses.find((each) => addressText(each) === answeringAt(member, seen));
     const witness = address === undefined ? null : new Endpoint(address, access.credentials, ASKING.limitMs);
     const problem = await restart(command, witness, waitMs).finally(() => witness?.close());
-    if (problem !== null) return new Refusal(`${problem} ${nameOf(member)}; no further member was touched`);
+    if (problem !== null) {
+      return refusal(
+        `${problem} ${nameOf(member)}; no further member was touched`,
+        adviceOn(member, await look(access)),
+      );
+    }
     seen = await untilWell(access, left, waitMs);
     const after = problemsOf(seen, left);
     if (after.length > 0) {
-      return refusal(`not all is well after the restart of ${nameOf(member)}; no further member was touched`, after);
+      const reason = `not all is well after the restart of ${nameOf(member)}; no further member was touched`;
+      return refusal(reason, [...after, ...adviceOn(member, seen)]);
     }
     say(`${nameOf(member)} is back`);
   }
@@ -152,6 +158,15 @@ async function restart(command: string, witness: Endpoint | null, waitMs: number
     await pause(LOOK_EVERY_MS);
   }
   return null;
+}
+
+/** Lines for a member that is down after its command; none if it answers. */
+function adviceOn(member: SurveyedMember, { report }: Survey): string[] {
+  if (report?.members.some(({ id, kind }) => id === member.id && kind !== "silent")) return [];
+  return [
+    `The log of ${nameOf(member)} says why it is not back. If it is converting its data, let it finish, and give --wait more time.`,
+    "If an older release refuses the format of its data, start it with the newer one again; docs/compatibility.md has the way back.",
+  ];
 }
 
 function answeringAt({ id }: SurveyedMember, { report }: Survey): string | undefined {

@@ -55,7 +55,7 @@ class EmbeddedMember {
   }
 
   async #serve(config: Config, log: ZapLog): Promise<void> {
-    // Loaded here, so that a missing native part is a reason like any other.
+    // Loaded here, so that a refused configuration does not wait for it.
     const { LastingServer } = await import("./lasting-server.ts");
     const server = await LastingServer.open(config, log);
     this.#server = server;
