@@ -12,7 +12,7 @@
  *
  * Objects of one kind differ in fields of equal length, such as ids and times, so most matches lie at the expected place.
  *
- * Hot: packages/mvcc/bench/backend.ts.
+ * Hot: packages/mvcc/bench/compression.ts.
  */
 import { writeVarint } from "@quorate/protobuf";
 import { copyBytes } from "@quorate/world";

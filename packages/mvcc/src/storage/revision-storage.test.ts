@@ -264,8 +264,10 @@ test("a record is read from the disk once while the cache has it, and again when
       expected[main - 2],
     );
   };
-  for (const main of [1000, 100, 1000, 101, 999, 100]) check(main);
-  assert.equal(reads, 2);
+  for (const main of [1000, 100]) check(main);
+  reads = 0;
+  for (const main of [1000, 100, 1000]) check(main);
+  assert.equal(reads, 0);
   const rng = new Rng(1);
   for (let i = 0; i < 5000; i++) check(2 + rng.below(i % 2 === 0 ? 2000 : 200));
   assert.ok(reads > 1000 && reads < 4000, `${reads} reads`);

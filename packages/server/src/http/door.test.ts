@@ -3,6 +3,7 @@ import { test } from "node:test";
 import type { ConnectionUse } from "@quorate/rpc";
 import { type LogFields, silentLog } from "@quorate/world";
 import { ManualWorld } from "@quorate/world/simulated";
+import { moreDatabaseFiles } from "../world/process-figures.ts";
 import { Door, makeDoors, placesWithin } from "./door.ts";
 
 class Connection {
@@ -242,7 +243,7 @@ for (const [limit, most, expected] of [
   [400, 32_768, { client: 250, visitors: 8, peer: 48, metrics: 12 }],
   [1024, 32_768, { client: 874, visitors: 8, peer: 48, metrics: 12 }],
   [65_536, 32_768, { client: 32_768, visitors: 8, peer: 1024, metrics: 12 }],
-  [1_048_576, Number.POSITIVE_INFINITY, { client: 1_047_450, visitors: 8, peer: 1024, metrics: 12 }],
+  [1_048_576, Number.POSITIVE_INFINITY, { client: 1_046_426, visitors: 8, peer: 1024, metrics: 12 }],
   [Number.POSITIVE_INFINITY, 32_768, { client: 32_768, visitors: 8, peer: 1024, metrics: 12 }],
   // Not enough for all of it.
   [102, 32_768, { client: 9, visitors: 1, peer: 8, metrics: 2 }],
@@ -255,7 +256,7 @@ for (const [limit, most, expected] of [
 test("however low the limit, connections leave the member the descriptors that it needs itself", () => {
   for (let limit = 102; limit < 3000; limit++) {
     const { client, visitors, peer, metrics } = placesWithin(limit, Number.POSITIVE_INFINITY);
-    assert.equal(limit - client - visitors - peer - metrics, 82);
+    assert.equal(limit - client - visitors - peer - metrics, 82 + moreDatabaseFiles(limit));
     assert.ok(Math.min(client, visitors, peer, metrics) > 0);
   }
   assert.throws(() => makeDoors(101, 32_768, new ManualWorld(), silentLog), {
