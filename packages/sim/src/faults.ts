@@ -4,7 +4,8 @@
  */
 import type { NodeId } from "@quorate/raft";
 import { systemError } from "@quorate/wal/testing";
-import type { Random } from "@quorate/world";
+import { BrokenInvariant, type Random } from "@quorate/world";
+import { changesDatabase } from "./database-calls.ts";
 import { FAULT_KINDS, type FaultKind, type Scenario } from "./scenario.ts";
 import type { SimNetwork } from "./sim-network.ts";
 import type { SimNode } from "./sim-node.ts";
@@ -22,6 +23,13 @@ export interface FaultsWorld {
   leader(): SimNode | null;
 }
 
+/** Unwinds the code of a process that has ended between two calls of its disk. Members catch no broken invariant. */
+export class ProcessEnded extends BrokenInvariant {
+  constructor() {
+    super("a process that has ended does nothing");
+  }
+}
+
 export class Faults {
   readonly #world: FaultsWorld;
   readonly #scenario: Scenario;
@@ -33,6 +41,8 @@ export class Faults {
     FaultKind,
     number
   >;
+  /** Where processes were when they ended between two calls of the disk. */
+  readonly cutCounts = { cutsInStarting: 0, cutsInTidying: 0, cutsInWriting: 0 };
 
   constructor(world: FaultsWorld, scenario: Scenario) {
     this.#world = world;
@@ -97,6 +107,9 @@ export class Faults {
       case "kill":
         if (victim !== null) this.#down(victim, kind);
         return;
+      case "cutShort":
+        for (const node of up) if (node === victim || random.below(2) === 0) this.#cutShort(node, 20);
+        return;
       case "blackout":
         for (const node of up) this.#down(node, "crash");
         return;
@@ -140,10 +153,32 @@ export class Faults {
     this.#startLater(node);
   }
 
+  /** Ends the process in the midst of its storage's work, within so many calls that change a database. */
+  #cutShort(node: SimNode, callsMax: number): void {
+    const { random, trace } = this.#world;
+    let left = random.below(callsMax);
+    // Most can be lost just before a sync, and a commit is decided by that of the manifest.
+    const awaited = [/./, /^sync /, /^sync .*manifest$/][random.below(3)]!;
+    node.calls.fault = (call, path) => {
+      if (!changesDatabase(call, path) || left-- > 0 || !awaited.test(`${call} ${path}`)) return null;
+      trace.line(node.name, () => `does not get to ${call} ${path}`);
+      if (node.state === "opening") this.cutCounts.cutsInStarting++;
+      else this.cutCounts[node.machine.databases.isTidying(path) ? "cutsInTidying" : "cutsInWriting"]++;
+      this.#down(node, random.below(3) === 0 ? "kill" : "crash");
+      node.calls.fault = () => new ProcessEnded();
+      return new ProcessEnded();
+    };
+  }
+
   #startLater(node: SimNode): void {
-    this.#world.time.after(10 + this.#lasts(), () => {
+    const { time, random } = this.#world;
+    time.after(10 + this.#lasts(), () => {
       if (node.state !== "down") return;
       this.#world.trace.line(node.name, () => "STARTS");
+      this.#mend(node);
+      // What a start has mended, or has taken over unsynced from a killed process, must survive the next end.
+      const isCut = !this.#isStopped && this.#scenario.faults.cutShort > 0 && random.below(2) === 0;
+      if (isCut) this.#cutShort(node, 12);
       node.start();
     });
   }
@@ -171,16 +206,22 @@ export class Faults {
     this.#world.time.after(this.#lasts(), () => this.#pace(node));
   }
 
-  /** Makes the next durable write or sync fail, upon which the member has to end its process. */
+  /** Makes durable writes and syncs fail, from the next one on or from one of the database's, upon which the member has to end its process. */
   #badDisk(node: SimNode): void {
     this.#world.trace.line(node.name, () => "DISK FAILS");
     this.#failing.add(node.process);
-    node.disk.onCall = (call, path) =>
-      call === "writeDurably" || call === "sync" ? systemError("EIO", call, path) : null;
+    const { random } = this.#world;
+    // The log is written far more often, and would nearly always be first.
+    let databaseSyncsLeft = random.below(2) === 0 ? 0 : 1 + random.below(4);
+    node.calls.fault = (call, path) => {
+      if (call === "sync" && changesDatabase(call, path)) databaseSyncsLeft--;
+      const fails = databaseSyncsLeft <= 0 && (call === "writeDurably" || call === "sync");
+      return fails ? systemError("EIO", call, path) : null;
+    };
   }
 
   #mend(node: SimNode): void {
-    node.disk.onCall = null;
+    node.calls.fault = null;
     if (this.#isStopped) this.#pace(node);
   }
 

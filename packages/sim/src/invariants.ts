@@ -60,6 +60,8 @@ export class Invariants implements NetworkObserver {
   readonly #request: RaftRequestView = new RaftRequestView();
   readonly #logs: Map<NodeId, DurableLog> = new Map();
   readonly #pendingSaves: Map<NodeId, PendingSave> = new Map();
+  /** The highest index that each machine's database has called durable, or has shown at a start. */
+  readonly #flushed: Map<NodeId, number> = new Map();
   readonly #running: Map<NodeId, Watched> = new Map();
   readonly #leaders: Map<number, NodeId> = new Map();
   readonly #votes: Map<string, NodeId> = new Map();
@@ -125,6 +127,7 @@ export class Invariants implements NetworkObserver {
       unprovenIndex: 0,
     };
     this.#running.set(parts.id, watched);
+    this.#checkDatabase(watched);
     const { state } = member;
     const apply = state.apply.bind(state);
     state.apply = (entries, first) => {
@@ -213,6 +216,7 @@ export class Invariants implements NetworkObserver {
         if (role === Role.Leader) this.#elected(watched);
       }
       if (watched.unprovenIndex > 0) this.#checkCompleteness(watched);
+      this.#flushed.set(watched.id, backend.flushedIndex);
       const applied = backend.appliedIndex;
       if (applied === watched.applied) continue;
       if (applied < watched.applied) {
@@ -248,6 +252,20 @@ export class Invariants implements NetworkObserver {
       else if (first.applied !== state.applied || first.text !== state.text) {
         throw this.#verdict.broken("members agree in the end", `${JSON.stringify(first)} and ${JSON.stringify(state)}`);
       }
+    }
+  }
+
+  /** After a start, checks that the database is not older than it was, and that each of its records can be read. */
+  #checkDatabase({ id, name, member }: Watched): void {
+    const { flushedIndex, storage } = member.state.backend;
+    const before = this.#flushed.get(id) ?? 0;
+    if (flushedIndex < before) {
+      throw this.#verdict.broken("the database survives a crash", `${name} had index ${before}, has ${flushedIndex}`);
+    }
+    try {
+      storage.scanRecords(0, 0, { visit: () => true });
+    } catch (error) {
+      throw this.#verdict.broken("the database survives a crash", `${name}: ${error}`, { cause: error });
     }
   }
 

@@ -19,12 +19,15 @@ export interface KvClientOptions {
   /** The number in the client's name: c1 has 1. */
   readonly number: number;
   readonly keyCount: number;
+  /** Values are filled up to this length. */
+  readonly valueBytes: number;
   /** The mean time between an answer and the next call. */
   readonly thinkMs: number;
 }
 
 /** Longer than a member takes to say that it cannot answer. */
 const PATIENCE_MS = 8000;
+const SLOW_THINK_MS = 30;
 
 export class KvClient {
   readonly #world: ClientWorld;
@@ -36,6 +39,7 @@ export class KvClient {
   onWrite: ((member: string) => void) | null = null;
   #isWaiting = false;
   #count = 0;
+  #thinkMs: number;
   #isStopped = false;
   /** What the client last saw of each key, for the compares of its txns. */
   readonly #seen: Map<string, Found | null> = new Map();
@@ -45,6 +49,7 @@ export class KvClient {
     this.#calls = calls;
     this.#history = history;
     this.#options = options;
+    this.#thinkMs = options.thinkMs;
     this.#name = `c${options.number}`;
     this.#later();
   }
@@ -54,13 +59,18 @@ export class KvClient {
     return this.#isWaiting;
   }
 
+  /** Waits longer between calls. A cluster may take seconds to come to rest, and they would be most of a run's events. */
+  slowDown(): void {
+    this.#thinkMs = Math.max(this.#thinkMs, SLOW_THINK_MS);
+  }
+
   stop(): void {
     this.#isStopped = true;
   }
 
   #later(): void {
     const { time, random } = this.#world;
-    time.after((this.#options.thinkMs * random.below(2000)) / 1000, () => this.#next());
+    time.after((this.#thinkMs * random.below(2000)) / 1000, () => this.#next());
   }
 
   #next(): void {
@@ -92,7 +102,7 @@ export class KvClient {
   #choose(): KvInput {
     const { random } = this.#world;
     const key = `k${random.below(this.#options.keyCount)}`;
-    const value = `${this.#name}.${++this.#count}`;
+    const value = `${this.#name}.${++this.#count}`.padEnd(this.#options.valueBytes, "_");
     const dice = random.below(100);
     if (dice < 35) return { kind: "put", key, value };
     if (dice < 70) return { kind: "get", key };

@@ -11,6 +11,7 @@ import type { MachinePace } from "./sim-process.ts";
 export const FAULT_KINDS = [
   "crash",
   "kill",
+  "cutShort",
   "stop",
   "blackout",
   "pause",
@@ -30,6 +31,8 @@ export interface Scenario {
   readonly electionMs: number;
   readonly settings: Partial<MachineSettings>;
   readonly segmentBytes: number;
+  /** The size at which the storage seals a file. A record takes 30 to 100 bytes. */
+  readonly fileBytes: number;
   /** What members apply in one turn, in entries and keys. */
   readonly applyPace: number;
   /** How often each kind of fault happens, relative to the others; 0: never. */
@@ -44,8 +47,12 @@ export interface Scenario {
   readonly clockDrift: number;
   readonly kvClients: number;
   readonly keyCount: number;
+  /** Values are filled up to this length. Only records of 24 bytes and more are compressed. */
+  readonly valueBytes: number;
   readonly thinkMs: number;
   readonly watchClients: number;
+  /** The mean time between compactions; null: none. */
+  readonly compactEveryMs: number | null;
   /** The mean time between changes of the membership; null: none. */
   readonly changeMembersEveryMs: number | null;
 }
@@ -80,8 +87,11 @@ export function scenarioOf(random: Random, overrides: ScenarioOverrides = {}): S
       strictReconfigCheck: pick([true, false, false]),
       snapshotCount: pick([5, 20, 100, 1000]),
       snapshotCatchupEntries: pick([1, 10, 100]),
+      flushIntervalMs: pick([20, 100]),
+      compactionBatchLimit: pick([3, 1000]),
     },
     segmentBytes: pick([64, 128, 512]) * 1024,
+    fileBytes: pick([512, 2048, 16_384]),
     applyPace: pick([1, 1, 2, 5, 4096]),
     faults,
     faultEveryMs: electionMs * pick([2, 5, 10]),
@@ -97,14 +107,16 @@ export function scenarioOf(random: Random, overrides: ScenarioOverrides = {}): S
     },
     machine: {
       diskMs: pick([0.2, 1, 5]),
-      storageMs: pick([0.5, 5, 20]),
+      storageMs: pick([0.25, 2.5, 10]),
       stallOneIn: pick([0, 0, 50, 500]),
     },
     clockDrift: pick([0, 0.02, 0.1]),
     kvClients: 2 + random.below(5),
     keyCount: pick([1, 3, 10]),
+    valueBytes: pick([0, 30, 60]),
     thinkMs: pick([1, 5, electionMs / 10]),
     watchClients: 1 + random.below(3),
+    compactEveryMs: pick([null, electionMs / 2, electionMs * 2]),
     changeMembersEveryMs: pick([null, electionMs * 3, electionMs * 10]),
   };
 }
@@ -119,6 +131,7 @@ export function describeScenario(scenario: Scenario): string {
     `faults every ${scenario.faultEveryMs} ms for ${scenario.faultLastsMs} ms: ${faults.join(", ") || "none"}`,
     `network ${JSON.stringify(scenario.network)}`,
     `machines ${JSON.stringify(scenario.machine)}, clocks ±${scenario.clockDrift * 100} %`,
+    `files of ${scenario.fileBytes} bytes, compactions ${scenario.compactEveryMs === null ? "never" : `every ${scenario.compactEveryMs} ms`}`,
     `${scenario.kvClients} clients on ${scenario.keyCount} keys every ${scenario.thinkMs} ms, ${scenario.watchClients} watchers, ` +
       `members change ${scenario.changeMembersEveryMs === null ? "never" : `every ${scenario.changeMembersEveryMs} ms`}`,
   ].join("\n");

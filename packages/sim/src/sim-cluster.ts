@@ -23,7 +23,7 @@ import type { Membership } from "@quorate/membership";
 import { type NodeId, Role, roleName } from "@quorate/raft";
 import { SeededRandom } from "@quorate/world/simulated";
 import type { ClientWorld } from "./clients.ts";
-import { Faults } from "./faults.ts";
+import { Faults, ProcessEnded } from "./faults.ts";
 import { Invariants } from "./invariants.ts";
 import { Operator, type OperatorWorld } from "./operator.ts";
 import { describeScenario, type Scenario, type ScenarioOverrides, scenarioOf } from "./scenario.ts";
@@ -161,6 +161,8 @@ class SimCluster implements SimNodeOwner {
         ...this.#network.counts,
         ...this.#workload.counts(),
         ...this.#faults.counts,
+        ...this.#faults.cutCounts,
+        ...sumOf(this.#nodes.map((node) => node.calls.counts)),
         ...(this.#operator?.counts ?? {}),
       },
     };
@@ -211,7 +213,11 @@ class SimCluster implements SimNodeOwner {
 
   async #step(): Promise<void> {
     this.#steps++;
-    if (!this.#time.step()) throw this.#verdict.broken("something always happens", "no event is left");
+    try {
+      if (!this.#time.step()) throw this.#verdict.broken("something always happens", "no event is left");
+    } catch (error) {
+      if (!(error instanceof ProcessEnded)) throw error;
+    }
     if (this.#nodes.some((node) => node.state === "opening")) {
       for (let i = 0; i < OPENING_MICROTASKS; i++) await null;
     }
@@ -234,6 +240,7 @@ class SimCluster implements SimNodeOwner {
   async #comeToRest(): Promise<void> {
     this.#trace.line("", () => `ALL HEALS after ${this.#steps} steps`);
     this.#faults.stop();
+    this.#workload.slowDown();
     const untilMs = this.#time.nowMs + REST_WITHIN_MS;
     await this.#until(untilMs, "a leader is elected once all is well", () => this.#leader() !== null);
     this.#operator?.stop();
@@ -267,11 +274,13 @@ class SimCluster implements SimNodeOwner {
     }
   }
 
-  /** Whether no client waits and all members have applied everything. */
+  /** Whether no client waits and all members have applied and compacted everything. */
   #isAtOne(): boolean {
     if (!this.#workload.isAtRest) return false;
     const up = this.#live();
     if (up.some((node) => node.state !== "up")) return false;
+    // As in etcd, the hash of a store without keys covers what a compaction has not removed yet.
+    if (up.some(({ machine }) => machine.member.state.store.pendingCompactions > 0)) return false;
     const index = up[0]!.machine.member.consensus.appliedIndex;
     return up.every(
       ({ machine }) =>
@@ -315,13 +324,14 @@ class SimCluster implements SimNodeOwner {
   }
 
   #addNode(name: string, identity: Bootstrap): SimNode {
-    const { settings, segmentBytes, applyPace, clockDrift, machine } = this.#scenario;
+    const { settings, segmentBytes, fileBytes, applyPace, clockDrift, machine } = this.#scenario;
     const random = this.#fork();
     const node = new SimNode(
       {
         name,
         settings: { ...settings, name },
         segmentBytes,
+        fileBytes,
         applyPace,
         identity,
         pace: { ...machine },
@@ -361,4 +371,11 @@ class SimCluster implements SimNodeOwner {
       this.#trace.line(node.name, () => text);
     }
   }
+}
+
+function sumOf(all: readonly Readonly<Record<string, number>>[]): Record<string, number> {
+  const total: Record<string, number> = {};
+  for (const counts of all)
+    for (const [name, count] of Object.entries(counts)) total[name] = (total[name] ?? 0) + count;
+  return total;
 }

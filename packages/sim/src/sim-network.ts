@@ -78,7 +78,7 @@ export class SimNetwork {
   readonly #endpoints: Map<NodeId, SimEndpoint> = new Map();
   readonly #links: Map<NodeId, Map<NodeId, Link>> = new Map();
   #snapshotCount = 0;
-  readonly counts = { sent: 0, delivered: 0, lost: 0, snapshots: 0 };
+  readonly counts = { sent: 0, delivered: 0, lost: 0, snapshots: 0, snapshotsAsFiles: 0 };
 
   constructor(time: SimTime, random: Random, pace: NetworkPace, observer: NetworkObserver, trace: Trace) {
     this.#time = time;
@@ -183,6 +183,13 @@ export class SimNetwork {
   }
 
   /** Carries a file in place of a MsgSnap. */
+  /** Draws the form of the next snapshot: etcd takes only bbolt, and our members ask for the files. */
+  snapshotForm(): "bbolt" | "files" {
+    if (this.#oneIn(2)) return "bbolt";
+    this.counts.snapshotsAsFiles++;
+    return "files";
+  }
+
   carrySnapshot(from: SimEndpoint, snapshot: OutgoingSnapshot): void {
     const { to } = snapshot.message;
     this.counts.snapshots++;
@@ -358,11 +365,12 @@ class SimEndpoint implements PeerNetwork {
   }
 
   #sendSnapshot(message: Message): void {
-    this.#owner.openSnapshot(message, (error, snapshot) => {
+    const send = (error: Error | null, snapshot: OutgoingSnapshot | null): void => {
       if (this.isStopped) snapshot?.release();
       else if (error !== null || snapshot === null) this.#owner.reportSnapshot(message.to, "failed");
       else this.#network.carrySnapshot(this, snapshot);
-    });
+    };
+    this.#owner.openSnapshot(message, send, this.#network.snapshotForm());
   }
 
   #tell(what: () => void): void {

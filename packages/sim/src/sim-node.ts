@@ -22,6 +22,7 @@ import type { NodeId } from "@quorate/raft";
 import type { Random } from "@quorate/world";
 import { SeededRandom } from "@quorate/world/simulated";
 import type { Served } from "./clients.ts";
+import { DatabaseCalls } from "./database-calls.ts";
 import type { Host } from "./sim-network.ts";
 import { type MachinePace, SimProcess } from "./sim-process.ts";
 import type { SimTime } from "./sim-time.ts";
@@ -30,6 +31,7 @@ export interface SimNodeOptions {
   readonly name: string;
   readonly settings: Partial<MachineSettings>;
   readonly segmentBytes: number;
+  readonly fileBytes: number;
   /** How much the member applies in one turn, in entries and keys. */
   readonly applyPace: number;
   /** For a member that joins a running cluster. */
@@ -57,6 +59,7 @@ export class SimNode implements Host, Served {
   readonly name: string;
   readonly id: NodeId;
   readonly machine: SimulatedMachine;
+  readonly calls: DatabaseCalls;
   readonly pace: MachinePace;
   readonly snapshotDirectory: string = `${MEMBER_DIRECTORY}/snap`;
   state: "down" | "opening" | "up" | "stopping" | "retired" = "down";
@@ -86,8 +89,10 @@ export class SimNode implements Host, Served {
       random: new SeededRandom(random.below(2 ** 32)),
       settings: options.settings,
       segmentBytes: options.segmentBytes,
+      fileBytes: options.fileBytes,
       defer: (run) => this.process.diskDone(run),
     });
+    this.calls = new DatabaseCalls(this.machine);
   }
 
   get disk(): SimulatedMachine["disk"] {

@@ -12,7 +12,7 @@ import type { SimEvent, SimTime, Suspendable } from "./sim-time.ts";
 export interface MachinePace {
   /** A durable write takes between a third of this and three times as long. */
   diskMs: number;
-  /** How long a commit of the storage takes. */
+  /** How long a step of the storage takes. A commit has two: the work, and its answer. */
   storageMs: number;
   /** One in this many takes a hundred times as long; 0: none. */
   stallOneIn: number;
@@ -34,8 +34,6 @@ export class SimProcess implements Clock, Timers, Suspendable {
   #isEnded = false;
   #isSuspended = false;
   #held: SimEvent[] = [];
-  /** When the storage has done all that was asked of it; it works in order. */
-  #storageBusyUntilMs = 0;
 
   constructor(time: SimTime, random: Random, options: { readonly pace: MachinePace; readonly rate: number }) {
     this.#time = time;
@@ -78,11 +76,9 @@ export class SimProcess implements Clock, Timers, Suspendable {
     this.#time.after(this.#takes(this.#pace.diskMs), run, this);
   }
 
-  /** Calls `run` when a storage commit that begins now would end, after all earlier ones. */
+  /** Calls `run` when a step of the storage that begins now would end. Its threads may overtake each other. */
   storageDone(run: () => void): void {
-    const { nowMs } = this.#time;
-    this.#storageBusyUntilMs = Math.max(this.#storageBusyUntilMs, nowMs) + this.#takes(this.#pace.storageMs);
-    this.#time.after(this.#storageBusyUntilMs - nowMs, run, this);
+    this.#time.after(this.#takes(this.#pace.storageMs), run, this);
   }
 
   /** Lets something from outside reach the process: a message, a call, or its start. */

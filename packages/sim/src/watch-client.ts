@@ -91,8 +91,10 @@ export class WatchClient {
     if (this.#stream !== stream) return;
     for (const response of stream.received(WatchResponse)) {
       if (response.canceled) {
-        // The revisions before this one are compacted, so the client goes on from here and does not count them as lost.
-        if (response.compactRevision > 0) this.#next = Math.max(this.#next, response.compactRevision);
+        if (response.compactRevision > 0) {
+          const told = `${this.name} waits for ${this.#next} and is told that ${response.compactRevision} is compacted`;
+          throw this.#verdict.broken("what is not compacted can be watched", told);
+        }
         this.#leave();
         return;
       }

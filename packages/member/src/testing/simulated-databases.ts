@@ -10,6 +10,9 @@ import {
   removeDirectory,
   type Storage,
   StorageDamagedError,
+  type StorageMachine,
+  type WriterSetup,
+  type WriterThread,
 } from "@quorate/mvcc";
 import type { SimDisk } from "@quorate/wal/testing";
 import { assert } from "@quorate/world";
@@ -31,6 +34,8 @@ export class SimulatedDatabases implements Databases {
   readonly #fileBytes: number;
   /** The directories of the open databases. */
   readonly #paths = new Map<Storage, string>();
+  /** The directories whose writers are asked to give space back. */
+  readonly #tidying = new Set<string>();
   /** Work that waits for {@link step}. */
   #steps: (() => void)[] = [];
   #schedule: Schedule = () => {};
@@ -122,6 +127,11 @@ export class SimulatedDatabases implements Databases {
     return this.roomBytes;
   }
 
+  /** Whether the path is in a database whose writer is giving space back. */
+  isTidying(path: string): boolean {
+    return [...this.#tidying].some((directory) => `${path}/`.startsWith(`${directory}/`));
+  }
+
   /** Does the oldest work that waits, or tells its outcome: a commit takes two steps. False if there is none. */
   step(): boolean {
     const run = this.#steps.shift();
@@ -133,6 +143,7 @@ export class SimulatedDatabases implements Databases {
   crash(): void {
     for (const storage of this.#paths.keys()) forbidReads(storage);
     this.#paths.clear();
+    this.#tidying.clear();
     this.#steps = [];
     this.#found = () => {};
   }
@@ -151,7 +162,7 @@ export class SimulatedDatabases implements Databases {
 
   #optionsOf(directory: string): RevisionStorageOptions {
     return {
-      machine: inOneThread({ disk: this.#disk, schedule: this.#schedule }),
+      machine: this.#machine(),
       directory,
       fileBytes: this.#fileBytes,
       cacheBytes: this.#fileBytes,
@@ -159,6 +170,24 @@ export class SimulatedDatabases implements Databases {
         for (const [storage, each] of this.#paths) if (each === directory) this.#found(storage, error);
       },
     };
+  }
+
+  #machine(): StorageMachine {
+    const machine = inOneThread({ disk: this.#disk, schedule: this.#schedule });
+    const startWriter = (setup: WriterSetup): WriterThread => {
+      const { ask, end } = machine.startWriter(setup);
+      return {
+        ask: (request, answered) => {
+          if (request.kind !== "commit") this.#tidying.add(setup.directory);
+          ask(request, (answer) => {
+            this.#tidying.delete(setup.directory);
+            answered(answer);
+          });
+        },
+        end,
+      };
+    };
+    return { ...machine, startWriter };
   }
 
   /** Has the storage throw for the revisions that are {@link rotten} at the time of a read. */

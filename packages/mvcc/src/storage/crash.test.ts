@@ -63,12 +63,16 @@ function nextOf(random: SeededRandom, { records, rows }: State, main: number): [
   ];
 }
 
-/** Lets `count` changing calls pass and fails all after them, as if the process had ended there. Returns whether it came to that. */
-function failAfter({ disk }: SimulatedStorages, count: number): () => boolean {
+/**
+ * Lets `count` changing calls pass and fails all after them, as if the process had ended there. Returns whether it came to that.
+ * @param failsSync a sync that does not pass has failed, after which the system takes its pages for written. Otherwise it has not
+ * begun, and any of them may still reach the disk.
+ */
+function failAfter({ disk }: SimulatedStorages, count: number, failsSync = false): () => boolean {
   let left = count;
   disk.onCall = (call, path) => {
     if (!CHANGING.includes(call) || left-- > 0) return null;
-    // The first of them may be a sync that fails, after which the system takes its pages for written.
+    if (!failsSync) disk.kill();
     return systemError("EROFS", call, path);
   };
   return () => left < 0;
@@ -82,7 +86,7 @@ test("after a kill, a power failure or a failed sync at any call, a database is 
     let possible = [EMPTY];
     let main = 2;
     for (let life = 0; life < 25; life++) {
-      const hasEnded = failAfter(storages, random.below(random.pick([12, 60, 200])));
+      const hasEnded = failAfter(storages, random.below(random.pick([12, 60, 200])), random.oneIn(3));
       try {
         const storage = storages.open();
         let state = stateOf(storage);

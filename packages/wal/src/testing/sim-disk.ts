@@ -9,7 +9,8 @@
  *
  * Faults: `onCall` sees every call before it happens and may return an error for it to fail with. A failed write or sync
  * leaves the bytes in memory and marks them clean, as Linux does: later reads see them, a later sync does not write
- * them, a crash loses them.
+ * them, a crash loses them. `onCall` may also call `crash` or `kill`, to end a process between two calls; it must then fail
+ * this call and all that the process still makes.
  *
  * Nothing happens by itself: a `writeDurably` ends when the caller runs the function that `defer` was given, or, without
  * `defer`, when it calls `runPending`.
@@ -258,7 +259,8 @@ export class SimDisk implements Disk {
         try {
           check("sync", true);
         } catch (error) {
-          abandon(inode);
+          // The pages of a process that has ended meanwhile stay to be written.
+          if (boot === this.#boot) abandon(inode);
           throw error;
         }
         flush(inode);
