@@ -16,7 +16,7 @@ const RECORDED = join(import.meta.dirname, "stored-data");
 
 describe("a data folder of an earlier release is opened whole", () => {
   const folders = readdirSync(RECORDED, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-  assert.ok(folders.length >= 4, "format 1 was recorded");
+  assert.ok(folders.length >= 8, "formats 1 and 2 were recorded");
   for (const { name } of folders) {
     it(name, async () => {
       const expected = JSON.parse(readFileSync(join(RECORDED, name, "contents.json"), "utf8"));

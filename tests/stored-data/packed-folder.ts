@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { brotliCompressSync, brotliDecompressSync } from "node:zlib";
 
 const SUFFIX = ".br";
-/** Locks, and LMDB's table of readers: every start makes them anew. */
+/** Locks, and the table of readers of format 1: every start makes them anew. */
 const NOT_DATA = /(^|\/)lock[^/]*$|db-lock$/;
 
 export function packFolder(folder: string, into: string): void {
