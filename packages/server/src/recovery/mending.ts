@@ -67,8 +67,10 @@ export async function finishMending(config: Config, world: World): Promise<void>
 
 /** The peer URLs of each. */
 function othersOf(config: Config): (readonly string[])[] {
-  const members = readRoster(config.dataDirectory)?.members ?? [];
-  return (members.length > 0 ? members : config.initialCluster)
+  const roster = readRoster(config.dataDirectory);
+  // A member that was started with other URLs than the roster has would wait for itself.
+  const known = roster?.members.length ? roster.members.filter(({ id }) => id !== roster.memberId) : null;
+  return (known ?? config.initialCluster)
     .map(({ peerUrls }) => peerUrls)
     .filter((urls) => !urls.some((url) => config.advertisePeerUrls.includes(url)));
 }
