@@ -247,7 +247,7 @@ for (const form of ["bbolt", "files"] as const) {
 }
 
 test("a record is read from the disk once while the cache has it, and again when newer ones have taken its place", async () => {
-  const storages = new SimulatedStorages(1);
+  const storages = new SimulatedStorages(1, 2 ** 20);
   const storage = storages.open();
   await fill(storage, 2, 2002);
   const expected = collect(storage);

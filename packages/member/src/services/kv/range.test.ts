@@ -273,16 +273,18 @@ test("a client may be slow for as long as it likes, until it is in a compaction'
 test("a read that has to wait for the disk lets others pass, and is answered with what the key has by then", async () => {
   const simulated = await SimulatedMember.serving();
   put(simulated, "cold", 4);
+  // A start reads the last record, and its block is in the cache then.
+  for (let i = 0; i < 40; i++) put(simulated, `k${i}`, 4);
   simulated.settle();
   simulated.stop();
   await simulated.boot();
   simulated.member.state.backend.storage.shouldFetch = () => true;
-  const call = simulated.send(RANGE, RangeRequest, { key: Buffer.from("cold") });
+  const call = simulated.send(RANGE, RangeRequest, { key: Buffer.from("cold"), serializable: true });
   const absent = simulated.send(RANGE, RangeRequest, { key: Buffer.from("absent") });
   put(simulated, "cold", 8);
   simulated.saveLog();
   assert.deepEqual([call.status, absent.status?.code], [null, 0]);
   simulated.settle();
-  const [message] = call.messages as [Uint8Array];
+  const message = call.messages[0]!;
   assert.equal(Buffer.from(RangeResponse.decode(message, 0, message.length).kvs[0]!.value).toString(), "coldcold");
 });
