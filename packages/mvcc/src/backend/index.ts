@@ -2,7 +2,7 @@
 export { Backend, type BackendOptions } from "./backend.ts";
 export { BboltStorage } from "./bbolt-storage.ts";
 export { type Revision, readHistoryKey } from "./history-key.ts";
-export { MemoryImage, type MemorySnapshotTask, MemoryStorage, type MemoryStorageOptions } from "./memory-storage.ts";
+export { MemoryImage, MemoryStorage, type MemoryStorageOptions } from "./memory-storage.ts";
 export { rowKeyOfName } from "./name-key.ts";
 export type { SnapshotTarget } from "./snapshot-file.ts";
 export { SnapshotKeyError, type SnapshotStatus, statusOfSnapshot } from "./snapshot-status.ts";

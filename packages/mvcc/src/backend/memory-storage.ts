@@ -5,20 +5,12 @@
  *
  * A commit reads its batch when it completes, as late as allowed, so that tests notice memory that is reused too early.
  */
-import { assert, type Disk } from "@quorate/world";
+import { assert, BrokenInvariant } from "@quorate/world";
 import { FRAME_HEADER_BYTES, FrameView } from "./record-frame.ts";
+import type { SnapshotTarget } from "./snapshot-file.ts";
 import {
-  asSnapshotError,
-  readDatabase,
-  SnapshotCancelled,
-  type SnapshotTarget,
-  writeDatabase,
-} from "./snapshot-file.ts";
-import {
-  type DatabaseCut,
   type RecordSpan,
   type RecordVisitor,
-  type SnapshotTask,
   type Storage,
   type StorageBatch,
   StorageFailedError,
@@ -33,23 +25,13 @@ export interface MemoryStorageOptions {
    * synchronously. Default: when {@link MemoryStorage.step} is called.
    */
   schedule?: (complete: () => void) => void;
-  /** The disk to which snapshots are written. Without one, none can be. */
-  disk?: Disk;
-}
-
-/** A snapshot being read. The owner chooses when it completes: see {@link MemoryStorageOptions.schedule}. */
-export interface MemorySnapshotTask extends SnapshotTask {
-  /** Completes it; false if it was complete already. Only without `schedule`. */
-  step(): boolean;
 }
 
 export class MemoryStorage implements Storage {
   readonly image: MemoryImage;
   readonly #schedule: ((complete: () => void) => void) | null;
-  readonly #disk: Disk | null;
   /** Operations in order of arrival; one runs at a time, as on a real storage's worker. */
   readonly #queue: (() => void)[] = [];
-  readonly #snapshots = new Set<QueuedSnapshot>();
   #isClosed = false;
   #isCommitting = false;
   #nextFailure: Error | null = null;
@@ -58,43 +40,6 @@ export class MemoryStorage implements Storage {
   constructor(options: MemoryStorageOptions = {}) {
     this.image = options.image ?? new MemoryImage();
     this.#schedule = options.schedule ?? null;
-    this.#disk = options.disk ?? null;
-  }
-
-  /**
-   * Makes a storage with an image of its own from a bbolt file. `done`, which is never called synchronously, gets it,
-   * or a SnapshotDamagedError or SnapshotError. The whole file is read when the work completes.
-   */
-  static readSnapshot(
-    options: Omit<MemoryStorageOptions, "image"> & { readonly path: string; readonly disk: Disk },
-    done: (error: Error | null, storage: MemoryStorage | null) => void,
-  ): MemorySnapshotTask {
-    const { path, disk, schedule } = options;
-    let isCancelled = false;
-    let isComplete = false;
-    const complete = (): void => {
-      isComplete = true;
-      const image = new MemoryImage();
-      try {
-        if (isCancelled) throw new SnapshotCancelled();
-        readFrom(disk, path, image);
-      } catch (error) {
-        return done(asSnapshotError("read", path, error), null);
-      }
-      done(null, new MemoryStorage({ ...options, image }));
-    };
-    schedule?.(complete);
-    return {
-      cancel: () => {
-        isCancelled = true;
-      },
-      step: () => {
-        assert(schedule === undefined, "steps are taken by hand or scheduled, not both");
-        if (isComplete) return false;
-        complete();
-        return true;
-      },
-    };
   }
 
   get(table: Table, key: Uint8Array): Uint8Array | undefined {
@@ -175,25 +120,9 @@ export class MemoryStorage implements Storage {
     });
   }
 
-  /** The snapshot holds the state at the moment when the work completes. */
-  writeSnapshot(path: string, done: (error: Error | null, cut: DatabaseCut | null) => void): SnapshotTask {
-    this.#assertOpen();
-    const disk = this.#disk;
-    assert(disk !== null, "a storage that writes snapshots has a disk");
-    const task = new QueuedSnapshot();
-    this.#snapshots.add(task);
-    this.#enqueue(() => {
-      this.#snapshots.delete(task);
-      let cut: DatabaseCut;
-      try {
-        if (task.isCancelled) throw new SnapshotCancelled();
-        cut = writeTo(disk, path, this);
-      } catch (error) {
-        return done(asSnapshotError("write", path, error), null);
-      }
-      done(null, cut);
-    });
-    return task;
+  /** There is no disk to write it to. */
+  writeSnapshot(): never {
+    throw new BrokenInvariant("no snapshot is asked of a storage in memory");
   }
 
   /** Commits need nothing that could be released. */
@@ -201,7 +130,6 @@ export class MemoryStorage implements Storage {
 
   close(done: (error: Error | null) => void): void {
     this.#assertOpen();
-    for (const snapshot of this.#snapshots) snapshot.cancel();
     this.#enqueue(() => {
       this.#isClosed = true;
       done(null);
@@ -252,50 +180,6 @@ export class MemoryStorage implements Storage {
   #assertOpen(): void {
     assert(!this.#isClosed, "the storage is open");
   }
-}
-
-class QueuedSnapshot implements SnapshotTask {
-  isCancelled = false;
-
-  cancel(): void {
-    this.isCancelled = true;
-  }
-}
-
-function writeTo(disk: Disk, path: string, storage: MemoryStorage): DatabaseCut {
-  const file = disk.open(path, "create");
-  let cut: DatabaseCut;
-  try {
-    try {
-      cut = writeDatabase(storage, file, NOTHING_TO_CHECK);
-      file.sync();
-    } finally {
-      file.close();
-    }
-    disk.syncDirectory(directoryOf(path));
-  } catch (error) {
-    disk.remove(path);
-    throw error;
-  }
-  return cut;
-}
-
-function readFrom(disk: Disk, path: string, image: MemoryImage): void {
-  const file = disk.open(path, "read");
-  try {
-    readDatabase(path, file, image);
-  } finally {
-    file.close();
-  }
-}
-
-/** A progress check that lets the work go on: nothing can cancel it while this thread is busy with it. */
-const NOTHING_TO_CHECK = (): void => {};
-
-/** Paths of the simulated disk are joined with slashes. */
-function directoryOf(path: string): string {
-  const end = path.lastIndexOf("/");
-  return end < 0 ? "." : path.slice(0, Math.max(end, 1));
 }
 
 interface StoredRecord {

@@ -1,6 +1,6 @@
 /**
  * Writes a whole database as a bbolt file, and reads one: the form in which databases travel to other members and to
- * etcd's tools, byte for byte as etcd keeps them. Both storages use it; packages/bbolt knows how a bbolt file is built.
+ * etcd's tools, byte for byte as etcd keeps them. packages/bbolt knows how a bbolt file is built.
  *
  *     bucket "key"      history key ─▶ record          the other buckets      as the small tables have them
  *     bucket "meta"     consistent_index, term, confState, scheduledCompactRev, finishedCompactRev, storageVersion
@@ -23,7 +23,7 @@ import {
   KEY_BYTES_MAX,
 } from "@quorate/bbolt";
 import { MalformedMessage } from "@quorate/protobuf";
-import { NO_BYTES, throwIfBroken } from "@quorate/world";
+import { NO_BYTES } from "@quorate/world";
 import { RecordCorruptError, RecordView } from "../store/key-value.ts";
 import { HISTORY_KEY_BYTES, isHistoryKey, type Revision, readHistoryKey, writeHistoryKey } from "./history-key.ts";
 import { isNamed, isStandIn, nameInRecord, rowKeyOfName } from "./name-key.ts";
@@ -32,7 +32,6 @@ import {
   type DatabaseCut,
   type RecordVisitor,
   SnapshotDamagedError,
-  SnapshotError,
   TABLE_KEY_BYTES_MAX,
   TABLES,
   type Table,
@@ -358,17 +357,6 @@ class DatabaseReader {
   #fail(place: string, detail: string): never {
     throw new SnapshotDamagedError(this.#path, place, detail);
   }
-}
-
-/** Turns any error into one that the callers of snapshots expect. */
-export function asSnapshotError(operation: "read" | "write", path: string, error: unknown): Error {
-  throwIfBroken(error);
-  if (error instanceof SnapshotDamagedError) return error;
-  const detail = error instanceof Error ? error.message : String(error);
-  const code = error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : "";
-  const snapshotError = new SnapshotError(operation, path, detail, code);
-  snapshotError.cause = error;
-  return snapshotError;
 }
 
 /** Reads eight big-endian bytes; null if there are not eight, or the number is not exact. */

@@ -133,6 +133,41 @@ test("a failed sync is never tried again", async () => {
   await close(storage);
 });
 
+test("a commit whose sync has failed, and which the next start has shown, survives a power failure", async () => {
+  for (let seed = 1; seed <= 4; seed++) {
+    const storages = new SimulatedStorages(seed);
+    const storage = storages.open();
+    storages.disk.onCall = (call, path) =>
+      call === "sync" && path.endsWith("/manifest") ? systemError("EIO", call, path) : null;
+    await assert.rejects(commit(storage, batchOf([["2/0", "a"]])), StorageFailedError);
+    storages.end("kill");
+    assert.deepEqual(collect(storages.open()), ["2/0 a"]);
+    storages.end("power");
+    assert.deepEqual(collect(storages.open()), ["2/0 a"]);
+  }
+});
+
+for (const form of ["bbolt", "files"] as const) {
+  test(`a snapshot as ${form} that the disk fails to write, wherever, leaves no file and a storage that goes on`, async () => {
+    const storages = new SimulatedStorages(1);
+    const storage = storages.open();
+    for (let failAt = 0; !storages.disk.exists("/snapshot"); failAt++) {
+      await commit(storage, batchOf([[`${failAt + 2}/0`, record(failAt + 2, "a".repeat(100))]]));
+      await storages.idle();
+      let calls = 0;
+      storages.disk.onCall = (call, path) =>
+        call !== "remove" && calls++ === failAt ? systemError("ENOSPC", call, path) : null;
+      const code = await writeSnapshot(storage, "/snapshot", { form }).then(
+        () => "",
+        (error) => error.code,
+      );
+      storages.disk.onCall = null;
+      assert.deepEqual([code, storages.disk.exists("/snapshot")], calls > failAt ? ["ENOSPC", false] : ["", true]);
+    }
+    assert.deepEqual(storages.damages, []);
+  });
+}
+
 /** A closed database of several files, and what it holds. */
 async function filled(storages: SimulatedStorages, form: "bbolt" | "files"): Promise<State> {
   const storage = storages.open();

@@ -1,5 +1,5 @@
 /**
- * The claims about snapshots that every Storage must meet, run over RevisionStorage and MemoryStorage alike: a whole database
+ * The claims about snapshots that RevisionStorage must meet, on a simulated disk and in threads alike: a whole database
  * out as a bbolt file and in again, and what is refused on the way.
  */
 import assert from "node:assert/strict";
