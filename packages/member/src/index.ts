@@ -27,6 +27,7 @@ export {
   DiscoveryError,
   type LogIdentity,
 } from "./opening/bootstrap.ts";
+export { DatabaseSet, databasesIn } from "./opening/database-set.ts";
 export { type FindSurvivors, ForcedMark, type Survivor } from "./opening/forced-start.ts";
 export { LogOfMember } from "./opening/log-of-member.ts";
 export {

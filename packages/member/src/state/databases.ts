@@ -1,6 +1,6 @@
 /**
  * The databases of a member, and the snapshot files made of them. There is one database, except while a snapshot from the leader is
- * being installed. server/src/opening/database-directories.ts keeps them in directories beside each other.
+ * being installed. opening/database-set.ts keeps them in directories beside each other.
  */
 import type { Storage, StorageDamagedError } from "@quorate/mvcc";
 

@@ -1,13 +1,9 @@
 /**
- * The databases of a simulated machine, in place of server/src/opening/database-directories.ts: the real storage, in the same
+ * The databases of a simulated machine, in place of server/src/opening/database-directories.ts: the real storage in the real
  * directories, on the simulated disk that also has the log. Its threads' work is done in steps, when the owner says.
  */
 import {
-  Backend,
   inOneThread,
-  RevisionStorage,
-  type RevisionStorageOptions,
-  removeDirectory,
   type Storage,
   StorageDamagedError,
   type StorageMachine,
@@ -15,13 +11,12 @@ import {
   type WriterThread,
 } from "@quorate/mvcc";
 import type { SimDisk } from "@quorate/wal/testing";
-import { assert } from "@quorate/world";
+import { assert, silentLog } from "@quorate/world";
+import { DatabaseSet, databasesIn } from "../opening/database-set.ts";
 import type { Databases, OutgoingFile } from "../state/databases.ts";
 
 type Schedule = (run: () => void) => void;
 
-const FIRST = "db";
-const NAME = /^db(\.[0-9a-f]{16})?$/;
 const OUTGOING = /^outgoing-\d+\.db$/;
 
 export class SimulatedDatabases implements Databases {
@@ -32,8 +27,8 @@ export class SimulatedDatabases implements Databases {
   readonly #disk: SimDisk;
   readonly #directory: string;
   readonly #fileBytes: number;
-  /** The directories of the open databases. */
-  readonly #paths = new Map<Storage, string>();
+  /** Those of the running process. */
+  #set: DatabaseSet | null = null;
   /** The directories whose writers are asked to give space back. */
   readonly #tidying = new Set<string>();
   /** Work that waits for {@link step}. */
@@ -51,7 +46,7 @@ export class SimulatedDatabases implements Databases {
 
   /** The directories of all databases, including unfinished ones, and discarded ones that have not closed yet. */
   get directories(): string[] {
-    return this.#pathsOf(NAME);
+    return databasesIn(this.#disk, this.#directory);
   }
 
   /** Called when a process starts: opens each complete database. Without `schedule`, work waits for {@link step}. */
@@ -59,44 +54,33 @@ export class SimulatedDatabases implements Databases {
     this.crash();
     const steps = this.#steps;
     this.#schedule = schedule ?? ((run) => steps.push(run));
-    for (const path of this.#pathsOf(OUTGOING)) this.removeFile(path);
-    const first = `${this.#directory}/${FIRST}`;
-    const storages: Storage[] = [];
-    for (const directory of this.directories) {
-      const storage = this.#open(directory);
-      if (directory !== first && new Backend({ storage }).flushedIndex === 0) this.discard(storage);
-      else storages.push(storage);
+    for (const name of this.#disk.readDirectory(this.#directory)) {
+      if (OUTGOING.test(name)) this.#disk.remove(`${this.#directory}/${name}`);
     }
-    return storages.length > 0 ? storages : [this.#open(first)];
+    const sizes = { fileBytes: this.#fileBytes, cacheBytes: this.#fileBytes };
+    this.#set = new DatabaseSet({ machine: this.#machine(), directory: this.#directory, log: silentLog, ...sizes });
+    const storages = this.#set.open();
+    if (this.rotten !== null) for (const storage of storages) this.#rot(storage);
+    return storages;
   }
 
   receive(path: string, index: number, done: (error: Error | null, storage: Storage | null) => void): void {
-    const directory = `${this.#directory}/${FIRST}.${index.toString(16).padStart(16, "0")}`;
-    if ([...this.#paths.values()].includes(directory)) {
-      this.removeFile(path);
-      this.#schedule(() => done(new Error(`${directory} is still in use`), null));
-      return;
-    }
-    removeDirectory(this.#disk, directory);
-    RevisionStorage.readSnapshot({ ...this.#optionsOf(directory), path }, (error, storage) => {
-      this.removeFile(path);
-      if (storage !== null) this.#paths.set(storage, directory);
-      done(error, storage);
-    });
+    this.#set!.receive(path, index, done);
   }
 
   discard(storage: Storage): void {
-    const directory = this.#paths.get(storage);
-    assert(directory !== undefined, "a discarded database is one of ours");
-    storage.close(() => {
-      this.#paths.delete(storage);
-      forbidReads(storage);
-      removeDirectory(this.#disk, directory);
-    });
+    const close = storage.close.bind(storage);
+    storage.close = (done) =>
+      close((error) => {
+        forbidReads(storage);
+        done(error);
+      });
+    this.#set!.discard(storage);
   }
 
   watchDamage(found: (storage: Storage, error: StorageDamagedError) => void): void {
     this.#found = found;
+    this.#set!.watchDamage(found);
   }
 
   outgoingPath(): string {
@@ -120,7 +104,7 @@ export class SimulatedDatabases implements Databases {
   }
 
   removeFile(path: string): void {
-    if (this.#disk.exists(path)) this.#disk.remove(path);
+    this.#set!.removeFile(path);
   }
 
   freeBytes(): number {
@@ -141,35 +125,10 @@ export class SimulatedDatabases implements Databases {
 
   /** Called when the process ends: nothing under way is completed. */
   crash(): void {
-    for (const storage of this.#paths.keys()) forbidReads(storage);
-    this.#paths.clear();
+    this.#set = null;
     this.#tidying.clear();
     this.#steps = [];
     this.#found = () => {};
-  }
-
-  #pathsOf(pattern: RegExp): string[] {
-    const names = this.#disk.readDirectory(this.#directory).filter((name) => pattern.test(name));
-    return names.map((name) => `${this.#directory}/${name}`);
-  }
-
-  #open(directory: string): Storage {
-    const storage = new RevisionStorage(this.#optionsOf(directory));
-    this.#paths.set(storage, directory);
-    if (this.rotten !== null) this.#rot(storage);
-    return storage;
-  }
-
-  #optionsOf(directory: string): RevisionStorageOptions {
-    return {
-      machine: this.#machine(),
-      directory,
-      fileBytes: this.#fileBytes,
-      cacheBytes: this.#fileBytes,
-      onDamage: (error) => {
-        for (const [storage, each] of this.#paths) if (each === directory) this.#found(storage, error);
-      },
-    };
   }
 
   #machine(): StorageMachine {
@@ -215,8 +174,8 @@ export class SimulatedDatabases implements Databases {
   }
 }
 
-/** A storage that has ended may still answer from its memory, which would hide that a member asks it. */
+/** A closed storage may still answer from its memory, which would hide that a member asks it. */
 function forbidReads(storage: Storage): void {
-  const refuse = (): void => assert(false, "a database that has ended is not read");
+  const refuse = (): void => assert(false, "a closed database is not read");
   Object.assign(storage, { get: refuse, scan: refuse, readRecord: refuse, scanRecords: refuse });
 }

@@ -147,6 +147,20 @@ test("a commit whose sync has failed, and which the next start has shown, surviv
   }
 });
 
+test("commits to a manifest that a killed process had just renamed survive a power failure", async () => {
+  for (let seed = 1; seed <= 8; seed++) {
+    const storages = new SimulatedStorages(seed);
+    const storage = storages.open();
+    storages.disk.onCall = (call, path) => (call === "syncDirectory" ? systemError("EROFS", call, path) : null);
+    await assert.rejects(defragment(storage), StorageFailedError);
+    storages.end("kill");
+    // A row needs no new file, whose name would be synced together with the manifest's.
+    await commit(storages.open(), batchOf([], ["lease a=1"]));
+    storages.end("power");
+    assert.deepEqual(stateOf(storages.open()).rows, { a: "1" }, `seed ${seed}`);
+  }
+});
+
 for (const form of ["bbolt", "files"] as const) {
   test(`a snapshot as ${form} that the disk fails to write, wherever, leaves no file and a storage that goes on`, async () => {
     const storages = new SimulatedStorages(1);
