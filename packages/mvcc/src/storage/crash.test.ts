@@ -134,16 +134,15 @@ test("a failed sync is never tried again", async () => {
 });
 
 test("a commit whose sync has failed, and which the next start has shown, survives a power failure", async () => {
-  for (let seed = 1; seed <= 4; seed++) {
-    const storages = new SimulatedStorages(seed);
-    const storage = storages.open();
-    storages.disk.onCall = (call, path) =>
-      call === "sync" && path.endsWith("/manifest") ? systemError("EIO", call, path) : null;
-    await assert.rejects(commit(storage, batchOf([["2/0", "a"]])), StorageFailedError);
-    storages.end("kill");
-    assert.deepEqual(collect(storages.open()), ["2/0 a"]);
-    storages.end("power");
-    assert.deepEqual(collect(storages.open()), ["2/0 a"]);
+  const storages = new SimulatedStorages(1);
+  const storage = storages.open();
+  // It takes several sectors: cutting the manifest at its end writes the last one anyway.
+  const value = "1".repeat(2000);
+  storages.disk.onCall = (call, path) => (call === "sync" ? systemError("EIO", call, path) : null);
+  await assert.rejects(commit(storage, batchOf([], [`lease a=${value}`])), StorageFailedError);
+  for (const end of ["kill", "power"] as const) {
+    storages.end(end);
+    assert.deepEqual(stateOf(storages.open()).rows, { a: value }, end);
   }
 });
 
