@@ -17,6 +17,7 @@ class Bench {
   readonly failures: string[] = [];
   flushedIndex = 0;
   readonly snapshots: OutgoingSnapshots;
+  flush = (done: () => void): void => done();
   #count = 0;
 
   constructor() {
@@ -29,15 +30,18 @@ class Bench {
     const backend = { storage, flushedIndex: 0 };
     Object.defineProperty(backend, "flushedIndex", { get: () => this.flushedIndex });
     const membership = { members: () => [], removedIds: () => [], clusterVersion: null };
-    this.snapshots = new OutgoingSnapshots({ backend, membership } as never, {
-      databases: {
-        outgoingPath: () => `file-${++this.#count}`,
-        removeFile: (path) => this.removed.push(path),
+    this.snapshots = new OutgoingSnapshots(
+      { backend, membership, whenFlushed: (done: () => void) => this.flush(done) } as never,
+      {
+        databases: {
+          outgoingPath: () => `file-${++this.#count}`,
+          removeFile: (path) => this.removed.push(path),
+        },
+        clock: this.world,
+        timers: this.world,
+        sentSeconds: new Histogram([1]),
       },
-      clock: this.world,
-      timers: this.world,
-      sentSeconds: new Histogram([1]),
-    });
+    );
   }
 
   open(to: bigint, atIndex: number): void {
@@ -52,9 +56,10 @@ class Bench {
     });
   }
 
-  written(appliedIndex: number): void {
+  written(appliedIndex: number, voters = "1,2,3,4,5"): void {
     const done = this.writes.shift()!;
-    done(null, { appliedIndex, appliedTerm: 1, confState: null, storageVersion: "3.7.0", revision: 1, sizeBytes: 10 });
+    const confState = Buffer.from(`{"voters":[${voters}]}`);
+    done(null, { appliedIndex, appliedTerm: 1, confState, storageVersion: "3.7.0", revision: 1, sizeBytes: 10 });
   }
 
   fails(code: string): void {
@@ -82,6 +87,19 @@ test("one file serves every follower whose need it covers, and goes with the las
     snapshot.release();
   }
   assert.deepEqual(bench.removed, ["file-1"]);
+});
+
+test("a member that was added a moment ago gets a file that names it, written after a flush", () => {
+  const bench = new Bench();
+  bench.open(2n, 5);
+  bench.written(7, "1,2");
+  const flushes: (() => void)[] = [];
+  bench.flush = (done) => void flushes.push(done);
+  bench.open(3n, 7);
+  assert.deepEqual([bench.paths, bench.writes.length], [["file-1"], 0]);
+  flushes.pop()!();
+  bench.written(8, "1,2,3");
+  assert.deepEqual(bench.paths, ["file-1", "file-2"]);
 });
 
 test("who needs more than the file at hand has gets one of its own, however long the first is in use", () => {

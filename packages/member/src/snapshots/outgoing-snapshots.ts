@@ -2,7 +2,7 @@
  * Snapshots for other members: a follower that needs entries which the log no longer holds gets the whole database instead,
  * as a bbolt file or, if it reads them, as storage's own files packed into one.
  *
- *   raft wants to send one ─▶ storage writes its newest state into a file, in a worker ─▶ network ─▶ follower
+ *   raft wants to send one ─▶ flush ─▶ storage writes its state into a file, in a worker ─▶ network ─▶ follower
  *
  * One file serves every follower whose need and form it fits. While a file is being written or sent, and for a while after, the log
  * keeps the entries behind it: a follower that has just installed a snapshot must find the next entry, or it needs another
@@ -13,7 +13,7 @@
  */
 import { encodeV2Store } from "@quorate/membership";
 import type { DatabaseCut, SnapshotForm } from "@quorate/mvcc";
-import { EMPTY_CONF_STATE, index, Message, MessageType, type Term } from "@quorate/raft";
+import { type ConfState, EMPTY_CONF_STATE, index, Message, MessageType, type Term } from "@quorate/raft";
 import type { Clock, Timer, Timers } from "@quorate/world";
 import type { Histogram } from "../counters/instruments.ts";
 import { parseConfState } from "../state/applied-state.ts";
@@ -41,7 +41,7 @@ export interface OutgoingSnapshotsOptions {
 }
 
 /** What a snapshot is made of, as it is when one is asked for. */
-type OutgoingState = Pick<StateMachine, "backend" | "membership">;
+type OutgoingState = Pick<StateMachine, "backend" | "membership" | "whenFlushed">;
 
 type OpenDone = (error: Error | null, snapshot: OutgoingSnapshot | null) => void;
 
@@ -108,7 +108,7 @@ export class OutgoingSnapshots {
         file.waiters.push({ message, done, form });
         return;
       }
-      if (reaches(file.cut, message)) {
+      if (fits(file.cut, message)) {
         this.#give(file, file.cut, message, done);
         return;
       }
@@ -117,9 +117,9 @@ export class OutgoingSnapshots {
     else this.#waiting.push({ message, done, form });
   }
 
-  /** Writes a new file. Raft's message names an index that storage has reached by now, so the file reaches it as well. */
+  /** Writes a new file of everything applied. That includes the entry which has added the follower, however new it is. */
   #write(waiter: Waiter): void {
-    const { storage, flushedIndex } = this.#state.backend;
+    const { flushedIndex } = this.#state.backend;
     const path = this.#options.databases.outgoingPath();
     const { form } = waiter;
     const file: OutgoingFile = { path, form, keepsIndex: flushedIndex, cut: null, users: 0, waiters: [waiter] };
@@ -141,13 +141,16 @@ export class OutgoingSnapshots {
       file.users++;
       const late: Waiter[] = [];
       for (const each of waiters) {
-        if (reaches(cut, each.message)) this.#give(file, cut, each.message, each.done);
+        if (each === waiter || fits(cut, each.message)) this.#give(file, cut, each.message, each.done);
         else late.push(each);
       }
       this.#release(file);
       for (const each of late) this.open(each.message, each.done, form);
     };
-    storage.writeSnapshot(path, written, { lifetime: "process", form });
+    this.#state.whenFlushed(() => {
+      if (this.#isStopped) written(null, null);
+      else this.#state.backend.storage.writeSnapshot(path, written, { lifetime: "process", form });
+    });
   }
 
   #holdBack(cause: Error): SnapshotNotWritten {
@@ -189,7 +192,7 @@ export class OutgoingSnapshots {
     const message = new Message(MessageType.Snap, asked.to, asked.from);
     message.term = asked.term;
     const metadata = {
-      confState: cut.confState === null ? EMPTY_CONF_STATE : parseConfState(Buffer.from(cut.confState).toString()),
+      confState: confStateOf(cut),
       index: index(cut.appliedIndex),
       term: cut.appliedTerm as Term,
     };
@@ -213,6 +216,12 @@ function memberStops(): Error {
   return new Error("the member stops");
 }
 
-function reaches(cut: DatabaseCut, message: Message): boolean {
-  return cut.appliedIndex >= message.snapshot!.metadata.index;
+/** Raft ignores a snapshot that does not name its receiver, but only after the receiver has done all the work. */
+function fits(cut: DatabaseCut, { snapshot, to }: Message): boolean {
+  const { voters, learners } = confStateOf(cut);
+  return cut.appliedIndex >= snapshot!.metadata.index && (voters.includes(to) || learners.includes(to));
+}
+
+function confStateOf({ confState }: DatabaseCut): ConfState {
+  return confState === null ? EMPTY_CONF_STATE : parseConfState(Buffer.from(confState).toString());
 }

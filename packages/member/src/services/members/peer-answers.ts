@@ -141,18 +141,15 @@ function answerDatabase(member: MemberView, wish: DatabaseWish, done: (outcome: 
   const isBehind = member.consensus.appliedIndex < leastIndex || membership.member(memberId) === undefined;
   if (isBehind || member.isStopping) return done({ kind: "behind" });
   if (form === null) return done({ kind: "given", snapshot: null });
-  member.state.whenFlushed(() => {
-    if (member.isStopping) return done({ kind: "behind" });
-    const asked = new Message(MessageType.Snap, memberId, member.id);
-    const metadata = { confState: EMPTY_CONF_STATE, index: index(leastIndex), term: term(0) };
-    asked.snapshot = { data: NO_BYTES, metadata };
-    member.outgoingSnapshots.open(
-      asked,
-      (error, snapshot) =>
-        done(error === null ? { kind: "given", snapshot } : { kind: "failed", message: error.message }),
-      form,
-    );
-  });
+  const asked = new Message(MessageType.Snap, memberId, member.id);
+  const metadata = { confState: EMPTY_CONF_STATE, index: index(leastIndex), term: term(0) };
+  asked.snapshot = { data: NO_BYTES, metadata };
+  member.outgoingSnapshots.open(
+    asked,
+    (error, snapshot) =>
+      done(error === null ? { kind: "given", snapshot } : { kind: "failed", message: error.message }),
+    form,
+  );
 }
 
 function failed(error: keyof typeof ERRORS): Failed {
