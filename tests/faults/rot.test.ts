@@ -86,7 +86,8 @@ async function assertMended(cluster: Cluster, member: ClusterMember): Promise<vo
 
 //
 describe("rot among three members", { timeout: 600_000 }, () => {
-  const shared = new SharedCluster(() => ({ size: 3 }));
+  // A snapshot from the leader would replace the database before its rot is found.
+  const shared = new SharedCluster(() => ({ size: 3, flags: ["--snapshot-catchup-entries=100000"] }));
   const filled = new WeakSet<Cluster>();
   const scene = (test: (cluster: Cluster) => Promise<void>) => () =>
     shared.with(async (cluster) => {
