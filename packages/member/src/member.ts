@@ -278,6 +278,11 @@ export class Member implements MemberView {
     return this.state.membership.member(this.id)?.isLearner === true;
   }
 
+  /** The member has started and knows a leader, but has not applied the entry yet that says so to the cluster. */
+  get isCatchingUp(): boolean {
+    return !this.#isPublished && !this.#isStopping && this.consensus.leader !== NO_NODE;
+  }
+
   get isStopping(): boolean {
     return this.#isStopping;
   }

@@ -437,12 +437,14 @@ export class RunningServer {
    * one that does not sync: it is there for a test, which wants it soon and asks little of it.
    */
   async #warmUp(): Promise<void> {
-    const { config, log, world, rpc } = this.#opened;
+    const { config, log, world, rpc, member } = this.#opened;
     if (config.initialCluster.length < 2 || !config.isSynced) return;
     const { clock, timers } = world;
     await new Promise<void>((resolve) => timers.after(CONNECT_MS, resolve));
     const { warmUp } = await import("../warm-up/warm-up.ts");
-    await warmUp({ clock, timers, waitMs: WARM_UP_MS - CONNECT_MS, isIdle: () => rpc.connectionCount === 0, log });
+    const isIdle = (): boolean => rpc.connectionCount === 0;
+    const isCatchingUp = (): boolean => member.isCatchingUp;
+    await warmUp({ clock, timers, waitMs: WARM_UP_MS - CONNECT_MS, isIdle, isCatchingUp, log });
   }
 
   #failed(error: Error): void {

@@ -14,7 +14,13 @@ interface Run {
 }
 
 /** Time passes by `readingMs` whenever it is looked at. */
-function begin(calls: number, readingMs: number, isIdle: () => boolean, log: Log = silentLog): Run {
+function begin(
+  calls: number,
+  readingMs: number,
+  isIdle: () => boolean,
+  log: Log = silentLog,
+  isCatchingUp = () => false,
+): Run {
   const world = new ManualWorld();
   const clock = {
     monotonicMs: () => {
@@ -23,7 +29,7 @@ function begin(calls: number, readingMs: number, isIdle: () => boolean, log: Log
     },
     wallMs: () => world.wallMs(),
   };
-  const ended = warmUp({ clock, timers: world, waitMs: WAIT_MS, isIdle, calls, log });
+  const ended = warmUp({ clock, timers: world, waitMs: WAIT_MS, isIdle, isCatchingUp, calls, log });
   const run: Run = { world, ended, isEnded: false };
   ended.then(() => {
     run.isEnded = true;
@@ -73,6 +79,27 @@ test("a start waits no longer than it was told to, and the rest goes on only whi
   isIdle = false;
   assert.ok(run.world.runTurn());
   assert.equal(run.world.runTurn(), false, "a client has come");
+});
+
+test("a member that catches up has its turns to itself, and its start does not wait for the warm-up afterwards", async () => {
+  let isCatchingUp = false;
+  const run = begin(
+    Number.POSITIVE_INFINITY,
+    1,
+    () => true,
+    silentLog,
+    () => isCatchingUp,
+  );
+  await turns(run, 2);
+  isCatchingUp = true;
+  assert.ok(run.world.runTurn());
+  assert.equal(run.world.runTurn(), false);
+  for (let i = 0; i < 20; i++) assert.ok(run.world.fireNext(run.world.nowMs + 100));
+  assert.equal(run.world.runTurn(), false);
+  await run.ended;
+  isCatchingUp = false;
+  run.world.fireNext(run.world.nowMs + 100);
+  assert.ok(run.world.runTurn(), "it goes on");
 });
 
 test("the member hears from others every few milliseconds meanwhile", async () => {

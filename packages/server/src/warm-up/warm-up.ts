@@ -5,7 +5,8 @@
  *
  * The warm-up runs in slices, between which the starting member handles its disk and messages from
  * others. A start waits for it no longer than `waitMs`. The rest runs afterwards, as long as the member
- * has no clients that it could delay.
+ * has no clients that it could delay. It pauses while the member catches up: a snapshot arrives and is read a little
+ * in each turn, so slices in between would make that take several times as long.
  */
 
 import { Buffer } from "node:buffer";
@@ -41,6 +42,8 @@ interface WarmUpOptions {
   readonly waitMs: number;
   /** Whether the warm-up may go on after `waitMs`; asked before each slice. */
   readonly isIdle: () => boolean;
+  /** Whether the member is getting what it has missed from its leader. The warm-up pauses meanwhile. */
+  readonly isCatchingUp: () => boolean;
   /** How many calls to make. Default {@link CALLS}. */
   readonly calls?: number;
   readonly log: Log;
@@ -53,10 +56,11 @@ interface WarmUpOptions {
 const CALLS = 1000;
 /** How long a slice may take, well below a heartbeat. */
 const SLICE_MS = 5;
+const PAUSE_MS = 10;
 
 /** Resolves when the warm-up is done or `waitMs` have passed. Never rejects, because a member works without it. */
 export function warmUp(options: WarmUpOptions): Promise<void> {
-  const { clock, timers, waitMs, isIdle, calls = CALLS, log } = options;
+  const { clock, timers, waitMs, isIdle, isCatchingUp, calls = CALLS, log } = options;
   const waitUntilMs = clock.monotonicMs() + waitMs;
   return new Promise((resolve) => {
     // Also for a broken invariant: it is one of members in memory, which share no state with the real one and are dropped.
@@ -64,10 +68,14 @@ export function warmUp(options: WarmUpOptions): Promise<void> {
       log.warn("the warm-up failed; the first requests will take longer", { error });
       resolve();
     };
+    const whenFree = (goOn: () => void): void => {
+      if (clock.monotonicMs() >= waitUntilMs) resolve();
+      if (isCatchingUp()) timers.after(PAUSE_MS, () => whenFree(goOn));
+      else goOn();
+    };
     const run = (rehearsal: Rehearsal): void => {
       const slice = (): void => {
         const startedMs = clock.monotonicMs();
-        if (startedMs >= waitUntilMs) resolve();
         try {
           if (rehearsal.calls >= calls || (startedMs >= waitUntilMs && !isIdle())) {
             rehearsal.end();
@@ -80,11 +88,11 @@ export function warmUp(options: WarmUpOptions): Promise<void> {
           failed(error);
           return;
         }
-        timers.nextTurn(slice);
+        timers.nextTurn(() => whenFree(slice));
       };
       slice();
     };
-    Rehearsal.begin().then(run, failed);
+    whenFree(() => void Rehearsal.begin().then(run, failed));
   });
 }
 
