@@ -2,7 +2,7 @@
  * The Huffman code of RFC 7541 Appendix B, used by the decoder and the encoder.
  *
  * The code is canonical (codes of one length count upwards in symbol order), so the lengths alone define it and the
- * tables are built from them. Decoding walks a state machine four bits at a time: a state is an
+ * tables are built from them when the module loads. Decoding walks a state machine four bits at a time: a state is an
  * inner node of the code tree, and each of its sixteen entries packs
  *
  *     bit 17      16       15..8      7..0
@@ -59,9 +59,7 @@ const CODES = new Uint32Array(257);
 const LENGTHS = new Uint8Array(257);
 /** 1 for states in which a string may end: the root, and up to seven 1-bits below it, which are padding. */
 const MAY_END = new Uint8Array(256);
-const TREE: readonly number[] = buildTree();
-/** Built by the first decoding: that is hot enough for V8's optimizing compiler, which takes 5 MB of a process. */
-let builtTransitions: Uint32Array | null = null;
+const transitions: Uint32Array = buildTransitions();
 
 /** How many bytes `text` (one byte per character) takes when it is encoded. */
 export function huffmanLength(text: string): number {
@@ -106,8 +104,6 @@ export function huffmanEncode(text: string, into: Uint8Array, at: number): numbe
  * within the string, more than seven bits of padding, or padding of other bits than 1. `into` needs 8/5 of the encoded length.
  */
 export function huffmanDecode(from: Uint8Array, start: number, end: number, into: Uint8Array): number {
-  builtTransitions ??= buildTransitions();
-  const transitions = builtTransitions;
   let state = 0;
   let written = 0;
   for (let i = start; i < end; i++) {
@@ -131,8 +127,7 @@ function span(first: number, last: number): number[] {
   return Array.from({ length: last - first + 1 }, (_, i) => first + i);
 }
 
-/** Also fills in CODES, LENGTHS and MAY_END. */
-function buildTree(): number[] {
+function buildTransitions(): Uint32Array {
   let code = 0;
   let previousBits = 0;
   // The tree: children of node n at [2n] and [2n+1]; an inner node's number, or ~symbol for a leaf.
@@ -158,34 +153,27 @@ function buildTree(): number[] {
       code++;
     }
   }
+  const byBit = Uint32Array.from(children, (child) => {
+    if (child >= 0) return child;
+    return ~child === END_OF_STRING ? FAILED : EMITS | (~child << 8);
+  });
+  const byPair = new Uint32Array(nodes * 4);
+  for (let at = 0; at < byBit.length; at++) join(byBit, at, 2, byPair);
+  const table = new Uint32Array(nodes * 16);
+  for (let at = 0; at < byPair.length; at++) join(byPair, at, 4, table);
   for (let node = 0, depth = 0; depth < 8; depth++) {
     MAY_END[node] = 1;
     node = children[node * 2 + 1]!;
   }
-  return children;
-}
-
-function buildTransitions(): Uint32Array {
-  const nodes = TREE.length / 2;
-  const table = new Uint32Array(nodes * 16);
-  for (let state = 0; state < nodes; state++) {
-    for (let nibble = 0; nibble < 16; nibble++) table[state * 16 + nibble] = walk(TREE, state, nibble);
-  }
   return table;
 }
 
-function walk(children: readonly number[], from: number, nibble: number): number {
-  let node = from;
-  let emitted = 0;
-  for (let bit = 3; bit >= 0; bit--) {
-    const next = children[node * 2 + ((nibble >>> bit) & 1)]!;
-    if (next >= 0) {
-      node = next;
-      continue;
-    }
-    if (~next === END_OF_STRING) return FAILED | EMITS;
-    emitted = EMITS | (~next << 8);
-    node = 0;
-  }
-  return emitted | node;
+/**
+ * Writes the entries for twice as many bits: those of `table[at]`, followed by each of the `width` entries of its next state. Walking
+ * the tree for every entry would be hot enough for V8's optimizing compiler, which takes 5 MB of a process that has no other use for it.
+ */
+function join(table: Uint32Array, at: number, width: number, into: Uint32Array): void {
+  const first = table[at]!;
+  const next = (first & 0xff) * width;
+  for (let i = 0; i < width; i++) into[at * width + i] = (first & ~0xff) | table[next + i]!;
 }
