@@ -546,7 +546,7 @@ describe("a stopped member's directory", () => {
     const data = `${member.directory}/data`;
     try {
       await withCalls(server, async (calls) => {
-        const value = randomBytes(100_000);
+        const value = Buffer.from(randomBytes(50_000).toString("hex"));
         // Too little for the member to give the space back by itself.
         for (let i = 0; i < 30; i++) {
           await calls.put("k", value);
@@ -581,7 +581,7 @@ describe("a stopped member's directory", () => {
     const again = await start("quorate", member);
     try {
       const { keys, revision } = await contentsOf(again);
-      assert.deepEqual([keys, revision], [["k=100000 bytes 2/51/50 0"], 51]);
+      assert.deepEqual([keys, revision], [["k=100000 bytes 2/31/30 0"], 31]);
     } finally {
       await again.dispose();
     }

@@ -181,6 +181,7 @@ export function spread(
   startSector: number,
   firstSector: number = startSector,
 ): void {
+  const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length);
   // Backwards, because every payload moves towards the end of the buffer.
   for (let i = sectorCount - 1; i >= 0; i--) {
     const from = i * PAYLOAD_BYTES;
@@ -190,9 +191,9 @@ export function spread(
     const used = at + until - from;
     const stampAt = at + PAYLOAD_BYTES;
     if (used < stampAt) buffer.fill(0, used, stampAt);
-    buffer.writeUInt32LE(sequence, stampAt);
-    buffer.writeUInt32LE(startSector, stampAt + 4);
-    buffer.writeUInt32LE(mix(salt, sequence, startSector, firstSector + i), stampAt + 8);
+    view.setUint32(stampAt, sequence, true);
+    view.setUint32(stampAt + 4, startSector, true);
+    view.setUint32(stampAt + 8, mix(salt, sequence, startSector, firstSector + i), true);
   }
 }
 

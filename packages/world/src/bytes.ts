@@ -7,11 +7,14 @@ export const NO_BYTES: Buffer = Buffer.alloc(0);
 
 /** From this many bytes on, a call into the engine is faster than a loop. */
 const NATIVE_BYTES_MIN = 48;
+/** From this many on, Buffer's copy() is used: set() copies to and from shared memory word by word, which is several times slower. */
+const LONG_BYTES_MIN = 256;
 
 /** Copies `from[start, end)` to `into[at, …)`; returns the position after it. The caller makes sure that there is room. */
 export function copyBytes(from: Uint8Array, start: number, end: number, into: Uint8Array, at: number): number {
   const length = end - start;
-  if (length >= NATIVE_BYTES_MIN) into.set(from.subarray(start, end), at);
+  if (length >= LONG_BYTES_MIN && at + length <= into.length) Buffer.prototype.copy.call(from, into, at, start, end);
+  else if (length >= NATIVE_BYTES_MIN) into.set(from.subarray(start, end), at);
   else for (let i = 0; i < length; i++) into[at + i] = from[start + i]!;
   return at + length;
 }

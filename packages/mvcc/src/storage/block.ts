@@ -11,7 +11,7 @@
 import { crc32 } from "node:zlib";
 import type { Writer } from "@quorate/protobuf";
 import { NO_BYTES } from "@quorate/world";
-import { type Compressor, copyRecord } from "./compression.ts";
+import type { Compressor } from "./compression.ts";
 
 /**
  * Whether a block ends here. Small blocks make a single read cheap: one of 1 KiB costs two thirds of one of 4 KiB. But each has a row in
@@ -52,8 +52,7 @@ export function writeContents(
   const compressedBytes = compressor.compress(bytes, start, end);
   if (compressedBytes < 0) {
     writer.varint((end - start) * 2);
-    writer.ensure(end - start);
-    writer.position = copyRecord(bytes, start, end, writer.buffer, writer.position);
+    writer.raw(bytes, start, end);
   } else {
     writer.varint((end - start) * 2 + 1);
     writer.varint(compressedBytes);

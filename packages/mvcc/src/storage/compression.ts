@@ -96,7 +96,7 @@ export class Compressor {
     if (sizeBytes < RECORD_BYTES_MIN || sizeBytes > RECORD_BYTES_MAX) return -1;
     if (++this.#plainCount > PLAIN_RUN && this.#plainCount % PLAIN_RUN !== 0) return -1;
     if (DICTIONARY_BYTES_MAX + sizeBytes > this.#window.capacity) this.#makeRoom(sizeBytes);
-    copyRecord(bytes, start, end, this.#window.bytes, DICTIONARY_BYTES_MAX);
+    copyBytes(bytes, start, end, this.#window.bytes, DICTIONARY_BYTES_MAX);
     let length = this.#encode(sizeBytes);
     const isLearnt = this.#dictionaryBytes < DICTIONARY_BYTES_MAX && this.#learn(sizeBytes, length);
     if (isLearnt) length = this.#encode(sizeBytes);
@@ -168,7 +168,7 @@ export class Compressor {
       }
       if (length === 0) {
         // Bytes that do not compress are passed in ever longer steps.
-        at += 1 + (misses++ >> 4);
+        at += 1 + (misses++ >> 2);
         continue;
       }
       const isInRecord = source >= DICTIONARY_BYTES_MAX;
@@ -211,11 +211,6 @@ function writeLiterals(from: Uint8Array, start: number, end: number, match: numb
   const count = end - start;
   into[at] = (Math.min(count, 15) << 4) | Math.min(match, 15);
   return copyBytes(from, start, end, into, count < 15 ? at + 1 : writeVarint(into, at + 1, count - 15));
-}
-
-/** As copyBytes, by a Buffer's copy(), which is several times faster than set() when the bytes lie in shared memory. */
-export function copyRecord(from: Uint8Array, start: number, end: number, into: Uint8Array, at: number): number {
-  return from instanceof Buffer ? at + from.copy(into, at, start, end) : copyBytes(from, start, end, into, at);
 }
 
 /** Expands the records of one file, one at a time. */

@@ -18,7 +18,7 @@ import { ZapLog } from "../log/zap-log.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { limitExposure } from "../world/exposure.ts";
 import { workAlone } from "../world/main-thread.ts";
-import { releaseMemory } from "../world/memory.ts";
+import { collectForServing, releaseMemory } from "../world/memory.ts";
 import { ServiceManager } from "../world/service-manager.ts";
 import { endOnUncaught } from "./last-resort.ts";
 import type { LastingServer } from "./lasting-server.ts";
@@ -71,6 +71,7 @@ export async function serve(args: readonly string[], observers: ServerObservers 
 
 async function run(config: Config, args: readonly string[], log: ZapLog, observers: ServerObservers): Promise<number> {
   workAlone();
+  collectForServing();
   log.for("main").info("Running: ", { args: ["quorate", "serve", ...shownArguments(args)] });
   if (config.name === "default") {
     log.warn(

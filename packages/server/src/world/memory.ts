@@ -26,3 +26,16 @@ export function releaseMemory(): void {
   if (process.version.startsWith("v20.")) collect();
   else collect({ type: "major", execution: "sync", flavor: "last-resort" });
 }
+
+/**
+ * Sets the garbage collector for a process through which many bytes flow (bench/pods.ts, bench/node-leases.ts).
+ *
+ * - The young generation grows to 64 MB twice over, because log entries outlive a collection or two. Collected when a quarter is full,
+ *   the rest never becomes resident, and the pauses are shorter.
+ * - V8 collects everything after each 64 MB of buffers, which at 200 MB a second takes a quarter of the processor time. With the second
+ *   flag buffers count as a part of the heap, whose limit follows its size. Only Node 24 is known to have it.
+ */
+export function collectForServing(): void {
+  setFlagsFromString("--minor-gc-task-trigger=25");
+  if (process.version.startsWith("v24.")) setFlagsFromString("--external-memory-accounted-in-global-limit");
+}
