@@ -87,8 +87,17 @@ export class FileWriter {
   }
 }
 
-/** A file is sealed when its records take this much, expanded: 128 MiB. It bounds what rewriting one file takes of time and disk. */
+/** The size of a full file in a large database: 128 MiB of records, expanded. */
 export const FILE_BYTES: number = 128 * 1024 * 1024;
+
+/**
+ * The size at which a file of this database is sealed: a quarter of what lives in it, between a sixteenth of `fileBytes` and all of
+ * that. Rewriting a file needs room for it, which a small database on a small disk must have too.
+ */
+export function sealedBytesOf(catalog: Catalog, fileBytes: number): number {
+  const liveBytes = catalog.total("sizeBytes") - catalog.total("droppedBytes");
+  return Math.min(Math.max(liveBytes / 4, fileBytes / 16), fileBytes);
+}
 
 /** Appends to the end of a catalog, and begins another file when one is full. */
 export class Appender {
@@ -97,6 +106,7 @@ export class Appender {
   readonly #catalog: Catalog;
   readonly #fileBytes: number;
   #writer: FileWriter | null = null;
+  #sealedBytes = 0;
   #hasNewName = false;
 
   constructor(disk: Disk, directory: string, catalog: Catalog, fileBytes: number) {
@@ -114,6 +124,7 @@ export class Appender {
   /** Goes on in the catalog's last file, which has this dictionary. */
   resume(dictionary: Uint8Array): void {
     this.#writer = new FileWriter(this.#disk, this.#directory, this.#catalog.files.at(-1)!, dictionary);
+    this.#sealedBytes = sealedBytesOf(this.#catalog, this.#fileBytes);
   }
 
   /** As {@link FileWriter.add}. Throws an Error if the record is not greater than all before. */
@@ -124,11 +135,12 @@ export class Appender {
     }
     if (this.#writer === null) {
       this.#writer = new FileWriter(this.#disk, this.#directory, this.#catalog.newFile());
+      this.#sealedBytes = sealedBytesOf(this.#catalog, this.#fileBytes);
       this.#hasNewName = true;
       files.push(this.#writer.file);
     }
     this.#writer.add(main, sub, isTombstone, bytes, start, end);
-    if (this.#writer.file.sizeBytes < this.#fileBytes) return;
+    if (this.#writer.file.sizeBytes < this.#sealedBytes) return;
     this.#writer.sync();
     this.close();
   }

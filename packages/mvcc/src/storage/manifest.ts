@@ -74,17 +74,26 @@ export function appendEdit(file: DiskFile, end: number, edit: Uint8Array): numbe
 
 /** Makes a manifest with this one edit, in place of the one that is there, durably and in one step. Returns its size. */
 export function replaceManifest(disk: Disk, directory: string, edit: Uint8Array): number {
+  const sizeBytes = writeNewManifest(disk, directory, edit);
+  putNewManifestInPlace(disk, directory);
+  return sizeBytes;
+}
+
+/** The first half of {@link replaceManifest}, which changes nothing that counts. It writes the whole file, whatever was there. */
+export function writeNewManifest(disk: Disk, directory: string, edit: Uint8Array): number {
   const path = `${directory}/${NEW_MANIFEST}`;
-  const sizeBytes = withFile(disk.open(path, disk.exists(path) ? "write" : "create"), (file) => {
+  return withFile(disk.open(path, disk.exists(path) ? "write" : "create"), (file) => {
     const end = writeEdit(file, HEAD_BYTES, edit);
     file.truncate(end);
     confirm(file, end);
     file.sync();
     return end;
   });
-  disk.rename(path, `${directory}/${MANIFEST}`);
+}
+
+export function putNewManifestInPlace(disk: Disk, directory: string): void {
+  disk.rename(`${directory}/${NEW_MANIFEST}`, `${directory}/${MANIFEST}`);
   disk.syncDirectory(directory);
-  return sizeBytes;
 }
 
 /** Closes the file when `use` has ended, however it has. */

@@ -87,7 +87,7 @@ test("files in which nothing lives go without being read, and little waste is le
   await drop(storage, [...mains(2, 1000), 1500, 1700]);
   storages.disk.onCall = (call) => (call === "read" ? assert.fail("a file is read") : null);
   await storages.idle();
-  assert.deepEqual(storages.files(), files.slice(14));
+  assert.deepEqual(storages.files(), files.slice(-16));
   assert.ok(storage.sizeInUseBytes() < storage.sizeBytes());
 });
 
@@ -191,7 +191,7 @@ test("rewriting and snapshots give up for want of room, leave nothing, and the s
   const storage = storages.open();
   await fill(storage, 2, 500);
   const files = storages.files();
-  storages.freeBytes = 1000;
+  storages.freeBytes = 100;
   await drop(
     storage,
     mains(2, 500).filter((main) => main % 2 === 1),
@@ -247,7 +247,7 @@ for (const form of ["bbolt", "files"] as const) {
 }
 
 test("a record is read from the disk once while the cache has it, and again when newer ones have taken its place", async () => {
-  const storages = new SimulatedStorages(1, 2 ** 20);
+  const storages = new SimulatedStorages(1, 2 ** 24);
   const storage = storages.open();
   await fill(storage, 2, 2002);
   const expected = collect(storage);
@@ -289,4 +289,47 @@ test("after a read that waited for the disk, a record that the cache lacks is fe
     false,
   );
   await new Promise<void>((done) => assert.equal(storage.fetchRecord(400, 0, done), true));
+});
+
+test("a defragmentation leaves no byte of a dropped record on the disk, not even in a dictionary", async () => {
+  const storages = new SimulatedStorages(1, 2 ** 24);
+  const storage = storages.open();
+  const isOnDisk = (): boolean =>
+    storages.files().some((path) => Buffer.from(storages.disk.contents(path)).includes("a secret"));
+  await commit(storage, batchOf([["2/0", record(2, "this value has a secret in it")]]));
+  await fill(storage, 3, 500);
+  await drop(storage, [2]);
+  await storages.idle();
+  assert.equal(isOnDisk(), true);
+  await defragment(storage);
+  assert.equal(isOnDisk(), false);
+});
+
+test("a database whose disk has room for half as much again goes on for ever, and says when there is none", async () => {
+  // covers: WA-10
+  const storages = new SimulatedStorages(1, 2 ** 22);
+  const storage = storages.open();
+  const live = mains(2, 10_002);
+  await fill(storage, 2, 10_002);
+  const roomBytes = 1.5 * storage.diskBytes();
+  const rng = new Rng(1);
+  for (let from = 10_002; from < 40_000; from += 500) {
+    await fill(storage, from, from + 500);
+    storages.freeBytes = roomBytes - storage.diskBytes();
+    assert.ok(storages.freeBytes > 0);
+    await drop(
+      storage,
+      mains(from, from + 500).map((main) => live.splice(rng.below(live.length), 1, main)[0]!),
+    );
+    await storages.idle();
+  }
+  assert.deepEqual(storages.warnings, []);
+  storages.freeBytes = 0;
+  await drop(
+    storage,
+    live.filter((main) => main % 2 === 0),
+  );
+  await fill(storage, 50_000, 50_001);
+  await storages.idle();
+  assert.deepEqual(storages.warnings, ["the space of compacted revisions does not come back"]);
 });

@@ -16,7 +16,7 @@
  *  - snapshots and defragmentations run one after the other, in the order in which they were asked for;
  *  - when a request fails, every later commit fails. Reads and snapshots go on.
  */
-import { assert } from "@quorate/world";
+import { assert, type Log, silentLog } from "@quorate/world";
 import {
   type DatabaseCut,
   DefragmentError,
@@ -43,6 +43,7 @@ import {
   type WriterRequest,
   type WriterThread,
 } from "./machine.ts";
+import { MANIFEST, replaceManifest } from "./manifest.ts";
 import { RecordReader } from "./record-reader.ts";
 import { Tables } from "./tables.ts";
 
@@ -52,10 +53,12 @@ export interface RevisionStorageOptions {
   readonly directory: string;
   /** Memory for blocks that were read, taken as it is used. Default 16 MiB. The system's own cache lies behind it. */
   readonly cacheBytes?: number;
-  /** The size of its records, expanded, at which a file is sealed. Default 128 MiB. */
+  /** The size of its records, expanded, at which a file of a large database is sealed. Default 128 MiB. */
   readonly fileBytes?: number;
   /** Disk that snapshots leave free for commits and the log. Default 256 MiB. */
   readonly reserveBytes?: number;
+  /** Hears why space does not come back, and that the manifest was made anew. Default: silent. */
+  readonly log?: Log;
   /** Told of damage that is found after opening, by whoever, before the read throws or the work fails. It must not call the storage. */
   readonly onDamage?: (error: StorageDamagedError) => void;
 }
@@ -64,6 +67,8 @@ const DEFAULT_CACHE_BYTES = 16 * 1024 * 1024;
 const DEFAULT_RESERVE_BYTES = 256 * 1024 * 1024;
 /** The size of an empty database of etcd's. */
 const EMPTY_BYTES = 20_480;
+/** A disk on which the manifest rots again and again is not trusted any longer. */
+const RENEWALS_MAX = 3;
 const CANCELLED: Problem = { detail: "the storage is being closed", code: "ECANCELED" };
 
 type Done = (error: Error | null) => void;
@@ -85,6 +90,7 @@ interface Snapshot {
 
 export class RevisionStorage implements Storage {
   readonly #options: RevisionStorageOptions;
+  readonly #log: Log;
   readonly #catalog: Catalog;
   readonly #reader: RecordReader;
   #manifestBytes: number;
@@ -101,6 +107,11 @@ export class RevisionStorage implements Storage {
   /** In order of arrival; the first is under way or about to be. */
   readonly #upkeep: (Defragmentation | Snapshot)[] = [];
   #failure: StorageFailedError | null = null;
+  /** A thread could not read the manifest. Its work waits until the catalog here has been written in its place. */
+  #isManifestRotten = false;
+  #renewalsLeft = RENEWALS_MAX;
+  /** The log has been told that tidying lacks something, and no file has gone since. */
+  #isShortageTold = false;
   #isClosing = false;
   #closed: Done | null = null;
 
@@ -113,6 +124,7 @@ export class RevisionStorage implements Storage {
     const { disk, clock, openFilesMax } = machine;
     const { catalog, sizeBytes } = openDirectory(disk, directory);
     this.#options = options;
+    this.#log = options.log ?? silentLog;
     this.#catalog = catalog;
     this.#manifestBytes = sizeBytes;
     this.#reader = new RecordReader({ disk, directory, catalog, cacheBytes, clock, openFilesMax });
@@ -233,6 +245,11 @@ export class RevisionStorage implements Storage {
   /** Begins whatever is next. Every change of state ends with this. */
   #goOn(): void {
     if (this.#isBusy) return;
+    if (this.#isManifestRotten) {
+      if (this.#upkeep[0]?.kind === "snapshot" && this.#upkeep[0].running !== null) return;
+      if (this.#writer !== null) return this.#endWriter();
+      this.#renewManifest();
+    }
     const upkeep = this.#upkeep[0];
     if (upkeep?.kind === "snapshot" && upkeep.running === null) this.#beginSnapshot(upkeep);
     const mayTidy = upkeep?.kind !== "snapshot" && !this.#isClosing && this.#failure === null;
@@ -278,6 +295,10 @@ export class RevisionStorage implements Storage {
     const manifestBytes = this.#manifestBytes;
     const task = { kind: "write", path, form, lifetime, directory, manifestBytes, reserveBytes } as const;
     snapshot.running = machine.startTask(task, (outcome) => {
+      if (outcome.kind === "failed" && this.#noticesRottenManifest(outcome.problem)) {
+        snapshot.running = null;
+        return this.#goOn();
+      }
       this.#upkeep.shift();
       if (outcome.kind === "done") snapshot.done(null, outcome.cut);
       else {
@@ -302,6 +323,7 @@ export class RevisionStorage implements Storage {
     this.#writer ??= machine.startWriter({ directory, manifestBytes: this.#manifestBytes, fileBytes });
     this.#isBusy = true;
     this.#writer.ask(request, (answer) => {
+      if (answer.kind === "failed" && this.#noticesRottenManifest(answer.problem)) return this.#resume(() => {});
       if (answer.kind === "done") this.#follow(answer);
       else {
         const operation = request.kind === "commit" ? "commit" : "give space back";
@@ -333,12 +355,42 @@ export class RevisionStorage implements Storage {
   }
 
   #follow({ edit, section, manifestBytes, isUntidy, obstacle }: WriterReport): void {
-    if (edit !== null) for (const file of this.#catalog.apply(edit)) this.#reader.release(file);
+    for (const file of edit === null ? [] : this.#catalog.apply(edit)) {
+      this.#reader.release(file);
+      this.#isShortageTold = false;
+    }
     if (section !== null) this.#catalog.tables = new Tables(section);
     this.#manifestBytes = manifestBytes;
     this.#isUntidy = isUntidy;
     this.#measure();
-    if (obstacle !== null) this.#report(obstacle);
+    if (obstacle === null) return;
+    this.#report(obstacle);
+    if (obstacle.damage !== undefined || this.#isShortageTold) return;
+    this.#isShortageTold = true;
+    this.#log.warn("the space of compacted revisions does not come back", { error: obstacle.detail });
+  }
+
+  /** True if the problem is one that {@link #renewManifest} ends. A thread reads the manifest before it changes anything. */
+  #noticesRottenManifest({ damage, detail }: Problem): boolean {
+    if (damage?.[0] !== `${this.#options.directory}/${MANIFEST}` || this.#failure !== null) return false;
+    if (!this.#isManifestRotten && this.#renewalsLeft-- <= 0) return false;
+    this.#log.warn("the database's manifest is damaged, and is written anew from memory", { error: detail });
+    this.#isManifestRotten = true;
+    return true;
+  }
+
+  #renewManifest(): void {
+    const { machine, directory } = this.#options;
+    const catalog = this.#catalog;
+    this.#isManifestRotten = false;
+    // The next writer knows nothing of a defragmentation that the last one had begun.
+    for (const each of this.#upkeep) if (each.kind === "defragmentation") each.isBegun = false;
+    try {
+      this.#manifestBytes = replaceManifest(machine.disk, directory, catalog.toEdit(catalog.tables.toSection()));
+    } catch (error) {
+      const { detail, code } = problemOf(error);
+      this.#failure = new StorageFailedError("write its manifest anew", detail, code);
+    }
   }
 
   #measure(): void {

@@ -14,8 +14,6 @@ import type { RevisionFile } from "./revision-file.ts";
 const DROPPED_SHARE_MAX = 1 / 7;
 /** Less than this share of a full file is not worth the work. */
 const WORTHWHILE_SHARE = 1 / 32;
-/** A defragmentation leaves a file alone if less than this share of it is dropped. */
-const DEFRAGMENTED_SHARE = 1 / 50;
 
 /** Whether so much of the database is dropped that files should be rewritten. */
 export function isWasteful(catalog: Catalog, fileBytes: number): boolean {
@@ -23,16 +21,19 @@ export function isWasteful(catalog: Catalog, fileBytes: number): boolean {
   return catalog.total("droppedBytes") > toleratedBytes;
 }
 
-/** The file of which the largest share is dropped; null if none is worth rewriting. */
-export function emptiestOf(files: readonly RevisionFile[], isDefragmenting: boolean): RevisionFile | null {
-  let emptiest: RevisionFile | null = null;
-  let largestShare = isDefragmenting ? DEFRAGMENTED_SHARE : DROPPED_SHARE_MAX;
-  for (const file of files) {
-    if (file.droppedBytes / file.sizeBytes <= largestShare) continue;
-    emptiest = file;
-    largestShare = file.droppedBytes / file.sizeBytes;
-  }
-  return emptiest;
+/**
+ * The files that are worth rewriting, the emptiest first. For a defragmentation that is each with a dropped record: people run one to get
+ * a secret off the disk.
+ */
+export function emptiestOf(files: readonly RevisionFile[], isDefragmenting: boolean): RevisionFile[] {
+  const shareOf = (file: RevisionFile): number => file.droppedBytes / file.sizeBytes;
+  const worthwhile = files.filter((file) => shareOf(file) > (isDefragmenting ? 0 : DROPPED_SHARE_MAX));
+  return worthwhile.sort((one, other) => shareOf(other) - shareOf(one));
+}
+
+/** The most that rewriting these files writes. */
+export function neededBytesOf(files: readonly RevisionFile[]): number {
+  return files.reduce((sum, file) => sum + Math.min(file.diskBytes, file.liveBytes), 0);
 }
 
 /**
@@ -42,15 +43,15 @@ export function emptiestOf(files: readonly RevisionFile[], isDefragmenting: bool
 export function withNeighbours(
   files: readonly RevisionFile[],
   file: RevisionFile,
-  fileBytes: number,
+  sealedBytes: number,
   mayMove: (file: RevisionFile) => boolean,
 ): RevisionFile[] {
   let start = files.indexOf(file);
   let end = start + 1;
   let { liveBytes } = file;
   const joins = (other: RevisionFile | undefined): boolean => {
-    if (other === undefined || !mayMove(other) || liveBytes + other.liveBytes > fileBytes) return false;
-    if (other.liveBytes > 2 * liveBytes + fileBytes * WORTHWHILE_SHARE) return false;
+    if (other === undefined || !mayMove(other) || liveBytes + other.liveBytes > sealedBytes) return false;
+    if (other.liveBytes > 2 * liveBytes + sealedBytes * WORTHWHILE_SHARE) return false;
     liveBytes += other.liveBytes;
     return true;
   };

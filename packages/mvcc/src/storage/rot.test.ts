@@ -8,6 +8,9 @@ import { batchOf, close, commit, defragment, dropsOf } from "../backend/testing/
 import { DICTIONARY_BYTES_MAX } from "./compression.ts";
 import { DIRECTORY, SimulatedStorages } from "./testing/simulated-storages.ts";
 
+/** Large enough for the records of these tests to lie in one file, and small enough for most of them to be worth a rewrite. */
+const FILE_BYTES = 160 * 1024;
+
 const MANIFEST = `${DIRECTORY}/manifest`;
 
 /** A closed database with the revisions 2 to 101 in one file, a block for each ten. Returns its records. */
@@ -41,7 +44,7 @@ function unreadable(storage: Storage): number[] {
 
 /** A database in which a bit is flipped in the block of the revisions 92 to 101. */
 async function rotten(): Promise<SimulatedStorages> {
-  const storages = new SimulatedStorages(1);
+  const storages = new SimulatedStorages(1, FILE_BYTES);
   await filled(storages);
   const [path] = storages.files() as [string];
   storages.flip(path, storages.disk.contents(path).length - 10);
@@ -53,7 +56,7 @@ function names(from: number, until: number): string[] {
 }
 
 test("a flipped bit anywhere in any file is found, or changes nothing", async () => {
-  const storages = new SimulatedStorages(1);
+  const storages = new SimulatedStorages(1, FILE_BYTES);
   const records = await filled(storages);
   for (const name of storages.disk.readDirectory(DIRECTORY)) {
     const path = `${DIRECTORY}/${name}`;
@@ -134,7 +137,7 @@ test("rot where nothing lives does no harm", async () => {
 });
 
 test("a block in another block's place does not pass", async () => {
-  const storages = new SimulatedStorages(1);
+  const storages = new SimulatedStorages(1, FILE_BYTES);
   const storage = storages.open();
   for (const name of names(2, 4)) await commit(storage, batchOf([[name, "short"]]));
   const blocks = storages.disk.contents(storages.files()[0]!).subarray(DICTIONARY_BYTES_MAX);
@@ -143,7 +146,7 @@ test("a block in another block's place does not pass", async () => {
 });
 
 test("a sector that the disk cannot read is damage, and a shortage of descriptors is not", async () => {
-  const storages = new SimulatedStorages(1);
+  const storages = new SimulatedStorages(1, FILE_BYTES);
   await filled(storages);
   const storage = storages.open();
   storages.disk.onCall = (call, path) => systemError("EMFILE", call, path);
@@ -162,7 +165,7 @@ test("a file that is missing or cut short is found at the start, and nothing is 
     [/manifest .* the file is cut short/, (storages) => cut(storages, MANIFEST)],
   ];
   for (const [message, harm] of harms) {
-    const storages = new SimulatedStorages(1);
+    const storages = new SimulatedStorages(1, FILE_BYTES);
     await filled(storages);
     harm(storages);
     const left = storages.disk.readDirectory(DIRECTORY);
@@ -172,7 +175,7 @@ test("a file that is missing or cut short is found at the start, and nothing is 
 });
 
 test("packed files that were changed on their way are refused, and nothing is left of them", async () => {
-  const storages = new SimulatedStorages(1);
+  const storages = new SimulatedStorages(1, FILE_BYTES);
   await filled(storages);
   const { sizeBytes } = await writeSnapshot(storages.open(), "/snapshot", { form: "files" });
   for (let position = 0; position < sizeBytes; position += position < 200 ? 1 : 37) {
@@ -183,4 +186,19 @@ test("packed files that were changed on their way are refused, and nothing is le
   storages.disk.open("/snapshot", "write").truncate(sizeBytes - 1);
   await assert.rejects(storages.readSnapshot("/snapshot", "/copy").read, SnapshotDamagedError);
   assert.deepEqual([storages.disk.exists("/copy"), storages.damages], [false, []]);
+});
+
+test("a manifest that rots under an open storage is written anew, for a commit and for a snapshot", async () => {
+  const storages = new SimulatedStorages(1, FILE_BYTES);
+  const records = await filled(storages);
+  const storage = storages.open();
+  storages.flip(MANIFEST, 4100);
+  await commit(storage, batchOf([["200/0", record(200)]]));
+  storages.flip(MANIFEST, 4100);
+  const writing = writeSnapshot(storage, "/snapshot");
+  await Promise.all([writing, commit(storage, batchOf([["201/0", record(201)]]))]);
+  assert.ok((await writing).revision >= 200);
+  storages.end("power");
+  assert.deepEqual(collect(storages.open()).slice(0, -2), records);
+  assert.deepEqual([storages.damages, storages.warnings.length], [[], 2]);
 });

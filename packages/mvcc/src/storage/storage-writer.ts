@@ -2,8 +2,8 @@
  * Makes all changes to an open database. It is synchronous, and meant for a thread of its own.
  *
  *     commit   append the records, sync ──▶ mark the dropped ones ──▶ append the edit to the manifest, sync
- *     tidy     the first that applies:  delete files that the manifest has given up
- *                                       copy some more of the files being rewritten; at the end exchange them in the manifest
+ *     tidy     delete files that the manifest has given up, and then
+ *              the first that applies:  copy some more of the files being rewritten; at the end exchange them in the manifest
  *                                       give up files in which nothing lives
  *                                       begin to rewrite files in which little lives (rewrite.ts)
  *                                       replace a manifest that has grown long
@@ -19,7 +19,7 @@ import type { DiskFile } from "@quorate/world";
 import { FRAME_HEADER_BYTES, FrameView } from "../backend/record-frame.ts";
 import { type StorageBatch, StorageDamagedError } from "../backend/storage.ts";
 import type { Catalog } from "./catalog.ts";
-import { Appender } from "./file-writer.ts";
+import { Appender, sealedBytesOf } from "./file-writer.ts";
 import {
   checkSpace,
   type Problem,
@@ -30,16 +30,17 @@ import {
   type WriterRequest,
   type WriterSetup,
 } from "./machine.ts";
-import { appendEdit, MANIFEST, readManifest, replaceManifest } from "./manifest.ts";
+import { appendEdit, MANIFEST, putNewManifestInPlace, readManifest, writeNewManifest } from "./manifest.ts";
 import { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
-import { emptiestOf, isWasteful, Rewrite, withNeighbours } from "./rewrite.ts";
+import { emptiestOf, isWasteful, neededBytesOf, Rewrite, withNeighbours } from "./rewrite.ts";
 import { sectionOf, Tables } from "./tables.ts";
 
-/** These three are shares of a full file: 2 MiB, 256 KiB and 64 MiB unless that is made smaller. */
+/** These three are shares of a full file: 2 MiB, 256 KiB and 4 MiB unless that is made smaller. */
 const STEP_SHARE = 1 / 64;
 const MANIFEST_GROWTH_SHARE = 1 / 512;
-const RESERVE_SHARE = 1 / 2;
+/** Left free for commits and the log meanwhile. It is small, because on a disk that is filling up nothing else gives space back. */
+const RESERVE_SHARE = 1 / 32;
 /** Errors after which the same may succeed later. */
 const SHORTAGES: readonly string[] = ["ENOSPC", "EDQUOT", "EFBIG", "EMFILE", "ENFILE"];
 
@@ -76,6 +77,11 @@ export class StorageWriter {
 
 type Change = Partial<Pick<WriterReport, "edit" | "section" | "obstacle">>;
 
+interface NewManifest {
+  readonly section: Uint8Array;
+  readonly sizeBytes: number;
+}
+
 class WrittenDatabase {
   readonly #machine: StorageDisk;
   readonly #directory: string;
@@ -96,7 +102,7 @@ class WrittenDatabase {
   #defragmentedId = 0;
   /** Tidying has met a shortage, and waits for the next commit. */
   #isShort = false;
-  /** Size of the records committed since the last step, which copies as much: tidying keeps pace with any load. */
+  /** Size of the records of the last commit. The step after it copies as much: tidying keeps pace with any load. */
   #committedBytes = 0;
 
   constructor(machine: StorageDisk, { directory, manifestBytes, fileBytes }: WriterSetup) {
@@ -141,11 +147,13 @@ class WrittenDatabase {
     } finally {
       this.#manifest.close();
       this.#abandonRewrite();
+      for (const file of this.#obsolete) this.#delete(file);
     }
   }
 
   #commit({ regions, drops, changes }: StorageBatch): Change {
     if (regions.length > 0) this.#resumeLastFile();
+    this.#committedBytes = 0;
     for (const { shared, start, end } of regions) {
       const frames = new FrameView(shared);
       for (let at = start; at < end; at = frames.next(at)) {
@@ -163,7 +171,8 @@ class WrittenDatabase {
   /** Without this, each start and each rest would leave a small file. */
   #resumeLastFile(): void {
     const last = this.#catalog.files.at(-1);
-    if (this.#appender.file !== null || last === undefined || last.sizeBytes >= this.#fileBytes) return;
+    if (this.#appender.file !== null || last === undefined) return;
+    if (last.sizeBytes >= sealedBytesOf(this.#catalog, this.#fileBytes)) return;
     if (this.#rewrite?.sources.includes(last) || this.#damaged.has(last)) return;
     try {
       this.#appender.resume(this.#reader.dictionaryOf(last));
@@ -191,26 +200,30 @@ class WrittenDatabase {
 
   #hasWork(): boolean {
     const hasDeadFile = this.#catalog.files.some(isDead);
-    return this.#rewrite !== null || hasDeadFile || this.#nextToRewrite() !== null || this.#isManifestLong();
+    return this.#rewrite !== null || hasDeadFile || this.#toRewrite().length > 0 || this.#isManifestLong();
   }
 
   #tidy(): Change {
-    const obsolete = this.#obsolete.pop();
-    if (obsolete !== undefined) {
-      this.#delete(obsolete);
-      return {};
+    // Deleting takes time by the size, so a step does it for about one full file.
+    for (let leftBytes = this.#fileBytes; this.#obsolete.length > 0; ) {
+      if (leftBytes <= 0) return {};
+      const file = this.#obsolete.pop()!;
+      this.#delete(file);
+      leftBytes -= file.diskBytes;
     }
     if (this.#rewrite === null && this.#catalog.files.some(isDead)) return this.#giveUpDeadFiles();
+    let manifest: NewManifest | null = null;
     try {
       this.#rewrite ??= this.#beginRewrite();
       const budgetBytes = Math.max(this.#fileBytes * STEP_SHARE, this.#committedBytes);
       this.#committedBytes = 0;
-      if (this.#rewrite?.step(budgetBytes)) return {};
-      if (this.#rewrite === null) this.#checkSpace("a new manifest", this.#manifestBytes);
+      if (this.#rewrite === null) manifest = this.#writeNewManifest();
+      else if (this.#rewrite.step(budgetBytes)) return {};
     } catch (error) {
       return { obstacle: this.#giveUp(error) };
     }
-    return this.#rewrite === null ? this.#shortenManifest() : this.#finishRewrite(this.#rewrite);
+    if (this.#rewrite !== null) return this.#finishRewrite(this.#rewrite);
+    return manifest === null ? {} : this.#replaceManifest(manifest);
   }
 
   #giveUpDeadFiles(): Change {
@@ -221,19 +234,25 @@ class WrittenDatabase {
     return this.#note(dead);
   }
 
-  #nextToRewrite(): RevisionFile | null {
+  #toRewrite(): RevisionFile[] {
     const files = this.#catalog.files.filter((file) => !this.#damaged.has(file));
-    const older = files.filter((file) => file.id < this.#defragmentedId);
-    return emptiestOf(older, true) ?? (isWasteful(this.#catalog, this.#fileBytes) ? emptiestOf(files, false) : null);
+    const older = emptiestOf(
+      files.filter((file) => file.id < this.#defragmentedId),
+      true,
+    );
+    return older.length > 0 || !isWasteful(this.#catalog, this.#fileBytes) ? older : emptiestOf(files, false);
   }
 
+  /** Takes the emptiest file with its neighbours; where there is no room for that, the file that needs the least. */
   #beginRewrite(): Rewrite | null {
-    const file = this.#nextToRewrite();
-    if (file === null) return null;
-    const sources = withNeighbours(this.#catalog.files, file, this.#fileBytes, (other) => !this.#damaged.has(other));
-    let neededBytes = 0;
-    for (const source of sources) neededBytes += Math.min(source.diskBytes, source.liveBytes);
-    this.#checkSpace("rewriting a file", neededBytes);
+    const files = this.#toRewrite();
+    if (files[0] === undefined) return null;
+    const sealedBytes = sealedBytesOf(this.#catalog, this.#fileBytes);
+    let sources = withNeighbours(this.#catalog.files, files[0], sealedBytes, (other) => !this.#damaged.has(other));
+    if (this.#machine.freeBytes(this.#directory) < 2 * neededBytesOf(sources) + this.#fileBytes * RESERVE_SHARE) {
+      sources = files.sort((one, other) => neededBytesOf([one]) - neededBytesOf([other])).slice(0, 1);
+    }
+    this.#checkSpace("rewriting a file", neededBytesOf(sources));
     if (sources.includes(this.#appender.file!)) this.#appender.close();
     return new Rewrite(this.#machine.disk, this.#directory, this.#reader, sources, this.#catalog.newFile());
   }
@@ -274,24 +293,29 @@ class WrittenDatabase {
     return this.#manifestBytes - this.#wholeBytes > toleratedBytes;
   }
 
-  /** The last step of a defragmentation. */
-  #shortenManifest(): Change {
+  /** The last step of a defragmentation. Null if it is not due. */
+  #writeNewManifest(): NewManifest | null {
     const isDue = this.#defragmentedId > 0 || this.#isManifestLong();
     this.#defragmentedId = 0;
-    if (!isDue) return {};
-    const { disk } = this.#machine;
+    if (!isDue) return null;
+    this.#checkSpace("a new manifest", this.#manifestBytes);
     const section = this.#catalog.tables.toSection();
-    this.#wholeBytes = replaceManifest(disk, this.#directory, this.#catalog.toEdit(section));
+    return { section, sizeBytes: writeNewManifest(this.#machine.disk, this.#directory, this.#catalog.toEdit(section)) };
+  }
+
+  #replaceManifest({ section, sizeBytes }: NewManifest): Change {
+    const { disk } = this.#machine;
     this.#manifest.close();
+    putNewManifestInPlace(disk, this.#directory);
     this.#manifest = disk.open(`${this.#directory}/${MANIFEST}`, "write");
-    this.#manifestBytes = this.#wholeBytes;
+    this.#manifestBytes = sizeBytes;
+    this.#wholeBytes = sizeBytes;
     this.#catalog.tables = new Tables(section);
     return { section };
   }
 
-  /** The reserve is for commits and the log meanwhile, so small work needs less. */
   #checkSpace(purpose: string, neededBytes: number): void {
-    const reserveBytes = Math.min(4 * neededBytes, this.#fileBytes * RESERVE_SHARE);
+    const reserveBytes = Math.min(neededBytes, this.#fileBytes * RESERVE_SHARE);
     checkSpace(this.#machine, this.#directory, { purpose, neededBytes, reserveBytes });
   }
 

@@ -120,17 +120,18 @@ class Table {
 
   scan(visit: RowVisitor): void {
     const changes = this.#parsedChanges();
-    const changed = [...changes.keys()].sort();
+    const changed = [...changes.keys()]
+      .sort()
+      .map((text) => [Buffer.from(text, "latin1"), changes.get(text)!] as const);
     let next = 0;
     const visitChanged = (): void => {
-      const key = changed[next++]!;
-      const value = changes.get(key)!;
-      if (value !== null) visit(Buffer.from(key, "latin1"), value);
+      const [key, value] = changed[next++]!;
+      if (value !== null) visit(key, value);
     };
+    const orderOfNext = (key: Uint8Array): number => (next < changed.length ? compare(changed[next]![0], key) : 1);
     eachRow(this.#sorted, (key, value) => {
-      const text = next < changed.length ? textOf(key) : "";
-      while (next < changed.length && changed[next]! < text) visitChanged();
-      if (changed[next] === text) visitChanged();
+      while (orderOfNext(key) < 0) visitChanged();
+      if (orderOfNext(key) === 0) visitChanged();
       else if (value !== null) visit(key, value);
     });
     while (next < changed.length) visitChanged();

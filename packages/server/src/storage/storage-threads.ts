@@ -24,7 +24,7 @@ import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData } from "./storage-worker.ts";
 
 /** These fit among the descriptors that every member keeps back (http/door.ts). */
-const OPEN_FILES_MIN = 8;
+const OPEN_FILES_MIN = 16;
 
 /** @param disk for the caller's thread. Default: one like those of the other threads. */
 export function storageMachine(isSynced = true, disk?: Disk): StorageMachine {

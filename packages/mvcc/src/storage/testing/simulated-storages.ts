@@ -1,5 +1,6 @@
 /** Storages on a simulated disk, with files so small that a few records fill one. */
 import { SimDisk } from "@quorate/wal/testing";
+import { silentLog } from "@quorate/world";
 import { SeededRandom } from "@quorate/world/simulated";
 import type { StorageDamagedError } from "../../backend/storage.ts";
 import { readingOf } from "../../backend/testing/snapshot-suite.ts";
@@ -16,6 +17,7 @@ export class SimulatedStorages {
   nowMs = 0;
   /** What the storages have told `onDamage`. */
   readonly damages: StorageDamagedError[] = [];
+  readonly warnings: string[] = [];
   readonly #fileBytes: number;
   #scheduled = 0;
   #life = 0;
@@ -80,6 +82,7 @@ export class SimulatedStorages {
       fileBytes: this.#fileBytes,
       cacheBytes: 80 * 1024,
       reserveBytes: 1024 * 1024,
+      log: { ...silentLog, warn: (message) => this.warnings.push(message) },
       onDamage: (error) => this.damages.push(error),
     };
   }
