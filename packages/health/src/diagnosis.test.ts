@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Diagnosis, type DiagnosisOptions, diagnose } from "./diagnosis.ts";
-import { type ClusterReport, entriesBehind, type ReportedMember, type SelfReport } from "./report.ts";
+import { type ClusterReport, damageIn, entriesBehind, type ReportedMember, type SelfReport } from "./report.ts";
 
 const NOW_MS = 1_800_000_000_000;
 const DAY_MS = 86_400_000;
@@ -246,4 +246,19 @@ test("what else is known counts as well, and the gravest comes first", () => {
   const other = { kind: "silent-endpoint", severity: "degraded", title: "x" } as const;
   const seen = judge([member(1), member(2)], {}, { others: [other] });
   assert.deepEqual([seen.health, kinds(seen)], ["degraded", ["silent-endpoint", "even-voters"]]);
+});
+
+test("a member that tells of damage in its database degrades the cluster", () => {
+  const told = (text: string): Partial<SelfReport> => ({ damage: damageIn(`etcdserver: this member's ${text}`)! });
+  const seen = judge([
+    member(1),
+    member(2, told("database is damaged at revisions 2 to 9")),
+    member(3, told("database is damaged")),
+  ]);
+  assert.equal(seen.health, "degraded");
+  assert.deepEqual(titles(seen), [
+    "The database of m2 is damaged at revisions 2 to 9.",
+    "The database of m3 is damaged.",
+  ]);
+  assert.equal(damageIn("etcdserver: no leader"), undefined);
 });

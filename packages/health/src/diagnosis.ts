@@ -19,6 +19,7 @@ export type FindingKind =
   | "alarm"
   | "behind"
   | "certificate"
+  | "database-damaged"
   | "database-nearly-full"
   | "different-data"
   | "disagreement"
@@ -102,6 +103,7 @@ export function diagnose(
     ...aboutLeader(members, quorum),
     ...aboutData(members),
     ...report.alarms.map((alarm) => aboutAlarm(alarm, report)),
+    ...aboutDamage(members),
     ...others,
     ...aboutPace(report, earlier),
     ...aboutSpace(report),
@@ -253,6 +255,18 @@ function aboutData(members: readonly ReportedMember[]): Finding[] {
   const title = `Members have applied the same entries and are at different revisions (${views}): the data of one of them is wrong.`;
   const advice = 'Compare their hashes, stop the member that differs, and replace it by "quorate cluster replace".';
   return [finding("down", "different-data", title, { advice, commands: [HASHES] })];
+}
+
+function aboutDamage(members: readonly ReportedMember[]): Finding[] {
+  const advice =
+    "Reads of what is damaged fail there. It mends itself once another member of Quorate has a whole database and the majority can " +
+    'do without it; look at its disk. If the others are etcd, use "quorate cluster replace". If no member is whole, copy the keys ' +
+    "out now, before any restart, and restore a backup.";
+  return toldBy(members).flatMap(({ name, damage }) => {
+    if (damage === undefined) return [];
+    const title = `The database of ${name} is damaged${damage === "" ? "" : ` ${damage}`}.`;
+    return finding("degraded", "database-damaged", title, { advice });
+  });
 }
 
 const HASHES = "endpoint hashkv --cluster";

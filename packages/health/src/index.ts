@@ -26,6 +26,7 @@ export {
   type Certificate,
   type ClusterReport,
   compareEnds,
+  damageIn,
   entriesBehind,
   type FollowerProgress,
   type LogEnd,

@@ -53,9 +53,16 @@ export interface SelfReport {
   /** 0: unknown. */
   readonly quotaBytes: number;
   readonly isDefragmenting: boolean;
+  /** Present if it knows of damage in its database. "at revisions 2 to 9", or "" if it cannot say where. */
+  readonly damage?: string;
   readonly certificates: readonly Certificate[];
   /** Only the leader knows the others' progress. */
   readonly followers: readonly FollowerProgress[];
+}
+
+/** {@link SelfReport.damage} from the words in which a member tells of its damage; undefined if `text` is about something else. */
+export function damageIn(text: string): string | undefined {
+  return /this member's database is damaged ?(at revisions? \d+(?: to \d+)?|)/.exec(text)?.[1];
 }
 
 /** The last entry of a log. */

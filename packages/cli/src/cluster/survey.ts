@@ -17,6 +17,7 @@ import {
   type Alarm,
   type ClusterReport,
   type Diagnosis,
+  damageIn,
   diagnose,
   entriesBehind,
   FAR_BEHIND_ENTRIES,
@@ -199,6 +200,7 @@ function memberOf({ member, answer }: Look): SurveyedMember {
 
 /** What a status says of the member, which is less than members tell each other. */
 function selfReportOf(id: string, status: StatusResponse): SelfReport {
+  const damage = damageIn(status.errors.join("\n"));
   return {
     id,
     version: status.version,
@@ -211,6 +213,7 @@ function selfReportOf(id: string, status: StatusResponse): SelfReport {
     databaseBytesInUse: status.dbSizeInUse,
     quotaBytes: status.dbSizeQuota,
     isDefragmenting: false,
+    ...(damage === undefined ? {} : { damage }),
     certificates: [],
     followers: [],
   };

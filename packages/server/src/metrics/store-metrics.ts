@@ -262,6 +262,9 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
     "Current backend storage quota size in bytes.",
     () => member.options.quotaBytes,
   );
+  registry.sampled("gauge", "quorate_database_damaged", "1 if this member knows of damage in its database.", () =>
+    member.state.damage.text === null ? 0 : 1,
+  );
   registry.sampled("gauge", "quorate_disk_bytes", "What the files of the database take on the disk.", () =>
     member.state.backend.storage.diskBytes(),
   );

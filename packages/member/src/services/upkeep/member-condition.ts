@@ -1,7 +1,7 @@
 /** What a member says of its own condition: to the HTTP endpoints (health, version, metrics), and to the console. */
 
 import { AlarmType, ERRORS } from "@quorate/api";
-import type { Certificate, SelfReport } from "@quorate/health";
+import { type Certificate, damageIn, type SelfReport } from "@quorate/health";
 import { idText, VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { MemberView } from "../../member-view.ts";
@@ -86,6 +86,7 @@ export function selfReportOf(
 ): SelfReport {
   const { leader, term, commitIndex, appliedIndex } = consensus;
   const followers = consensus.isLeader ? consensus.progress.filter((each) => each.id !== id) : [];
+  const damage = damageIn(state.damage.text ?? "");
   return {
     id: idText(id),
     version: VERSIONS.own,
@@ -99,6 +100,7 @@ export function selfReportOf(
     databaseBytesInUse: state.backend.sizeInUseBytes(),
     quotaBytes: options.quotaBytes,
     isDefragmenting: counters.defragmentationCount > 0,
+    ...(damage === undefined ? {} : { damage }),
     certificates,
     followers: followers.map((each) => ({
       id: idText(each.id),
