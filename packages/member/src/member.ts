@@ -58,6 +58,8 @@ export interface MemberOwner {
   failed(error: Error): void;
   /** The database is damaged; the member goes on if it can (state/damage.ts). Must not call the member. Default: nothing. */
   damaged?(error: StorageDamagedError): void;
+  /** The leader's snapshot has replaced the damaged database. Must not call the member. Default: nothing. */
+  damageGone?(): void;
   /** The member knows a leader and has published its name: let clients in. */
   ready(): void;
   /** The member was removed from the cluster: end the process, without haste. */
@@ -225,6 +227,9 @@ export class Member implements MemberView {
         gone: (id, why) => this.#succession.memberGone(id, why),
         unreachable: (id) => {
           if (id === consensus.leader) this.proposals.leaderUnreachable();
+        },
+        snapshotFailed: () => {
+          if (state.damage.text !== null) this.#succession.makeWay(electionMs);
         },
         removed: () => owner.removed(),
       },
@@ -422,6 +427,7 @@ export class Member implements MemberView {
       },
       failed: (error) => this.#owner.failed(error),
       damaged: (error) => this.#owner.damaged?.(error),
+      damageGone: () => this.#owner.damageGone?.(),
     };
   }
 

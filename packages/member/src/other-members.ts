@@ -44,6 +44,8 @@ interface OtherMembersOwner {
   gone(id: NodeId, why: "has ended" | "was removed"): void;
   /** A message to this member did not arrive. */
   unreachable(id: NodeId): void;
+  /** The snapshot that a follower needs could not be written. */
+  snapshotFailed(): void;
   /** This member was removed from the cluster, a second ago: its process should end. */
   removed(): void;
 }
@@ -169,7 +171,13 @@ export class OtherMembers {
         this.#owner.unreachable(id);
       },
       reportSnapshot: (id, status) => consensus.reportSnapshot(id, status),
-      openSnapshot: (message, done, form) => outgoing.open(message, done, form),
+      openSnapshot: (message, done, form) => {
+        const opened: typeof done = (error, snapshot) => {
+          done(error, snapshot);
+          if (error !== null) this.#owner.snapshotFailed();
+        };
+        outgoing.open(message, opened, form);
+      },
       isRemoved: (id) => state.membership.isRemoved(id),
       removedFromCluster: (by) => this.#toldRemoved(by),
     };

@@ -128,7 +128,10 @@ export class Leadership {
 interface SuccessionParts {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "membership">;
-  readonly consensus: Pick<Consensus, "role" | "leader" | "electionsSeen" | "forgetLeader" | "campaign">;
+  readonly consensus: Pick<
+    Consensus,
+    "role" | "leader" | "commitIndex" | "progress" | "electionsSeen" | "forgetLeader" | "campaign"
+  >;
   readonly leadership: Pick<Leadership, "transfer">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
 }
@@ -148,12 +151,14 @@ const LINGER_MS = 100;
  * process has ended without that, the followers that notice it stand for election at once, one after the other.
  *
  *   the leader stops    ─▶ the voter it has been connected with for longest ─▶ Leadership.transfer
+ *   it is damaged       ─▶ a voter that has all that is committed ─▶ Leadership.transfer
  *   the leader is gone  ─▶ forgotten ─▶ each follower in its slot ─▶ no election since? ─▶ campaign
  */
 export class Succession {
   readonly #parts: SuccessionParts;
   readonly #options: SuccessionOptions;
   #isStopped = false;
+  #isMakingWay = false;
   /** `electionsSeen` when this member began to wait for its slot; null while it does not wait. */
   #seen: number | null = null;
 
@@ -183,6 +188,33 @@ export class Succession {
         log.warn("leadership transfer failed", { error });
         done();
       }
+    });
+  }
+
+  /**
+   * Lets a leader whose damaged database yields no snapshot hand over to a voter that is up to date, if there is one. Chance picks it,
+   * so that two damaged members do not pass the leadership back and forth for ever.
+   */
+  makeWay(limitMs: number): void {
+    const { memberId, state, consensus, leadership, network } = this.#parts;
+    const { log, random } = this.#options;
+    if (consensus.role !== Role.Leader || this.#isStopped || this.#isMakingWay) return;
+    const fit = consensus.progress.filter(
+      ({ id, match }) =>
+        id !== memberId &&
+        match >= consensus.commitIndex &&
+        state.membership.member(id)?.isLearner === false &&
+        network.activeSinceMs(id) !== null,
+    );
+    if (fit.length === 0) return;
+    const { id } = fit[random.below(fit.length)]!;
+    log.warn("handing over the leadership, because a follower needs a snapshot that this member cannot write", {
+      "transferee-member-id": idText(id),
+    });
+    this.#isMakingWay = true;
+    leadership.transfer(id, limitMs, (error) => {
+      this.#isMakingWay = false;
+      if (error !== null) log.warn("leadership transfer failed", { error });
     });
   }
 

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import {
   CompactionRequest,
   HashKVRequest,
+  LeaderRequest,
   PutRequest,
   PutResponse,
   RangeRequest,
@@ -13,7 +14,9 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
+import { StorageDamagedError } from "@quorate/mvcc";
 import { StatusCode } from "@quorate/rpc";
+import { behind, install } from "../snapshots/testing/follower-behind.ts";
 import type { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import { MemberHalted } from "./damage.ts";
@@ -60,6 +63,19 @@ test("reads that need a damaged record end with DATA_LOSS and its revisions, and
   assert.equal(put(simulated, key(4)), 10);
   const status = simulated.call("/etcdserverpb.Maintenance/Status", StatusRequest, {}, StatusResponse);
   assert.deepEqual([status.errors, simulated.failure], [[LOST.message], null]);
+});
+
+test("an election whose leader's key is damaged says DATA_LOSS too", async () => {
+  const simulated = await SimulatedMember.serving();
+  for (const name of ["a", "b", "e/1"]) put(simulated, Buffer.from(name));
+  assert.equal(simulated.stop(), null);
+  simulated.databases.rotten = { first: 0, last: 0 };
+  await simulated.boot();
+  simulated.databases.rotten = { first: 4, last: 5 };
+  for (const method of ["Leader", "Observe"]) {
+    const call = simulated.send(`/v3electionpb.Election/${method}`, LeaderRequest, { name: Buffer.from("e") });
+    assert.deepEqual(statusOf(simulated, call), LOST, method);
+  }
 });
 
 test("an answer in pieces is cut off at the damage, and its client is told why when it asks again", async () => {
@@ -132,4 +148,29 @@ test("an entry that needs a damaged record halts the member, and no part of it r
     kvs.map((kv) => `${Buffer.from(kv.key)} ${kv.modRevision}`),
     ["k1 10", "k4 10"],
   );
+});
+
+test("damage is forgotten with the database that the leader's snapshot replaces, and found anew in the next", async () => {
+  const { cluster, follower } = await behind();
+  const { damage } = follower.member.state;
+  const error = new StorageDamagedError("simulated", 0, "rot");
+  damage.found(error);
+  install(cluster, follower);
+  assert.equal(damage.text, null);
+  damage.found(error);
+  assert.notEqual(damage.text, null);
+});
+
+test("a leader whose damage keeps it from writing a snapshot hands over, and the follower gets one from the next", async () => {
+  const { cluster, follower } = await behind();
+  const { leader } = cluster;
+  const { backend, damage } = leader.member.state;
+  backend.storage.writeSnapshot = (_path, done) => {
+    const cause = new StorageDamagedError("simulated", 0, "rot");
+    damage.found(cause);
+    cluster.world.nextTurn(() => done(new Error("cannot write", { cause }), null));
+    return { cancel: () => {} };
+  };
+  install(cluster, follower);
+  assert.notEqual(cluster.leader, leader);
 });

@@ -53,6 +53,14 @@ export class Damage {
     this.#text ??= text;
   }
 
+  /** Another database has taken this one's place. Returns whether damage was known. */
+  forget(): boolean {
+    const wasKnown = this.#text !== null;
+    this.#text = null;
+    this.#logged.clear();
+    return wasKnown;
+  }
+
   /** May be called again and again for the same place. */
   found(error: StorageDamagedError): void {
     if (this.#logged.has(error.message) || this.#logged.size === LOGGED_MAX) return;
@@ -105,7 +113,7 @@ export class Damage {
   }
 }
 
-/** Names the revisions, and no file: it is for clients too. */
+/** Names the revisions, and no file: it is for clients too. Health's `damageIn` reads it. */
 export function damageText({ revisions }: StorageDamagedError): string {
   const text = "this member's database is damaged";
   if (revisions === null) return text;

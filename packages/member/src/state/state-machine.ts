@@ -67,6 +67,8 @@ export interface StateMachineOwner extends ApplierOwner {
   failed(error: Error): void;
   /** See {@link Damage}. */
   damaged(error: StorageDamagedError): void;
+  /** A snapshot has taken the place of a database that was known to be damaged. */
+  damageGone(): void;
 }
 
 /** Called with null when the compactions are carried out and durable, with an error if their store was replaced or is damaged. */
@@ -277,6 +279,7 @@ export class StateMachine {
     old.lessor.demote();
     this.#isAbandoned = false;
     this.#obstacle = null;
+    if (this.damage.forget()) this.#owner.damageGone();
     this.#underWayMs = 0;
     this.#state = state;
     this.#writeBehind = this.#writeBehindOf(state);

@@ -9,6 +9,7 @@
  */
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { Init, MessageType } from "@quorate/api/messages";
+import { damageIn } from "@quorate/health";
 import {
   type BodySource,
   type CallOwner,
@@ -91,9 +92,11 @@ export class LocalMethods {
 
 /**
  * Ends a client's call with the failure of an inner one. etcd's lock and election services pass on the text and lose the code,
- * except where the client itself cancelled the call or its deadline passed.
+ * except where the client itself cancelled the call or its deadline passed. A damaged database, for which etcd has no error,
+ * keeps its code too.
  */
-export function failOuter(outer: ServerCall, { message }: LocalFailure): void {
+export function failOuter(outer: ServerCall, { code, message }: LocalFailure): void {
+  if (code === StatusCode.DataLoss && damageIn(message) !== undefined) return outer.fail(code, message);
   for (const kind of KEPT) if (message === ERRORS[kind].message) return outer.fail(ERRORS[kind].code, message);
   outer.fail(ERRORS.ElectionNoLeader.code, message);
 }
