@@ -4,25 +4,30 @@ import { createHash } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { PutRequest, PutResponse } from "@quorate/api/messages";
+import { PutRequest, PutResponse, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { StatusCode } from "@quorate/rpc";
 import { DICTIONARY_BYTES_MAX } from "../../packages/mvcc/src/storage/compression.ts";
 import { type Cluster, type ClusterMember, SharedCluster, withCluster } from "../harness/cluster.ts";
-import { runQuorate, until } from "../harness/processes.ts";
+import { freePorts, runQuorate, until } from "../harness/processes.ts";
 import { Load } from "./load.ts";
 import { sameHash, verify } from "./verify.ts";
 
 const KEYS = 300;
 const MENDED = "the database is mended";
-const LOST = { code: StatusCode.DataLoss, message: /database is damaged at revisions \d+ to \d+/ };
+const LOST = { code: StatusCode.DataLoss, message: /database is damaged at revisions? \d+/ };
 
 /** Alike enough to fill a dictionary, and different enough to fill many blocks. */
 const storedAt = (i: number): string =>
   `${"the same for all ".repeat(10)}${createHash("sha512").update(`${i}`).digest("hex")}`;
 
 async function fill({ calls }: ClusterMember): Promise<void> {
-  await calls.put("rot/0", storedAt(0));
-  await Promise.all(Array.from({ length: KEYS - 1 }, (_, i) => calls.put(`rot/${i + 1}`, storedAt(i + 1))));
+  const all = Array.from({ length: KEYS }, (_, i) => [`rot/${i}`, storedAt(i)] as const);
+  // A commit ends a block. In one revision, the first keys share the block that is flipped, whenever the commits come.
+  const success = all
+    .splice(0, 10)
+    .map(([key, value]) => ({ requestPut: { key: Buffer.from(key), value: Buffer.from(value) } }));
+  await calls.unary("etcdserverpb.KV/Txn", TxnRequest, TxnResponse, { success });
+  await Promise.all(all.map(([key, value]) => calls.put(key, value)));
 }
 
 const inMember = (member: ClusterMember, name = ""): string => join(member.directory, "data/member", name);
@@ -113,6 +118,7 @@ describe("rot among three members", { timeout: 600_000 }, () => {
       await assert.rejects(member.calls.get("rot/0"), LOST);
       assert.match(logOf(member), /"the database is damaged".*"first-revision":2,.*\.rev/);
       await untilLogged(member, MENDED);
+      assert.match(cluster.members.map(({ log }) => log).join(), /giving the database.*"remote-addr":"[^"]*\d:\d+"/);
       await load.untilAnswered(100);
       await verify(cluster, load);
       await assertMended(cluster, member);
@@ -154,6 +160,27 @@ describe("rot among three members", { timeout: 600_000 }, () => {
       flip(second, "manifest");
       await Promise.all([first.start(), second.start()]);
       for (const member of [first, second]) await assertMended(cluster, member);
+    }),
+  );
+
+  it(
+    "that is found at the start leaves probes answered while the member waits for the others",
+    scene(async (cluster) => {
+      const [first, ...others] = cluster.members as [ClusterMember, ...ClusterMember[]];
+      await Promise.all(cluster.members.map((member) => member.end("SIGTERM")));
+      flip(first, "version");
+      const probes = `http://${first.host.address}:${(await freePorts()).client}`;
+      await first.start([`--listen-metrics-urls=${probes}`]);
+      await untilLogged(first, "the database is damaged");
+      const statusOf = (path: string) =>
+        fetch(probes + path).then(
+          ({ status }) => status,
+          () => null,
+        );
+      await until("it says that it lives", async () => (await statusOf("/livez")) === 200);
+      assert.equal(await statusOf("/readyz"), 503);
+      await Promise.all(others.map((member) => member.start()));
+      await assertMended(cluster, first);
     }),
   );
 
@@ -214,15 +241,20 @@ describe("rot in a member that is alone", { timeout: 600_000 }, () => {
       await assert.rejects(member.calls.get("rot/0"), LOST);
       assert.equal(await member.calls.get(`rot/${KEYS - 1}`), storedAt(KEYS - 1));
       await member.calls.put("rot/more");
+      const status = await runQuorate(["cluster", "status", `--endpoints=${member.clientUrl}`]);
+      assert.match(status.stdout, /The database of \S+ is damaged at revisions? 2\b/);
+      assert.notEqual(status.code, 0);
+      assert.match(await (await fetch(`${member.clientUrl}/metrics`)).text(), /^quorate_database_damaged 1$/m);
+      assert.match(logOf(member), /copy the keys out now, before any restart/);
 
       const assertEnds = async (reason: RegExp): Promise<void> => {
         assert.equal((await member.ended()).code, 1);
         assert.match(logOf(member), new RegExp(`${reason.source}.*quorate cluster restore.* and a backup`));
       };
       await assert.rejects(touch(member));
-      await assertEnds(/server failed.*cannot be applied.*\.rev.*revisions 2 to \d+/);
+      await assertEnds(/server failed.*cannot be applied.*\.rev.*revisions? 2\b/);
       await member.start();
-      await assertEnds(/cannot start: .*cannot be applied.*revisions 2 to \d+/);
+      await assertEnds(/cannot start: .*cannot be applied.*revisions? 2\b/);
       rmSync(inMember(member, "index"));
       for (const [place, reason] of [
         ["dictionary", /\.rev/],

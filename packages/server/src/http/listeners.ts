@@ -88,7 +88,7 @@ export class Listeners {
     this.#openEarly((request, response) => this.#early.handle(request, response));
   }
 
-  /** Tells probes that this machine lives, while it waits for its place in a cluster or converts its database. */
+  /** Tells probes that this machine lives, while it waits for its place in a cluster or converts or mends its database. */
   openToEarlyProbes(): void {
     this.#open("metrics", { raw: answerProbe });
   }

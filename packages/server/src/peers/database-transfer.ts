@@ -58,7 +58,14 @@ export class DatabaseGiver {
   #give(to: NodeId, snapshot: OutgoingSnapshot, request: IncomingMessage, response: ServerResponse): void {
     const { log, timeouts } = this.#around;
     const { index } = snapshot.message.snapshot!.metadata;
-    const fields = { "remote-peer-id": idText(to), "snapshot-index": index, bytes: snapshot.sizeBytes };
+    // The id is only what the caller claims.
+    const { remoteAddress, remotePort } = request.socket;
+    const fields = {
+      "remote-peer-id": idText(to),
+      "remote-addr": `${remoteAddress}:${remotePort}`,
+      "snapshot-index": index,
+      bytes: snapshot.sizeBytes,
+    };
     log.info("giving the database to a member whose own is damaged", fields);
     this.#responses.get(to)?.destroy();
     this.#responses.set(to, response);

@@ -47,6 +47,15 @@ export function writeMark(dataDirectory: string, mark: Mark, text: string, log: 
   }
 }
 
+/** A failure is a warning: the next start believes the mark. */
+export function removeMark(dataDirectory: string, mark: Mark, log: Log): void {
+  try {
+    rmSync(markPath(dataDirectory, mark), { force: true });
+  } catch (error) {
+    log.warn(`cannot remove the note that this member is ${mark}`, { error });
+  }
+}
+
 export function markPath(dataDirectory: string, mark: Mark): string {
   return `${dataDirectory}/member/${mark}`;
 }

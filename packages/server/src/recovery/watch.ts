@@ -3,7 +3,7 @@
  * directory, and asks the members that it has no connection with whether another cluster has taken the place of theirs (lineage.ts).
  * If its database is damaged, it also asks the others whether one of them could give it a whole one (mending.ts).
  */
-import { compareEnds } from "@quorate/health";
+import { compareEnds, damageIn } from "@quorate/health";
 import type { Member } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
@@ -32,6 +32,27 @@ interface RecoveryWatchOptions {
   readonly log: Log;
   /** May be called more than once. */
   readonly replaced: (replacement: Replacement) => void;
+}
+
+/** What a member that is connected has said when it was asked for its database. */
+interface Answer {
+  readonly id: bigint;
+  readonly offer: Awaited<ReturnType<PeerClient["databaseOffer"]>>;
+}
+
+/**
+ * Whether a member that can run with its damage should stop for mending: a database is offered, and the voters that stay are a
+ * majority. Of several damaged ones the lowest id goes first. Among one or two voters the others never are a majority, so there the
+ * cluster has to pause.
+ */
+export function mayStopToMend(memberId: bigint, voters: readonly bigint[], answers: readonly Answer[]): boolean {
+  if (!answers.some(({ offer }) => offer.kind === "offered")) return false;
+  if (voters.length <= 2 || !voters.includes(memberId)) return true;
+  const stays = ({ id, offer }: Answer): boolean => {
+    if (offer.kind === "unreachable" || offer.kind === "behind") return false;
+    return offer.kind === "offered" || damageIn(offer.message) === undefined || id > memberId;
+  };
+  return answers.filter((each) => voters.includes(each.id) && stays(each)).length > voters.length / 2;
 }
 
 export class RecoveryWatch {
@@ -65,10 +86,14 @@ export class RecoveryWatch {
     const versions = { serverVersion: VERSIONS.etcd, minClusterVersion: VERSIONS.minCluster };
     const local = { memberId: member.id, clusterId: membership.clusterId, ...versions, peerUrls: [] };
     const others = membership.members().filter(({ id }) => id !== member.id);
+    const answers: Answer[] = [];
     await Promise.all(
-      others.map(async ({ peerUrls }) => {
-        const offer = await client.databaseOffer(peerUrls, local, backend.flushedIndex);
-        if (offer.kind === "offered") replaced({ kind: "mendable" });
+      others.map(async ({ id, peerUrls }) => {
+        answers.push({ id, offer: await client.databaseOffer(peerUrls, local, backend.flushedIndex) });
+        const connected = answers.filter((each) => member.network.activeSinceMs(each.id) !== null);
+        const voters = membership.voters().map((each) => each.id);
+        // The leader's snapshot may have replaced the database meanwhile.
+        if (damage.text !== null && mayStopToMend(member.id, voters, connected)) replaced({ kind: "mendable" });
       }),
     );
     this.#isSeeking = false;

@@ -258,7 +258,8 @@ async function openUsable(
     if (isDatabaseDamage(error) && !wasMended) {
       world.log.error("the database is damaged", { error });
       const { mend } = await import("../recovery/mending.ts");
-      if (await mend(config, world, { canRun: false })) return openUsable(config, log, observers, { wasMended: true });
+      const isMended = await RunningServer.answeringProbes(config, log, () => mend(config, world, { canRun: false }));
+      if (isMended) return openUsable(config, log, observers, { wasMended: true });
     }
     return comingBack("damaged", error);
   }

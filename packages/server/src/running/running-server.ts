@@ -55,7 +55,7 @@ import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } fr
 import { askHashOf, askVersionsOf, leaderLinkOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-observer.ts";
 import { PeerTransport } from "../peers/transport.ts";
-import { markPath, writeMark } from "../recovery/directories.ts";
+import { markPath, removeMark, writeMark } from "../recovery/directories.ts";
 import { answerSuperseded } from "../recovery/lineage.ts";
 import { RecoveryWatch, type Replacement } from "../recovery/watch.ts";
 import { Credentials, expiriesOf, logTls } from "../tls/credentials.ts";
@@ -223,7 +223,8 @@ export class RunningServer {
         {
           ready: () => server.#becameReady(),
           failed: (error) => server.#failed(error),
-          damaged: (error) => writeMark(config.dataDirectory, "damaged", damageText(error), log.for("recovery")),
+          damaged: (error) => noteDamage(damageText(error), config, log.for("recovery")),
+          damageGone: () => removeMark(config.dataDirectory, "damaged", log.for("recovery")),
           removed: () => void server.#removed(),
           flush: () => rpc.flush(),
           resting: observers.resting ?? (() => {}),
@@ -290,10 +291,7 @@ export class RunningServer {
         world,
         locks,
         listeners,
-        probeListeners: () => {
-          const onlyMetrics = { ...config, listenClientUrls: [], listenClientHttpUrls: [], listenPeerUrls: [] };
-          return new Listeners(onlyMetrics, tls, doors, world, log.for("http/listener"));
-        },
+        probeListeners: () => probeListenersOf(config, tls, doors, world, log),
         handlers,
         tracing,
         member,
@@ -474,15 +472,17 @@ export class RunningServer {
   }
 
   /** Call after {@link stop}. Tells probes that the process lives for as long as `work` takes, so that it is not ended for being slow. */
-  async answeringProbes<T>(work: () => Promise<T>): Promise<T> {
-    const listeners = this.#opened.probeListeners();
-    try {
-      await listeners.listen();
-      listeners.openToEarlyProbes();
-      return await work();
-    } finally {
-      listeners.abandon();
-    }
+  answeringProbes<T>(work: () => Promise<T>): Promise<T> {
+    return answerProbesDuring(this.#opened.probeListeners(), work);
+  }
+
+  /** The same after {@link open} has failed at the data directory. */
+  static answeringProbes<T>(config: Config, log: ZapLog, work: () => Promise<T>): Promise<T> {
+    const clock = new MachineClock();
+    const doors = makeDoors(descriptorLimit(), config.maxClientConnections, clock, log.for("http/door"));
+    const world = worldOf(config, clock, doors, log);
+    const tls = openTls(config, world, log.for("tls"));
+    return answerProbesDuring(probeListenersOf(config, tls, doors, world, log), work);
   }
 
   /** Resolves when everything acknowledged is where the next start finds it. A start under way ends. */
@@ -508,6 +508,30 @@ export class RunningServer {
   }
 }
 
+function probeListenersOf(config: Config, tls: PortCredentials, doors: Doors, world: World, log: ZapLog): Listeners {
+  const onlyMetrics = { ...config, listenClientUrls: [], listenClientHttpUrls: [], listenPeerUrls: [] };
+  return new Listeners(onlyMetrics, tls, doors, world, log.for("http/listener"));
+}
+
+async function answerProbesDuring<T>(listeners: Listeners, work: () => Promise<T>): Promise<T> {
+  try {
+    await listeners.listen();
+    listeners.openToEarlyProbes();
+    return await work();
+  } finally {
+    listeners.abandon();
+  }
+}
+
+/** A start may have to read what a running member does not: the keys of leases, or all records after a compaction. */
+const COPY_ADVICE =
+  "if no other member has a whole database, copy the keys out now, before any restart: this member may not start again";
+
+function noteDamage(text: string, { dataDirectory }: Config, log: Log): void {
+  writeMark(dataDirectory, "damaged", text, log);
+  log.warn(COPY_ADVICE);
+}
+
 /** Tells the member of damage that an earlier run has found, and that it might not come upon again for long. */
 function recallDamage(member: Member, { dataDirectory }: Config, log: Log): void {
   const path = markPath(dataDirectory, "damaged");
@@ -515,6 +539,7 @@ function recallDamage(member: Member, { dataDirectory }: Config, log: Log): void
   const text = readFileSync(path, "utf8");
   member.state.damage.recall(text);
   log.warn(`${text}; it serves the rest until another member can give it a whole one, or a backup is restored`);
+  log.warn(COPY_ADVICE);
 }
 
 /** Frees ports and directories after a start that was refused. */
