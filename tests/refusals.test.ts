@@ -316,7 +316,7 @@ describe("the process", () => {
       writeFileSync(version, own.toString().replace(/\d+/, "99"));
       const before = digest(member);
       const reason = reasonOf(await serve(await flags(server.directory)));
-      assert.match(reason, /has format "quorate-storage 99"; this program reads "quorate-storage 1"/);
+      assert.match(reason, /has format "quorate-storage 99"; this program reads "quorate-storage 2"/);
       assert.deepEqual(digest(member), before);
       writeFileSync(version, own);
     });

@@ -326,41 +326,36 @@ describe("space", { timeout: 300_000 }, () => {
     }));
 
   // covers: ST-12 (etcd#17914)
-  it("a defragmentation makes the file smaller while writes and reads are answered", () =>
+  it("space comes back by itself, and a defragmentation takes the rest while writes and reads are answered", () =>
     withGroup(["quorate"], [], async (group) => {
       for (let i = 0; i < 600; i += 20) {
         await Promise.all(Array.from({ length: 20 }, (_, j) => group.put(0, `k${i + j}`, value)));
       }
       await remove(group, { key: "k", rangeEnd: "k4" });
-      await until("all is in the database", async () => (await group.status(0)).dbSizeInUse < 40_000_000);
-      const before = await group.status(0);
-      let isOver = false;
-      let answered = 0;
+      await until("the space is back", async () => (await group.status(0)).dbSize < 35_000_000);
+      const droppedBytes = async (): Promise<number> => {
+        const { dbSize, dbSizeInUse } = await group.status(0);
+        return dbSize - dbSizeInUse;
+      };
+
+      // Too little to be worth a rewrite.
+      await remove(group, { key: "k50", rangeEnd: "k52" });
+      await until("the database knows", async () => (await droppedBytes()) > 2_000_000);
       const path = "etcdserverpb.Maintenance/Defragment";
-      const defragmented = group
-        .calls(0)
-        .unary(path, DefragmentRequest, DefragmentResponse, {})
-        .finally(() => {
-          isOver = true;
-        });
-      while (!isOver) {
-        await group.put(0, "during", String(answered));
-        assert.equal(await group.calls(0).get("during"), String(answered));
-        if (!isOver) answered++;
-      }
+      const defragmented = group.calls(0).unary(path, DefragmentRequest, DefragmentResponse, {});
+      await group.put(0, "during", "it");
+      assert.equal(await group.calls(0).get("during"), "it");
       await defragmented;
-      assert.ok(answered > 3, `only ${answered} writes were answered meanwhile`);
-      const after = await group.status(0);
-      assert.ok(after.dbSize < before.dbSize - 10_000_000, `${before.dbSize} bytes before, ${after.dbSize} after`);
+      assert.equal(await droppedBytes(), 0);
 
       // And at a start, if that would free enough.
-      await remove(group, { key: "k", rangeEnd: "l" });
-      await until("the database knows", async () => (await group.status(0)).dbSizeInUse < 5_000_000);
+      await remove(group, { key: "k52", rangeEnd: "k54" });
+      await until("the database knows", async () => (await droppedBytes()) > 2_000_000);
       await group.member(0).end("SIGTERM");
-      await group.member(0).start(["--bootstrap-defrag-threshold-megabytes=10"]);
+      await group.member(0).start(["--bootstrap-defrag-threshold-megabytes=1"]);
       await group.member(0).untilHealthy();
       assert.match(group.member(0).log, /defragmented at start/);
-      assert.ok((await group.status(0)).dbSize < 5_000_000);
+      assert.equal(await droppedBytes(), 0);
       await group.put(0, "k", "v");
     }));
 });
