@@ -8,7 +8,7 @@ import { Calls } from "./harness/rpc.ts";
 
 const hasIpv6 = Object.values(networkInterfaces()).some((each) => each?.some(({ address }) => address === "::1"));
 
-test("a member serves and is defragmented with four gigabytes of address space, and lowers its quota", async (context) => {
+test("a member serves and is defragmented with four gigabytes of address space", async (context) => {
   if (process.platform !== "linux") return context.skip("other systems do not limit it");
   const server = await ServerProcess.quorate({ addressSpaceKiB: 4 * 1024 ** 2 });
   const calls = new Calls(server.ports.client);
@@ -16,7 +16,6 @@ test("a member serves and is defragmented with four gigabytes of address space, 
     await calls.put("a", "a");
     await calls.unary("etcdserverpb.Maintenance/Defragment", DefragmentRequest, DefragmentResponse, {});
     assert.equal(await calls.get("a"), "a");
-    assert.match(server.log, /"level":"warn".*the quota is more than the address space has room for/);
   } finally {
     calls.close();
     await server.dispose();

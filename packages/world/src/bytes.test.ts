@@ -12,3 +12,19 @@ test("short and long copies are the same copy", () => {
     assert.deepEqual(into, expected);
   }
 });
+
+test("bytes of any length are copied between plain and shared memory, and within one buffer", () => {
+  const source = Uint8Array.from({ length: 3000 }, (_, i) => i % 251);
+  for (const length of [0, 47, 48, 511, 512, 2000]) {
+    const own = source.slice();
+    for (const [from, into] of [
+      [source, new Uint8Array(new SharedArrayBuffer(3000))],
+      [own, own],
+    ] as const) {
+      const expected = Uint8Array.from(into);
+      expected.set(source.subarray(3, 3 + length), 10);
+      assert.equal(copyBytes(from, 3, 3 + length, into, 10), 10 + length);
+      assert.deepEqual(Uint8Array.from(into), expected);
+    }
+  }
+});

@@ -7,14 +7,19 @@ export const NO_BYTES: Buffer = Buffer.alloc(0);
 
 /** From this many bytes on, a call into the engine is faster than a loop. */
 const NATIVE_BYTES_MIN = 48;
-/** From this many on, Buffer's copy() is used: set() copies to and from shared memory word by word, which is several times slower. */
-const LONG_BYTES_MIN = 256;
+/**
+ * From this many on, Buffer's fill() copies, with the source as its pattern. set() and copy() go byte by byte if either side is shared
+ * memory, as the record log is, and take ten times as long for 12 kB.
+ */
+const LONG_BYTES_MIN = 512;
 
 /** Copies `from[start, end)` to `into[at, …)`; returns the position after it. The caller makes sure that there is room. */
 export function copyBytes(from: Uint8Array, start: number, end: number, into: Uint8Array, at: number): number {
   const length = end - start;
-  if (length >= LONG_BYTES_MIN && at + length <= into.length) Buffer.prototype.copy.call(from, into, at, start, end);
-  else if (length >= NATIVE_BYTES_MIN) into.set(from.subarray(start, end), at);
+  // fill() does not allow for an overlap.
+  if (length >= LONG_BYTES_MIN && end <= from.length && from.buffer !== into.buffer) {
+    Buffer.prototype.fill.call(into, from.subarray(start, end), at, at + length);
+  } else if (length >= NATIVE_BYTES_MIN) into.set(from.subarray(start, end), at);
   else for (let i = 0; i < length; i++) into[at + i] = from[start + i]!;
   return at + length;
 }

@@ -20,9 +20,9 @@ test("where the system's cache lacks much, hardly any read holds the thread", ()
   assert.ok(outcomeOf((i) => i % 10 === 0).heldCount < 120);
 });
 
-test("where it has everything, nothing is fetched, and a read that was interrupted costs a few fetches", () => {
+test("where it has everything, nothing is fetched, even if a read is interrupted now and then", () => {
   assert.equal(outcomeOf(() => false).fetchedCount, 0);
-  assert.equal(outcomeOf((i) => i % 5000 === 0).fetchedCount, 80);
+  assert.equal(outcomeOf((i) => i % 500 === 499).fetchedCount, 0);
 });
 
 test("fetching ends when the cache has filled", () => {

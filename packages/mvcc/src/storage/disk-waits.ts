@@ -2,12 +2,12 @@
  * Tells from the time that reads take whether they wait for the disk. The system does not say what its cache has, and a read in another
  * thread costs ten times as much as one from that cache, so it is worth it only where the cache lacks much.
  *
- * Each slow read earns some fetches in another thread. When they are used up, reads try by themselves again: if one is slow soon, the
- * next stretch is twice as long. A single read that the scheduler has interrupted therefore costs little.
+ * A slow read soon after another earns some fetches in another thread. When they are used up, reads try by themselves again: if one is slow
+ * soon, the next stretch is twice as long. A single read that the scheduler has interrupted costs nothing.
  */
 
-/** No disk answers sooner, and the cache never takes as long, apart from copying the bytes. */
-const SLOW_MS = 0.04;
+/** A disk that answers sooner holds the loop no longer than a fetch does. */
+const SLOW_MS = 0.15;
 const COPIED_BYTES_PER_MS = 500_000;
 const FETCHES_MIN = 4;
 const FETCHES_MAX = 1024;
@@ -34,7 +34,7 @@ export class DiskWaits {
     }
     // The read that follows a fetch is quick.
     const isSoon = this.#quickReads <= this.#stretch + SOON_READS;
-    this.#stretch = Math.max(FETCHES_MIN, isSoon ? Math.min(2 * this.#stretch, FETCHES_MAX) : 0);
+    this.#stretch = isSoon ? Math.min(Math.max(2 * this.#stretch, FETCHES_MIN), FETCHES_MAX) : 0;
     this.#fetchesLeft = this.#stretch;
     this.#quickReads = 0;
   }
