@@ -22,8 +22,8 @@ test("bytes of any length are copied between plain and shared memory, and within
       [own, own],
     ] as const) {
       const expected = Uint8Array.from(into);
-      expected.set(source.subarray(3, 3 + length), 10);
-      assert.equal(copyBytes(from, 3, 3 + length, into, 10), 10 + length);
+      expected.set(source.subarray(3, 3 + length), 1);
+      assert.equal(copyBytes(from, 3, 3 + length, into, 1), 1 + length);
       assert.deepEqual(Uint8Array.from(into), expected);
     }
   }
