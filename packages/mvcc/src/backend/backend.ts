@@ -33,12 +33,12 @@ export interface BackendOptions {
   storage: Storage;
   /** Size of the record log's pieces, a multiple of 8. Default 1 MiB. */
   chunkBytes?: number;
-  /** Memory for records that storage already has, in whole chunks. Default 16 MiB. */
+  /** Memory for records that storage already has, in whole chunks. Default 64 MiB. */
   cacheBytes?: number;
 }
 
 const DEFAULT_CHUNK_BYTES = 1024 * 1024;
-const DEFAULT_CACHE_BYTES = 16 * 1024 * 1024;
+const DEFAULT_CACHE_BYTES = 64 * 1024 * 1024;
 
 /** An entry with more records than this has deleted keys that existed: no request brings so many. */
 const LARGE_ENTRY_RECORDS = 250_000;
