@@ -140,20 +140,20 @@ async function longestTurnUntil(settled: Promise<void>): Promise<number> {
 }
 
 /*
- * Answers. Node 24.21, 2 virtual cores shared with other work (load 2.9), virtio disk; medians of three runs, the
- * quietest run in brackets where they differ much.
+ * Answers. Node 24.21, 2 virtual cores, virtio disk; medians of three runs. The records are all equal, so they compress to a few bytes and
+ * the storage's cache holds them all: bench/cold-reads.ts asks about the other case.
  *
- *     create and open a new directory                 26 ms
- *     open an existing one                             1.2 ms
- *     append a record of 300 bytes                     0.35 µs
- *     first commit, which starts the worker          200 ms      (in the worker; the loop goes on)
- *     commit of 10,000 records                        14 ms      500,000–700,000 records/s, synced
- *     flush(), its synchronous part                    0.17 ms
- *     longest turn of the loop during a commit         8 ms      [3.2]; without a commit 4 ms [3.5]: other work's share
- *     read from memory                                 0.04 µs   [0.02]
- *     read from storage, sequential / random              0.7 / 1.6 µs   [0.6 / 0.9]
- *     scan                                             0.45 µs a record   [0.20]
- *     scan of one record                              10 µs
- *     delete 10,000 records, each on another page    160 ms      [79]; 40 MB of pages to write
- *     defragment 69 MB                               110–145 ms
+ *     create and open a new directory                  4.5 ms
+ *     open an existing one                             4.0 ms
+ *     append a record of 300 bytes                     0.70 µs
+ *     first commit, which starts the worker          298 ms      (in the worker; the loop goes on)
+ *     commit of 10,000 records                         7.6 ms    1.3 million records/s, synced
+ *     flush(), its synchronous part                    0.14 ms
+ *     longest turn of the loop during a commit         0.41 ms   without a commit 0.23 ms
+ *     read from memory                                 0.024 µs
+ *     read from storage, sequential / random           0.45 / 0.74 µs
+ *     scan                                             0.26 µs a record
+ *     scan of one record                               2.6 µs
+ *     drop 10,000 scattered records                   68 ms
+ *     defragment 63 MB                               371 ms
  */
