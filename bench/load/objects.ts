@@ -40,7 +40,7 @@ const IN_FLIGHT = -1;
 export class Objects {
   readonly count: number;
   readonly #resource: Resource;
-  /** Of each object's last change; 0 before its creation, {@link IN_FLIGHT} while it is written. */
+  /** The revision of each object's last change; 0 before its creation, {@link IN_FLIGHT} while it is written. */
   readonly #revisions: Float64Array;
   readonly #versions: Uint32Array;
   /** By form and by the length of the revision. */

@@ -229,7 +229,7 @@ function fieldsOf(value: unknown): object {
   return Object.fromEntries([[".", {}], ...elements]);
 }
 
-/** Of updates to random pods, one after the other, with the transactions around them. */
+/** Prints how far deflate shrinks a row of updates to random pods, with the transactions around them. */
 function printShares(): void {
   const pods = new Objects(PODS, 30_000);
   const writes = Array.from({ length: 2000 }, () => Buffer.from(pods.update(random.below(pods.count)).message));

@@ -136,7 +136,7 @@ export function isDatabaseDamage(error: unknown): error is Error {
   return kind === "StorageDamaged" || kind === "RecordCorrupt" || kind === "WalSnapshotMissing";
 }
 
-/** What is open. */
+/** The log and the databases that an opening has opened so far. */
 interface Held {
   wal: Wal | null;
   storages: readonly Storage[];

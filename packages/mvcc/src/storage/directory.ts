@@ -108,7 +108,7 @@ export function fillDirectory(disk: Disk, directory: string, fill: Fill): void {
 }
 
 /** Removes the revision files and leaves the database marked as unfinished. That needs no room on the disk. */
-export function emptyDirectory(disk: Disk, directory: string): void {
+function emptyDirectory(disk: Disk, directory: string): void {
   if (disk.exists(`${directory}/${MANIFEST}`)) {
     disk.rename(`${directory}/${MANIFEST}`, `${directory}/${NEW_MANIFEST}`);
   }

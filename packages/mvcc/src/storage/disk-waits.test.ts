@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DiskWaits } from "./disk-waits.ts";
 
-/** Of 100,000 reads, of which `isSlow` says whether each would wait: how many held the thread, and how many were fetched. */
+/** Counts how many of 100,000 reads hold the thread, and how many are fetched. `isSlow` says which would wait for the disk. */
 function outcomeOf(isSlow: (i: number) => boolean): { heldCount: number; fetchedCount: number } {
   const waits = new DiskWaits();
   const outcome = { heldCount: 0, fetchedCount: 0 };

@@ -1,5 +1,5 @@
 /**
- * What is known of one file of consecutive revisions without reading it: where its blocks lie, and which of its records are
+ * Describes one file of consecutive revisions without reading it: where its blocks lie, and which of its records are
  * dropped. The manifest keeps this; the file itself has only bytes, and grows at two places:
  *
  *     0                          DICTIONARY_BYTES_MAX
@@ -35,7 +35,7 @@ export class RevisionFile {
   /** The revision of each block's first record. */
   #mains = new Float64Array(FIRST_CAPACITY);
   #subs = new Uint32Array(FIRST_CAPACITY);
-  /** Of each block, and of the next one to come: its offset in the file, and the number of records before it. */
+  /** Each block's offset in the file, and the number of records before it. One more entry stands for the next block. */
   #offsets = new Uint32Array(FIRST_CAPACITY + 1).fill(DICTIONARY_BYTES_MAX, 0, 1);
   #ordinals = new Uint32Array(FIRST_CAPACITY + 1);
   /** A bit for each record, by its ordinal; set if it is dropped. Missing bytes are zero. */

@@ -104,7 +104,7 @@ function copyAll(machine: StorageDisk, directories: string[], report: (progress:
 interface Copy {
   readonly directory: string;
   readonly usedBytes: number;
-  /** Of what was read from the old file. */
+  /** The counts and the checksum of what was read from the old file. */
   readonly tally: Tally;
 }
 
