@@ -34,7 +34,8 @@ export function* references(repository: Repository): Generator<Finding> {
         'write the fact instead of "§"; for a public document, also name its "section"',
       );
     }
-    if (path === PAGE) continue;
+    // The simulator's mutants are named after the rows, and a test of their own holds them to the page.
+    if (path === PAGE || path.startsWith("packages/sim/mutants/")) continue;
     const allowed = isTestFile(path) ? [...text.matchAll(MARK), ...text.matchAll(KEY)] : [];
     for (const { index, 0: id } of text.matchAll(ID)) {
       if (!allowed.some((match) => match.index <= index && index < match.index + match[0].length)) {

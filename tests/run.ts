@@ -22,7 +22,9 @@ import { spec } from "node:test/reporters";
 import { pathToFileURL } from "node:url";
 
 const BESIDE_THE_CODE = "packages/*/src/**/*.test.ts";
-const OTHERS = ["build", "checks", "examples", "tests"].map((folder) => `${folder}/**/*.test.ts`);
+const OTHERS = ["build", "checks", "examples", "packages/sim/mutants", "tests"].map(
+  (folder) => `${folder}/**/*.test.ts`,
+);
 /** Found in the text of each file that starts processes or threads, or measures its own process. */
 const APART = /"node:(child_process|worker_threads)"|\/harness\/|process\.(memoryUsage|cpuUsage)/;
 /** Short files that last long: what they try stands elsewhere, or takes its time. */

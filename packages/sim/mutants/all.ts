@@ -1,0 +1,25 @@
+/** Joins the groups of known faults, in the order in which they are tried and listed. */
+import { APPLYING } from "./applying.ts";
+import { LEASES } from "./leases.ts";
+import { LOG } from "./log.ts";
+import { MEMBERS } from "./members.ts";
+import type { KnownFault } from "./mutant.ts";
+import { RAFT } from "./raft.ts";
+import { RECOVERY } from "./recovery.ts";
+import { REPORTS } from "./reports.ts";
+import { SNAPSHOTS } from "./snapshots.ts";
+import { STORAGE } from "./storage.ts";
+import { WATCHES } from "./watches.ts";
+
+export const KNOWN_FAULTS: readonly KnownFault[] = [
+  ...APPLYING,
+  ...LOG,
+  ...SNAPSHOTS,
+  ...STORAGE,
+  ...RAFT,
+  ...REPORTS,
+  ...MEMBERS,
+  ...RECOVERY,
+  ...LEASES,
+  ...WATCHES,
+];

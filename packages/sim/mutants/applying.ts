@@ -1,0 +1,4 @@
+/** Puts back the known faults of applying entries. */
+import type { KnownFault } from "./mutant.ts";
+
+export const APPLYING: readonly KnownFault[] = [];

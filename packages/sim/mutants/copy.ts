@@ -1,0 +1,119 @@
+/**
+ * A temporary copy of the packages, in which one mutant at a time is patched in and the simulator is run.
+ *
+ *   package.json
+ *   packages/                 copied
+ *   node_modules/@quorate/…   links into the copy
+ *   node_modules/…            links to the repository's other modules
+ */
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type Mutant, patchedFiles } from "./mutant.ts";
+
+const REPOSITORY = join(import.meta.dirname, "../../..");
+const SIMULATOR = "packages/sim/src/run.ts";
+
+const HEAP_MEBIBYTES_MAX = 1536;
+/** Buffers lie outside of the heap, so the system has to limit them. */
+const MEMORY_KIBIBYTES_MAX = 3 * 1024 * 1024;
+const OUTPUT_CHARACTERS_MAX = 64 * 1024;
+
+/** How a run of the simulator ended. */
+export interface Exit {
+  readonly code: number | null;
+  /** `SIGXCPU` if the run has used up its processor time. */
+  readonly signal: NodeJS.Signals | null;
+  /** The ends of the two outputs; empty if they were shown. */
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+export interface RunOptions {
+  /** The system ends the run after so much processor time, which means the same on a busy machine as on an idle one. */
+  readonly secondsMax?: number;
+  /** Whether the outputs go to this process's own. */
+  readonly isShown?: boolean;
+}
+
+export class Copy {
+  readonly root: string = mkdtempSync(join(tmpdir(), "quorate-mutants-"));
+  #child: ChildProcess | null = null;
+
+  /** The copy is removed when this process exits, and a run in it is ended. */
+  constructor() {
+    process.once("exit", () => {
+      this.#child?.kill("SIGKILL");
+      rmSync(this.root, { recursive: true, force: true, maxRetries: 3 });
+    });
+    for (const name of ["package.json", "packages"]) {
+      cpSync(join(REPOSITORY, name), join(this.root, name), { recursive: true });
+    }
+    const shared = join(REPOSITORY, "node_modules");
+    const own = join(this.root, "node_modules");
+    mkdirSync(join(shared, ".cache"), { recursive: true });
+    mkdirSync(join(own, "@quorate"), { recursive: true });
+    for (const name of readdirSync(shared)) {
+      if (name !== "@quorate") symlinkSync(join(shared, name), join(own, name));
+    }
+    // npm's links to workspaces are relative, so the same links lead into the copy.
+    for (const name of readdirSync(join(shared, "@quorate"))) {
+      symlinkSync(readlinkSync(join(shared, "@quorate", name)), join(own, "@quorate", name));
+    }
+  }
+
+  /** Patches the mutant in for as long as `work` lasts. Throws `StaleEditError`, and patches nothing, if an edit does not fit. */
+  async patched<T>(mutant: Mutant, work: () => Promise<T>): Promise<T> {
+    const pathOf = (file: string): string => join(this.root, "packages", file);
+    const read = (file: string): string => readFileSync(pathOf(file), "utf8");
+    const patched = patchedFiles(mutant, read);
+    const originals = [...patched.keys()].map((file) => [file, read(file)] as const);
+    try {
+      for (const [file, text] of patched) writeFileSync(pathOf(file), text);
+      return await work();
+    } finally {
+      for (const [file, text] of originals) writeFileSync(pathOf(file), text);
+    }
+  }
+
+  /** Runs the copy's simulator with the arguments of `npm run sim`. */
+  async simulate(words: readonly string[], { secondsMax, isShown = false }: RunOptions): Promise<Exit> {
+    const limits = ["-c 0", `-d ${MEMORY_KIBIBYTES_MAX}`];
+    if (secondsMax !== undefined) limits.push(`-t ${Math.ceil(secondsMax)}`);
+    const script = `${limits.map((limit) => `ulimit -S ${limit};`).join(" ")} exec "$@"`;
+    const node = [process.execPath, `--max-old-space-size=${HEAP_MEBIBYTES_MAX}`];
+    const output = isShown ? "inherit" : "pipe";
+    const child = spawn("sh", ["-c", script, "sh", ...node, SIMULATOR, ...words], {
+      cwd: this.root,
+      stdio: ["ignore", output, output],
+      env: {
+        ...process.env,
+        // A portable cache knows files by their way from the cache, which is the same in every copy, and by their text.
+        NODE_COMPILE_CACHE: join(this.root, "node_modules/.cache/quorate-mutants"),
+        NODE_COMPILE_CACHE_PORTABLE: "1",
+      },
+    });
+    this.#child = child;
+    const outputs = { stdout: "", stderr: "" };
+    for (const name of ["stdout", "stderr"] as const) {
+      child[name]?.setEncoding("utf8").on("data", (text: string) => {
+        outputs[name] = (outputs[name] + text).slice(-OUTPUT_CHARACTERS_MAX);
+      });
+    }
+    await once(child, "close");
+    this.#child = null;
+    return { code: child.exitCode, signal: child.signalCode, ...outputs };
+  }
+}

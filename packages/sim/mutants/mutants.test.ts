@@ -1,0 +1,51 @@
+/** Keeps the mutants in step with the code that they patch and with docs/known-failures.md, without running any of them. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { stripTypeScriptTypes } from "node:module";
+import { join } from "node:path";
+import { test } from "node:test";
+import { KNOWN_FAULTS } from "./all.ts";
+import { isMutant, patchedFiles } from "./mutant.ts";
+
+const read = (file: string): string => readFileSync(join(import.meta.dirname, "../..", file), "utf8");
+
+const ROWS: readonly string[] = read("../docs/known-failures.md").match(/(?<=^\| )[A-Z]+-\d+(?= \|)/gm) ?? [];
+const IDS = KNOWN_FAULTS.map(({ id }) => id);
+const ROWS_NAMED = IDS.flatMap((id) => /^[A-Z]+-\d+/.exec(id) ?? []);
+
+test("every edit finds its text exactly once, and the patched file is other code that parses", () => {
+  const problems: string[] = [];
+  for (const mutant of KNOWN_FAULTS.filter(isMutant)) {
+    try {
+      assert.notEqual(mutant.edits.length, 0, "it has no edits");
+      for (const [file, text] of patchedFiles(mutant, read)) {
+        assert.ok(text !== read(file), `it leaves ${file} as it is`);
+        stripTypeScriptTypes(text);
+      }
+    } catch (error) {
+      problems.push(`${mutant.id}: ${(error as Error).message}`);
+    }
+  }
+  assert.deepEqual(problems, []);
+});
+
+test("no two faults have the same id", () => {
+  assert.deepEqual(
+    IDS.filter((id, i) => IDS.indexOf(id) !== i),
+    [],
+  );
+});
+
+test("every id that looks like a row of the known failures is one", () => {
+  assert.deepEqual(
+    ROWS_NAMED.filter((row) => !ROWS.includes(row)),
+    [],
+  );
+});
+
+test("every known failure of applying, log, snapshots, storage, raft, members and leases is listed", {
+  todo: true,
+}, () => {
+  const wanted = ROWS.filter((row) => /^(AP|WA|SN|ST|RA|MB|LE|X)-/.test(row));
+  assert.equal(wanted.filter((row) => !ROWS_NAMED.includes(row)).join(" "), "");
+});

@@ -1,0 +1,4 @@
+/** Puts back the known faults of consensus and of linearizable reads. */
+import type { KnownFault } from "./mutant.ts";
+
+export const RAFT: readonly KnownFault[] = [];

@@ -1,0 +1,90 @@
+/** Shows what came of the mutants: a line for each, the totals, and the table in RESULTS.md. */
+import { allowedSecondsOf, isMutant, type KnownFault, type Mutant, USUAL_SECONDS } from "./mutant.ts";
+import type { Trial, Verdict } from "./trial.ts";
+
+const BEGIN = "<!-- begin of what `npm run sim:mutants -- --write` writes -->";
+const END = "<!-- end of what it writes -->";
+const HEAD = [
+  "| id | fault | loses data | result | world | seconds | oracle |",
+  "| --- | --- | --- | --- | --- | ---: | --- |",
+];
+
+/** The table keeps this much of a trial. */
+type Result = Omit<Trial, "detail">;
+/** Results by their mutants' ids. */
+type Results = ReadonlyMap<string, Result>;
+
+/** The line for the terminal; a second one explains a trial that went wrong. */
+export function lineOf(id: string, { verdict, world, seconds, oracle, detail }: Trial): string {
+  const time = seconds === null ? "" : `${seconds.toFixed(1)} s`;
+  const line = `${id.padEnd(28)} ${verdict.padEnd(13)} ${(world ?? "").padEnd(16)} ${time.padStart(8)}  ${oracle ?? ""}`;
+  return verdict === "found" || verdict === "not found" ? line.trimEnd() : `${line.trimEnd()}\n    ${detail}`;
+}
+
+/** Sums up `faults`, a sentence for each kind. A mutant without a result counts as not found. */
+export function totalsOf(faults: readonly KnownFault[], results: Results): string[] {
+  const mutants = faults.filter(isMutant);
+  const isHard = (mutant: Mutant): boolean => allowedSecondsOf(mutant) > USUAL_SECONDS;
+  const share = (name: string, some: readonly Mutant[]): string[] => {
+    if (some.length === 0) return [];
+    const missed = some.filter(({ id }) => results.get(id)?.verdict !== "found").map(({ id }) => id);
+    const count = some.length - missed.length;
+    const found = `${name}: ${count} of ${some.length} (${Math.floor((100 * count) / some.length)} %)`;
+    return [missed.length === 0 ? `${found}.` : `${found}; not ${missed.join(", ")}.`];
+  };
+  const usual = mutants.filter((mutant) => !isHard(mutant));
+  const losing = usual.filter(({ losesData }) => losesData);
+  const hard = mutants.filter(isHard);
+  return [
+    ...share(`Found within ${USUAL_SECONDS} s`, usual),
+    ...share("Found of those among them that lose data", losing),
+    ...share(`Found of the hard ones, within ${Math.max(...hard.map(allowedSecondsOf))} s`, hard),
+    `Outside of the simulator, and not counted above: ${faults.length - mutants.length}.`,
+  ];
+}
+
+/**
+ * Returns `page` with the table of all `faults` between its marks. A mutant that has no result in `fresh` keeps the one on the page.
+ * `machine` says where the fresh ones were measured.
+ */
+export function pageWith(page: string, faults: readonly KnownFault[], fresh: Results, machine: string): string {
+  const [begin, end] = [page.indexOf(BEGIN), page.indexOf(END)];
+  if (begin < 0 || end < begin) throw new Error(`the page of results lacks the marks ${BEGIN} and ${END}`);
+  const results = new Map([...resultsIn(page.slice(begin, end)), ...fresh]);
+  const totals = totalsOf(faults, results).map((total) => `- ${total}`);
+  const rows = faults.map((fault) => rowOf(fault, results.get(fault.id)));
+  const lines = [BEGIN, "", `Last written on ${machine}.`, "", ...totals, "", ...HEAD, ...rows, "", ""];
+  return page.slice(0, begin) + lines.join("\n") + page.slice(end);
+}
+
+function rowOf(fault: KnownFault, result: Result | undefined): string {
+  const cells = isMutant(fault)
+    ? [
+        fault.fault,
+        fault.losesData ? "yes" : "",
+        result?.verdict,
+        result?.world,
+        result?.seconds?.toFixed(1),
+        result?.oracle,
+      ]
+    : [fault.outside, "", "outside", "", "", ""];
+  return `| ${[fault.id, ...cells].map((cell) => (cell ?? "").replaceAll("|", "\\|")).join(" | ")} |`;
+}
+
+function* resultsIn(table: string): Generator<[string, Result]> {
+  for (const line of table.split("\n")) {
+    if (HEAD.includes(line)) continue;
+    const cells = line.split(/(?<!\\)\|/).map((cell) => cell.trim().replaceAll("\\|", "|"));
+    const [, id, , , verdict, world, seconds, oracle] = cells;
+    if (!id || !verdict || verdict === "outside") continue;
+    yield [
+      id,
+      {
+        verdict: verdict as Verdict,
+        world: world || null,
+        seconds: seconds ? Number(seconds) : null,
+        oracle: oracle || null,
+      },
+    ];
+  }
+}

@@ -1,0 +1,127 @@
+/** `npm run sim:mutants`: puts known faults back into a copy of the code, one at a time, and says which of them the simulator finds. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { constants, cpus } from "node:os";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { KNOWN_FAULTS } from "./all.ts";
+import { Copy } from "./copy.ts";
+import { allowedSecondsOf, isMutant, type KnownFault, StaleEditError } from "./mutant.ts";
+import { lineOf, pageWith, totalsOf } from "./results.ts";
+import { type Trial, tryMutant } from "./trial.ts";
+
+const HELP = `usage: npm run sim:mutants -- [ID...] [--seconds N] [--from N] [--jobs N] [--write]
+       npm run sim:mutants -- ID --replay WORLD [--shrink] [-- ARGUMENTS]
+
+Puts each known fault into a temporary copy of the code and lets the simulator search for a violation.
+
+  ID              tries only the mutants whose ids begin like this, such as RA- or LE-01
+  --seconds N     searches for at most N seconds of processor time, if a mutant is allowed more
+  --from N        is the search's seed (default 1)
+  --jobs N        tries N mutants at once, each in a copy of its own (default 1)
+  --write         writes the results of these mutants into packages/sim/mutants/RESULTS.md
+  --replay WORLD  tells the story of that world with the one mutant ID; ARGUMENTS are those of npm run sim
+  --shrink        makes that world as small as it can be first
+
+The exit code is 1 if a mutant was not found, and 2 if the arguments are wrong.`;
+
+const RESULTS = join(import.meta.dirname, "RESULTS.md");
+
+// Exiting removes the copies, which a signal's default action would leave behind.
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
+  process.on(signal, () => process.exit(128 + constants.signals[signal]));
+}
+
+const words = process.argv.slice(2);
+const passedOn = words.includes("--") ? words.splice(words.indexOf("--")).slice(1) : [];
+const { values, positionals } = parsed(words);
+if (values.help) {
+  console.log(HELP);
+} else if (values.replay !== undefined) {
+  await replay(positionals, [values.replay, ...(values.shrink ? ["--shrink"] : []), ...passedOn]);
+} else if (values.shrink || passedOn.length > 0) {
+  usage("--shrink and arguments after -- need --replay");
+} else {
+  await tryAll(chosen(positionals));
+}
+
+async function tryAll(faults: readonly KnownFault[]): Promise<void> {
+  const secondsMax = values.seconds === undefined ? Number.POSITIVE_INFINITY : numberOf("--seconds", values.seconds);
+  const from = numberOf("--from", values.from);
+  const jobCount = Math.min(numberOf("--jobs", values.jobs), faults.length);
+  const trials = new Map<string, Trial>();
+  // All jobs take from one iterator, so each fault goes to one of them.
+  const waiting = faults.values();
+  const work = async (copy: Copy): Promise<void> => {
+    for (const fault of waiting) {
+      if (!isMutant(fault)) {
+        console.log(`${fault.id.padEnd(28)} ${"outside".padEnd(13)} ${fault.outside}`);
+        continue;
+      }
+      const trial = await tryMutant(copy, fault, { seconds: Math.min(secondsMax, allowedSecondsOf(fault)), from });
+      trials.set(fault.id, trial);
+      console.log(lineOf(fault.id, trial));
+    }
+  };
+  await Promise.all(Array.from({ length: jobCount }, () => work(new Copy())));
+
+  console.log(`\n${totalsOf(faults, trials).join("\n")}`);
+  if (values.seconds !== undefined) console.log(`No search was given more than ${secondsMax} s.`);
+  for (const { verdict, detail } of trials.values()) {
+    if (verdict === "CONTROL FAILS") console.log(detail);
+    if (verdict !== "found") process.exitCode = 1;
+  }
+  if (!values.write) return;
+  const machine = `${cpus()[0]?.model.trim() ?? "an unknown processor"} with Node ${process.versions.node}`;
+  writeFileSync(RESULTS, pageWith(readFileSync(RESULTS, "utf8"), KNOWN_FAULTS, trials, machine));
+}
+
+async function replay(ids: readonly string[], simulatorWords: readonly string[]): Promise<void> {
+  if (ids.length !== 1) usage("--replay takes the id of one mutant");
+  const mutant = KNOWN_FAULTS.filter(isMutant).find(({ id }) => id === ids[0]) ?? usage(`there is no mutant ${ids[0]}`);
+  const copy = new Copy();
+  try {
+    const { code } = await copy.patched(mutant, () => copy.simulate(simulatorWords, { isShown: true }));
+    process.exitCode = code ?? 1;
+  } catch (error) {
+    if (!(error instanceof StaleEditError)) throw error;
+    console.error(error.message);
+    process.exitCode = 1;
+  }
+}
+
+function chosen(prefixes: readonly string[]): readonly KnownFault[] {
+  for (const prefix of prefixes) {
+    if (!KNOWN_FAULTS.some(({ id }) => id.startsWith(prefix))) usage(`no id begins with ${prefix}`);
+  }
+  return KNOWN_FAULTS.filter(({ id }) => prefixes.length === 0 || prefixes.some((prefix) => id.startsWith(prefix)));
+}
+
+function parsed(args: string[]) {
+  try {
+    return parseArgs({
+      args,
+      allowPositionals: true,
+      options: {
+        seconds: { type: "string" },
+        from: { type: "string", default: "1" },
+        jobs: { type: "string", default: "1" },
+        replay: { type: "string" },
+        shrink: { type: "boolean" },
+        write: { type: "boolean" },
+        help: { type: "boolean", short: "h" },
+      },
+    });
+  } catch (error) {
+    return usage((error as Error).message);
+  }
+}
+
+function numberOf(name: string, text: string): number {
+  if (!/^[1-9]\d{0,14}$/.test(text)) usage(`${name} takes a whole number from 1 on, not ${text}`);
+  return Number(text);
+}
+
+function usage(problem: string): never {
+  console.error(`${problem}\n\n${HELP}`);
+  process.exit(2);
+}
