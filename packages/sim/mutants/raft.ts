@@ -1,4 +1,354 @@
 /** Puts back the known faults of consensus and of linearizable reads. */
-import type { KnownFault } from "./mutant.ts";
+import { type Edit, HARD_SECONDS, type KnownFault } from "./mutant.ts";
 
-export const RAFT: readonly KnownFault[] = [];
+const CORE = "raft/src/raft.ts";
+const LOG = "raft/src/log.ts";
+const PROGRESS = "raft/src/progress.ts";
+const CONSENSUS = "member/src/turn/consensus.ts";
+const LOG_WRITER = "member/src/turn/log-writer.ts";
+const READ_ROUNDS = "member/src/turn/read-rounds.ts";
+const OPEN_MEMBER = "member/src/opening/open-member.ts";
+const MEMBER = "member/src/member.ts";
+
+const NO_PRE_VOTE: Edit = { file: CORE, find: "this.#preVote = config.preVote;", put: "this.#preVote = false;" };
+const NO_LOYALTY: Edit = { file: CORE, find: "if (!isTransfer && isLeaderAlive) {", put: "if (false) {" };
+
+const ELECTIONS: readonly KnownFault[] = [
+  {
+    id: "RA-02",
+    fault: "A member that starts again has forgotten its vote.",
+    losesData: true,
+    edits: [{ file: CORE, find: "this.vote = state.vote;", put: "" }],
+  },
+  {
+    id: "RA-02b",
+    fault: "A vote leaves before it is durable.",
+    losesData: true,
+    edits: [
+      {
+        file: CORE,
+        find: 'assert(m.term !== 0, "a vote carries the term it is for");',
+        put: "if (m.type === MessageType.VoteResp && m.to !== this.id) break;",
+      },
+    ],
+  },
+  {
+    id: "RA-02c",
+    fault: "A vote in a term that is stored already is not written before it leaves.",
+    losesData: true,
+    edits: [{ file: LOG_WRITER, find: " || vote !== this.#hardState.vote;", put: ";" }],
+  },
+  {
+    id: "RA-02d",
+    fault: "A member that has joined and has no entries yet forgets term and vote when it starts again.",
+    losesData: true,
+    edits: [{ file: OPEN_MEMBER, find: "logStorage.restore(replay, flushedIndex);", put: "" }],
+  },
+  {
+    id: "RA-02e",
+    fault: "A candidate asks for votes, and counts its own, before its new term is durable.",
+    losesData: true,
+    edits: [
+      { file: CONSENSUS, find: "asking.push(message);", put: "this.#send(message);" },
+      {
+        file: CORE,
+        find: "own.term = term;",
+        put: "own.term = term; if (type === MessageType.Vote) this.tracker.recordVote(id, true);",
+      },
+    ],
+  },
+  {
+    id: "vote-without-comparing-logs",
+    fault: "A member votes for a candidate whose log is behind its own.",
+    losesData: true,
+    edits: [{ file: CORE, find: " && this.raftLog.isUpToDate({ term: m.logTerm, index: m.index });", put: ";" }],
+  },
+  {
+    id: "RA-09",
+    fault: "A member that is cut off raises its term without a pre-vote, and deposes the leader when it comes back.",
+    losesData: false,
+    edits: [NO_PRE_VOTE],
+  },
+  {
+    id: "RA-09b",
+    fault: "Members that hear their leader grant pre-votes and votes to one that does not.",
+    losesData: false,
+    edits: [NO_LOYALTY],
+  },
+  {
+    id: "RA-10",
+    fault: "A pre-vote of an earlier term gets no answer, so its sender never learns the newer term.",
+    losesData: false,
+    edits: [
+      {
+        file: CORE,
+        find: "if (m.type === MessageType.PreVote) {\n      // The rejection",
+        put: "if (false) {\n      // The rejection",
+      },
+    ],
+  },
+  {
+    id: "RA-11",
+    fault:
+      "A member that can send but not receive calls one election after the other, and the others follow it into each.",
+    losesData: false,
+    edits: [NO_PRE_VOTE, NO_LOYALTY],
+  },
+  {
+    id: "RA-12",
+    fault: "A leader never checks whether it still has a quorum.",
+    losesData: false,
+    edits: [{ file: CORE, find: "this.#checkQuorum = config.checkQuorum;", put: "this.#checkQuorum = false;" }],
+  },
+  {
+    id: "RA-22",
+    fault: "A leader tells its successor to stand for election before the successor has caught up.",
+    losesData: false,
+    edits: [{ file: CORE, find: "if (to.match === this.raftLog.lastIndex()) {", put: "if (true) {" }],
+  },
+  {
+    id: "RA-22b",
+    fault: "A transfer of leadership that does not happen is never given up, and the leader takes no writes.",
+    losesData: false,
+    edits: [{ file: CORE, find: "if (this.role === Role.Leader) this.leadTransferee = NO_NODE;", put: "" }],
+  },
+  {
+    id: "RA-23",
+    fault: "All members wait equally long before an election, and none gives way to another.",
+    losesData: false,
+    edits: [
+      { file: CORE, find: " + this.#random.below(this.#electionTicks);", put: ";" },
+      { file: CORE, find: "this.#giveWay = config.giveWay;", put: "this.#giveWay = false;" },
+    ],
+  },
+  {
+    id: "X-09",
+    fault: "A leader whose disk does not answer goes on sending heartbeats, so that no other is elected.",
+    losesData: false,
+    edits: [{ file: LOG_WRITER, find: "return isStalled;", put: "return false;" }],
+  },
+];
+
+const REPLICATION: readonly KnownFault[] = [
+  {
+    id: "RA-01",
+    fault: "A leader commits an entry of an earlier term by counting its copies (figure 8 of the Raft paper).",
+    losesData: true,
+    allowedSeconds: HARD_SECONDS,
+    edits: [
+      { file: LOG, find: " || !this.matches(id)) return false;", put: ") return false;" },
+      // Reads still wait for an entry of the leader's term, or they would betray the fault long before an entry is lost.
+      {
+        file: CORE,
+        find: "if (this.#earlyReads.length > 0) {",
+        put: "if (this.#earlyReads.length > 0 && this.raftLog.term(index) === this.term) {",
+      },
+    ],
+  },
+  {
+    id: "RA-03",
+    fault: "A follower acknowledges entries before they are durable.",
+    losesData: true,
+    edits: [
+      {
+        file: CORE,
+        find: "case MessageType.AppResp:\n        m.term = this.term;",
+        put: "case MessageType.AppResp:\n        m.term = this.term;\n        if (m.to !== this.id) break;",
+      },
+    ],
+  },
+  {
+    id: "RA-03b",
+    fault: "The end of a write from an earlier term counts for the entries that a newer leader has put in their place.",
+    losesData: true,
+    edits: [
+      {
+        file: CORE,
+        find: "      if (m.index !== 0) {\n",
+        put: "      if (m.index !== 0) {\n        this.raftLog.stableTo({ term: m.logTerm, index: m.index });\n",
+      },
+      { file: LOG, find: "if (held !== id.term) {", put: "if (false) {" },
+    ],
+  },
+  {
+    id: "joined-writes",
+    fault: "Two writes of the log are joined without dropping the entries that the second replaces.",
+    losesData: false,
+    edits: [
+      {
+        file: LOG_WRITER,
+        find: "while (joined.length > 0 && joined[joined.length - 1]!.index >= entries[0]!.index) joined.pop();",
+        put: "",
+      },
+    ],
+  },
+  {
+    id: "RA-13",
+    fault:
+      "The term of an index outside the log reads as 0, so an empty message behind a compacted entry seems to fit.",
+    losesData: false,
+    allowedSeconds: HARD_SECONDS,
+    edits: [
+      { file: LOG, find: "index > this.lastIndex()) return undefined;", put: "index > this.lastIndex()) return 0;" },
+    ],
+  },
+  {
+    id: "RA-14",
+    outside:
+      "The transport checks sender and receiver on its sockets, and the simulated network never misdelivers. server/src/peers/transport.test.ts covers it.",
+  },
+  {
+    id: "RA-15",
+    fault: "A late refusal makes a probing leader send from before what the follower has acknowledged.",
+    losesData: false,
+    edits: [{ file: PROGRESS, find: "hint + 1), this.match + 1) as Index;", put: "hint + 1), 1) as Index;" }],
+  },
+  {
+    id: "RA-17",
+    fault: "The count of bytes on their way to a follower outlives a reset, until the follower gets nothing more.",
+    losesData: false,
+    edits: [{ file: PROGRESS, find: "    this.#bytes = 0;\n", put: "" }],
+  },
+  {
+    id: "RA-20",
+    outside:
+      "Only a faulty peer sends a malformed message, and all simulated peers are correct. raft/src/raw-node.test.ts, raft/src/codec.test.ts and member/src/proposals/forwarded-proposals.test.ts cover it.",
+  },
+  {
+    id: "no-flush-after-long-flush",
+    fault: "What was applied during a long flush is not flushed before the next entry comes.",
+    losesData: false,
+    allowedSeconds: HARD_SECONDS,
+    edits: [
+      {
+        file: "member/src/state/write-behind.ts",
+        find: "else if (backend.appliedIndex > backend.flushedIndex || backend.unflushedCount > 0) this.#flushLater();",
+        put: "",
+      },
+    ],
+  },
+  {
+    id: "stop-during-installation",
+    fault: "A clean stop closes the state that a snapshot is just replacing.",
+    losesData: false,
+    allowedSeconds: HARD_SECONDS,
+    edits: [
+      {
+        file: MEMBER,
+        find: "this.logWriter.whenIdle(() => (this.#isHalted",
+        put: "if (!this.#isHalted) return this.state.close(done);\n    this.logWriter.whenIdle(() => (this.#isHalted",
+      },
+    ],
+  },
+];
+
+const PROPOSALS: readonly KnownFault[] = [
+  {
+    id: "RA-16",
+    fault: "The count of uncommitted bytes only grows, until every proposal is refused.",
+    losesData: false,
+    edits: [
+      {
+        file: CORE,
+        find: "this.#uncommittedBytes = Math.max(0, this.#uncommittedBytes - payloadSizeBytes(entries));",
+        put: "",
+      },
+      { file: CORE, find: "    this.#uncommittedBytes = 0;\n", put: "" },
+    ],
+  },
+  {
+    id: "RA-18",
+    fault: "A leader takes any amount of entries that it cannot commit.",
+    losesData: false,
+    edits: [{ file: CORE, find: "this.#uncommittedBytes + bytes > this.#maxUncommittedBytes", put: "false" }],
+  },
+  {
+    id: "RA-19",
+    fault: "A proposal that is lost on its way to the leader never times out, and its client waits for ever.",
+    losesData: false,
+    edits: [{ file: MEMBER, find: "this.proposals.expire(nowMs);", put: ";" }],
+  },
+  {
+    id: "RA-21",
+    fault: "A forwarded proposal names no term, so a later leader takes it after it has been proposed again.",
+    losesData: true,
+    edits: [{ file: CORE, find: "copy.term = this.term;", put: "" }],
+  },
+  {
+    id: "MB-01",
+    fault: "A new leader takes a change of members before it has applied those of its predecessors.",
+    losesData: true,
+    allowedSeconds: HARD_SECONDS,
+    edits: [{ file: CORE, find: "this.#pendingConfIndex = this.raftLog.lastIndex();", put: "" }],
+  },
+  {
+    id: "MB-02",
+    fault: "A leader takes a second change of members before it has applied the first.",
+    losesData: true,
+    allowedSeconds: HARD_SECONDS,
+    edits: [{ file: CORE, find: "this.#pendingConfIndex = index;", put: "" }],
+  },
+];
+
+const READS: readonly KnownFault[] = [
+  {
+    id: "RA-04",
+    fault: "A new leader answers reads before it has committed an entry of its own term.",
+    losesData: false,
+    edits: [
+      { file: CORE, find: "if (this.raftLog.term(this.raftLog.committed) !== this.term) {", put: "if (false) {" },
+    ],
+  },
+  {
+    id: "RA-05",
+    fault: "A late answer to an old heartbeat confirms a read that came after that heartbeat.",
+    losesData: false,
+    allowedSeconds: HARD_SECONDS,
+    edits: [
+      {
+        file: "raft/src/read-only.ts",
+        find: "if (number > (this.#acked.get(from) ?? 0)) this.#acked.set(from, number);",
+        put: "this.#acked.set(from, this.#newest());",
+      },
+    ],
+  },
+  {
+    id: "RA-05b",
+    fault: "A member asks for all its rounds of reads under one id, so a late answer to one round confirms the next.",
+    losesData: false,
+    edits: [
+      { file: READ_ROUNDS, find: "  #round: Round | null = null;", put: "  #round: Round | null = null;\n  #id;" },
+      { file: READ_ROUNDS, find: "ids.next()", put: "(this.#id ??= ids.next())" },
+    ],
+  },
+  {
+    id: "RA-06",
+    fault: "Reads survive a change of leader, and are confirmed later with the index of the earlier leadership.",
+    losesData: false,
+    allowedSeconds: HARD_SECONDS,
+    edits: [
+      { file: CORE, find: "this.#reads.reset();\n    this.#earlyReads = [];", put: "" },
+      { file: CONSENSUS, find: 'this.#reads.failRound("LeaderChanged");', put: "" },
+    ],
+  },
+  {
+    id: "RA-07",
+    fault: "A round of reads that gets no answer is neither tried again nor given up, and blocks all reads behind it.",
+    losesData: false,
+    edits: [
+      {
+        file: READ_ROUNDS,
+        find: "if (nowMs - round.startedMs >= requestTimeoutMs) {",
+        put: "if (round.index === null) return;\n    if (nowMs - round.startedMs >= requestTimeoutMs) {",
+      },
+    ],
+  },
+  {
+    id: "RA-08",
+    fault: "A leader trusts its clock, and answers reads without asking a quorum.",
+    losesData: false,
+    edits: [{ file: OPEN_MEMBER, find: 'readOnly: "safe",', put: 'readOnly: "lease",' }],
+  },
+];
+
+export const RAFT: readonly KnownFault[] = [...ELECTIONS, ...REPLICATION, ...PROPOSALS, ...READS];
