@@ -105,6 +105,16 @@ test("a node alone elects itself, and a batch is appended, committed and applied
   assert.equal(node.hasReady(), false);
 });
 
+// covers: RA-10
+test("a pre-vote of an earlier term is refused with the newer term", () => {
+  const storage = stored([1n, 2n]);
+  storage.setHardState({ term: 5 as Term, vote: 0n, commit: 2 as Index });
+  const node = new RawNode({ ...DEFAULTS, storage });
+  node.step(message(MessageType.PreVote, 2n, { term: 3 as Term, index: 9 as Index, logTerm: 2 as Term }));
+  const answers = settle(node, storage).sent.map(({ type, term, reject }) => [type, term, reject]);
+  assert.deepEqual(answers, [[MessageType.PreVoteResp, 5, true]]);
+});
+
 // covers: RA-23
 test("a follower elected by timeout has waited at least electionTicks and less than twice that", () => {
   for (const drawn of [0, 4, 9]) {

@@ -346,6 +346,18 @@ test("a vote given while a save is under way is itself saved before it is told",
   assert.equal(bench.sent.at(-1)!.reject, false);
 });
 
+// covers: RA-02
+test("a vote in a term that is durable already is saved before it is told", () => {
+  const bench = new Bench([1n, 2n, 3n]);
+  bench.step(MessageType.AppResp, 2n, { term: term(2) });
+  bench.durable();
+  bench.step(MessageType.Vote, 3n, { term: term(2) });
+  assert.equal(bench.sent.length, 0);
+  assert.equal(bench.saves[0]!.hardState!.vote, 3n);
+  bench.durable();
+  assert.equal(bench.sent.at(-1)!.type, MessageType.VoteResp);
+});
+
 // covers: RA-03
 test("a follower acknowledges entries only when they are durable", () => {
   const bench = new Bench([1n, 2n, 3n]);
@@ -504,6 +516,25 @@ test("a read never uses a round that began before it", () => {
   bench.step(MessageType.HeartbeatResp, 3n, { term: term(1), context: next! });
   assert.deepEqual(bench.events, ["read first", "read second"]);
   assert.equal(bench.counters.readRoundsSlow, 0, "both were answered in time");
+});
+
+// covers: RA-05
+test("a follower does not take the leader's late answer to one round for an answer to the next", () => {
+  const bench = new Bench([1n, 2n, 3n]);
+  bench.step(MessageType.Heartbeat, 2n, { term: term(1) });
+  bench.durable();
+  const ask = (name: string): Partial<Message> => {
+    bench.consensus.read(bench.reader(name));
+    bench.turn();
+    return { term: term(1), entries: bench.sent.findLast(({ type }) => type === MessageType.ReadIndex)!.entries };
+  };
+  const first = ask("first");
+  bench.step(MessageType.ReadIndexResp, 2n, first);
+  const second = ask("second");
+  bench.step(MessageType.ReadIndexResp, 2n, first);
+  assert.equal(bench.events.at(-1), "read first");
+  bench.step(MessageType.ReadIndexResp, 2n, second);
+  assert.equal(bench.events.at(-1), "read second");
 });
 
 // covers: RA-05, RA-07
