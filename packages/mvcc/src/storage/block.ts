@@ -13,12 +13,15 @@ import type { Writer } from "@quorate/protobuf";
 import { NO_BYTES } from "@quorate/world";
 import type { Compressor } from "./compression.ts";
 
+/** Part of the format: a catalog with a larger block is refused. */
+export const BLOCK_RECORDS_MAX = 32;
+
 /**
  * Whether a block ends here. Small blocks make a single read cheap: one of 1 KiB costs two thirds of one of 4 KiB. But each has a row in
  * the index in memory, which four records share unless they are large, and a read walks over the records before its own.
  */
 export function isFull(storedBytes: number, recordCount: number): boolean {
-  return storedBytes >= 4096 || (storedBytes >= 1024 && recordCount >= 4) || recordCount >= 32;
+  return storedBytes >= 4096 || (storedBytes >= 1024 && recordCount >= 4) || recordCount >= BLOCK_RECORDS_MAX;
 }
 
 const CHECKSUM_BYTES = 4;

@@ -9,7 +9,9 @@
  *
  * The confirmed end tells rot from a crash. It is written after each sync, and becomes durable with the next one. An edit before
  * it was once durable, so if it does not pass, the file is damaged. One after it may have been torn by a crash, and was never
- * reported as committed. The end has a page of its own, so that writing it cannot tear an edit.
+ * reported as committed. The end has a page of its own, so that writing it cannot tear an edit. A crash leaves that sector
+ * old or new, so an end that does not pass has rotted. Every edit counts as confirmed then: taking one for torn would drop the commits
+ * behind it, and remove their files.
  */
 import { Writer } from "@quorate/protobuf";
 import type { Disk, DiskFile } from "@quorate/world";
@@ -41,8 +43,9 @@ export interface ManifestContents {
 export function recoverManifest(disk: Disk, directory: string): ManifestContents {
   return withFile(disk.open(`${directory}/${MANIFEST}`, "write"), (file) => {
     const bytes = readStart(file, file.sizeBytes());
-    const confirmedEnd = isIntact(bytes.subarray(0, END_BYTES), 0, 0) ? bytes.readDoubleLE(0) : HEAD_BYTES;
-    const contents = parse(file.path, bytes, confirmedEnd);
+    const hasEnd = isIntact(bytes.subarray(0, END_BYTES), 0, 0);
+    const confirmedEnd = hasEnd ? bytes.readDoubleLE(0) : HEAD_BYTES;
+    const contents = parse(file.path, bytes, hasEnd ? confirmedEnd : bytes.length);
     const { sizeBytes } = contents;
     if (confirmedEnd === sizeBytes && bytes.length === sizeBytes) return contents;
     // After a failed sync the system shows bytes that it will never write, unless they are written again.

@@ -7,8 +7,9 @@
  *
  * Bytes beyond the ends that the manifest states belong to a commit that did not complete, and mean nothing.
  */
-import type { Reader, Writer } from "@quorate/protobuf";
+import { MalformedMessage, type Reader, type Writer } from "@quorate/protobuf";
 import { StorageDamagedError } from "../backend/storage.ts";
+import { BLOCK_RECORDS_MAX } from "./block.ts";
 import { DICTIONARY_BYTES_MAX } from "./compression.ts";
 
 /** What a record counts besides its bytes: as much as its key and its place in a page take in etcd's database. */
@@ -199,11 +200,19 @@ export class RevisionFile {
     this.droppedBytes = reader.uint64();
     for (let left = reader.uint64(); left > 0; left--) {
       const main = reader.uint64() + (this.blockCount === 0 ? 0 : this.#mains[this.blockCount - 1]!);
-      this.addBlock(main, reader.uint64(), reader.uint64(), reader.uint64());
+      const sub = reader.uint64();
+      const storedBytes = reader.uint64();
+      const recordCount = reader.uint64();
+      // The bits for dropped records are allocated by this count.
+      if (recordCount > BLOCK_RECORDS_MAX) throw new MalformedMessage("a block of too many records", reader.position);
+      this.addBlock(main, sub, storedBytes, recordCount);
     }
     this.#notedBlocks = this.blockCount;
     const droppedStart = reader.uint64();
     const dropped = reader.bytes();
+    if (droppedStart + dropped.length > this.#allDroppedBytes) {
+      throw new MalformedMessage("dropped records beyond the last", reader.position);
+    }
     this.#reserveDropped(droppedStart + dropped.length);
     this.#dropped.set(dropped, droppedStart);
   }
@@ -215,10 +224,14 @@ export class RevisionFile {
     this.#ordinals = withStart(new Uint32Array(count + 1), this.#ordinals);
   }
 
+  /** The size of a bit for each record. */
+  get #allDroppedBytes(): number {
+    return (this.#ordinals[this.blockCount]! + 7) >>> 3;
+  }
+
   #reserveDropped(length: number): void {
     if (length <= this.#dropped.length) return;
-    const allRecords = (this.#ordinals[this.blockCount]! + 7) >>> 3;
-    this.#dropped = withStart(new Uint8Array(Math.max(length, allRecords)), this.#dropped);
+    this.#dropped = withStart(new Uint8Array(Math.max(length, this.#allDroppedBytes)), this.#dropped);
   }
 }
 

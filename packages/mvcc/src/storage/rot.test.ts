@@ -5,6 +5,7 @@ import { RecordSpan, SnapshotDamagedError, type Storage, StorageDamagedError } f
 import { collect, Rng, recordBytes } from "../backend/testing/records.ts";
 import { record, writeSnapshot } from "../backend/testing/snapshot-suite.ts";
 import { batchOf, close, commit, defragment, dropsOf } from "../backend/testing/storage-suite.ts";
+import { Catalog } from "./catalog.ts";
 import { DICTIONARY_BYTES_MAX } from "./compression.ts";
 import { DIRECTORY, SimulatedStorages } from "./testing/simulated-storages.ts";
 
@@ -172,6 +173,29 @@ test("a file that is missing or cut short is found at the start, and nothing is 
     assert.throws(() => storages.open(), { kind: "StorageDamaged", message });
     assert.deepEqual(storages.disk.readDirectory(DIRECTORY), left);
   }
+});
+
+test("a manifest whose confirmed end has rotted is read, but not if a commit has rotted too, and no file is removed", async () => {
+  const storages = new SimulatedStorages(1, FILE_BYTES);
+  const records = await filled(storages);
+  storages.flip(MANIFEST, 3);
+  const storage = storages.open();
+  assert.deepEqual(collect(storage), records);
+  await close(storage);
+  const names = storages.disk.readDirectory(DIRECTORY);
+  const secondEdit = 4096 + 4 + Buffer.from(storages.disk.contents(MANIFEST)).readUInt32LE(4096) + 4;
+  storages.flip(MANIFEST, 3);
+  storages.flip(MANIFEST, secondEdit + 5);
+  assert.throws(() => storages.open(), { kind: "StorageDamaged", offset: secondEdit });
+  assert.deepEqual(storages.disk.readDirectory(DIRECTORY), names);
+});
+
+test("a list of files is refused if it counts more records, or drops more, than its blocks can have", () => {
+  const edit = (recordCount: string, droppedStart: string): Buffer =>
+    Buffer.from(`02000101${"00".repeat(6)}0102000c${recordCount}${droppedStart}010100`, "hex");
+  assert.equal(Catalog.of([edit("01", "00")]).files[0]!.isDropped(0), true);
+  assert.throws(() => Catalog.of([edit("ffffffff07", "00")]), /a block of too many records/);
+  assert.throws(() => Catalog.of([edit("01", "8080808001")]), /dropped records beyond the last/);
 });
 
 test("packed files that were changed on their way are refused, and nothing is left of them", async () => {
