@@ -306,6 +306,24 @@ test("a missing segment is corruption", () => {
   openWal(disk).wal.close();
 });
 
+test("a last segment that is cut short within its first page is corruption, and no spare", () => {
+  const disk = newDisk(34);
+  const wal = createWal(disk);
+  for (let at = 1; at <= 6; at++) save(disk, wal, [entry(at, 1, 4000)]);
+  wal.close();
+  disk.runPending();
+  const good = disk.contents(segmentPath(2));
+  // Neither has a stamp: one ends before the first, and the other has lost it.
+  for (const bytes of [good.subarray(0, 42), good.slice(0, 900).fill(0, 500, 512)]) {
+    disk.replace(segmentPath(2), bytes);
+    assert.throws(() => openWal(disk), {
+      kind: "WalCorrupt",
+      file: segmentPath(2),
+      reason: "the segment is cut short",
+    });
+  }
+});
+
 test("a shortened segment and a segment under another's name are corruption", () => {
   const disk = newDisk(34);
   const wal = createWal(disk);

@@ -17,6 +17,7 @@ import {
   LABEL,
   MAGIC_BYTES,
   mix,
+  PAGE_BYTES,
   PAYLOAD_BYTES,
   SECTOR_BYTES,
   sectorsFor,
@@ -122,6 +123,10 @@ export class SegmentReader {
    * missing here had been acknowledged.
    */
   tornSectors(start: number): number {
+    // A spare may be this short, but then it has only zeroes: a segment has its full size before anything is saved in it.
+    if (this.#sizeBytes < PAGE_BYTES && !isZero(this.#window.subarray(this.#locate(0)))) {
+      throw this.corrupt(0, "the segment is cut short");
+    }
     let reach = 0;
     for (let sector = start; sector < this.sectorCount; sector++) {
       const at = this.#locate(sector);

@@ -226,6 +226,15 @@ export class SimDisk implements Disk {
     inode.medium.write(bytes, 0, bytes.length, position);
   }
 
+  /** For tests: gives a file other contents, of any length, durably. */
+  replace(path: string, bytes: Uint8Array): void {
+    const file = this.open(path, "write");
+    file.truncate(0);
+    file.write(bytes, 0, bytes.length, 0);
+    file.sync();
+    file.close();
+  }
+
   /** For tests: all of a file's bytes as a reader would see them. */
   contents(path: string): Uint8Array {
     const file = this.open(path, "read");
