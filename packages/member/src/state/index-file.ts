@@ -241,10 +241,11 @@ function readerOf(file: DiskFile, log: Log): CheckpointReader {
   return (length) => {
     if (buffer.length - at < length) {
       const rest = buffer.length - at;
-      const next = Buffer.allocUnsafe(Math.max(BUFFER_BYTES, length));
+      // The length may be a damaged one, so the file's own size limits the buffer.
+      const wanted = Math.min(Math.max(BUFFER_BYTES, length) - rest, sizeBytes - position);
+      const next = Buffer.allocUnsafe(rest + wanted);
       buffer.copy(next, 0, at);
-      const wanted = Math.min(next.length - rest, sizeBytes - position);
-      const into = next.subarray(rest, rest + wanted);
+      const into = next.subarray(rest);
       let read = 0;
       try {
         read = wanted === 0 ? 0 : file.read(into, wanted, position);

@@ -7,6 +7,8 @@ import type { MemberView } from "@quorate/member";
 import { decodeMember, encodeMember, idText, type Member } from "@quorate/membership";
 import { lineageOf } from "./lineage.ts";
 
+const ID_TEXT = /^[0-9a-f]{1,16}$/;
+
 export interface Roster {
   readonly clusterId: bigint;
   readonly memberId: bigint;
@@ -43,6 +45,7 @@ export function readRoster(dataDirectory: string): Roster | null {
       readonly members: readonly string[];
       readonly replaces: readonly string[];
     };
+    if (![clusterId, memberId, ...replaces].every((id) => typeof id === "string" && ID_TEXT.test(id))) return null;
     const ids = { clusterId: BigInt(`0x${clusterId}`), memberId: BigInt(`0x${memberId}`) };
     return { ...ids, members: members.map(decodeMember), replaces: [...replaces] };
   } catch {
