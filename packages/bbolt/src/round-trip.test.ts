@@ -1,13 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
+import { BboltDamagedError } from "./page.ts";
 import { BboltReader } from "./reader.ts";
 import { type Contents, contentsOf, fileOf, MemoryFile, numberedPairs, readAll } from "./testing/files.ts";
 import { BboltWriter } from "./writer.ts";
 
 const bytes = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text));
 
-test("what is written is read, whatever the buckets, pairs and page size are", () => {
+property("what is written is read, whatever the buckets, pairs and page size are", (round) => {
   const key = fc.oneof(
     fc.uint8Array({ minLength: 1, maxLength: 20 }),
     fc.uint8Array({ minLength: 1, maxLength: 3 }),
@@ -41,7 +43,7 @@ test("what is written is read, whatever the buckets, pairs and page size are", (
         assert.equal(reader.get(bytes(bucket), new Uint8Array(40).fill(7)), null);
       }
     }),
-    { numRuns: 150, seed: 1 },
+    round.runs(150),
   );
 });
 
@@ -149,4 +151,20 @@ test("nothing but the metas is written twice, and they are written last", () => 
     [...positions].sort((a, b) => a - b),
   );
   assert.ok(positions.length < 20, "writes are large");
+});
+
+property("a damaged file is refused or has keys that ascend, and no read is longer than the file", (round) => {
+  const contents: Contents = [
+    ["alarm", []],
+    ["auth", numberedPairs(2, (i) => `a${i}`)],
+    ["key", numberedPairs(70, (i) => (i === 20 ? "v".repeat(2100) : `value ${i}`))],
+  ];
+  const good = fileOf(contents, { pageBytes: 2048 }).bytes;
+  for (const chance of round.cases(500)) {
+    const file = new MemoryFile(chance.overwritten(good));
+    for (const [, pairs] of round.attempt(() => readAll(file), BboltDamagedError) ?? []) {
+      for (let i = 1; i < pairs.length; i++) assert.ok(Buffer.compare(pairs[i - 1]![0], pairs[i]![0]) < 0);
+    }
+    assert.ok(file.longestRead <= good.length);
+  }
 });

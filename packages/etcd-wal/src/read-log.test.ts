@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { encodeHardState, entrySizeBytes, writeEntry } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
 import { SeededRandom } from "@quorate/world/simulated";
+import { property } from "@quorate/world/testing";
 import { EtcdLogDamagedError, EtcdLogMissingError, join, RecordType, segmentName } from "./format.ts";
 import { type EtcdLog, readEtcdLog } from "./read-log.ts";
 import { encodeIdentity, encodeMark } from "./records.ts";
@@ -261,4 +262,17 @@ test("records that come in another encoding of etcd's, with zeroes spelled out, 
   assert.deepEqual(log.hardState, hardState(1, 1, 0n));
   assert.equal(log.start.confState, null);
   assert.equal(log.entries.length, 1);
+});
+
+property("a log with any damage is refused, or is as it was after one of the records of its last segment", (round) => {
+  const { disk, history } = historyWithTail(round.seed);
+  const possible = history.ends.flatMap(({ account }) => (account === null ? [] : [asText(account)]));
+  for (const chance of round.cases(300)) {
+    const path = chance.pick(history.path);
+    const good = contentsOf(disk, path);
+    putContents(disk, path, chance.mutated(good));
+    const log = round.attempt(() => read(disk), EtcdLogDamagedError);
+    if (log !== undefined) assert.ok(possible.includes(asText(log)));
+    putContents(disk, path, good);
+  }
 });

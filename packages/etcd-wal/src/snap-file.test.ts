@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { index, type Snapshot, term } from "@quorate/raft";
+import { property } from "@quorate/world/testing";
 import { EtcdLogDamagedError } from "./format.ts";
 import { readSnapFile, writeSnapFile } from "./snap-file.ts";
 import { CONF_STATE, contentsOf, DIRECTORY, newDisk, putContents } from "./testing/logs.ts";
@@ -32,5 +33,16 @@ test("a snapshot file cut short or altered anywhere is refused", () => {
       putContents(disk, PATH, bytes);
       assert.throws(() => readSnapFile(disk, PATH), EtcdLogDamagedError, `at ${at}`);
     }
+  }
+});
+
+property("a snapshot file with any damage is refused, or says what was written", (round) => {
+  const disk = newDisk();
+  writeSnapFile(disk, DIRECTORY, SNAPSHOT);
+  const good = contentsOf(disk, PATH);
+  for (const chance of round.cases(500)) {
+    putContents(disk, PATH, chance.mutated(good));
+    const read = round.attempt(() => readSnapFile(disk, PATH), EtcdLogDamagedError);
+    if (read !== undefined) assert.deepEqual({ ...read, data: Buffer.from(read.data) }, SNAPSHOT);
   }
 });

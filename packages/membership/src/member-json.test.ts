@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { encodeV2Store } from "./member-json.ts";
+import { property } from "@quorate/world/testing";
+import { decodeMember, encodeMember, encodeV2Store, MalformedMember } from "./member-json.ts";
 import { Membership } from "./membership.ts";
 import { FakeTables } from "./testing/fake-tables.ts";
 
@@ -79,4 +80,21 @@ test("the bytes depend on who is in the cluster, not on how that came about", ()
   for (const id of [1n, 2n]) one.remove(id);
   for (const id of [2n, 1n]) other.remove(id);
   assert.deepEqual(encodeV2Store(one), encodeV2Store(other));
+});
+
+property("a member is read as it was written, and a damaged one is refused or can be written again", (round) => {
+  for (const chance of round.cases(500)) {
+    const text = (): string => chance.list(chance.below(5), () => chance.pick([...'"\\<\u2028\u00e91-e:'])).join("");
+    const member = {
+      id: chance.bytes(8).readBigUInt64BE(),
+      peerUrls: chance.list(chance.below(3), text),
+      isLearner: chance.oneIn(2),
+      name: text(),
+      clientUrls: chance.list(chance.below(3), text),
+    };
+    assert.deepEqual(decodeMember(encodeMember(member)), member);
+    const damaged = chance.mutatedText(encodeMember(member), ['"id":1,', '"id":"1",', '"peerURLs":1,']);
+    const read = round.attempt(() => decodeMember(damaged.toWellFormed()), MalformedMember);
+    if (read !== undefined) assert.equal(encodeMember(decodeMember(encodeMember(read))), encodeMember(read));
+  }
 });

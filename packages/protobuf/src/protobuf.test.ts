@@ -1,6 +1,7 @@
 // covers: MV-08, GR-04
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import {
   BOUND_MAX,
@@ -36,7 +37,6 @@ for (let bit = 0n; bit <= 64n; bit++) {
 }
 
 /** Every run draws the same messages, so that a failure can be repeated. */
-const parameters = { seed: 20_240_131, numRuns: 300 };
 
 function readerOf(hex: string | Uint8Array): Reader {
   const bytes = typeof hex === "string" ? Buffer.from(hex.replaceAll(" ", ""), "hex") : hex;
@@ -47,7 +47,7 @@ function readerOf(hex: string | Uint8Array): Reader {
 
 const room = Buffer.alloc(32);
 
-test("varints are written in every dress as the twin writes them", () => {
+property("varints are written in every dress as the twin writes them", (round) => {
   const check = (value: bigint): void => {
     const expected = naiveVarint(value);
     assert.deepEqual(room.subarray(0, writeVarintBig(room, 0, value)), expected);
@@ -65,10 +65,10 @@ test("varints are written in every dress as the twin writes them", () => {
     }
   };
   for (const edge of edges) check(edge);
-  fc.assert(fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }), check), parameters);
+  fc.assert(fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }), check), round.runs(300));
 });
 
-test("varints are read in every dress as they were written", () => {
+property("varints are read in every dress as they were written", (round) => {
   const check = (value: bigint): void => {
     const bytes = naiveVarint(value);
     const signed = BigInt.asIntN(64, value);
@@ -88,16 +88,16 @@ test("varints are read in every dress as they were written", () => {
     assert.equal(BigInt(halves.lowerHalf()) + (BigInt(halves.upperHalf()) << 32n), unsigned);
   };
   for (const edge of edges) check(edge);
-  fc.assert(fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }), check), parameters);
+  fc.assert(fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }), check), round.runs(300));
 });
 
-test("a bound goes out as it came, its ends as the ends of int64", () => {
+property("a bound goes out as it came, its ends as the ends of int64", (round) => {
   fc.assert(
     fc.property(fc.maxSafeInteger(), (value) => {
       const end = writeBound(room, 0, value);
       assert.equal(readerOf(room.subarray(0, end)).bound(), value);
     }),
-    parameters,
+    round.runs(300),
   );
   assert.equal(room.toString("hex", 0, writeBound(room, 0, BOUND_MAX)), "ffffffffffffffff7f");
   assert.equal(room.toString("hex", 0, writeBound(room, 0, -BOUND_MAX)), "80808080808080808001");

@@ -1,6 +1,7 @@
 /** covers: RA-20 (malformed bytes are refused with a named error, never believed) */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import {
   decodeConfChange,
@@ -90,7 +91,7 @@ function plain(value: unknown): unknown {
   return value;
 }
 
-test("every message survives the wire, at the size announced", () => {
+property("every message survives the wire, at the size announced", (round) => {
   const nested = message(fc.array(message(fc.constant([])), { maxLength: 2 }));
   fc.assert(
     fc.property(nested, (sent) => {
@@ -98,10 +99,11 @@ test("every message survives the wire, at the size announced", () => {
       assert.equal(encoded.length, messageSizeBytes(sent));
       assert.deepEqual(plain(decodeMessage(encoded)), plain(sent));
     }),
+    round.runs(100),
   );
 });
 
-test("every entry, hard state, snapshot and configuration survives the wire", () => {
+property("every entry, hard state, snapshot and configuration survives the wire", (round) => {
   fc.assert(
     fc.property(entry, snapshot, confState, exact, id, (one, snap, config, term, vote) => {
       const into = new Uint8Array(entrySizeBytes(one) + 2);
@@ -112,10 +114,11 @@ test("every entry, hard state, snapshot and configuration survives the wire", ()
       assert.deepEqual(plain(decodeSnapshot(encodeSnapshot(snap))), plain(snap));
       assert.deepEqual(plain(decodeConfState(encodeConfState(config))), plain(config));
     }),
+    round.runs(100),
   );
 });
 
-test("every configuration change survives the log, in both forms", () => {
+property("every configuration change survives the log, in both forms", (round) => {
   const single = fc.record({ type: fc.constantFrom(...Object.values(ConfChangeType)), nodeId: id });
   fc.assert(
     fc.property(fc.array(single, { maxLength: 4 }), single, id, bytes, (changes, only, request, context) => {
@@ -126,6 +129,7 @@ test("every configuration change survives the log, in both forms", () => {
       const change = { id: request, ...only, context };
       assert.deepEqual(plain(decodeConfChange(encodeConfChange(change))), plain(change));
     }),
+    round.runs(100),
   );
 });
 
@@ -184,10 +188,17 @@ test("malformed bytes are refused", () => {
   }
 });
 
-test("random bytes are read or refused, but never break the reader", () => {
+property("random bytes are read or refused, but never break the reader", (round) => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
-      for (const decode of [decodeMessage, decodeEntry, decodeHardState, decodeSnapshot, decodeConfChangeV2]) {
+      for (const decode of [
+        decodeMessage,
+        decodeEntry,
+        decodeHardState,
+        decodeSnapshot,
+        decodeConfChange,
+        decodeConfChangeV2,
+      ]) {
         try {
           decode(noise);
         } catch (error) {
@@ -195,7 +206,7 @@ test("random bytes are read or refused, but never break the reader", () => {
         }
       }
     }),
-    { numRuns: 2000 },
+    round.runs(2000),
   );
 });
 
@@ -209,4 +220,16 @@ test("entry data is a view of the buffer it was read from", () => {
 test("an empty configuration change of the second form is no bytes at all", () => {
   assert.equal(encodeConfChangeV2({ transition: 0, changes: [], context: new Uint8Array() }).length, 0);
   assert.deepEqual(decodeConfState(new Uint8Array()), EMPTY_CONF_STATE);
+});
+
+property("a damaged message is refused, or is one that survives the wire", (round) => {
+  const samples = fc.sample(message(fc.array(message(fc.constant([])), { maxLength: 1 })), {
+    seed: round.seed,
+    numRuns: 30,
+  });
+  for (const chance of round.cases(1000)) {
+    const bytes = chance.mutated(encodeMessage(chance.pick(samples)));
+    const read = round.attempt(() => decodeMessage(bytes), MalformedMessage);
+    if (read !== undefined) assert.deepEqual(plain(decodeMessage(encodeMessage(read))), plain(read));
+  }
 });

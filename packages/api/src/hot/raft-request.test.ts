@@ -1,8 +1,9 @@
 // covers: MV-08, GR-04
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
-import { mutated, parameters, someBytes, someNumber, someString } from "../testing/arbitrary.ts";
+import { mutated, someBytes, someNumber, someString } from "../testing/arbitrary.ts";
 import {
   attempt,
   descriptorOf,
@@ -37,7 +38,7 @@ test("RaftOp names the operations of InternalRaftRequest, and no others", () => 
   assert.deepEqual(Object.fromEntries(ours), Object.fromEntries(inProto));
 });
 
-test("entries are written as the reference writes them, and read back", () => {
+property("entries are written as the reference writes them, and read back", (round) => {
   fc.assert(
     fc.property(
       someIdHigh,
@@ -73,11 +74,11 @@ test("entries are written as the reference writes them, and read back", () => {
         assert.equal(view.authRevision, authRevision);
       },
     ),
-    parameters,
+    round.runs(300),
   );
 });
 
-test("damaged entries are refused or read as the reference reads them", () => {
+property("damaged entries are refused or read as the reference reads them", (round) => {
   const bytes = fc.tuple(someIdHigh, someIdLow, someString, someBytes).map(([idHigh, idLow, username, key]) => {
     const operation = typeOf("etcdserverpb.PutRequest").encode({ key });
     return encodeRaftRequest(idHigh, idLow, Buffer.from(username), 3, RaftOp.Put, operation, 0, operation.length);
@@ -103,7 +104,7 @@ test("damaged entries are refused or read as the reference reads them", () => {
         view.op === RaftOp.None ? [] : [view.op],
       );
     }),
-    { ...parameters, numRuns: 1500 },
+    round.runs(1500),
   );
   assert.ok(read > 50, `enough survives: ${read}`);
 });

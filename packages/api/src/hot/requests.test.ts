@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BOUND_MAX, MalformedMessage, Writer } from "@quorate/protobuf";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import {
   CompareUnion,
@@ -18,7 +19,7 @@ import {
   RangeView,
   writeKeyValue,
 } from "../index.ts";
-import { mutated, parameters, someMessage } from "../testing/arbitrary.ts";
+import { mutated, someMessage } from "../testing/arbitrary.ts";
 import {
   attempt,
   hasForeignWireType,
@@ -126,7 +127,7 @@ for (const subject of subjects) {
   const message = someMessage(type, 4);
   const bytes = message.map((made) => referenceEncode(type, made));
 
-  test(`${subject.name}: read as the reference reads it, wherever it lies in the buffer`, () => {
+  property(`${subject.name}: read as the reference reads it, wherever it lies in the buffer`, (round) => {
     fc.assert(
       fc.property(bytes, fc.nat({ max: 9 }), (encoded, offset) => {
         const padded = Buffer.concat([Buffer.alloc(offset, 0xff), encoded, Buffer.alloc(3, 0xff)]);
@@ -135,40 +136,43 @@ for (const subject of subjects) {
         if (subject.isCanonical) assert.equal(subject.isCanonical(), true);
         if (subject.encode) assert.deepEqual(Buffer.from(subject.encode()), Buffer.from(encoded));
       }),
-      parameters,
+      round.runs(300),
     );
   });
 
-  test(`${subject.name}: damaged, refused or read as the reference reads it; canonical exactly when the reference would write it so`, () => {
-    const doubled = fc.tuple(bytes, bytes).map(([first, second]) => Buffer.concat([first, second]));
-    let read = 0;
-    fc.assert(
-      fc.property(fc.oneof(mutated(bytes), doubled, mutated(doubled)), (damaged) => {
-        const ours = attempt(() => subject.decode(damaged, 0, damaged.length));
-        const table = attempt(() => type.decode(damaged));
-        if ("refused" in ours) {
-          assert.deepEqual(ours, table);
-          return;
-        }
-        assert.ok("value" in table);
-        assert.deepEqual(ours.value, table.value);
-        if (hasForeignWireType(type, damaged)) {
-          if (subject.isCanonical) assert.equal(subject.isCanonical(), false);
-          return;
-        }
-        read++;
-        assert.deepEqual(ours.value, referenceDecode(type, damaged));
-        const canonical = Buffer.from(referenceCanonical(subject.name, damaged));
-        if (subject.isCanonical)
-          assert.equal(subject.isCanonical(), canonical.equals(damaged), canonical.toString("hex"));
-        if (subject.encode && !saturates(ours.value)) assert.deepEqual(Buffer.from(subject.encode()), canonical);
-      }),
-      { ...parameters, numRuns: 600 },
-    );
-    assert.ok(read > 50, `enough survives: ${read}`);
-  });
+  property(
+    `${subject.name}: damaged, refused or read as the reference reads it; canonical exactly when the reference would write it so`,
+    (round) => {
+      const doubled = fc.tuple(bytes, bytes).map(([first, second]) => Buffer.concat([first, second]));
+      let read = 0;
+      fc.assert(
+        fc.property(fc.oneof(mutated(bytes), doubled, mutated(doubled)), (damaged) => {
+          const ours = attempt(() => subject.decode(damaged, 0, damaged.length));
+          const table = attempt(() => type.decode(damaged));
+          if ("refused" in ours) {
+            assert.deepEqual(ours, table);
+            return;
+          }
+          assert.ok("value" in table);
+          assert.deepEqual(ours.value, table.value);
+          if (hasForeignWireType(type, damaged)) {
+            if (subject.isCanonical) assert.equal(subject.isCanonical(), false);
+            return;
+          }
+          read++;
+          assert.deepEqual(ours.value, referenceDecode(type, damaged));
+          const canonical = Buffer.from(referenceCanonical(subject.name, damaged));
+          if (subject.isCanonical)
+            assert.equal(subject.isCanonical(), canonical.equals(damaged), canonical.toString("hex"));
+          if (subject.encode && !saturates(ours.value)) assert.deepEqual(Buffer.from(subject.encode()), canonical);
+        }),
+        round.runs(600),
+      );
+      assert.ok(read > 50, `enough survives: ${read}`);
+    },
+  );
 
-  test(`${subject.name}: cut at any byte, refused or a shorter message`, () => {
+  property(`${subject.name}: cut at any byte, refused or a shorter message`, (round) => {
     fc.assert(
       fc.property(bytes, (encoded) => {
         for (let end = 0; end < encoded.length; end++) {
@@ -178,7 +182,7 @@ for (const subject of subjects) {
           else assert.ok("value" in table);
         }
       }),
-      { ...parameters, numRuns: 15 },
+      round.runs(15),
     );
   });
 }

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as reference from "@bufbuild/protobuf";
-import { BOUND_MAX } from "@quorate/protobuf";
+import { BOUND_MAX, InexactInteger } from "@quorate/protobuf";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import {
   AlarmRequest,
@@ -30,11 +31,11 @@ import {
   WatchCreateRequest,
   WatchResponse,
 } from "../messages/index.ts";
-import { parameters, someMessage } from "../testing/arbitrary.ts";
+import { someMessage } from "../testing/arbitrary.ts";
 import { descriptorOf, referenceDecode, referenceEncode, registry } from "../testing/reference.ts";
-import { JsonScanner } from "./json-scanner.ts";
+import { JsonScanner, MalformedJson } from "./json-scanner.ts";
 
-test("JSON says what the reference's JSON says, and is read back", () => {
+property("JSON says what the reference's JSON says, and is read back", (round) => {
   for (const type of MESSAGE_TYPES.values()) {
     if (hasMaps(type)) continue;
     fc.assert(
@@ -46,12 +47,12 @@ test("JSON says what the reference's JSON says, and is read back", () => {
         assert.deepEqual(JSON.parse(ours), theirs, type.name);
         assert.deepEqual(Buffer.from(type.encode(fromJson(type, ours))), Buffer.from(bytes), type.name);
       }),
-      { ...parameters, numRuns: 15 },
+      round.runs(15),
     );
   }
 });
 
-test("JSON of either naming and spacing is read as the reference reads it", () => {
+property("JSON of either naming and spacing is read as the reference reads it", (round) => {
   for (const name of ["etcdserverpb.TxnRequest", "etcdserverpb.StatusResponse", "etcdserverpb.WatchResponse"]) {
     const type = MESSAGE_TYPES.get(name)!;
     const desc = descriptorOf(name);
@@ -61,7 +62,7 @@ test("JSON of either naming and spacing is read as the reference reads it", () =
         const text = JSON.stringify(reference.toJson(desc, made, { useProtoFieldName, registry }), null, indent);
         assert.deepEqual(fromJson(type, text), referenceDecode(type, reference.toBinary(desc, made)));
       }),
-      { ...parameters, numRuns: 100 },
+      round.runs(100),
     );
   }
 });
@@ -189,7 +190,7 @@ test("JSON is nested as deeply as Go's and no deeper", () => {
   assert.equal(scan(`${"[".repeat(10_000)}${"]".repeat(10_000)} `), 20_000);
 });
 
-test("the scanner agrees with JSON.parse on what is JSON", () => {
+property("the scanner agrees with JSON.parse on what is JSON", (round) => {
   fc.assert(
     fc.property(
       fc.json(),
@@ -217,7 +218,7 @@ test("the scanner agrees with JSON.parse on what is JSON", () => {
         assert.equal(rest === "", isJson, edited);
       },
     ),
-    parameters,
+    round.runs(300),
   );
 });
 
@@ -325,13 +326,13 @@ test("strings are escaped as in etcd's unary answers, and in its streams so that
   );
 });
 
-test("64-bit integers keep all their digits", () => {
+property("64-bit integers keep all their digits", (round) => {
   const someInteger = fc.oneof(fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), fc.constantFrom(-(2n ** 63n), 2n ** 32n, -1n));
   fc.assert(
     fc.property(someInteger, (lease) => {
       assert.equal(toJson(KeyValue, { lease }), lease === 0n ? "{}" : `{"lease":"${lease}"}`);
     }),
-    parameters,
+    round.runs(300),
   );
 });
 
@@ -355,7 +356,7 @@ test("fields out of order, given twice or zero are written as their canonical en
   assert.equal(jsonOf(RangeResponse, answer), '{"header":{"revision":"7"},"kvs":[{"key":"YQ==","version":"3"},{}]}');
 });
 
-test("a message in pieces, wherever they are cut, becomes the same JSON as the whole message", () => {
+property("a message in pieces, wherever they are cut, becomes the same JSON as the whole message", (round) => {
   for (const name of ["RangeResponse", "TxnResponse", "WatchResponse", "StatusResponse", "MemberListResponse"]) {
     const type = MESSAGE_TYPES.get(`etcdserverpb.${name}`)!;
     fc.assert(
@@ -363,7 +364,7 @@ test("a message in pieces, wherever they are cut, becomes the same JSON as the w
         const bytes = type.encode(message);
         assert.equal(inPieces(type, bytes, [...sizes, 1]), jsonOf(type, bytes));
       }),
-      { ...parameters, numRuns: 60 },
+      round.runs(60),
     );
   }
 });
@@ -417,3 +418,15 @@ function inPieces(type: MessageType<object>, bytes: Uint8Array, sizes: readonly 
   }
   return Buffer.concat(json).toString();
 }
+
+property("damaged JSON is refused, or becomes a message that can be written and read again", (round) => {
+  const words = ["true", "[]", "{}", '"key":', "\\u0041", "1.0", "1e2", "==", '"EQUAL"'];
+  for (const type of [TxnRequest, WatchCreateRequest, LeaseGrantRequest] as unknown as MessageType<object>[]) {
+    const texts = fc.sample(someMessage(type, 2), { seed: round.seed, numRuns: 10 }).map((each) => toJson(type, each));
+    for (const chance of round.cases(300)) {
+      const text = chance.mutatedText(chance.pick(texts), words);
+      const read = round.attempt(() => fromJson(type, text), MalformedJson, InexactInteger);
+      if (read !== undefined) assert.deepEqual(fromJson(type, toJson(type, read)), read);
+    }
+  }
+});

@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DescField, DescMessage } from "@bufbuild/protobuf";
 import { BOUND_MAX, InexactInteger, MalformedMessage } from "@quorate/protobuf";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
-import { mutated, parameters, someMessage } from "../testing/arbitrary.ts";
+import { mutated, someMessage } from "../testing/arbitrary.ts";
 import {
   descriptorOf,
   hasForeignWireType,
@@ -59,7 +60,7 @@ test("every table has the numbers, names, types and unions of proto/", () => {
   }
 });
 
-test("encoding gives the reference's bytes, and decoding gives back what was encoded", () => {
+property("encoding gives the reference's bytes, and decoding gives back what was encoded", (round) => {
   for (const type of MESSAGE_TYPES.values()) {
     if (type.name.endsWith("Entry")) continue;
     fc.assert(
@@ -69,12 +70,12 @@ test("encoding gives the reference's bytes, and decoding gives back what was enc
         assert.deepEqual(type.decode(bytes), type.decode(referenceEncode(type, message)));
         assert.deepEqual(type.encode(type.decode(bytes)), bytes);
       }),
-      { ...parameters, numRuns: 20 },
+      round.runs(20),
     );
   }
 });
 
-test("mutated messages are refused, or read as the reference reads them", () => {
+property("mutated messages are refused, or read as the reference reads them", (round) => {
   const names = ["RangeRequest", "TxnRequest", "WatchCreateRequest", "StatusResponse", "AuthRoleGetResponse"];
   for (const name of [...names.map((short) => `etcdserverpb.${short}`), "grpc.health.v1.HealthListResponse"]) {
     const type = typeOf(name);
@@ -94,13 +95,13 @@ test("mutated messages are refused, or read as the reference reads them", () => 
         const theirs = referenceDecode(type, damaged);
         assert.deepEqual(Buffer.from(type.encode(ours)), Buffer.from(referenceEncode(type, theirs)));
       }),
-      parameters,
+      round.runs(300),
     );
     assert.ok(read > 10, `${name}: the mutations leave something to read`);
   }
 });
 
-test("a message cut anywhere is refused or is a shorter message", () => {
+property("a message cut anywhere is refused or is a shorter message", (round) => {
   const type = typeOf("etcdserverpb.TxnRequest");
   fc.assert(
     fc.property(someMessage(type, 4), (message) => {
@@ -113,7 +114,7 @@ test("a message cut anywhere is refused or is a shorter message", () => {
         }
       }
     }),
-    { ...parameters, numRuns: 50 },
+    round.runs(50),
   );
 });
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/world/simulated";
+import { property } from "@quorate/world/testing";
 import { InvalidEndpoint, readEndpoints } from "./endpoints.ts";
 
 function urls(addresses: string | readonly string[]): string[] {
@@ -67,9 +67,8 @@ test("the default scheme is for addresses before any that has one", () => {
   );
 });
 
-test("however a list of members is written, it means the same", () => {
-  for (let seed = 1; seed <= 300; seed++) {
-    const random = new SeededRandom(seed);
+property("however a list of members is written, it means the same", (round) => {
+  for (const random of round.cases(300)) {
     const scheme = random.pick(["http", "https"]);
     const port = 1 + random.below(65_535);
     const hosts = Array.from({ length: 1 + random.below(5) }, (_, i) =>
@@ -86,12 +85,12 @@ test("however a list of members is written, it means the same", () => {
     assert.deepEqual(
       urls(text),
       hosts.map((host) => `${scheme}://${host}:${port}`),
-      `seed ${seed}: ${text}`,
+      text,
     );
   }
 });
 
-test("any text gives addresses that mean themselves, or is refused as no address", () => {
+property("any text gives addresses that mean themselves, or is refused as no address", (round) => {
   const pieces = [
     "http",
     "s",
@@ -113,8 +112,7 @@ test("any text gives addresses that mean themselves, or is refused as no address
     "é",
     "?",
   ];
-  for (let seed = 1; seed <= 3000; seed++) {
-    const random = new SeededRandom(seed);
+  for (const random of round.cases(3000)) {
     const text = Array.from({ length: 1 + random.below(8) }, () => random.pick(pieces)).join("");
     try {
       for (const endpoint of readEndpoints(text)) assert.deepEqual(readEndpoints(endpoint.url), [endpoint], text);

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { basicConstraints, buildCertificate } from "@quorate/certificates/testing";
-import { SeededRandom } from "@quorate/world/simulated";
+import { property } from "@quorate/world/testing";
 import { connect } from "../connect.ts";
 import { type ClientFile, ClientFileSource, decodeClientFile, encodeClientFile, pemsOf } from "./client-file.ts";
 
@@ -44,9 +44,8 @@ const ENCODINGS: readonly ((text: string) => string | Uint8Array)[] = [
   (text) => Buffer.from(`\ufeff${text}`, "utf16le").swap16(),
 ];
 
-test("a client file is read as it was written, however it was saved on the way", () => {
-  for (let seed = 1; seed <= 200; seed++) {
-    const random = new SeededRandom(seed);
+property("a client file is read as it was written, however it was saved on the way", (round) => {
+  for (const random of round.cases(200)) {
     const hosts = ["10.0.0.1", "[fd00::1]", "db-0.db.svc"];
     const endpoints = Array.from(
       { length: 1 + random.below(7) },
@@ -55,7 +54,7 @@ test("a client file is read as it was written, however it was saved on the way",
     const file = fileOf("app", endpoints);
     const text = HABITS.reduce((before, habit) => (random.oneIn(3) ? habit(before) : before), encodeClientFile(file));
     const saved = random.pick(ENCODINGS)(text.replaceAll("\n", random.pick(["\n", "\r\n", "\r", "\r\r\n"])));
-    assert.deepEqual(plain(decodeClientFile(saved)), plain(file), `seed ${seed}`);
+    assert.deepEqual(plain(decodeClientFile(saved)), plain(file));
   }
 });
 

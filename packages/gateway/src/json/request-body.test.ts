@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { property } from "@quorate/world/testing";
 import { MessageSplitter } from "./request-body.ts";
 
 function split(...pieces: string[]): string[] {
@@ -37,4 +38,26 @@ test("a message whose end is missing is given back as it is", () => {
 test("what is no object ends with its piece, so that it can be refused at once", () => {
   assert.deepEqual(split("{}x{}", "{}"), ["{}", "x{}", "{}"]);
   assert.deepEqual(split("}"), ["}"]);
+});
+
+property("any objects are found again, wherever the pieces of the body end", (round) => {
+  for (const chance of round.cases(300)) {
+    const text = (): string => chance.list(chance.below(6), () => chance.pick([...'"\\{}[] a'])).join("");
+    const messages = chance.list(1 + chance.below(4), () => JSON.stringify({ [text()]: [text(), { a: text() }] }));
+    const body = Buffer.from(messages.join(chance.pick(["", "\n", " \r\n"])));
+    assert.deepEqual(split(...chance.chunks(body).map(String)), messages);
+  }
+});
+
+property("of a damaged body nothing is lost or made up but white space", (round) => {
+  const bare = (text: string): string => text.replace(/^unfinished |[^!-~]/g, "");
+  for (const chance of round.cases(300)) {
+    const body = Buffer.from(chance.mutatedText(MESSAGES.join("\n")));
+    assert.equal(
+      split(...chance.chunks(body).map(String))
+        .map(bare)
+        .join(""),
+      bare(body.toString()),
+    );
+  }
 });

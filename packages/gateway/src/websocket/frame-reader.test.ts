@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import { CloseCode, FrameReader, frameOf, Opcode } from "./frame-reader.ts";
 
@@ -20,7 +21,7 @@ function told(chunks: readonly Buffer[]): string[] {
   let message = "";
   const sink = {
     received: (bytes: Buffer) => {
-      message += bytes.toString();
+      message += bytes.toString("latin1");
     },
     messageEnded: () => {
       said.push(`message ${message}`);
@@ -75,10 +76,10 @@ for (const [what, bytes, code] of [
   });
 }
 
-test("messages arrive whole, however their bytes are cut", () => {
+property("messages arrive whole, however their bytes are cut", (round) => {
   const sizes = fc.array(fc.integer({ min: 0, max: 70_000 }), { maxLength: 4 });
   const cuts = fc.array(fc.integer({ min: 1, max: 40_000 }), { minLength: 1, maxLength: 20 });
-  const property = fc.property(sizes, cuts, (messageSizes, cutSizes) => {
+  const arrives = fc.property(sizes, cuts, (messageSizes, cutSizes) => {
     const messages = messageSizes.map((size, i) => String.fromCharCode(97 + i).repeat(size));
     const bytes = Buffer.concat(messages.map((message) => frame(Opcode.Text, message)));
     const chunks: Buffer[] = [];
@@ -92,5 +93,22 @@ test("messages arrive whole, however their bytes are cut", () => {
       messages.map((message) => `message ${message}`),
     );
   });
-  fc.assert(property, { seed: 1, numRuns: 100 });
+  fc.assert(arrives, round.runs(100));
+});
+
+property("damaged frames tell the same however their bytes are cut, and nothing after the end", (round) => {
+  for (const chance of round.cases(500)) {
+    const payload = (): string => "x".repeat(chance.pick([0, 1, 5, 125, 126, 300]));
+    const frames = [
+      frame(Opcode.Text, payload(), false),
+      frame(chance.pick([Opcode.Ping, Opcode.Pong]), "there?"),
+      frame(Opcode.Continuation, payload()),
+      frame(Opcode.Binary, ""),
+      frame(Opcode.Close, Buffer.from([0x03, 0xe8])),
+    ];
+    const bytes = chance.mutated(Buffer.concat(frames));
+    const said = round.attempt(() => told(chance.chunks(bytes)))!;
+    assert.deepEqual(said, told([bytes]));
+    assert.ok(said.slice(0, -1).every((each) => !each.startsWith("closed")));
+  }
 });

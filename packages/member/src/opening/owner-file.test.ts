@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { SimDisk } from "@quorate/wal/testing";
 import { BrokenInvariant, silentLog } from "@quorate/world";
 import { SeededRandom } from "@quorate/world/simulated";
+import { property } from "@quorate/world/testing";
 import { OwnerFile } from "./owner-file.ts";
 
 const DIRECTORY = "/member";
@@ -51,3 +52,22 @@ test("a disk that fails is a warning, and a broken invariant is none", () => {
   };
   assert.throws(() => file.write(OWNER), { name: "BrokenInvariant" });
 });
+
+property(
+  "any owner is read as it was written, and a damaged file names an owner only as it would be written",
+  (round) => {
+    const { disk, file } = machine(1);
+    const path = `${DIRECTORY}/owner`;
+    for (const chance of round.cases(200)) {
+      const owner = chance.bytes(8).readBigUInt64BE() >> BigInt(chance.below(64));
+      file.write(owner);
+      assert.equal(file.read(), owner);
+      const bytes = chance.mutated(disk.contents(path));
+      disk.replace(path, bytes);
+      const read = file.read();
+      if (read === null) continue;
+      file.write(read);
+      assert.ok(bytes.equals(disk.contents(path)));
+    }
+  },
+);

@@ -6,6 +6,7 @@ import { Backend, MemoryStorage, Store } from "@quorate/mvcc";
 import { SimDisk, systemError } from "@quorate/wal/testing";
 import { BrokenInvariant, silentLog } from "@quorate/world";
 import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
+import { property } from "@quorate/world/testing";
 import { IndexFile, type IndexFileWriter } from "./index-file.ts";
 
 const PATH = "/d/index";
@@ -188,4 +189,31 @@ test("a broken invariant ends the process, also while the file is read or writte
   bench.file.saveNow();
   failAt(0);
   assert.throws(() => bench.place.reader()!(16), isBroken);
+});
+
+test("a read of more than the file has takes no more memory than the file", () => {
+  const bench = new Bench();
+  bench.put(5);
+  bench.flush();
+  bench.file.saveNow();
+  const bytes = bench.place.reader()!(0x0200_0000);
+  assert.equal(bytes.length, bench.disk.contents(PATH).length);
+  assert.ok(bytes.buffer.byteLength <= Buffer.poolSize);
+});
+
+property("a damaged file is refused, or gives all keys", (round) => {
+  const bench = new Bench();
+  bench.put(5);
+  bench.flush();
+  bench.file.saveNow();
+  const good = bench.disk.contents(PATH);
+  for (const chance of round.cases(200)) {
+    const bytes = chance.mutated(good);
+    bench.disk.replace(PATH, bytes);
+    const isAsWritten = bytes.subarray(0, good.length).equals(good);
+    assert.equal(
+      round.attempt(() => bench.keysOfFile()),
+      isAsWritten ? 5 : null,
+    );
+  }
 });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { property } from "@quorate/world/testing";
 import { MemoryImage } from "./memory-storage.ts";
 import { readDatabase } from "./snapshot-file.ts";
 import { SnapshotDamagedError } from "./storage.ts";
@@ -105,4 +106,20 @@ test("what target and source throw goes through unchanged", () => {
   };
   const isCause = (error: unknown): boolean => error === cause;
   assert.throws(() => readDatabase("/the/file", sourceOf(fileOf(minimal())), refusing), isCause);
+});
+
+property("a database with any damage is refused, or has records that ascend", (round) => {
+  const { key, ...others } = minimal();
+  const records = Object.fromEntries(
+    [3, 4, 5].map((main) => [revisionKey(main), Buffer.from(record(main)).toString("latin1")]),
+  );
+  const good = fileOf({ ...others, key: { ...key, ...records }, authUsers: { root: named("root") } });
+  for (const chance of round.cases(400)) {
+    const image = new MemoryImage();
+    round.attempt(() => readDatabase("/the/file", sourceOf(chance.overwritten(good)), image), SnapshotDamagedError);
+    for (let i = 1; i < image.records.length; i++) {
+      const [earlier, later] = [image.records[i - 1]!, image.records[i]!];
+      assert.ok((later.main - earlier.main || later.sub - earlier.sub) > 0);
+    }
+  }
 });

@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { property } from "@quorate/world/testing";
 import { Rng, recordBytes } from "../backend/testing/records.ts";
 import { Compressor, DICTIONARY_BYTES_MAX, Expander } from "./compression.ts";
-
-const SEEDS = Number(process.env.QUORATE_SEEDS ?? 12);
 
 /** Noise, runs, repetitions of itself and pieces of earlier records, at every length. */
 function madeUp(rng: Rng, earlier: readonly Buffer[]): Buffer {
@@ -22,8 +21,8 @@ function madeUp(rng: Rng, earlier: readonly Buffer[]): Buffer {
   return record;
 }
 
-test("every record expands to what it was, with the dictionary of any later time and across restarts", () => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+property("every record expands to what it was, with the dictionary of any later time and across restarts", (round) => {
+  for (const { seed } of round.cases(12)) {
     const rng = new Rng(seed);
     let compressor = new Compressor(new Uint8Array(0));
     const records: Buffer[] = [];
@@ -47,15 +46,15 @@ test("every record expands to what it was, with the dictionary of any later time
   }
 });
 
-test("bytes that no compressor wrote are refused or expand to something, and never throw", () => {
-  const rng = new Rng(1);
+property("bytes that no compressor wrote are refused or expand to something, and never throw", (round) => {
+  const rng = new Rng(round.seed);
   const expander = new Expander(recordBytes(rng, 500));
   let refusedCount = 0;
-  for (let i = 0; i < 2000 * SEEDS; i++) {
-    const bytes = recordBytes(rng, rng.below(30));
-    if (expander.expand(bytes, 0, bytes.length, rng.below(100)) === null) refusedCount++;
+  for (const chance of round.cases(24_000)) {
+    const bytes = recordBytes(rng, chance.below(30));
+    if (expander.expand(bytes, 0, bytes.length, chance.below(100)) === null) refusedCount++;
   }
-  assert.ok(refusedCount > 1000 * SEEDS);
+  assert.ok(refusedCount > 12_000);
 });
 
 test("a large record expands like any other", () => {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type SimDiskCall, systemError } from "@quorate/wal/testing";
 import { SeededRandom } from "@quorate/world/simulated";
+import { property } from "@quorate/world/testing";
 import { type Storage, type StorageBatch, StorageFailedError } from "../backend/storage.ts";
 import { collect } from "../backend/testing/records.ts";
 import { record, writeSnapshot } from "../backend/testing/snapshot-suite.ts";
@@ -9,7 +10,6 @@ import { batchOf, close, commit, defragment, dropsOf } from "../backend/testing/
 import { removeDirectory } from "./directory.ts";
 import { DIRECTORY, SimulatedStorages } from "./testing/simulated-storages.ts";
 
-const SEEDS = Number(process.env.QUORATE_SEEDS ?? 40);
 const CHANGING: readonly SimDiskCall[] = [
   "write",
   "sync",
@@ -79,44 +79,47 @@ function failAfter({ disk }: SimulatedStorages, count: number, failsSync = false
 }
 
 // covers: AP-01 AP-03 AP-04 X-10 WA-07
-test("after a kill, a power failure or a failed sync at any call, a database is as its last commit or the one under way left it", async () => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const random = new SeededRandom(seed);
-    const storages = new SimulatedStorages(seed, 8192);
-    let possible = [EMPTY];
-    let main = 2;
-    for (let life = 0; life < 25; life++) {
-      const hasEnded = failAfter(storages, random.below(random.pick([12, 60, 200])), random.oneIn(3));
-      try {
-        const storage = storages.open();
-        let state = stateOf(storage);
-        assert.deepEqual(
-          state,
-          possible.find((each) => each.records.join() === state.records.join() && isSame(each.rows, state.rows)),
-          `seed ${seed}`,
-        );
-        // What a start has shown stays: the log may be cut behind it.
-        possible = [state];
-        for (; !hasEnded() && !random.oneIn(20); main += 20) {
-          const [batch, next] = nextOf(random, state, main + 20);
-          possible = [state, next];
-          await commit(storage, batch);
-          state = next;
+property(
+  "after a kill, a power failure or a failed sync at any call, a database is as its last commit or the one under way left it",
+  async (round) => {
+    for (const { seed } of round.cases(40)) {
+      const random = new SeededRandom(seed);
+      const storages = new SimulatedStorages(seed, 8192);
+      let possible = [EMPTY];
+      let main = 2;
+      for (let life = 0; life < 25; life++) {
+        const hasEnded = failAfter(storages, random.below(random.pick([12, 60, 200])), random.oneIn(3));
+        try {
+          const storage = storages.open();
+          let state = stateOf(storage);
+          assert.deepEqual(
+            state,
+            possible.find((each) => each.records.join() === state.records.join() && isSame(each.rows, state.rows)),
+            `seed ${seed}`,
+          );
+          // What a start has shown stays: the log may be cut behind it.
           possible = [state];
-          if (random.oneIn(3)) await storages.idle();
-          if (random.oneIn(10)) storage.rest();
-          if (random.oneIn(10)) await defragment(storage);
-          if (!hasEnded()) assert.deepEqual(stateOf(storage), state, `seed ${seed}`);
+          for (; !hasEnded() && !random.oneIn(20); main += 20) {
+            const [batch, next] = nextOf(random, state, main + 20);
+            possible = [state, next];
+            await commit(storage, batch);
+            state = next;
+            possible = [state];
+            if (random.oneIn(3)) await storages.idle();
+            if (random.oneIn(10)) storage.rest();
+            if (random.oneIn(10)) await defragment(storage);
+            if (!hasEnded()) assert.deepEqual(stateOf(storage), state, `seed ${seed}`);
+          }
+        } catch (error) {
+          if ((error as NodeJS.ErrnoException).code !== "EROFS") throw error;
         }
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== "EROFS") throw error;
+        main += 40;
+        storages.end(random.pick(["kill", "power"]));
       }
-      main += 40;
-      storages.end(random.pick(["kill", "power"]));
+      assert.deepEqual(storages.damages, []);
     }
-    assert.deepEqual(storages.damages, []);
-  }
-});
+  },
+);
 
 function isSame(one: State["rows"], other: State["rows"]): boolean {
   return JSON.stringify(Object.entries(one).sort()) === JSON.stringify(Object.entries(other).sort());

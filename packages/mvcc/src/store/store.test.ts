@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { SortTarget } from "@quorate/api";
 import { Pace, type Paced } from "@quorate/world";
+import { property } from "@quorate/world/testing";
 import { RecordSpan } from "../backend/storage.ts";
 import type { RangeResult } from "./range.ts";
 import type { CompareInput, DeleteRangeInput, OpInput, PutInput, RangeInput, TxnInput } from "./requests.ts";
@@ -392,10 +392,6 @@ function readerOf(chunks: readonly Uint8Array[]): (length: number) => Uint8Array
   };
 }
 
-const SEEDS = Number(process.env.STORE_SEEDS ?? 24);
-
-for (let seed = 1; seed <= SEEDS; seed++) {
-  test(`the store agrees with a naive one under random requests, compactions, flushes and restarts (seed ${seed})`, () => {
-    run(seed, 250);
-  });
-}
+property("the store agrees with a naive one under random requests, compactions, flushes and restarts", (round) => {
+  for (const { seed } of round.cases(24)) run(seed, 250);
+});

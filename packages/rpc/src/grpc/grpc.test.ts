@@ -1,6 +1,7 @@
 /** The small pieces of gRPC: timeouts, status messages, metadata, content types. */
 import assert from "node:assert/strict";
 import test from "node:test";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import {
   decodeBinaryValue,
@@ -35,7 +36,7 @@ test("timeouts are parsed strictly, with grpc-go's complaints", () => {
   assert.equal(parseTimeout("250u"), 0.25);
 });
 
-test("a timeout written is never shorter than meant, nor much longer", () => {
+property("a timeout written is never shorter than meant, nor much longer", (round) => {
   fc.assert(
     fc.property(fc.double({ min: 0.000_01, max: 1e13, noNaN: true }), (timeoutMs) => {
       const value = formatTimeout(timeoutMs);
@@ -45,28 +46,28 @@ test("a timeout written is never shorter than meant, nor much longer", () => {
       assert.ok((parsed as number) >= timeoutMs * (1 - 1e-9) || value === "99999999H", value);
       assert.ok((parsed as number) <= timeoutMs * 1.0001 + 3_600_000 || timeoutMs < 1, value);
     }),
-    { seed: 3, numRuns: 500 },
+    round.runs(500),
   );
   assert.equal(formatTimeout(0), "0n");
   assert.equal(formatTimeout(-5), "0n");
   assert.equal(formatTimeout(5000), "5000000u");
 });
 
-test("any status message survives the wire, which carries printable ASCII only", () => {
+property("any status message survives the wire, which carries printable ASCII only", (round) => {
   fc.assert(
     fc.property(fc.string({ unit: "binary", maxLength: 100 }), (message) => {
       const encoded = encodeStatusMessage(message);
       assert.match(encoded, /^[ -~]*$/);
       assert.equal(decodeStatusMessage(encoded), message.toWellFormed());
     }),
-    { seed: 5, numRuns: 500 },
+    round.runs(500),
   );
   assert.equal(encodeStatusMessage("100% ☃\n"), "100%25 %E2%98%83%0A");
   assert.equal(decodeStatusMessage("%zz%4"), "%zz%4");
   assert.equal(encodeStatusMessage("etcdserver: key not found"), "etcdserver: key not found");
 });
 
-test("binary metadata is base64 with or without padding, and nothing else", () => {
+property("binary metadata is base64 with or without padding, and nothing else", (round) => {
   // covers: GR-03
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 50 }), (bytes) => {
@@ -74,7 +75,7 @@ test("binary metadata is base64 with or without padding, and nothing else", () =
       assert.deepEqual(Buffer.from(decodeBinaryValue(padded)!), Buffer.from(bytes));
       assert.deepEqual(Buffer.from(decodeBinaryValue(encodeValue("x-bin", bytes))!), Buffer.from(bytes));
     }),
-    { seed: 6, numRuns: 200 },
+    round.runs(200),
   );
   for (const broken of ["a", "abc=d", "ab=", "a b=", "ab-_", "====", "abcde"]) {
     assert.equal(decodeBinaryValue(broken), undefined, broken);

@@ -1,6 +1,7 @@
 /** HPACK with the examples of RFC 7541 (appendix C), encoder against decoder, and with broken input. */
 import assert from "node:assert/strict";
 import test from "node:test";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import { HpackDecoder, HpackError } from "./decoder.ts";
 import { type EncodableField, HpackEncoder, literalBlock, writeInteger } from "./encoder.ts";
@@ -142,7 +143,7 @@ for (const [name, blocks] of [
   });
 }
 
-test("every byte survives the Huffman code", () => {
+property("every byte survives the Huffman code", (round) => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       const text = Buffer.from(bytes).toString("latin1");
@@ -152,7 +153,7 @@ test("every byte survives the Huffman code", () => {
       const length = huffmanDecode(encoded, 0, encoded.length, decoded);
       assert.deepEqual(decoded.subarray(0, length), Buffer.from(bytes));
     }),
-    { seed: 7541, numRuns: 300 },
+    round.runs(300),
   );
 });
 
@@ -168,7 +169,7 @@ test("broken Huffman codes are refused: EOS, long padding, padding of zeroes", (
   assert.equal(huffmanDecode(into, 0, 0, into), 0);
 });
 
-test("the decoder understands the encoder through every change of the table's size", () => {
+property("the decoder understands the encoder through every change of the table's size", (round) => {
   const name = fc.constantFrom(":path", "x", "content-type", "token", "a-rather-long-name", "grpc-timeout");
   const field = fc.record({ name, value: fc.string({ maxLength: 400 }), sensitive: fc.boolean() });
   const latin1 = (text: string) => Buffer.from(text, "utf8").toString("latin1");
@@ -190,7 +191,7 @@ test("the decoder understands the encoder through every change of the table's si
         assert.equal(encoder.tableSizeBytes, decoder.tableSizeBytes);
       }
     }),
-    { seed: 1, numRuns: 200 },
+    round.runs(200),
   );
 });
 
@@ -343,3 +344,35 @@ test("decoding stops as soon as the list is too large, however much of the block
   assert.deepEqual([fields, last], [100, 4200]);
   assert.equal(new HpackDecoder().decode(block, 0, 100, sink, 4200), 4200);
 });
+
+property(
+  "a damaged block is read or refused, without a look beyond its ends, and the table keeps its limit",
+  (round) => {
+    const names = [":path", "content-type", "token", "a-rather-long-name"];
+    const into = Buffer.alloc(4096);
+    for (const chance of round.cases(600)) {
+      const [encoder, alone, amidst] = [new HpackEncoder(), new HpackDecoder(), new HpackDecoder()];
+      for (let left = 4; left > 0; left--) {
+        if (chance.oneIn(4)) encoder.setPeerTableSize(chance.below(300));
+        const fields = chance.list(1 + chance.below(4), () => ({
+          name: chance.pick(names),
+          value: chance.bytes(chance.pick([0, 1, 70])).toString(chance.pick(["hex", "latin1"])),
+        }));
+        const good = into.subarray(0, encoder.encode(fields, into, 0));
+        const block = chance.oneIn(2) ? chance.mutated(good) : Buffer.from(good);
+        const read = round.attempt(() => decodeBytes(alone, block), HpackError);
+        const padded = Buffer.concat([chance.bytes(8), block, chance.bytes(8)]);
+        const others: string[] = [];
+        const sink = { field: ({ name, value }: HeaderField) => void others.push(`${name}: ${value}`) };
+        const readAmidst = (): number => amidst.decode(padded, 8, 8 + block.length, sink);
+        if (read === undefined) {
+          assert.throws(readAmidst, HpackError);
+          break;
+        }
+        readAmidst();
+        assert.deepEqual(others, read);
+        assert.ok(alone.tableSizeBytes <= 4096);
+      }
+    }
+  },
+);

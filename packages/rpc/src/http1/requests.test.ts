@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/world/simulated";
+import { type Chance, property } from "@quorate/world/testing";
 import { TextScene } from "../testing/wire-peer.ts";
 
 const HOST = "Host: a\r\n";
@@ -169,28 +169,25 @@ test("headers are found by their names in lower case, and several of a name are 
   }
 });
 
-test("any row of requests is read alike, however its bytes are cut", () => {
-  const random = new SeededRandom(7);
-  const below = (bound: number): number => random.below(bound);
-  const text = (length: number): string => Array.from({ length }, () => "ab\r\n0:"[below(6)]!).join("");
-  const request = (i: number): { wire: string; seen: string } => {
-    const body = text(below(40));
+property("any row of requests is read alike, however its bytes are cut", (round) => {
+  const request = (random: Chance, i: number): { wire: string; seen: string } => {
+    const body = random.list(random.below(40), () => "ab\r\n0:"[random.below(6)]!).join("");
     const start = `POST /${i} HTTP/1.1\r\n${HOST}`;
     const seen = `/${i} ${body}`;
-    if (below(2) === 0) return { wire: `${start}Content-Length: ${body.length}\r\n\r\n${body}`, seen };
+    if (random.below(2) === 0) return { wire: `${start}Content-Length: ${body.length}\r\n\r\n${body}`, seen };
     let chunks = "";
     for (let at = 0; at < body.length; ) {
-      const size = 1 + below(body.length - at);
+      const size = 1 + random.below(body.length - at);
       chunks += `${size.toString(16)}\r\n${body.slice(at, at + size)}\r\n`;
       at += size;
     }
     return { wire: `${start}Transfer-Encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`, seen };
   };
-  for (let round = 0; round < 300; round++) {
-    const requests = Array.from({ length: 1 + below(5) }, (_, i) => request(i));
+  for (const random of round.cases(300)) {
+    const requests = Array.from({ length: 1 + random.below(5) }, (_, i) => request(random, i));
     const wire = requests.map((each) => each.wire).join("");
-    const cuts = Array.from({ length: below(12) }, () => below(wire.length)).sort((a, b) => a - b);
-    const isLate = below(2) === 0;
+    const cuts = Array.from({ length: random.below(12) }, () => random.below(wire.length)).sort((a, b) => a - b);
+    const isLate = random.below(2) === 0;
     const scene = new TextScene((exchange) => {
       const asked = scene.asked.at(-1)!;
       exchange.readBody({
@@ -204,15 +201,14 @@ test("any row of requests is read alike, however its bytes are cut", () => {
     });
     sendInPieces(scene, wire, cuts);
     const answers = scene.heard().split(/HTTP\/1\.1 200 OK\r\n(?:[\w-]+: [^\r]*\r\n)+\r\n/);
-    assert.deepEqual(answers, ["", ...requests.map(({ seen }) => seen)], `round ${round}`);
+    assert.deepEqual(answers, ["", ...requests.map(({ seen }) => seen)]);
   }
 });
 
-test("whatever is done to a request's bytes, the server answers or waits", () => {
-  const random = new SeededRandom(11);
+property("whatever is done to a request's bytes, the server answers or waits", (round) => {
   const wires = GOOD.map(([, request]) => request);
   const bytes = "\r\n :;,/*0fF\0\x80\xffGH";
-  for (let round = 0; round < 3000; round++) {
+  for (const random of round.cases(3000)) {
     let wire = wires[random.below(wires.length)]! + wires[random.below(wires.length)]!;
     for (let changes = 1 + random.below(3); changes > 0; changes--) {
       const at = random.below(wire.length);
@@ -232,7 +228,7 @@ test("whatever is done to a request's bytes, the server answers or waits", () =>
     assert.ok(scene.asked.every(({ exchange }, i) => !exchange.isOpen || i === scene.asked.length - 1));
     scene.end();
     scene.world.pass(7000);
-    assert.ok(scene.socket.destroyed, `round ${round} leaves its connection open`);
+    assert.ok(scene.socket.destroyed, "the connection is left open");
     assert.equal(scene.reasons.length, 1);
   }
 });
@@ -243,4 +239,24 @@ test("headers are found by their names in lower case, which can be listed", () =
   const { request } = scene.asked[0]!.exchange;
   assert.deepEqual(request.names(), ["host", "x-a", "x-a", "empty"]);
   assert.deepEqual([request.header("x-a"), request.header("empty"), request.header("x")], ["1, 2", "", undefined]);
+});
+
+property("damaged requests get the same answers however their bytes are cut", (round) => {
+  const answersTo = (chunks: readonly Buffer[]): string[] => {
+    const scene = new TextScene((exchange) => {
+      const asked = scene.asked.at(-1)!;
+      const ended = (): void => exchange.respond(200, {}, `${exchange.request.target} ${asked.body}`);
+      exchange.readBody({ received: (bytes) => asked.received(bytes), ended });
+    });
+    for (const chunk of chunks) scene.send(chunk.toString("latin1"));
+    // Of two faults in one head, the cut decides which is seen first.
+    return scene.heard().split(/HTTP\/1\.1 [45]\d\d .*/s);
+  };
+  for (const chance of round.cases(300)) {
+    const words = ["\r\n", "Content-Length: 3\r\n", "Transfer-Encoding: chunked\r\n", "Connection: close\r\n"];
+    const bytes = Buffer.from(chance.mutatedText(chance.pick(GOOD)[1] + chance.pick(GOOD)[1], words), "latin1");
+    // An empty line follows, so that no fault is left waiting for the end of its line.
+    const whole = Buffer.concat([bytes, Buffer.from("\r\n\r\n")]);
+    assert.deepEqual(answersTo(chance.chunks(whole)), answersTo([whole]));
+  }
 });

@@ -4,8 +4,8 @@
  * after requests that were refused.
  */
 import assert from "node:assert/strict";
-import test from "node:test";
 import { ManualWorld } from "@quorate/world/simulated";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import { HpackEncoder } from "../hpack/encoder.ts";
 import { FRAME_BYTES_MAX, FrameFlag, FrameType } from "../http2/frames.ts";
@@ -42,7 +42,7 @@ const request = fc.record({
   cuts: fc.array(fc.integer({ min: 0, max: 1000 }), { maxLength: 5 }),
 });
 
-test("a request is served, refused or the end of its connection by the size of its header list", () => {
+property("a request is served, refused or the end of its connection by the size of its header list", (round) => {
   const seen = new Set<string>();
   fc.assert(
     fc.property(fc.array(request, { maxLength: 12 }), (requests) => {
@@ -80,7 +80,7 @@ test("a request is served, refused or the end of its connection by the size of i
       peer.socket.destroy();
       assert.equal(peer.connection.heldBytes + server.streamCount, 0);
     }),
-    { numRuns: 300, seed: 9113 },
+    round.runs(300),
   );
   assert.deepEqual([...seen].sort(), ["200 8", SERVED, "415 3", "431 undefined", "ended"].sort(), "all of it happened");
 });

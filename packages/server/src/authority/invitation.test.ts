@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
+import { property } from "@quorate/world/testing";
 import { BadInvitation, decodeInvitation, encodeInvitation, type Invitation, isGenuine } from "./invitation.ts";
 
 const SECRET = randomBytes(32);
@@ -55,5 +56,25 @@ test("what is no invitation, or only a part of one, is refused with a sentence t
     } catch (error) {
       assert.ok(error instanceof BadInvitation, `${length} characters: ${error}`);
     }
+  }
+});
+
+property("any invitation is read as it was made, and a changed one is genuine only if it says the same", (round) => {
+  for (const chance of round.cases(400)) {
+    const secret = chance.bytes(32);
+    const invitation: Invitation = {
+      memberId: chance.bytes(8).readBigUInt64BE(),
+      replaces: chance.bytes(8).readBigUInt64BE(),
+      untilMs: chance.below(2 ** 32) * 1000,
+      authority: chance.bytes(16),
+      peers: chance.list(1 + chance.below(3), () => `${chance.pick(["a", "[::1]", "q1-b.c"])}:${chance.below(65_536)}`),
+    };
+    const code = encodeInvitation(invitation, secret);
+    assert.deepEqual([decodeInvitation(code), isGenuine(code, secret)], [invitation, true]);
+    const changed = chance.oneIn(2)
+      ? chance.mutatedText(code)
+      : `q1-${chance.mutated(Buffer.from(code.slice(3), "base64url")).toString("base64url")}`;
+    const read = round.attempt(() => decodeInvitation(changed), BadInvitation);
+    if (isGenuine(changed, secret)) assert.deepEqual(read, invitation);
   }
 });

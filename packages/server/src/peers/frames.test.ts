@@ -10,6 +10,7 @@ import {
   MessageType,
   type Term,
 } from "@quorate/raft";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import {
   AppendDecoder,
@@ -115,13 +116,14 @@ const someAppends = fc
     });
   });
 
-test("a msgapp stream cut anywhere gives back the messages that were put in", () => {
+property("a msgapp stream cut anywhere gives back the messages that were put in", (round) => {
   fc.assert(
     fc.property(someAppends, fc.array(fc.nat(), { maxLength: 6 }), (messages, points) => {
       const bytes = encodeAll(new AppendEncoder(new EncodedEntries()), messages);
       const cuts = points.map((each) => each % (bytes.length + 1)).sort((a, b) => a - b);
       assert.deepEqual(shown(decodeAll(new AppendDecoder(LOCAL, REMOTE), bytes, cuts)), shown(messages));
     }),
+    round.runs(100),
   );
 });
 
@@ -236,4 +238,26 @@ test("the bytes after a message can be taken as they arrived", () => {
   assert.deepEqual(shown([decoder.next()!]), shown([message]));
   assert.equal(Buffer.concat(decoder.takeRest()).toString(), "restmore");
   assert.ok(decoder.isEmpty);
+});
+
+property("a damaged stream gives the same messages and the same refusal however it is cut", (round) => {
+  const messages = [append(1, 0, 0, 0, [3, 0]), append(1, 1, 2, 1, [5, 130]), append(2, 1, 4, 3, [1])];
+  const framings = [
+    [encodeAll(new AppendEncoder(new EncodedEntries()), messages), () => new AppendDecoder(LOCAL, REMOTE)],
+    [encodeAll(new MessageEncoder(), messages), () => new MessageDecoder()],
+  ] as const;
+  const readBy = (decoder: FrameDecoder, chunks: readonly Buffer[]): [Message[], boolean | undefined] => {
+    const read: Message[] = [];
+    const take = (chunk: Buffer): boolean => {
+      decoder.push(chunk);
+      for (let message = decoder.next(); message !== null; message = decoder.next()) read.push(message);
+      return true;
+    };
+    return [read, round.attempt(() => chunks.every(take), FrameTooLarge, MalformedFrame, MalformedMessage)];
+  };
+  for (const chance of round.cases(500)) {
+    const [good, newDecoder] = chance.pick(framings);
+    const bytes = chance.mutated(good);
+    assert.deepEqual(readBy(newDecoder(), chance.chunks(bytes)), readBy(newDecoder(), [bytes]));
+  }
 });

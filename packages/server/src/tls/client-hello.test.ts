@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { Duplex } from "node:stream";
 import { test } from "node:test";
 import { connect } from "node:tls";
+import { property } from "@quorate/world/testing";
 import { speaksOnlyHttp2 } from "./client-hello.ts";
 
 /** The first bytes of a client that offers `protocols`. */
@@ -29,4 +30,18 @@ test("half a hello tells nothing yet, and a damaged one leaves it to the handsha
     assert.equal(typeof speaksOnlyHttp2(cut), "boolean");
   }
   assert.equal(speaksOnlyHttp2(Buffer.from("\x16\x03\x01\xff\xff", "latin1")), false);
+});
+
+property("any hello is judged as soon as its record is whole, and what follows changes nothing", (round) => {
+  // Node's own hello has new random numbers each time.
+  const extensions = "0000 0004 00026162  0010 0005 0003 02 6832";
+  const hex = `16 0301 0040  01 00003c 0303 ${"11".repeat(32)} 00 0002 1301 01 00 0011 ${extensions}`;
+  const good = Buffer.from(hex.replaceAll(" ", ""), "hex");
+  assert.equal(speaksOnlyHttp2(good), true);
+  for (const chance of round.cases(500)) {
+    const hello = chance.mutated(good);
+    const verdict = speaksOnlyHttp2(hello);
+    if (verdict === null) assert.ok(hello.length < 5 || hello.length < 5 + hello.readUInt16BE(3));
+    else assert.equal(speaksOnlyHttp2(Buffer.concat([hello, good])), verdict);
+  }
 });

@@ -19,6 +19,7 @@ import {
 import { KeyUrls } from "@quorate/gateway";
 import { FakeExchange, type FakeRequest } from "@quorate/gateway/testing";
 import { MessageType } from "@quorate/raft";
+import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import { LocalMethods } from "../../../member/src/services/locks/local-methods.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
@@ -356,7 +357,7 @@ test("a full database is no fault of the client's", async () => {
   assert.deepEqual([refused.status, /alarm disarm/.test(refused.text)], [507, true]);
 });
 
-test("whatever a client sends, it gets an answer", async () => {
+property("whatever a client sends, it gets an answer", async (round) => {
   const client = await Client.ofNewCluster();
   client.put("/kv/a", "0123456789");
   const text = fc.oneof(
@@ -374,7 +375,7 @@ test("whatever a client sends, it gets an answer", async () => {
       client.cluster.settle();
       assert.ok(exchange.status >= 200 && exchange.status < 500, `${exchange.status}`);
     }),
-    { numRuns: 500 },
+    round.runs(500),
   );
 });
 

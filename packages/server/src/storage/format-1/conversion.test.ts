@@ -4,13 +4,16 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { FORMAT, formatOf, inOneThread, RevisionStorage, TABLES } from "@quorate/mvcc";
+import { FORMAT, formatOf, inOneThread, RevisionStorage, StorageDamagedError, TABLES } from "@quorate/mvcc";
 import { withFile } from "@quorate/mvcc/storage-thread";
 import { SimDisk, systemError } from "@quorate/wal/testing";
+import type { DiskFile } from "@quorate/world";
 import { SeededRandom } from "@quorate/world/simulated";
+import { property } from "@quorate/world/testing";
 import { open } from "lmdb";
 import { type ConversionProgress, convertDirectories } from "./conversion.ts";
 import { FORMAT_1, needsConversion } from "./files.ts";
+import { LmdbFile } from "./lmdb-file.ts";
 
 interface OldDatabase {
   readonly bytes: Buffer;
@@ -226,4 +229,27 @@ test("a file that is cut short, or has lost a page, is refused as damaged unless
     }
   }
   assert.ok(refusals > 20);
+});
+
+property("a damaged file is refused, or its keys ascend and their values lie within it", (round) => {
+  const pageBytes = OTHER.bytes.readUInt32LE(48);
+  const disk = diskWith(1, { "/db": OTHER.bytes });
+  const scanAll = (file: DiskFile): void => {
+    const lmdb = new LmdbFile(file);
+    for (const name of ["key", ...TABLES]) {
+      let last = Buffer.alloc(0);
+      lmdb.scan(name, (key, keyStart, keyEnd, value, _start, end) => {
+        assert.ok(last.compare(key, keyStart, keyEnd) < 0 && end <= value.length);
+        last = Buffer.from(key.subarray(keyStart, keyEnd));
+      });
+    }
+  };
+  for (const chance of round.cases(500)) {
+    // The structure is at the start of a page, and the first nodes at its end.
+    const at = chance.below(OTHER.bytes.length / pageBytes) * pageBytes + chance.pick([0, pageBytes - 200]);
+    const good = OTHER.bytes.subarray(at, at + 200);
+    disk.damage("/db/db", at, chance.overwritten(good));
+    round.attempt(() => withFile(disk.open("/db/db", "read"), scanAll), StorageDamagedError);
+    disk.damage("/db/db", at, good);
+  }
 });

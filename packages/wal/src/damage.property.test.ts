@@ -1,0 +1,26 @@
+import assert from "node:assert/strict";
+import { property } from "@quorate/world/testing";
+import { WalCorruptError, WalVersionError } from "./errors.ts";
+import { createWal, DIRECTORY, described, entry, hardState, newDisk, openWal, save } from "./testing/wal-fixture.ts";
+
+property("a log with any damage is refused, or has all saves but perhaps the last, which looks torn", (round) => {
+  for (const chance of round.cases(150)) {
+    const disk = newDisk(chance.seed);
+    const wal = createWal(disk);
+    const saved = chance.list(2 + chance.below(12), (i) => entry(i + 1, 1, chance.pick([0, 40, 600, 4000])));
+    for (const each of saved) save(disk, wal, [each], hardState(1, each.index));
+    wal.close();
+    disk.runPending();
+    const path = `${DIRECTORY}/${chance.pick(disk.readDirectory(DIRECTORY))}`;
+    const good = disk.contents(path);
+    const bytes = chance.oneIn(4) ? chance.mutated(good) : chance.overwritten(good);
+    // A last segment of which nothing is left looks like a spare. Only the caller's `mustReach` can tell them apart.
+    if (bytes.every((byte) => byte === 0)) continue;
+    disk.replace(path, bytes);
+    const replay = round.attempt(() => openWal(disk).replay, WalCorruptError, WalVersionError);
+    if (replay === undefined) continue;
+    const count = Math.max(replay.entries.length, saved.length - 1);
+    assert.deepEqual(described(replay.entries), described(saved.slice(0, count)));
+    assert.deepEqual(replay.hardState, hardState(1, count));
+  }
+});
