@@ -1,159 +1,162 @@
-/**
- * The command line of the simulator:
- *
- *   npm run sim -- 42                      replays seed 42 with its trace
- *   npm run sim -- 42 --steps 500          with so many events before everything heals (default 6000)
- *   npm run sim -- 42 --members 5          with so many members in place of what the seed says
- *   npm run sim -- 42 --without pause,storm  leaving out kinds of faults
- *   npm run sim -- 42 --last 200           only the last lines of the trace
- *   npm run sim -- 42 --shrink             looks for the fewest events and kinds of faults with which it still fails
- *   npm run sim -- --seeds 1..1000         runs many, prints those that fail; exit code 1 if any did
- */
+/** The command line of the simulator; `npm run sim -- --help` shows it. */
 import { parseArgs } from "node:util";
-import { FAULT_KINDS, type FaultKind } from "./scenario.ts";
-import { type SimOptions, type SimResult, simulate } from "./sim-cluster.ts";
-import type { Violation } from "./trace.ts";
+import { Search } from "./search/search.ts";
+import { shrink } from "./search/shrink.ts";
+import { type Outcome, simulate } from "./simulation.ts";
+import { Chance } from "./world/chance.ts";
+import { DEFAULT_SECONDS, formatRecipe, parseRecipe, type Recipe, recipeOf } from "./world/recipe.ts";
+import { scenarioOf, THEMES } from "./world/scenario.ts";
 
-const DEFAULT_STEPS = 6000;
+const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
 
-function usage(problem: string): never {
-  console.error(
-    `${problem}\nusage: npm run sim -- SEED | --seeds FROM..TO  [--steps N] [--members N] [--without KINDS]`,
-  );
-  console.error(`       with SEED: [--last LINES] [--shrink]; kinds of faults: ${FAULT_KINDS.join(", ")}`);
-  process.exit(2);
+  WORLD               replays a world and tells its story: a seed such as 42, or what a failure has printed
+    --details         with every message between members
+    --last LINES      only the end of the story
+    --shrink          first leaves out all steps that its failure does not need
+  --seeds FROM..TO    simulates the world of each seed
+    --seconds N       with so many seconds of faults (default ${DEFAULT_SECONDS})
+    --theme THEME     only the seeds of one theme: ${THEMES.join(", ")}
+    --counts          prints how often everything happened
+  --search SECONDS    steers towards rare situations, until a promise is broken or the processor time is used up
+    --from SEED       the seed of the search (default 1)
+    --blind           tries new worlds only, without steering
+  --no-shrink         only names failing worlds; by default the first is shrunk, and its story told
+  --json              prints one line for programs, with WORLD or --search
+
+The exit code is 1 if a promise was broken.`;
+
+/** The processor time that shrinking may take. */
+const SHRINK_SECONDS = 30;
+/** The story of a shrunk world is cut to its last lines. */
+const STORY_LINES = 150;
+
+const { values, positionals } = parseArguments();
+if (values.help === true) console.log(USAGE);
+else if (positionals.length + Number(values.seeds !== undefined) + Number(values.search !== undefined) !== 1) {
+  refuse("give one of WORLD, --seeds and --search");
+} else if (values.seeds !== undefined) await runSeeds(values.seeds);
+else if (values.search !== undefined) await runSearch(numberOf("--search", values.search));
+else await runWorld(parseRecipe(positionals[0]!) ?? refuse(`${positionals[0]} is neither a seed nor a world`));
+
+async function runWorld(recipe: Recipe): Promise<void> {
+  if (values.json === true) return printJson(await simulate(recipe), 1);
+  const lastLines = values.last === undefined ? null : numberOf("--last", values.last);
+  const outcome = values.shrink === true ? await simulate(recipe) : null;
+  if (outcome === null || outcome.violation === null) await tell(recipe, lastLines);
+  else await shrinkAndTell(outcome, lastLines ?? STORY_LINES);
 }
 
-function numberOf(name: string, text: string): number {
-  if (!/^\d+$/.test(text)) usage(`${name} takes a number, not ${text}`);
-  return Number(text);
-}
-
-function kindsOf(text: string): FaultKind[] {
-  return text.split(",").map((each) => {
-    const kind = FAULT_KINDS.find((known) => known === each);
-    return kind ?? usage(`there is no fault ${each}`);
-  });
-}
-
-async function runMany(from: number, to: number, options: Omit<SimOptions, "seed">): Promise<void> {
-  const startedMs = performance.now();
-  const total: Record<string, number> = {};
-  const failed: SimResult[] = [];
-  let steps = 0;
-  for (let seed = from; seed <= to; seed++) {
-    const result = await simulate({ ...options, seed });
-    steps += result.steps;
-    for (const [name, count] of Object.entries(result.counts)) total[name] = (total[name] ?? 0) + count;
-    if (result.violation === null) continue;
-    failed.push(result);
-    console.log(`seed ${seed} after ${result.steps} steps: ${result.violation.message}`);
+async function runSeeds(text: string): Promise<void> {
+  const [, from, to] = /^(\d{1,9})\.\.(\d{1,9})$/.exec(text) ?? [];
+  if (from === undefined || Number(from) > Number(to)) refuse(`--seeds takes FROM..TO, not ${text}`);
+  const seconds = numberOf("--seconds", values.seconds ?? `${DEFAULT_SECONDS}`);
+  if (values.theme !== undefined && !THEMES.some((theme) => theme === values.theme))
+    refuse(`there is no theme ${values.theme}`);
+  const counts = new Map<string, number>();
+  const total = { worlds: 0, failed: 0, events: 0, simulatedMs: 0, servedAfterMs: 0 };
+  let first: Outcome | null = null;
+  for (let seed = Number(from); seed <= Number(to); seed++) {
+    if (values.theme !== undefined && scenarioOf(new Chance(seed)).theme !== values.theme) continue;
+    const outcome = await simulate(recipeOf(seed, seconds));
+    total.worlds++;
+    total.events += outcome.events;
+    total.simulatedMs += outcome.simulatedMs;
+    total.servedAfterMs = Math.max(total.servedAfterMs, outcome.servedAfterMs ?? 0);
+    for (const [name, count] of Object.entries(outcome.counts)) counts.set(name, (counts.get(name) ?? 0) + count);
+    if (outcome.violation === null) continue;
+    total.failed++;
+    first ??= outcome;
+    printFailure(outcome);
   }
-  const seconds = (performance.now() - startedMs) / 1000;
-  const count = to - from + 1;
+  if (values.counts === true)
+    console.log(
+      [...counts]
+        .sort()
+        .map(([name, count]) => `${name} ${count}`)
+        .join(", "),
+    );
+  const used = processorSeconds();
   console.log(
-    `${count} seeds, ${failed.length} failed, ${steps} steps; ${(count / seconds).toFixed(1)} seeds a second`,
+    `${total.worlds} worlds, ${total.failed} failed; ${total.events} events and ${(total.simulatedMs / 1000).toFixed(0)} simulated seconds in ${used.toFixed(1)} s of processor time, ` +
+      `${(total.simulatedMs / 1000 / used).toFixed(0)} for each; the slowest cluster served ${(total.servedAfterMs / 1000).toFixed(1)} s after its last fault`,
   );
-  console.log(JSON.stringify(total));
-  process.exitCode = failed.length > 0 ? 1 : 0;
+  if (first !== null && values["no-shrink"] !== true) await shrinkAndTell(first, STORY_LINES);
 }
 
-async function runOne(options: SimOptions, lastLines: number): Promise<void> {
-  let lines: string[] = [];
-  const write = (line: string): void => {
-    if (lastLines === 0) console.log(line);
-    else lines.push(line);
-    if (lastLines > 0 && lines.length > 2 * lastLines) lines = lines.slice(-lastLines);
-  };
-  const result = await simulate({ ...options, write });
-  for (const line of lines.slice(-lastLines)) console.log(line);
-  const { violation, steps, isAtRest, simulatedMs, counts } = result;
-  console.log(JSON.stringify(counts));
-  const when = `after ${steps} steps and ${simulatedMs.toFixed(0)} simulated ms`;
-  if (violation === null) {
-    console.log(`seed ${options.seed} kept every promise, ${when}`);
+async function runSearch(seconds: number): Promise<void> {
+  const search = new Search(numberOf("--from", values.from ?? "1"), values.blind !== true);
+  let outcome = await search.next();
+  let runs = 1;
+  for (; outcome.violation === null && processorSeconds() < seconds; runs++) outcome = await search.next();
+  if (values.json === true) return printJson(outcome, runs);
+  console.log(
+    `${runs} worlds in ${processorSeconds().toFixed(1)} s of processor time reached ${search.situations} situations`,
+  );
+  if (outcome.violation === null) return console.log("every promise was kept");
+  printFailure(outcome);
+  if (values["no-shrink"] !== true) await shrinkAndTell(outcome, STORY_LINES);
+}
+
+async function shrinkAndTell(failure: Outcome, lastLines: number): Promise<void> {
+  const untilSeconds = processorSeconds() + SHRINK_SECONDS;
+  const small = await shrink(failure, () => processorSeconds() < untilSeconds);
+  console.log(`\nshrunk from ${failure.steps.length} steps to ${small.steps.length}\n`);
+  await tell(small.recipe, lastLines);
+}
+
+/** Prints the story of a world: its first line, which describes it, and the others or the last of them. */
+async function tell(recipe: Recipe, lastLines: number | null): Promise<void> {
+  const lines: string[] = [];
+  const outcome = await simulate(recipe, { wantsDetails: values.details === true, write: (line) => lines.push(line) });
+  const [scenario, ...story] = lines;
+  const leftOut = Math.max(0, story.length - (lastLines ?? story.length));
+  console.log([scenario, leftOut > 0 ? `… ${leftOut} lines …` : "", ...story.slice(leftOut)].join("\n"));
+  if (outcome.violation === null) {
+    console.log(
+      `every promise was kept, in ${outcome.events} events and ${(outcome.simulatedMs / 1000).toFixed(1)} simulated seconds`,
+    );
     return;
   }
-  console.log(
-    `seed ${options.seed} FAILED ${when}${isAtRest ? ", when everything had healed" : ""}: ${violation.message}`,
-  );
-  if (violation.cause !== undefined) console.log(violation.cause);
+  if (outcome.violation.cause !== undefined) console.log(outcome.violation.cause);
+  console.log(`\nrepeat it with: npm run sim -- ${formatRecipe(recipe)}`);
   process.exitCode = 1;
 }
 
-const { values, positionals } = parseArgs({
-  allowPositionals: true,
-  options: {
-    seeds: { type: "string" },
-    steps: { type: "string" },
-    members: { type: "string" },
-    without: { type: "string" },
-    last: { type: "string" },
-    shrink: { type: "boolean" },
-  },
-});
-const OPTIONS: Omit<SimOptions, "seed"> = {
-  steps: values.steps === undefined ? DEFAULT_STEPS : numberOf("--steps", values.steps),
-  ...(values.members === undefined ? {} : { memberCount: numberOf("--members", values.members) }),
-  ...(values.without === undefined ? {} : { without: kindsOf(values.without) }),
-};
-if (values.seeds !== undefined) {
-  const range = /^(\d+)\.\.(\d+)$/.exec(values.seeds) ?? usage(`--seeds takes FROM..TO, not ${values.seeds}`);
-  await runMany(Number(range[1]), Number(range[2]), OPTIONS);
-} else if (positionals.length === 1) {
-  const seed = numberOf("the seed", positionals[0]!);
-  if (values.shrink === true) {
-    const small = await shrink({ ...OPTIONS, seed }, (line) => console.log(line));
-    if (small !== null) await runOne(small, numberOf("--last", values.last ?? "100"));
-  } else {
-    await runOne({ ...OPTIONS, seed }, numberOf("--last", values.last ?? "0"));
-  }
-} else {
-  usage("one seed, or --seeds");
+function printFailure({ recipe, violation }: Outcome): void {
+  console.log(`world ${formatRecipe(recipe)} FAILS ${violation?.message}`);
+  process.exitCode = 1;
 }
 
-/**
- * Makes a failing seed easier to understand: looks for fewer kinds of faults and fewer events with which it still fails
- * in the same way. Each attempt is a whole run. Kinds are left out in one fixed order, so a smaller set may exist.
- *
- * The smallest options found, or null if the seed does not fail. `report` gets a line for each success.
- */
-async function shrink(options: SimOptions, report: (line: string) => void): Promise<SimOptions | null> {
-  let best = await simulate(options);
-  if (best.violation === null) {
-    report(`seed ${options.seed} does not fail`);
-    return null;
-  }
-  const symptom = symptomOf(best.violation);
-  report(`fails after ${best.steps} steps: ${symptom}`);
-  let small = options;
-  const attempt = async (smaller: SimOptions): Promise<SimResult | null> => {
-    const result = await simulate(smaller);
-    return result.violation !== null && symptomOf(result.violation) === symptom ? result : null;
-  };
-  for (const kind of FAULT_KINDS) {
-    const without: readonly FaultKind[] = [...(small.without ?? []), kind];
-    const result = await attempt({ ...small, without });
-    if (result === null) continue;
-    small = { ...small, without };
-    best = result;
-    report(`fails without ${kind}, after ${best.steps} steps`);
-  }
-  // A violation before everything healed needs only the events up to it. One after that may need fewer events before it.
-  let enough = best.isAtRest ? small.steps : Math.min(small.steps, best.steps);
-  let tooFew = 0;
-  while (best.isAtRest && tooFew + 1 < enough) {
-    const steps = (tooFew + enough) >> 1;
-    if ((await attempt({ ...small, steps })) === null) tooFew = steps;
-    else enough = steps;
-  }
-  small = { ...small, steps: enough };
-  const left = FAULT_KINDS.filter((kind) => small.without?.includes(kind) !== true);
-  report(`fails with --steps ${small.steps}, faults: ${left.join(", ") || "none"}`);
-  return small;
+function printJson({ recipe, violation }: Outcome, runs: number): void {
+  const world = violation === null ? null : formatRecipe(recipe);
+  const detail = violation?.message.slice(violation.oracle.length + 2) ?? "";
+  console.log(JSON.stringify({ world, oracle: violation?.oracle ?? null, detail, seconds: processorSeconds(), runs }));
+  if (violation !== null) process.exitCode = 1;
 }
 
-/** Equal for two violations that count as the same: the broken promise, or the text of the error behind it. */
-function symptomOf({ promise, cause }: Violation): string {
-  return cause === undefined ? promise : String(cause);
+/** What all threads of this process have used since it started. */
+function processorSeconds(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1e6;
+}
+
+function parseArguments() {
+  const text = { type: "string" } as const;
+  const flag = { type: "boolean" } as const;
+  const texts = { last: text, seeds: text, seconds: text, theme: text, search: text, from: text };
+  const flags = { details: flag, shrink: flag, "no-shrink": flag, counts: flag, blind: flag, json: flag, help: flag };
+  try {
+    return parseArgs({ allowPositionals: true, options: { ...texts, ...flags } });
+  } catch (error) {
+    return refuse((error as Error).message);
+  }
+}
+
+function numberOf(name: string, text: string): number {
+  return /^\d{1,9}$/.test(text) ? Number(text) : refuse(`${name} takes a whole number, not ${text}`);
+}
+
+function refuse(problem: string): never {
+  console.error(`${problem}\n\n${USAGE}`);
+  process.exit(2);
 }

@@ -15,7 +15,7 @@
  */
 import { type Member as ClusterMember, idText } from "@quorate/membership";
 import { Backend, type Storage } from "@quorate/mvcc";
-import { type Entry, type HardState, index, RawNode, type Term } from "@quorate/raft";
+import { type Entry, type HardState, index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import type { Clock, Disk, Log, Random, Timers } from "@quorate/world";
 import type { MemberSettings } from "../member-options.ts";
@@ -44,7 +44,14 @@ export interface World {
   readonly raftLog: Log;
   /** Size of the log's new segments; default: see packages/wal. */
   readonly segmentBytes?: number;
+  /** Replace the sizes of raft's messages and windows. The simulator's are tiny, so that they are reached all the time. */
+  readonly raftLimits?: Partial<RaftLimits>;
 }
+
+export type RaftLimits = Pick<
+  RaftConfig,
+  "maxSizePerMessageBytes" | "maxUncommittedSizeBytes" | "maxInflightMessages" | "maxInflightBytes"
+>;
 
 /** The opened parts that a member is built from. */
 export interface MemberParts {
@@ -236,6 +243,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     maxUncommittedSizeBytes: UNCOMMITTED_BYTES_MAX,
     maxInflightMessages: INFLIGHT_MESSAGES_MAX,
     maxInflightBytes: INFLIGHT_BYTES_MAX,
+    ...world.raftLimits,
     checkQuorum: true,
     preVote: settings.preVote,
     readOnly: "safe",

@@ -2,7 +2,7 @@
 
 export type { Member } from "../member.ts";
 export type { Bootstrap } from "../opening/bootstrap.ts";
-export type { MemberParts } from "../opening/open-member.ts";
+export type { MemberParts, RaftLimits } from "../opening/open-member.ts";
 export type { LeaderLink, PeerRequests } from "../peers/peer-requests.ts";
 export { peerRequestsOf } from "../services/members/peer-answers.ts";
 export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";

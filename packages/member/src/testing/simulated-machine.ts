@@ -22,7 +22,14 @@ import { Member, type Outward } from "../member.ts";
 import type { MemberOptions, MemberSettings } from "../member-options.ts";
 import type { Bootstrap } from "../opening/bootstrap.ts";
 import type { Survivor } from "../opening/forced-start.ts";
-import { createLog, type MemberParts, type OpeningSettings, openMember, type World } from "../opening/open-member.ts";
+import {
+  createLog,
+  type MemberParts,
+  type OpeningSettings,
+  openMember,
+  type RaftLimits,
+  type World,
+} from "../opening/open-member.ts";
 import { type LeaderLink, NO_LEADER_LINK } from "../peers/peer-requests.ts";
 import { allMethods } from "../services/methods.ts";
 import type { PasswordHasher } from "../services/users/passwords.ts";
@@ -44,6 +51,8 @@ export interface SimulatedMachineOptions {
   readonly cluster?: Readonly<Record<string, string>>;
   /** Default 2 MiB: an entry may take half of one. */
   readonly segmentBytes?: number;
+  /** Default: those of a real member. */
+  readonly raftLimits?: Partial<RaftLimits>;
   /** The size at which the storage seals a file. Default 64 KiB, so that tests meet many files. */
   readonly fileBytes?: number;
   /** Gets a function that completes each durable write. Default: `disk.runPending` completes them. */
@@ -80,6 +89,7 @@ export class SimulatedMachine {
   readonly identity: Bootstrap;
   readonly #random: Random;
   readonly #segmentBytes: number;
+  readonly #raftLimits: Partial<RaftLimits>;
   /** What the latest run of the process has opened; null until the first one. */
   #opened: { readonly member: Member; readonly parts: MemberParts } | null = null;
   /** The error for which the member wants the process to end. */
@@ -95,6 +105,7 @@ export class SimulatedMachine {
   constructor(options: SimulatedMachineOptions) {
     this.#random = options.random;
     this.#segmentBytes = options.segmentBytes ?? 2 * 1024 * 1024;
+    this.#raftLimits = options.raftLimits ?? {};
     this.disk = new SimDisk({
       random: options.random,
       ...(options.defer === undefined ? {} : { defer: options.defer }),
@@ -136,6 +147,7 @@ export class SimulatedMachine {
       log,
       raftLog: log,
       segmentBytes: this.#segmentBytes,
+      raftLimits: this.#raftLimits,
     };
   }
 

@@ -3,32 +3,31 @@
  * Every revision has at least one event, so it must see all revisions in order, none lost and none twice.
  */
 import { type Event, WatchRequest, WatchResponse } from "@quorate/api/messages";
-import { FakeCall, type FakeStream } from "@quorate/member/testing";
-import type { ClientWorld, Served } from "./clients.ts";
-import { describeEvents, type History } from "./history.ts";
-import type { SimProcess } from "./sim-process.ts";
-import type { Verdict } from "./trace.ts";
+import type { FakeStream } from "@quorate/member/testing";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { describeEvents, type History } from "../oracles/history.ts";
+import type { Verdict } from "../oracles/verdict.ts";
 
 const EVERYTHING = Buffer.from([0]);
 
 export class WatchClient {
   readonly name: string;
-  readonly #world: ClientWorld;
+  readonly #cluster: Cluster;
   readonly #history: History;
   readonly #verdict: Verdict;
   #next = 2;
-  #at: Served | null = null;
+  #at: SimNode | null = null;
   #stream: FakeStream | null = null;
   /** The events so far of a revision that comes in several fragments. */
   #parts: Event[] = [];
-  #isStopped = false;
-  readonly counts = { reconnects: 0 };
 
   /** `wandersMs` is the longest time that the client stays with one member. */
-  constructor(name: string, world: ClientWorld, history: History, verdict: Verdict, wandersMs: number) {
+  constructor(name: string, cluster: Cluster, history: History, wandersMs: number) {
     this.name = name;
-    this.#verdict = verdict;
-    this.#world = world;
+    this.#verdict = cluster.world.verdict;
+    this.#cluster = cluster;
+    cluster.observe(this);
     this.#history = history;
     this.#later(0, wandersMs);
   }
@@ -38,41 +37,33 @@ export class WatchClient {
     return this.#next;
   }
 
-  stop(): void {
-    this.#isStopped = true;
-    this.#leave();
-  }
-
-  processEnded(process: SimProcess): void {
-    if (this.#at?.process === process) this.#stream = this.#at = null;
+  ended(node: SimNode): void {
+    if (this.#at === node) this.#stream = this.#at = null;
   }
 
   #later(delayMs: number, wandersMs: number): void {
-    this.#world.time.after(delayMs, () => {
-      if (this.#isStopped) return;
-      const { random } = this.#world;
-      if (this.#stream === null || random.below(2) === 0) this.#connect();
+    const { time, chance } = this.#cluster.world;
+    const random = chance.dice(this.name);
+    time.after(delayMs, () => {
+      if (this.#stream === null || random.oneIn(2)) this.#connect(random.pickIfAny(this.#cluster.served()));
       this.#later(1 + random.below(wandersMs), wandersMs);
     });
   }
 
-  #connect(): void {
+  #connect(at: SimNode | null): void {
     this.#leave();
-    const served = this.#world.served();
-    if (served.length === 0) return;
-    const at = served[this.#world.random.below(served.length)]!;
+    if (at === null) return;
     this.#at = at;
-    this.counts.reconnects++;
     at.process.deliver(() => {
-      if (this.#at !== at || !at.isServing) return;
-      const call = new FakeCall("/etcdserverpb.Watch/Watch");
+      if (this.#at !== at || at.state !== "up") return;
+      const call = this.#cluster.calls.newCall(at, "/etcdserverpb.Watch/Watch");
       const stream = at.machine.openStream(call.path, call);
       this.#stream = stream;
       call.onMessage = () => this.#take(stream);
       call.onEnd = () => {
         if (this.#stream === stream) this.#stream = this.#at = null;
       };
-      this.#world.trace.line(this.name, () => `watches ${at.name} from revision ${this.#next}`);
+      this.#cluster.world.trace.line(this.name, () => `watches ${at.name} from revision ${this.#next}`);
       stream.send(WatchRequest, {
         createRequest: { key: EVERYTHING, rangeEnd: EVERYTHING, startRevision: this.#next, fragment: true },
       });
@@ -93,7 +84,7 @@ export class WatchClient {
       if (response.canceled) {
         if (response.compactRevision > 0) {
           const told = `${this.name} waits for ${this.#next} and is told that ${response.compactRevision} is compacted`;
-          throw this.#verdict.broken("what is not compacted can be watched", told);
+          throw this.#verdict.broken("watches", "what is not compacted can be watched", told);
         }
         this.#leave();
         return;
@@ -112,6 +103,7 @@ export class WatchClient {
       while (end < events.length && events[end]!.kv!.modRevision === revision) end++;
       if (revision !== this.#next) {
         throw this.#verdict.broken(
+          "watches",
           "watchers see every revision once and in order",
           `${this.name} is told of revision ${revision} by ${from}, due is ${this.#next}: ${describeEvents(events)}`,
         );

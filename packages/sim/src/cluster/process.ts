@@ -3,19 +3,24 @@
  * be suspended: then nothing happens to it for a while, and afterwards its clock has jumped and everything that waited
  * comes at once. The next start is another SimProcess.
  *
- *   running ──suspend──▶ suspended ──its time is over──▶ running        any ──end──▶ ended
+ *   running ──suspend──▶ suspended ──resume──▶ running        any ──end──▶ ended
  */
-import type { Clock, Random, Timer, Timers } from "@quorate/world";
-import type { SimEvent, SimTime, Suspendable } from "./sim-time.ts";
+import { BrokenInvariant, type Clock, type Random, type Timer, type Timers } from "@quorate/world";
+import type { MachinePace } from "../world/scenario.ts";
+import type { SimEvent, SimTime, Suspendable } from "../world/time.ts";
 
-/** How fast a machine's disk and storage are. Faults change it while the machine runs. */
-export interface MachinePace {
-  /** A durable write takes between a third of this and three times as long. */
-  diskMs: number;
-  /** How long a step of the storage takes. A commit has two: the work, and its answer. */
-  storageMs: number;
-  /** One in this many takes a hundred times as long; 0: none. */
-  stallOneIn: number;
+export interface MachineClock {
+  /** Seconds on this machine for each second of the world. */
+  readonly rate: number;
+  /** How far the wall clock is set ahead; negative if behind. */
+  wallAheadMs: number;
+}
+
+/** Unwinds the code of a process that has ended between two calls of its disk. Members catch no broken invariant. */
+export class ProcessEnded extends BrokenInvariant {
+  constructor() {
+    super("a process that has ended does nothing");
+  }
 }
 
 /** The wall clock at the start of every simulation. */
@@ -29,17 +34,23 @@ export class SimProcess implements Clock, Timers, Suspendable {
   readonly #time: SimTime;
   readonly #random: Random;
   readonly #pace: MachinePace;
-  /** Seconds on this machine per second of the world. */
-  readonly #rate: number;
+  readonly #clock: MachineClock;
+  readonly ran: () => void;
   #isEnded = false;
   #isSuspended = false;
   #held: SimEvent[] = [];
+  /** The world's time at which the monotonic clock was stopped; null while it runs. */
+  #clockStoppedMs: number | null = null;
+  /** The world's time that the monotonic clock has missed. */
+  #missedMs = 0;
 
-  constructor(time: SimTime, random: Random, options: { readonly pace: MachinePace; readonly rate: number }) {
+  /** `ran` is called after each event of the process. */
+  constructor(time: SimTime, random: Random, machine: { pace: MachinePace; clock: MachineClock }, ran: () => void) {
     this.#time = time;
     this.#random = random;
-    this.#pace = options.pace;
-    this.#rate = options.rate;
+    this.#pace = machine.pace;
+    this.#clock = machine.clock;
+    this.ran = ran;
   }
 
   get isEnded(): boolean {
@@ -51,15 +62,23 @@ export class SimProcess implements Clock, Timers, Suspendable {
   }
 
   monotonicMs(): number {
-    return this.#time.nowMs * this.#rate;
+    return ((this.#clockStoppedMs ?? this.#time.nowMs) - this.#missedMs) * this.#clock.rate;
   }
 
   wallMs(): number {
-    return EPOCH_MS + this.#time.nowMs;
+    return EPOCH_MS + this.#time.nowMs + this.#clock.wallAheadMs;
   }
 
   after(delayMs: number, fire: () => void): Timer {
-    const event = this.#time.after(delayMs / this.#rate, fire, this);
+    let missedMs = this.#missedMs;
+    // A timer does not count the time in which its clock stood still.
+    const due = (): void => {
+      if (missedMs === this.#missedMs) return fire();
+      event = this.#time.after(Math.max(0, dueMs - this.monotonicMs()) / this.#clock.rate, due, this);
+      missedMs = this.#missedMs;
+    };
+    const dueMs = this.monotonicMs() + delayMs;
+    let event = this.#time.after(delayMs / this.#clock.rate, due, this);
     return {
       cancel: () => {
         event.isCancelled = true;
@@ -86,10 +105,9 @@ export class SimProcess implements Clock, Timers, Suspendable {
     this.#time.after(0, run, this);
   }
 
-  suspend(forMs: number): void {
-    if (this.#isSuspended || this.#isEnded) return;
+  suspend(stopsClock: boolean): void {
     this.#isSuspended = true;
-    this.#time.after(forMs, () => this.#goOn());
+    if (stopsClock) this.#clockStoppedMs = this.#time.nowMs;
   }
 
   end(): void {
@@ -101,8 +119,10 @@ export class SimProcess implements Clock, Timers, Suspendable {
     this.#held.push(event);
   }
 
-  #goOn(): void {
+  resume(): void {
     this.#isSuspended = false;
+    this.#missedMs += this.#time.nowMs - (this.#clockStoppedMs ?? this.#time.nowMs);
+    this.#clockStoppedMs = null;
     const held = this.#held;
     this.#held = [];
     for (const event of held) {

@@ -7,67 +7,61 @@
 import { MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest } from "@quorate/api/messages";
 import type { Membership } from "@quorate/membership";
 import type { NodeId } from "@quorate/raft";
-import type { CallResult, Calls, ClientWorld } from "./clients.ts";
-import { peerUrlOf, type SimNode } from "./sim-node.ts";
-
-export interface OperatorWorld extends ClientWorld {
-  nodes(): readonly SimNode[];
-  /** Starts a machine for a member that was added with the peer URL of this name. */
-  addNode(name: string, id: NodeId, membership: Membership): void;
-}
+import type { Actor, Awaited } from "../actor.ts";
+import type { CallResult } from "../clients/calls.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import { peerUrlOf, type SimNode } from "../cluster/node.ts";
+import type { Dice } from "../world/chance.ts";
 
 const PATIENCE_MS = 3000;
 const MEMBERS_MAX = 7;
 
-export class Operator {
-  readonly #world: OperatorWorld;
-  readonly #calls: Calls;
-  readonly #everyMs: number;
+export class MemberChanges implements Actor {
+  readonly #cluster: Cluster;
   #nextName: number;
-  #isStopped = false;
   #isWaiting = false;
   /**
    * Members whose removal was asked for and is not applied yet. They count as removed already, so that two voters never
    * become one: if the removed voter stops before the other knows of the commit, that one waits for its vote for ever.
    */
   readonly #unresolved: Set<NodeId> = new Set();
-  readonly counts = { memberChanges: 0, joined: 0, retired: 0 };
 
-  constructor(world: OperatorWorld, calls: Calls, everyMs: number) {
-    this.#world = world;
-    this.#calls = calls;
-    this.#everyMs = everyMs;
-    this.#nextName = world.nodes().length + 1;
-    this.#later();
-  }
-
-  /** Ends the changes. Machines are still started and scrapped for those that were made. */
-  stop(): void {
-    this.#isStopped = true;
-  }
-
-  /** Whether every member has a machine, every machine a member, and no change is under way. */
-  get isAtRest(): boolean {
-    const membership = this.#believed();
-    if (membership === null || this.#isWaiting) return false;
-    const live = this.#world.nodes().filter((node) => node.state !== "retired");
-    const members = membership.members();
-    return live.length === members.length && live.every((node) => membership.member(node.id) !== undefined);
-  }
-
-  #later(): void {
-    const { time, random } = this.#world;
-    time.after((this.#everyMs * random.below(2000)) / 1000, () => {
+  constructor(cluster: Cluster) {
+    const { world } = cluster;
+    const { chance, scenario } = world;
+    this.#cluster = cluster;
+    this.#nextName = cluster.nodes.length + 1;
+    const timeouts = chance.trait("members change every", scenario.theme === "members" ? [0.5, 2] : [0, 0, 0, 10]);
+    if (timeouts === 0) return;
+    world.every("members", timeouts * scenario.electionMs, (dice) => {
       this.#follow();
-      if (!this.#isStopped && !this.#isWaiting) this.#change();
-      this.#later();
+      if (world.phase === "faults" && !this.#isWaiting) this.#change(dice);
     });
+  }
+
+  /** Waits until every member has a machine, every machine a member, and no change is under way. */
+  awaitedToServe(): Awaited | null {
+    this.#follow();
+    const membership = this.#believed();
+    const live = this.#cluster.live();
+    const isFollowed =
+      live.length === membership?.members().length && live.every((node) => membership.member(node.id) !== undefined);
+    if (isFollowed && !this.#isWaiting) return null;
+    return {
+      oracle: "liveness",
+      rule: "machines follow the membership once all is well",
+      detail: this.#cluster.describe(),
+    };
+  }
+
+  awaitedToRest(): Awaited | null {
+    return this.awaitedToServe();
   }
 
   /** The membership as the member that has applied most knows it. */
   #believed(): Membership | null {
     let best: SimNode | null = null;
-    for (const node of this.#world.nodes()) {
+    for (const node of this.#cluster.nodes) {
       if (node.state !== "up") continue;
       if (best === null || node.machine.member.consensus.appliedIndex > best.machine.member.consensus.appliedIndex)
         best = node;
@@ -78,27 +72,30 @@ export class Operator {
   #follow(): void {
     const membership = this.#believed();
     if (membership === null) return;
-    const { random, trace } = this.#world;
-    const nodes = this.#world.nodes();
+    const { world, nodes } = this.#cluster;
+    const { trace } = world;
     for (const { id, peerUrls } of membership.members()) {
       if (nodes.some((node) => node.id === id)) continue;
       const name = new URL(peerUrls[0]!).hostname;
       trace.line(name, () => "JOINS");
-      this.counts.joined++;
-      this.#world.addNode(name, id, membership);
+      world.count("joined");
+      const { clusterId } = membership;
+      this.#cluster
+        .addNode(name, { kind: "join", memberId: id, clusterId, members: membership.members(), token: "etcd-cluster" })
+        .start();
     }
     for (const node of nodes) {
       if (node.state === "retired" || !membership.isRemoved(node.id)) continue;
-      if (!this.#isStopped && random.below(4) > 0) continue;
+      if (world.phase === "faults" && !world.chance.dice("scrapping").oneIn(4)) continue;
       trace.line(node.name, () => "IS SCRAPPED");
-      this.counts.retired++;
+      world.count("retired");
       node.retire();
     }
   }
 
-  #change(): void {
-    const { random, trace } = this.#world;
-    const served = this.#world.served();
+  #change(random: Dice): void {
+    const { trace } = this.#cluster.world;
+    const served = this.#cluster.served();
     const membership = this.#believed();
     if (served.length === 0 || membership === null) return;
     const at = served[random.below(served.length)]!;
@@ -116,19 +113,26 @@ export class Operator {
       const request = { peerURLs: [peerUrlOf(name)], isLearner };
       const what = `add ${isLearner ? "learner" : "voter"} ${name} through ${at.name}`;
       this.#begin(what);
-      this.#calls.call(at, "/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, request, PATIENCE_MS, done(what));
+      this.#cluster.calls.call(
+        at,
+        "/etcdserverpb.Cluster/MemberAdd",
+        MemberAddRequest,
+        request,
+        PATIENCE_MS,
+        done(what),
+      );
     } else if (dice < 8 && learners.length > 0) {
       const { id, name } = learners[random.below(learners.length)]!;
       const what = `promote ${name} through ${at.name}`;
       this.#begin(what);
       const path = "/etcdserverpb.Cluster/MemberPromote";
-      this.#calls.call(at, path, MemberPromoteRequest, { ID: id }, PATIENCE_MS, done(what));
+      this.#cluster.calls.call(at, path, MemberPromoteRequest, { ID: id }, PATIENCE_MS, done(what));
     } else if (members.length - learners.length - this.#unresolved.size > 2) {
       const { id, name } = members[random.below(members.length)]!;
       this.#unresolved.add(id);
       const what = `remove ${name} through ${at.name}`;
       this.#begin(what);
-      this.#calls.call(
+      this.#cluster.calls.call(
         at,
         "/etcdserverpb.Cluster/MemberRemove",
         MemberRemoveRequest,
@@ -140,8 +144,8 @@ export class Operator {
   }
 
   #begin(what: string): void {
-    this.counts.memberChanges++;
+    this.#cluster.world.count("memberChanges");
     this.#isWaiting = true;
-    this.#world.trace.line("op", () => what);
+    this.#cluster.world.trace.line("op", () => what);
   }
 }

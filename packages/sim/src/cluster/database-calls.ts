@@ -4,6 +4,7 @@
  */
 import { MEMBER_DIRECTORY, type SimulatedMachine } from "@quorate/member/testing";
 import type { SimDisk, SimDiskCall } from "@quorate/wal/testing";
+import type { World } from "../world/world.ts";
 
 /** Whether the call changes a database, or makes a change durable. */
 export function changesDatabase(call: SimDiskCall, path: string): boolean {
@@ -13,12 +14,13 @@ export function changesDatabase(call: SimDiskCall, path: string): boolean {
 export class DatabaseCalls {
   /** Sees each call before it happens, and may return an error for it to fail with. */
   fault: SimDisk["onCall"] = null;
-  readonly counts = { revisionFiles: 0, rewrites: 0, manifestsReplaced: 0, manifestsTorn: 0 };
+  readonly #world: World;
   readonly #machine: SimulatedMachine;
   /** The size of the manifest that a start has just cut at its last whole edit; 0 if there is none. */
   #uncutBytes = 0;
 
-  constructor(machine: SimulatedMachine) {
+  constructor(machine: SimulatedMachine, world: World) {
+    this.#world = world;
     this.#machine = machine;
     machine.disk.onCall = (call, path) => {
       const error = this.fault?.(call, path) ?? null;
@@ -31,13 +33,13 @@ export class DatabaseCalls {
   #count(call: SimDiskCall, path: string): void {
     const { disk, databases } = this.#machine;
     if (call === "open" && path.endsWith(".rev") && !disk.exists(path)) {
-      this.counts[databases.isTidying(path) ? "rewrites" : "revisionFiles"]++;
+      this.#world.count(databases.isTidying(path) ? "rewrites" : "revisionFiles");
     } else if (call === "rename" && path.endsWith("/manifest.new")) {
-      if (databases.isTidying(path)) this.counts.manifestsReplaced++;
+      if (databases.isTidying(path)) this.#world.count("manifestsReplaced");
     } else if (call === "truncate" && path.endsWith("/manifest")) {
       this.#uncutBytes = disk.contents(path).length;
     } else if (call === "sync" && this.#uncutBytes > 0) {
-      if (disk.contents(path).length < this.#uncutBytes) this.counts.manifestsTorn++;
+      if (disk.contents(path).length < this.#uncutBytes) this.#world.count("manifestsTorn");
       this.#uncutBytes = 0;
     }
   }

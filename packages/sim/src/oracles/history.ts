@@ -18,8 +18,8 @@ import {
   type KvOutput,
   type Operation,
   type WatchEvent,
-} from "./linearizability/index.ts";
-import type { Verdict } from "./trace.ts";
+} from "../linearizability/index.ts";
+import type { Verdict } from "./verdict.ts";
 
 /** A call without an answer yet. */
 export interface Question {
@@ -71,6 +71,7 @@ export class History {
     this.counts.answered++;
     if (!isSerializable && output.revision < floor + (changedStore(operation) ? 1 : 0)) {
       throw this.#verdict.broken(
+        "strict-serializability",
         "answers are never older than what was known",
         `${describeOperation(operation)}, but revision ${floor} had been shown before it was asked`,
       );
@@ -85,6 +86,7 @@ export class History {
     const known = this.#texts[revision];
     if (known !== undefined && known !== text) {
       throw this.#verdict.broken(
+        "watches",
         "watchers agree",
         `${watcher} is told ${text} at revision ${revision}, another ${known}`,
       );
@@ -105,11 +107,14 @@ export class History {
     const events: WatchEvent[] = [];
     for (let revision = 2; revision <= this.#floor; revision++) events.push(...(this.#events[revision] ?? []));
     const revisions = checkRevisions(this.#operations);
-    if (revisions.kind === "illegal") throw this.#verdict.broken("revisions are in order", revisions.explanation);
+    if (revisions.kind === "illegal")
+      throw this.#verdict.broken("strict-serializability", "revisions are in order", revisions.explanation);
     const against = checkAgainstEvents([...this.#operations, ...this.#serializable], events);
-    if (against.kind === "illegal") throw this.#verdict.broken("answers are what events say", against.explanation);
+    if (against.kind === "illegal")
+      throw this.#verdict.broken("strict-serializability", "answers are what events say", against.explanation);
     const kv = checkKv(this.#operations);
-    if (kv.kind === "illegal") throw this.#verdict.broken("answers are linearizable", kv.explanation);
+    if (kv.kind === "illegal")
+      throw this.#verdict.broken("strict-serializability", "answers are linearizable", kv.explanation);
     if (kv.kind !== "ok") this.counts.undecided++;
   }
 }

@@ -21,11 +21,14 @@ export interface Suspendable {
   readonly isSuspended: boolean;
   /** Keeps an event that came while the process was suspended until it goes on. */
   hold(event: SimEvent): void;
+  /** One of its events is over. */
+  ran(): void;
 }
 
 export class SimTime {
   #nowMs = 0;
   #count = 0;
+  #wantsMicrotasks = false;
   /** A binary heap. */
   readonly #events: SimEvent[] = [];
 
@@ -34,8 +37,12 @@ export class SimTime {
   }
 
   after(delayMs: number, run: () => void, process: Suspendable | null = null): SimEvent {
-    assert(delayMs >= 0, "events are not set in the past");
-    const event = { atMs: this.#nowMs + delayMs, number: this.#count++, run, process, isCancelled: false };
+    return this.at(this.#nowMs + delayMs, run, process);
+  }
+
+  at(atMs: number, run: () => void, process: Suspendable | null = null): SimEvent {
+    assert(atMs >= this.#nowMs, "events are not set in the past");
+    const event = { atMs, number: this.#count++, run, process, isCancelled: false };
     this.#push(event);
     return event;
   }
@@ -50,9 +57,22 @@ export class SimTime {
         continue;
       }
       event.run();
+      event.process?.ran();
       return true;
     }
     return false;
+  }
+
+  /** Asks that promises may settle before the next event. */
+  wantMicrotasks(): void {
+    this.#wantsMicrotasks = true;
+  }
+
+  /** Whether that was asked since the last call. */
+  takeMicrotasks(): boolean {
+    const wants = this.#wantsMicrotasks;
+    this.#wantsMicrotasks = false;
+    return wants;
   }
 
   #push(event: SimEvent): void {

@@ -3,8 +3,8 @@
  * simulated network. Request and answer take time and may be lost; a request without an answer fails after a second.
  */
 import type { LeaderLink, PeerRequests } from "@quorate/member/testing";
-import type { SimProcess } from "./sim-process.ts";
-import type { SimTime } from "./sim-time.ts";
+import type { SimTime } from "../world/time.ts";
+import type { SimProcess } from "./process.ts";
 
 /** A member that asks, or is asked. */
 export interface Party {

@@ -11,9 +11,12 @@ import {
   TxnRequest,
   TxnResponse,
 } from "@quorate/api/messages";
-import type { CallResult, Calls, ClientWorld, Served } from "./clients.ts";
-import type { History } from "./history.ts";
-import { changedStore, describeOperation, type Found, type KvInput, type KvOutput } from "./linearizability/index.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { describeOperation, type Found, type KvInput, type KvOutput } from "../linearizability/index.ts";
+import type { History } from "../oracles/history.ts";
+import type { Dice } from "../world/chance.ts";
+import type { CallResult } from "./calls.ts";
 
 export interface KvClientOptions {
   /** The number in the client's name: c1 has 1. */
@@ -27,31 +30,23 @@ export interface KvClientOptions {
 
 /** Longer than a member takes to say that it cannot answer. */
 const PATIENCE_MS = 8000;
-const SLOW_THINK_MS = 30;
 
 export class KvClient {
-  readonly #world: ClientWorld;
-  readonly #calls: Calls;
+  readonly #cluster: Cluster;
   readonly #history: History;
   readonly #options: KvClientOptions;
   readonly #name: string;
-  /** Called with the name of each member that has taken a write. */
-  onWrite: ((member: string) => void) | null = null;
   #isWaiting = false;
   #count = 0;
-  #thinkMs: number;
-  #isStopped = false;
   /** What the client last saw of each key, for the compares of its txns. */
   readonly #seen: Map<string, Found | null> = new Map();
 
-  constructor(world: ClientWorld, calls: Calls, history: History, options: KvClientOptions) {
-    this.#world = world;
-    this.#calls = calls;
+  constructor(cluster: Cluster, history: History, options: KvClientOptions) {
+    this.#cluster = cluster;
     this.#history = history;
     this.#options = options;
-    this.#thinkMs = options.thinkMs;
     this.#name = `c${options.number}`;
-    this.#later();
+    cluster.world.every(this.#name, options.thinkMs, (dice) => this.#next(dice));
   }
 
   /** Whether the client waits for an answer. */
@@ -59,30 +54,11 @@ export class KvClient {
     return this.#isWaiting;
   }
 
-  /** Waits longer between calls. A cluster may take seconds to come to rest, and they would be most of a run's events. */
-  slowDown(): void {
-    this.#thinkMs = Math.max(this.#thinkMs, SLOW_THINK_MS);
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-  }
-
-  #later(): void {
-    const { time, random } = this.#world;
-    time.after((this.#thinkMs * random.below(2000)) / 1000, () => this.#next());
-  }
-
-  #next(): void {
-    if (this.#isStopped) return;
-    const { random, time, trace } = this.#world;
-    const served = this.#world.served();
-    if (served.length === 0) {
-      this.#later();
-      return;
-    }
-    const at = served[random.below(served.length)]!;
-    const input = this.#choose();
+  #next(random: Dice): void {
+    const { time, trace } = this.#cluster.world;
+    const at = random.pickIfAny(this.#cluster.served());
+    if (at === null || this.#isWaiting) return;
+    const input = this.#choose(random);
     const isSerializable = input.kind === "get" && random.below(5) === 0;
     const question = this.#history.ask(this.#options.number, time.nowMs, input, isSerializable);
     trace.line(this.#name, () => `asks ${at.name}: ${isSerializable ? "serializable " : ""}${JSON.stringify(input)}`);
@@ -94,13 +70,10 @@ export class KvClient {
       trace.line(this.#name, () => `told by ${at.name}: ${output === null ? error : describeOperation(operation)}`);
       this.#history.answered(question, time.nowMs, output);
       this.#learn(input, output);
-      if (changedStore(operation)) this.onWrite?.(at.name);
-      this.#later();
     });
   }
 
-  #choose(): KvInput {
-    const { random } = this.#world;
+  #choose(random: Dice): KvInput {
     const key = `k${random.below(this.#options.keyCount)}`;
     const value = `${this.#name}.${++this.#count}`.padEnd(this.#options.valueBytes, "_");
     const dice = random.below(100);
@@ -127,7 +100,7 @@ export class KvClient {
   }
 
   #ask(
-    at: Served,
+    at: SimNode,
     input: KvInput,
     isSerializable: boolean,
     patienceMs: number,
@@ -138,7 +111,7 @@ export class KvClient {
       if (result.bytes !== null) done(read(result.bytes), "");
       else done(null, result.error?.message ?? "no answer");
     };
-    const calls = this.#calls;
+    const { calls } = this.#cluster;
     switch (input.kind) {
       case "put": {
         const request = { key, value: Buffer.from(input.value) };

@@ -21,13 +21,17 @@ import {
   type NodeId,
   type RawNode,
   Role,
+  roleName,
 } from "@quorate/raft";
+import type { Actor } from "../actor.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { ClusterView } from "../cluster/observers.ts";
 import { DurableLog } from "./durable-log.ts";
-import type { NetworkObserver } from "./sim-network.ts";
-import type { Verdict } from "./trace.ts";
+import type { Verdict } from "./verdict.ts";
 
 /** One process of a member. */
 interface Watched {
+  readonly node: SimNode;
   readonly id: NodeId;
   readonly name: string;
   readonly raft: RawNode;
@@ -39,6 +43,8 @@ interface Watched {
   role: Role;
   /** The last entry of a new leader; its log is checked when that entry is durable. 0 once that is done. */
   unprovenIndex: number;
+  /** The last entry that observers were told of. */
+  announcedIndex: number;
 }
 
 interface KnownEntry {
@@ -54,7 +60,8 @@ interface PendingSave {
   readonly hardState: HardState | null;
 }
 
-export class Invariants implements NetworkObserver {
+export class RaftInvariants implements Actor {
+  readonly #cluster: ClusterView;
   readonly #names: (id: NodeId) => string;
   readonly #verdict: Verdict;
   readonly #request: RaftRequestView = new RaftRequestView();
@@ -76,17 +83,12 @@ export class Invariants implements NetworkObserver {
   readonly #revisions: number[] = [];
   /** The configurations in force now and before, as of the newest entry that any member has applied. */
   #configs: ConfState[] = [];
-  readonly counts = { elections: 0, applied: 0, stateChecks: 0, durableEntries: 0 };
 
-  constructor(verdict: Verdict, names: (id: NodeId) => string) {
-    this.#verdict = verdict;
-    this.#names = names;
-  }
-
-  /** Role and term of a running member, or null. */
-  status(id: NodeId): { readonly role: Role; readonly term: number } | null {
-    const watched = this.#running.get(id);
-    return watched === undefined ? null : { role: watched.raft.role, term: watched.raft.term };
+  constructor(cluster: ClusterView) {
+    this.#cluster = cluster;
+    this.#verdict = cluster.world.verdict;
+    this.#names = (id) => cluster.nameOf(id);
+    cluster.observe(this);
   }
 
   /** Called when a member has opened its parts and done nothing with them yet. */
@@ -113,8 +115,10 @@ export class Invariants implements NetworkObserver {
   }
 
   /** Called when the member is about to start. */
-  started(member: Member, parts: MemberParts): void {
+  started(node: SimNode): void {
+    const { member, parts } = node.machine;
     const watched: Watched = {
+      node,
       id: parts.id,
       name: this.#names(parts.id),
       raft: parts.raft,
@@ -125,6 +129,7 @@ export class Invariants implements NetworkObserver {
       applied: member.state.backend.appliedIndex,
       role: Role.Follower,
       unprovenIndex: 0,
+      announcedIndex: 0,
     };
     this.#running.set(parts.id, watched);
     this.#checkDatabase(watched);
@@ -137,7 +142,7 @@ export class Invariants implements NetworkObserver {
     };
   }
 
-  ended(id: NodeId): void {
+  ended({ id }: SimNode): void {
     this.#running.delete(id);
   }
 
@@ -145,13 +150,14 @@ export class Invariants implements NetworkObserver {
    * Checks that what a message says is on the sender's disk. Otherwise a crash could make it vote twice in a term, or
    * lose an entry that was committed by its acknowledgement.
    */
-  sent(from: NodeId, message: Message): void {
+  sent({ id: from }: SimNode, message: Message): void {
     const log = this.#logs.get(from)!;
     if (message.reject) return;
     if (message.type === MessageType.VoteResp) {
       // A later term on disk is as good: the member cannot vote in this term any more.
       if (log.term < message.term || (log.term === message.term && log.vote !== message.to)) {
         throw this.#verdict.broken(
+          "durable-before-said",
           "votes are durable before they leave",
           `${this.#names(from)} votes in term ${message.term}`,
         );
@@ -160,6 +166,7 @@ export class Invariants implements NetworkObserver {
       const known = this.#votes.get(key);
       if (known !== undefined && known !== message.to) {
         throw this.#verdict.broken(
+          "election-safety",
           "one vote per term",
           `${this.#names(from)} voted for ${this.#names(known)} and ${this.#names(message.to)} in term ${message.term}`,
         );
@@ -169,6 +176,7 @@ export class Invariants implements NetworkObserver {
       // A candidate that forgot its own vote in a crash could give it to another in the same term.
       if (log.term < message.term || (log.term === message.term && log.vote !== from)) {
         throw this.#verdict.broken(
+          "durable-before-said",
           "a term is durable before votes are asked for",
           `${this.#names(from)} stands in term ${message.term}, its disk is in term ${log.term}`,
         );
@@ -178,6 +186,7 @@ export class Invariants implements NetworkObserver {
       // writes.
       if (log.term < message.term || (log.term === message.term && message.index > log.lastIndex)) {
         throw this.#verdict.broken(
+          "durable-before-said",
           "entries are durable before they are acknowledged",
           `${this.#names(from)} acknowledges ${message.index} in term ${message.term}, its disk has ${log.lastIndex} in term ${log.term}`,
         );
@@ -185,56 +194,66 @@ export class Invariants implements NetworkObserver {
     }
   }
 
-  /** Checks all running members; called after every event. */
-  check(): void {
-    for (const watched of this.#running.values()) {
-      const { raft } = watched;
-      const { backend, store } = watched.member.state;
-      const { term, committed, role } = raft;
-      if (term < watched.term)
-        throw this.#verdict.broken("terms never go back", `${watched.name} from ${watched.term} to ${term}`);
-      if (committed < watched.committed) {
-        throw this.#verdict.broken(
-          "what is committed stays so",
-          `${watched.name} from ${watched.committed} to ${committed}`,
-        );
-      }
-      // A leader commits entries of earlier terms only together with one of its own term, since a later leader could still
-      // replace them before that.
-      const committedTerm = this.#logs.get(watched.id)!.termAt(committed);
-      const isCounting = role === Role.Leader && watched.role === Role.Leader && watched.term === term;
-      if (isCounting && committed > watched.committed && committedTerm !== undefined && committedTerm !== term) {
-        throw this.#verdict.broken(
-          "a leader counts copies of its own term's entries only",
-          `${watched.name}, leader of term ${term}, committed ${committedTerm}/${committed}`,
-        );
-      }
-      watched.committed = committed;
-      if (role !== watched.role || term !== watched.term) {
-        watched.role = role;
-        watched.term = term;
-        if (role === Role.Leader) this.#elected(watched);
-      }
-      if (watched.unprovenIndex > 0) this.#checkCompleteness(watched);
-      this.#flushed.set(watched.id, backend.flushedIndex);
-      const applied = backend.appliedIndex;
-      if (applied === watched.applied) continue;
-      if (applied < watched.applied) {
-        throw this.#verdict.broken("what is applied stays so", `${watched.name} from ${watched.applied} to ${applied}`);
-      }
-      if (applied > committed) {
-        throw this.#verdict.broken(
-          "only committed entries are applied",
-          `${watched.name} at ${applied}, committed ${committed}`,
-        );
-      }
-      watched.applied = applied;
-      this.#checkState(watched.name, applied, store.revision);
+  ran(node: SimNode): void {
+    const watched = this.#running.get(node.id)!;
+    const { raft } = watched;
+    const { backend, store } = watched.member.state;
+    const { term, committed, role } = raft;
+    if (term < watched.term)
+      throw this.#verdict.broken(
+        "election-safety",
+        "terms never go back",
+        `${watched.name} from ${watched.term} to ${term}`,
+      );
+    if (committed < watched.committed) {
+      throw this.#verdict.broken(
+        "state-machine-safety",
+        "what is committed stays so",
+        `${watched.name} from ${watched.committed} to ${committed}`,
+      );
     }
+    // A leader commits entries of earlier terms only together with one of its own term, since a later leader could still
+    // replace them before that.
+    const committedTerm = this.#logs.get(watched.id)!.termAt(committed);
+    const isCounting = role === Role.Leader && watched.role === Role.Leader && watched.term === term;
+    if (isCounting && committed > watched.committed && committedTerm !== undefined && committedTerm !== term) {
+      throw this.#verdict.broken(
+        "leader-completeness",
+        "a leader counts copies of its own term's entries only",
+        `${watched.name}, leader of term ${term}, committed ${committedTerm}/${committed}`,
+      );
+    }
+    watched.committed = committed;
+    if (role !== watched.role || term !== watched.term) {
+      watched.role = role;
+      watched.term = term;
+      this.#cluster.world.trace.line(watched.name, () => `is ${roleName(role)} in term ${term}`);
+      if (role === Role.Leader) this.#elected(watched);
+    }
+    if (watched.unprovenIndex > 0) this.#checkCompleteness(watched);
+    this.#flushed.set(watched.id, backend.flushedIndex);
+    const applied = backend.appliedIndex;
+    if (applied === watched.applied) return;
+    if (applied < watched.applied) {
+      throw this.#verdict.broken(
+        "state-machine-safety",
+        "what is applied stays so",
+        `${watched.name} from ${watched.applied} to ${applied}`,
+      );
+    }
+    if (applied > committed) {
+      throw this.#verdict.broken(
+        "state-machine-safety",
+        "only committed entries are applied",
+        `${watched.name} at ${applied}, committed ${committed}`,
+      );
+    }
+    watched.applied = applied;
+    this.#checkState(watched.name, applied, store.revision);
   }
 
   /** Checks that all members have the same state. They must be at rest, with the same applied index. */
-  checkAgreement(): void {
+  verify(): void {
     let first: { name: string; applied: number; text: string } | null = null;
     for (const { name, member } of this.#running.values()) {
       const { store, lessor, membership, backend } = member.state;
@@ -250,7 +269,11 @@ export class Invariants implements NetworkObserver {
       const state = { name, applied: backend.appliedIndex, text };
       if (first === null) first = state;
       else if (first.applied !== state.applied || first.text !== state.text) {
-        throw this.#verdict.broken("members agree in the end", `${JSON.stringify(first)} and ${JSON.stringify(state)}`);
+        throw this.#verdict.broken(
+          "equal-state",
+          "members agree in the end",
+          `${JSON.stringify(first)} and ${JSON.stringify(state)}`,
+        );
       }
     }
   }
@@ -260,12 +283,18 @@ export class Invariants implements NetworkObserver {
     const { flushedIndex, storage } = member.state.backend;
     const before = this.#flushed.get(id) ?? 0;
     if (flushedIndex < before) {
-      throw this.#verdict.broken("the database survives a crash", `${name} had index ${before}, has ${flushedIndex}`);
+      throw this.#verdict.broken(
+        "nothing-lost",
+        "the database survives a crash",
+        `${name} had index ${before}, has ${flushedIndex}`,
+      );
     }
     try {
       storage.scanRecords(0, 0, { visit: () => true });
     } catch (error) {
-      throw this.#verdict.broken("the database survives a crash", `${name}: ${error}`, { cause: error });
+      throw this.#verdict.broken("nothing-lost", "the database survives a crash", `${name}: ${error}`, {
+        cause: error,
+      });
     }
   }
 
@@ -312,6 +341,7 @@ export class Invariants implements NetworkObserver {
     const isNew = pending?.hardState?.term === hardState.term && pending.hardState.vote === hardState.vote;
     if (!isOld && !isNew) {
       throw this.#verdict.broken(
+        "nothing-lost",
         "the hard state survives a crash",
         `${name} had term ${log.term}, has ${hardState.term}`,
       );
@@ -321,6 +351,7 @@ export class Invariants implements NetworkObserver {
       const found = logStorage.term(index(at));
       if (found !== log.termAt(at)) {
         throw this.#verdict.broken(
+          "nothing-lost",
           "the log survives a crash",
           `${name} had ${log.termAt(at)}/${at}, has ${found}/${at}`,
         );
@@ -333,7 +364,6 @@ export class Invariants implements NetworkObserver {
     for (const entry of entries) {
       const previousTerm = log.termAt(entry.index - 1);
       if (previousTerm === undefined) continue;
-      this.counts.durableEntries++;
       this.#entries[entry.index] ??= [];
       const terms = this.#entries[entry.index]!;
       const known = terms.find((each) => each.term === entry.term);
@@ -345,6 +375,7 @@ export class Invariants implements NetworkObserver {
         Buffer.compare(known.data, entry.data) !== 0
       ) {
         throw this.#verdict.broken(
+          "log-matching",
           "logs match",
           `entry ${entry.term}/${entry.index} of ${this.#names(id)} is not the others'`,
         );
@@ -357,12 +388,14 @@ export class Invariants implements NetworkObserver {
     if (known !== undefined) {
       // Not even the same member may lead a term again after a crash, since it may have lost entries it wrote then.
       throw this.#verdict.broken(
+        "election-safety",
         "one leader per term, once",
         `${this.#names(known)} and ${leader.name} lead term ${leader.term}`,
       );
     }
     this.#leaders.set(leader.term, leader.id);
-    this.counts.elections++;
+    this.#cluster.world.count("elections");
+    this.#cluster.moment(leader.node, "elected");
     leader.unprovenIndex = leader.raft.lastIndex;
   }
 
@@ -379,6 +412,7 @@ export class Invariants implements NetworkObserver {
       // committed more.
       if (entry !== undefined && this.#committedBy[at]! < leader.term && !log.holds(at, entry.term)) {
         throw this.#verdict.broken(
+          "leader-completeness",
           "leaders are complete",
           `${leader.name} leads term ${leader.term} without ${entry.term}/${at}`,
         );
@@ -393,6 +427,7 @@ export class Invariants implements NetworkObserver {
     for (const entry of entries) {
       if (entry.index !== expected) {
         throw this.#verdict.broken(
+          "state-machine-safety",
           "entries are applied in order",
           `${name} applies ${entry.index}, due is ${expected}`,
         );
@@ -402,10 +437,14 @@ export class Invariants implements NetworkObserver {
       if (known === undefined) this.#firstApplied(watched, entry, config);
       else if (known.term !== entry.term || known.type !== entry.type || Buffer.compare(known.data, entry.data) !== 0) {
         throw this.#verdict.broken(
+          "state-machine-safety",
           "state machines are safe",
           `${name} applies ${entry.term}/${entry.index}, others ${known.term}/${known.index}`,
         );
       }
+      if (entry.index <= watched.announcedIndex) continue;
+      watched.announcedIndex = entry.index;
+      for (const listener of this.#cluster.on.applying) listener(watched.node, entry, known === undefined);
     }
   }
 
@@ -414,7 +453,7 @@ export class Invariants implements NetworkObserver {
     this.#checkOnce(entry);
     this.#applied[entry.index] = entry;
     this.#committedBy[entry.index] = raft.term;
-    this.counts.applied++;
+    this.#cluster.world.count("applied");
     if (!this.#configs.some((each) => isSameConfig(each, config)))
       this.#configs = [config, ...this.#configs.slice(0, 1)];
     const holders = (voters: readonly NodeId[]): number =>
@@ -425,11 +464,12 @@ export class Invariants implements NetworkObserver {
     // Each member writes the first entries of a cluster for itself, before there is a configuration. For all others the
     // leader's configuration counts, which may be newer than this member's.
     const isCommitted =
-      config.voters.length === 0 ||
+      entry.term === 1 ||
       this.#configs.some(isCommittedIn) ||
       [...this.#running.values()].some((each) => isCommittedIn(each.raft.status().config));
     if (!isCommitted) {
       throw this.#verdict.broken(
+        "durable-before-said",
         "what is applied is durable on a quorum",
         `${name} applies ${entry.term}/${entry.index}, on the disks of ${holders(config.voters)} of ${config.voters.length}`,
       );
@@ -446,17 +486,21 @@ export class Invariants implements NetworkObserver {
     const id = `${this.#request.idHigh}/${this.#request.idLow}`;
     const before = this.#operations.get(id);
     if (before !== undefined) {
-      throw this.#verdict.broken("an operation takes effect once", `${id} is applied at ${before} and at ${at}`);
+      throw this.#verdict.broken(
+        "state-machine-safety",
+        "an operation takes effect once",
+        `${id} is applied at ${before} and at ${at}`,
+      );
     }
     this.#operations.set(id, at);
   }
 
   #checkState(name: string, applied: number, revision: number): void {
-    this.counts.stateChecks++;
     const known = this.#revisions[applied];
     if (known === undefined) this.#revisions[applied] = revision;
     else if (known !== revision) {
       throw this.#verdict.broken(
+        "equal-state",
         "equal index, equal state",
         `${name} is at revision ${revision} at ${applied}, another at ${known}`,
       );

@@ -1,0 +1,27 @@
+/** Everybody who acts on a cluster or judges it. Each decides from the world's theme and its own traits whether and how much. */
+import type { Actor } from "./actor.ts";
+import { Workload } from "./clients/workload.ts";
+import type { Cluster } from "./cluster/cluster.ts";
+import { Nemesis } from "./faults/nemesis.ts";
+import { MemberChanges } from "./operator/member-changes.ts";
+import { Liveness } from "./oracles/liveness.ts";
+
+export function castOf(cluster: Cluster): Actor[] {
+  return [
+    // Oracles
+    new Liveness(cluster),
+
+    // Faults
+    new Nemesis(cluster),
+
+    // Keys and watches
+    new Workload(cluster),
+
+    // Leases, locks and users
+
+    // The operator
+    new MemberChanges(cluster),
+
+    // Backups and rescues
+  ];
+}

@@ -1,0 +1,80 @@
+/**
+ * How simulated clients call members. A call reaches its member once the process is not suspended. It ends with the answer, when the
+ * client gives up, or with the member's process; in the last two cases the client does not know whether it took effect.
+ */
+import type { Init, MessageType } from "@quorate/api/messages";
+import { FakeCall } from "@quorate/member/testing";
+import type { SimNode } from "../cluster/node.ts";
+import type { ClusterView } from "../cluster/observers.ts";
+import type { SimProcess } from "../cluster/process.ts";
+
+/** An answer's bytes, or an error. If both are null, the client gave up or the member's process ended. */
+export type CallResult =
+  | { readonly bytes: Buffer; readonly error: null }
+  | { readonly bytes: null; readonly error: { readonly code: number; readonly message: string } | null };
+
+const NO_ANSWER: CallResult = { bytes: null, error: null };
+
+export class Calls {
+  readonly #cluster: ClusterView;
+  /** For each process, the functions that end its calls, with the calls' paths. */
+  readonly #waiting: Map<SimProcess, Map<(result: CallResult) => void, string>> = new Map();
+
+  constructor(cluster: ClusterView) {
+    this.#cluster = cluster;
+    cluster.observe(this);
+  }
+
+  /** Makes a call to this member without sending it. Every call of every client, streams included, is made here. */
+  newCall(_at: SimNode, path: string): FakeCall {
+    return new FakeCall(path);
+  }
+
+  /** Calls a member. `done` is called once, never synchronously. */
+  call<Request extends object>(
+    at: SimNode,
+    path: string,
+    type: MessageType<Request>,
+    request: Init<Request>,
+    patienceMs: number,
+    done: (result: CallResult) => void,
+  ): void {
+    const { time } = this.#cluster.world;
+    const { process } = at;
+    if (process.isEnded) {
+      time.after(0, () => done(NO_ANSWER));
+      return;
+    }
+    const call = this.newCall(at, path);
+    const calls = this.#waiting.get(process) ?? new Map();
+    this.#waiting.set(process, calls);
+    const end = (result: CallResult): void => {
+      if (!calls.delete(end)) return;
+      patience.isCancelled = true;
+      time.after(0, () => done(result));
+    };
+    calls.set(end, path);
+    const patience = time.after(patienceMs, () => {
+      end(NO_ANSWER);
+      process.deliver(() => call.cancel("deadline"));
+    });
+    call.onEnd = () => {
+      const { code, message } = call.status!;
+      end(code === 0 ? { bytes: call.messages[0]!, error: null } : { bytes: null, error: { code, message } });
+    };
+    process.deliver(() => {
+      if (at.state === "up") at.machine.send(path, type, request, call);
+      else end(NO_ANSWER);
+    });
+  }
+
+  /** The paths of the calls that wait at this member. */
+  methodsAt(node: SimNode): string[] {
+    return [...(this.#waiting.get(node.process)?.values() ?? [])];
+  }
+
+  ended(_node: SimNode, process: SimProcess): void {
+    for (const end of [...(this.#waiting.get(process)?.keys() ?? [])]) end(NO_ANSWER);
+    this.#waiting.delete(process);
+  }
+}

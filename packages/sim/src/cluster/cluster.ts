@@ -1,0 +1,164 @@
+/**
+ * One simulated cluster: its machines, the network between them, and the way in for clients. Actors and oracles are built from it,
+ * and learn what happens in it as observers.
+ */
+import {
+  type Bootstrap,
+  identityOf,
+  type LeaderLink,
+  type MemberParts,
+  type PeerRequests,
+  type ProcessWorld,
+} from "@quorate/member/testing";
+import { type NodeId, Role, roleName } from "@quorate/raft";
+import { Calls } from "../clients/calls.ts";
+import { RaftInvariants } from "../oracles/raft-invariants.ts";
+import type { World } from "../world/world.ts";
+import { simLeaderLink } from "./leader-link.ts";
+import { SimNetwork } from "./network.ts";
+import { peerUrlOf, SimNode, type SimNodeOwner } from "./node.ts";
+import type { ClusterObserver, ClusterView, Listeners } from "./observers.ts";
+import { Supervisor } from "./supervisor.ts";
+
+/** The version that every member reports. */
+const VERSION = "3.7.1";
+
+export class Cluster implements ClusterView, SimNodeOwner {
+  readonly world: World;
+  readonly nodes: SimNode[] = [];
+  readonly on: Listeners = { opening: [], started: [], ran: [], sent: [], applying: [], moment: [], ended: [] };
+  readonly network: SimNetwork;
+  readonly invariants: RaftInvariants;
+  readonly supervisor: Supervisor;
+  readonly calls: Calls;
+
+  constructor(world: World) {
+    this.world = world;
+    this.network = new SimNetwork(this);
+    this.invariants = new RaftInvariants(this);
+    this.supervisor = new Supervisor(this);
+    this.calls = new Calls(this);
+    const names = Array.from({ length: world.scenario.memberCount }, (_each, at) => `m${at + 1}`);
+    const urls = Object.fromEntries(names.map((name) => [name, peerUrlOf(name)]));
+    for (const name of names) this.addNode(name, identityOf(name, urls));
+  }
+
+  observe(observer: ClusterObserver): void {
+    for (const name of Object.keys(this.on) as (keyof ClusterObserver)[]) {
+      const listener = observer[name]?.bind(observer);
+      if (listener !== undefined) (this.on[name] as unknown[]).push(listener);
+    }
+  }
+
+  moment(node: SimNode, name: string): void {
+    for (const listener of this.on.moment) listener(node, name);
+  }
+
+  /** Makes a machine, whose member the caller starts. */
+  addNode(name: string, identity: Bootstrap): SimNode {
+    const node = new SimNode(this, name, identity);
+    this.nodes.push(node);
+    return node;
+  }
+
+  /** All nodes whose machines are not scrapped. */
+  live(): SimNode[] {
+    return this.nodes.filter((node) => node.state !== "retired");
+  }
+
+  /** The members that take calls now. */
+  served(): SimNode[] {
+    return this.nodes.filter((node) => node.state === "up");
+  }
+
+  /** The running member that believes that it leads, in the highest term if there are several. */
+  leader(): SimNode | null {
+    let found: SimNode | null = null;
+    for (const node of this.nodes) {
+      if (node.state !== "up" || node.raft.role !== Role.Leader) continue;
+      if (found === null || node.raft.term > found.raft.term) found = node;
+    }
+    return found;
+  }
+
+  nameOf(id: NodeId): string {
+    return this.nodes.find((node) => node.id === id)?.name ?? id.toString(16);
+  }
+
+  /** Says in one line how every member stands. */
+  describe(): string {
+    const describeNode = (node: SimNode): string => {
+      if (node.state !== "up") return `${node.name} ${node.state}`;
+      const { consensus, state } = node.member;
+      const { role, term, lastIndex } = node.raft;
+      return `${node.name} ${roleName(role)} term ${term} last ${lastIndex} commit ${consensus.commitIndex} applied ${consensus.appliedIndex} flushed ${state.backend.flushedIndex}`;
+    };
+    return this.live().map(describeNode).join("; ");
+  }
+
+  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward"> {
+    return {
+      leaderLink: this.#leaderLink(node),
+      outward: {
+        network: (owner) => this.network.endpoint(node, owner),
+        askVersions: (members, done) =>
+          this.#askVersions(
+            node,
+            members.map(({ id }) => id),
+            done,
+          ),
+      },
+    };
+  }
+
+  opening(node: SimNode): void {
+    for (const listener of this.on.opening) listener(node);
+  }
+
+  opened(_node: SimNode, parts: MemberParts): void {
+    this.invariants.opened(parts);
+  }
+
+  openFailed(node: SimNode, error: unknown): void {
+    this.supervisor.failed(node, "members start over what they stored", error);
+  }
+
+  started(node: SimNode): void {
+    this.world.trace.line(
+      node.name,
+      () => `is up at term ${node.raft.term}, applied ${node.member.state.backend.appliedIndex}`,
+    );
+    for (const listener of this.on.started) listener(node);
+    this.moment(node, "started");
+  }
+
+  ran(node: SimNode): void {
+    // The supervisor may end the process.
+    for (const listener of this.on.ran) if (!node.process.isEnded) listener(node);
+  }
+
+  ended(node: SimNode): void {
+    for (const listener of this.on.ended) listener(node, node.process);
+  }
+
+  /** Asks members for their versions. Never calls `done` synchronously. */
+  #askVersions(from: SimNode, ids: readonly NodeId[], done: (versions: readonly (string | null)[]) => void): void {
+    this.world.time.after(
+      2 * this.network.pace.delayMs,
+      () => done(ids.map((id) => (this.network.isConnected(from.id, id) ? VERSION : null))),
+      from.process,
+    );
+  }
+
+  /** The link to the leader for the node's present process. */
+  #leaderLink(from: SimNode): LeaderLink {
+    const reach = (urls: readonly string[]): (SimNode & { readonly requests: PeerRequests }) | null => {
+      const asked = this.served().find((node) => urls.includes(peerUrlOf(node.name)));
+      if (asked === undefined || asked.requests === null) return null;
+      const isReached = asked === from || this.network.isConnected(from.id, asked.id);
+      return isReached ? (asked as SimNode & { readonly requests: PeerRequests }) : null;
+    };
+    const { time, scenario } = this.world;
+    return simLeaderLink({ process: from.process }, { time, delayMs: scenario.network.delayMs, reach });
+  }
+}

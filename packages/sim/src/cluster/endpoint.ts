@@ -1,0 +1,157 @@
+/**
+ * A member's end of the simulated network, in place of the transport over sockets. As there, a removed member that sends something is
+ * told that it was removed, and messages for an unknown member are dropped.
+ */
+import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "@quorate/member/testing";
+import {
+  LocalMessageFromPeer,
+  MalformedMessage,
+  type Message,
+  MessageType,
+  type NodeId,
+  ProposalDropped,
+  UnknownPeer,
+} from "@quorate/raft";
+import type { SimNode } from "./node.ts";
+import type { SimProcess } from "./process.ts";
+
+/** What an endpoint needs of the network. */
+export interface Carrier {
+  carry(from: SimEndpoint, message: Message): void;
+  carrySnapshot(from: SimEndpoint, snapshot: OutgoingSnapshot): void;
+  snapshotForm(): "bbolt" | "files";
+  isConnected(from: NodeId, to: NodeId): boolean;
+}
+
+/** The side of one member, for one of its processes. */
+export class SimEndpoint implements PeerNetwork {
+  readonly id: NodeId;
+  readonly node: SimNode;
+  readonly process: SimProcess;
+  isStopped = false;
+  readonly #network: Carrier;
+  readonly #owner: PeerNetworkOwner;
+  /** The members this one sends to, and since when the link is active; null while nothing has come through. */
+  readonly #peers: Map<NodeId, number | null> = new Map();
+  readonly #remotes: Set<NodeId> = new Set();
+  #outbox: Message[] = [];
+
+  constructor(network: Carrier, node: SimNode, owner: PeerNetworkOwner) {
+    this.#network = network;
+    this.id = node.id;
+    this.node = node;
+    this.process = node.process;
+    this.#owner = owner;
+  }
+
+  send(message: Message): void {
+    if (this.isStopped) return;
+    if (!this.#peers.has(message.to) && !this.#remotes.has(message.to)) return;
+    this.#outbox.push(message);
+  }
+
+  flush(): void {
+    const outbox = this.#outbox;
+    this.#outbox = [];
+    for (const message of outbox) {
+      if (message.type === MessageType.Snap) this.#sendSnapshot(message);
+      else this.#network.carry(this, message);
+    }
+  }
+
+  addPeer(id: NodeId, _urls: readonly string[]): void {
+    if (!this.#peers.has(id)) this.#peers.set(id, null);
+  }
+
+  addRemote(id: NodeId, _urls: readonly string[]): void {
+    this.#remotes.add(id);
+  }
+
+  removePeer(id: NodeId): void {
+    this.#peers.delete(id);
+    this.#remotes.delete(id);
+  }
+
+  activeSinceMs(id: NodeId): number | null {
+    const sinceMs = this.#peers.get(id) ?? null;
+    return sinceMs !== null && this.#network.isConnected(this.id, id) ? sinceMs : null;
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.#outbox = [];
+  }
+
+  /** Called when the connection to a peer has broken. */
+  connectionBroke(id: NodeId): void {
+    if (this.#peers.has(id)) this.#peers.set(id, null);
+  }
+
+  receive(from: SimEndpoint, message: Message): void {
+    this.#tell(() => {
+      // What counts is the member that sent this, not `message.from`: it may have forwarded the message for another.
+      if (this.#owner.isRemoved(from.id)) {
+        from.#tell(() => from.#owner.removedFromCluster(this.id));
+        return;
+      }
+      // A request carries its sender's address, so a member can answer a new one before it has applied that it joined.
+      if (!this.#peers.has(from.id)) this.#remotes.add(from.id);
+      if (this.#peers.get(from.id) === null) this.#peers.set(from.id, this.process.monotonicMs());
+      try {
+        this.#owner.step(message);
+      } catch (error) {
+        if (!isRefusal(error)) throw error;
+      }
+    });
+  }
+
+  receiveSnapshot(from: SimEndpoint, message: Message, path: string, done: (error: Error | null) => void): void {
+    this.#tell(() => {
+      if (this.#owner.isRemoved(from.id)) from.#tell(() => from.#owner.removedFromCluster(this.id));
+      else this.#owner.receiveSnapshot(message, path, done);
+    });
+  }
+
+  gone(id: NodeId): void {
+    if (!this.#peers.has(id)) return;
+    this.connectionBroke(id);
+    this.#tell(() => this.#owner.peerGone(id));
+  }
+
+  unreachable(id: NodeId): void {
+    this.connectionBroke(id);
+    this.#tell(() => this.#owner.reportUnreachable(id));
+  }
+
+  snapshotEnded(id: NodeId, snapshot: OutgoingSnapshot, status: "finished" | "failed"): void {
+    this.#tell(() => {
+      snapshot.release();
+      this.#owner.reportSnapshot(id, status);
+    });
+  }
+
+  #sendSnapshot(message: Message): void {
+    const send = (error: Error | null, snapshot: OutgoingSnapshot | null): void => {
+      if (this.isStopped) snapshot?.release();
+      else if (error !== null || snapshot === null) this.#owner.reportSnapshot(message.to, "failed");
+      else this.#network.carrySnapshot(this, snapshot);
+    };
+    this.#owner.openSnapshot(message, send, this.#network.snapshotForm());
+  }
+
+  #tell(what: () => void): void {
+    this.process.deliver(() => {
+      if (!this.isStopped) what();
+    });
+  }
+}
+
+/** Whether the error is one with which a PeerNetworkOwner may refuse a message. */
+function isRefusal(error: unknown): boolean {
+  return (
+    error instanceof MalformedMessage ||
+    error instanceof LocalMessageFromPeer ||
+    error instanceof UnknownPeer ||
+    error instanceof ProposalDropped
+  );
+}

@@ -1,0 +1,241 @@
+/**
+ * The network between simulated members. Each member gets an endpoint of it as its PeerNetwork. Every message is
+ * encoded and decoded, so members share no objects. It may be delayed, overtaken, doubled or lost, and links may be cut
+ * one way or both. Snapshots are copied from disk to disk as files, which takes time and may break off.
+ *
+ *   endpoint ── flush: encode ──▶ link: lost? cut? how long? ──▶ arrival: decode ──▶ owner.step
+ *                                    └── sometimes, and always if nobody listens there: reportUnreachable
+ *
+ * Messages keep their order on a link unless the seed says otherwise. Forwarded proposals are never doubled: members would apply
+ * both copies, so a transport must not repeat them.
+ */
+import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "@quorate/member/testing";
+import { decodeMessage, encodeMessage, type Message, MessageType, messageTypeName, type NodeId } from "@quorate/raft";
+import type { SimDisk } from "@quorate/wal/testing";
+import type { Dice } from "../world/chance.ts";
+import type { NetworkPace } from "../world/scenario.ts";
+import type { World } from "../world/world.ts";
+import { type Carrier, SimEndpoint } from "./endpoint.ts";
+import { type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
+import type { ClusterView } from "./observers.ts";
+
+/** The state of the way from one member to another. */
+interface Link {
+  readonly dice: Dice;
+  /** The numbers of faults that cut it and that stall it. */
+  cuts: number;
+  stalls: number;
+  /** The arrivals that a stall holds back. */
+  held: (() => void)[];
+  lastArrivalMs: number;
+}
+
+/** How soon the sender of a snapshot notices that the receiver's process has ended. */
+const BROKEN_CONNECTION_MS = 50;
+const SNAPSHOT_BYTES_PER_MS = 10_000;
+
+export class SimNetwork implements Carrier {
+  readonly pace: NetworkPace;
+  readonly #cluster: ClusterView;
+  readonly #world: World;
+  readonly #dice: Dice;
+  readonly #endpoints: Map<NodeId, SimEndpoint> = new Map();
+  readonly #links: Map<NodeId, Map<NodeId, Link>> = new Map();
+  #snapshotCount = 0;
+
+  constructor(cluster: ClusterView) {
+    this.#cluster = cluster;
+    this.#world = cluster.world;
+    this.#dice = cluster.world.chance.dice("network");
+    this.pace = { ...cluster.world.scenario.network };
+    cluster.observe(this);
+  }
+
+  /** The endpoint for the node's present process. */
+  endpoint(node: SimNode, owner: PeerNetworkOwner): PeerNetwork {
+    const endpoint = new SimEndpoint(this, node, owner);
+    this.#endpoints.set(node.id, endpoint);
+    return endpoint;
+  }
+
+  isCut(from: NodeId, to: NodeId): boolean {
+    return this.#link(from, to).cuts > 0;
+  }
+
+  /** Whether `to` listens, and the link is open both ways. */
+  isConnected(from: NodeId, to: NodeId): boolean {
+    return this.#listening(to) !== null && !this.isCut(from, to) && !this.isCut(to, from);
+  }
+
+  /** Drops everything that `from` sends to `to`, until the returned function is called. */
+  cut(from: NodeId, to: NodeId): () => void {
+    const link = this.#link(from, to);
+    link.cuts++;
+    this.#endpoints.get(from)?.connectionBroke(to);
+    this.#endpoints.get(to)?.connectionBroke(from);
+    return () => {
+      link.cuts--;
+    };
+  }
+
+  /** Holds back everything from `from` to `to`, messages under way included, until the returned function is called. */
+  stall(from: NodeId, to: NodeId): () => void {
+    const link = this.#link(from, to);
+    link.stalls++;
+    return () => {
+      if (--link.stalls === 0) for (const arrive of link.held.splice(0)) this.#world.time.after(0, arrive);
+    };
+  }
+
+  /** No more messages are lost or late, and no snapshot breaks off. */
+  heal(): void {
+    Object.assign(this.pace, { lostOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 });
+  }
+
+  /**
+   * Called when a member's process has ended. Each member connected with it notices at once, or not at all. Now and
+   * then they take another member for the one that ended, although it still runs.
+   */
+  ended({ id }: SimNode): void {
+    const ids = [...this.#endpoints.keys()];
+    const believed = this.#dice.oneIn(10) ? (this.#dice.pickIfAny(ids) ?? id) : id;
+    for (const other of ids) {
+      if (other === believed || this.isCut(other, id) || this.isCut(id, other) || this.#dice.oneIn(3)) continue;
+      this.#world.time.after(this.pace.delayMs, () => this.#listening(other)?.gone(believed));
+    }
+  }
+
+  /** Carries a message that an endpoint sends. */
+  carry(from: SimEndpoint, message: Message): void {
+    for (const listener of this.#cluster.on.sent) listener(from.node, message);
+    const { to } = message;
+    const { pace } = this;
+    const link = this.#link(from.id, to);
+    const isLost = link.cuts > 0 || link.dice.oneIn(pace.lostOneIn);
+    this.#world.trace.detail(from.node.name, () => `${isLost ? "loses" : "sends"} ${this.#describe(message)}`);
+    if (isLost) {
+      if (link.dice.oneIn(3)) from.unreachable(to);
+      return;
+    }
+    const bytes = encodeMessage(message);
+    this.#travel(from, to, bytes, link);
+    if (message.type !== MessageType.Prop && link.dice.oneIn(pace.doubledOneIn)) this.#travel(from, to, bytes, link);
+  }
+
+  /** Draws the form of the next snapshot: etcd takes only bbolt, and our members ask for the files. */
+  snapshotForm(): "bbolt" | "files" {
+    const form = this.#dice.oneIn(2) ? "bbolt" : "files";
+    this.#world.count(form === "bbolt" ? "snapshotsAsBbolt" : "snapshotsAsFiles");
+    return form;
+  }
+
+  /** Carries a file in place of a MsgSnap. */
+  carrySnapshot(from: SimEndpoint, snapshot: OutgoingSnapshot): void {
+    const { time, trace } = this.#world;
+    const { to } = snapshot.message;
+    for (const listener of this.#cluster.on.sent) listener(from.node, snapshot.message);
+    trace.line(from.node.name, () => `sends ${this.#describe(snapshot.message)}, ${snapshot.sizeBytes} bytes`);
+    const isBroken = this.#dice.oneIn(this.pace.snapshotBrokenOneIn);
+    const tookMs = this.pace.delayMs + (snapshot.sizeBytes / SNAPSHOT_BYTES_PER_MS) * (isBroken ? 0.5 : 1);
+    const bytes = encodeMessage(snapshot.message);
+    time.after(tookMs, () => {
+      // The file is read as late as possible, which shows whether its owner removes it too early.
+      const target = this.#listening(to);
+      if (from.process.isEnded) return;
+      const file = from.node.disk.contents(snapshot.path);
+      const path = `${SNAPSHOT_DIRECTORY}/received-${++this.#snapshotCount}.snap.db`;
+      const isWhole = !isBroken && !this.isCut(from.id, to) && file.length === snapshot.sizeBytes;
+      if (target === null || !isWhole || !store(target.node.disk, path, file)) {
+        trace.line(from.node.name, () => "loses the snapshot on its way");
+        from.snapshotEnded(to, snapshot, "failed");
+        return;
+      }
+      let isAnswered = false;
+      const answer = (status: "finished" | "failed"): void => {
+        if (!isAnswered) from.snapshotEnded(to, snapshot, status);
+        isAnswered = true;
+      };
+      this.#cluster.moment(target.node, "snapshot arrives");
+      target.receiveSnapshot(from, decodeMessage(Buffer.from(bytes)), path, (error) => {
+        trace.line(target.node.name, () => `takes the snapshot: ${error?.message ?? "done"}`);
+        answer(error === null ? "finished" : "failed");
+      });
+      // If either process ends meanwhile, the connection breaks.
+      const watch = (): void => {
+        if (isAnswered) return;
+        if (target.isStopped || target.process.isEnded) answer("failed");
+        else time.after(BROKEN_CONNECTION_MS, watch);
+      };
+      watch();
+    });
+  }
+
+  #travel(from: SimEndpoint, to: NodeId, bytes: Uint8Array, link: Link): void {
+    const { pace } = this;
+    const { time } = this.#world;
+    const { dice } = link;
+    let arrivalMs = time.nowMs + pace.delayMs * dice.between(0.5, 1.5);
+    if (dice.oneIn(pace.lateOneIn)) arrivalMs += dice.between(0, pace.lateMs);
+    if (!dice.oneIn(pace.overtakenOneIn)) {
+      arrivalMs = Math.max(arrivalMs, link.lastArrivalMs);
+      link.lastArrivalMs = arrivalMs;
+    }
+    // If the link is cut while the message is under way, it may have passed already.
+    const isPastCuts = dice.oneIn(2);
+    const arrive = (): void => {
+      const target = this.#listening(to);
+      if (link.stalls > 0) link.held.push(arrive);
+      else if (target === null || (link.cuts > 0 && !isPastCuts)) from.unreachable(to);
+      else target.receive(from, decodeMessage(Buffer.from(bytes)));
+    };
+    time.at(arrivalMs, arrive);
+  }
+
+  #listening(id: NodeId): SimEndpoint | null {
+    const endpoint = this.#endpoints.get(id);
+    return endpoint === undefined || endpoint.isStopped || endpoint.process.isEnded ? null : endpoint;
+  }
+
+  #link(from: NodeId, to: NodeId): Link {
+    let links = this.#links.get(from);
+    if (links === undefined) {
+      links = new Map();
+      this.#links.set(from, links);
+    }
+    let link = links.get(to);
+    if (link === undefined) {
+      link = { dice: this.#world.chance.dice(`link ${from} ${to}`), cuts: 0, stalls: 0, held: [], lastArrivalMs: 0 };
+      links.set(to, link);
+    }
+    return link;
+  }
+
+  /** `MsgApp to m2, term 3, after 3/40, 3/41 3/42, commit 39`. */
+  #describe(message: Message): string {
+    const { type, to, term, logTerm, index, entries, commit, reject, rejectHint, context, snapshot } = message;
+    const parts = [`${messageTypeName(type)} to ${this.#cluster.nameOf(to)}, term ${term}`];
+    if (entries.length > 0)
+      parts.push(`after ${logTerm}/${index}`, entries.map((each) => `${each.term}/${each.index}`).join(" "));
+    else if (index > 0) parts.push(`${logTerm}/${index}`);
+    if (commit > 0) parts.push(`commit ${commit}`);
+    if (reject) parts.push(`REJECTED, hint ${rejectHint}`);
+    if (context.length > 0) parts.push(`context ${Buffer.from(context).toString("hex")}`);
+    if (snapshot !== null) parts.push(`snapshot ${snapshot.metadata.term}/${snapshot.metadata.index}`);
+    return parts.join(", ");
+  }
+}
+
+/** Writes a file. False if the disk fails. */
+function store(disk: SimDisk, path: string, bytes: Uint8Array): boolean {
+  try {
+    const file = disk.open(path, "create");
+    file.write(bytes, 0, bytes.length, 0);
+    file.sync();
+    file.close();
+    disk.syncDirectory(path.slice(0, path.lastIndexOf("/")));
+    return true;
+  } catch (error) {
+    if ((error as { code?: unknown }).code === undefined) throw error;
+    return false;
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * One member and its machine, which lasts over all the times that the member's process ends and starts again.
+ *
+ *   down ──start──▶ opening ──opened──▶ up ──stop──▶ stopping ──▶ down        any ──crash, kill, failure──▶ down
+ *                                                                             any ──retire──▶ retired, for good
+ */
+import {
+  type Bootstrap,
+  MEMBER_DIRECTORY,
+  type Member,
+  type MemberParts,
+  type PeerRequests,
+  type ProcessWorld,
+  peerRequestsOf,
+  SimulatedMachine,
+} from "@quorate/member/testing";
+import type { NodeId, RawNode } from "@quorate/raft";
+import type { MachinePace } from "../world/scenario.ts";
+import type { World } from "../world/world.ts";
+import { DatabaseCalls } from "./database-calls.ts";
+import { type MachineClock, SimProcess } from "./process.ts";
+
+export const SNAPSHOT_DIRECTORY: string = `${MEMBER_DIRECTORY}/snap`;
+
+export interface SimNodeOwner {
+  readonly world: World;
+  /** How the node's present process reaches the other members. */
+  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward">;
+  opening(node: SimNode): void;
+  /** The parts are open and nothing has been done with them. */
+  opened(node: SimNode, parts: MemberParts): void;
+  openFailed(node: SimNode, error: unknown): void;
+  started(node: SimNode): void;
+  ran(node: SimNode): void;
+  ended(node: SimNode): void;
+}
+
+export class SimNode {
+  readonly name: string;
+  readonly id: NodeId;
+  readonly machine: SimulatedMachine;
+  readonly calls: DatabaseCalls;
+  readonly pace: MachinePace;
+  readonly clock: MachineClock;
+  state: "down" | "opening" | "up" | "stopping" | "retired" = "down";
+  /** Answers what other members ask the running member; null until it is up for the first time. */
+  requests: PeerRequests | null = null;
+  process: SimProcess;
+  readonly #owner: SimNodeOwner;
+  readonly #identity: Bootstrap;
+
+  constructor(owner: SimNodeOwner, name: string, identity: Bootstrap) {
+    const { scenario, chance } = owner.world;
+    const { settings, raftLimits, segmentBytes, fileBytes, clockDrift } = scenario;
+    this.#owner = owner;
+    this.name = name;
+    this.id = identity.memberId;
+    this.#identity = identity;
+    this.pace = { ...scenario.machine };
+    this.clock = { rate: 1 + clockDrift * chance.dice(`clock of ${name}`).between(-1, 1), wallAheadMs: 0 };
+    this.process = this.#newProcess();
+    this.process.end();
+    this.machine = new SimulatedMachine({
+      random: chance.dice(`machine of ${name}`),
+      settings: { ...settings, name },
+      raftLimits,
+      segmentBytes,
+      fileBytes,
+      defer: (run) => this.process.diskDone(run),
+    });
+    this.calls = new DatabaseCalls(this.machine, owner.world);
+  }
+
+  get disk(): SimulatedMachine["disk"] {
+    return this.machine.disk;
+  }
+
+  /** The member of the latest process that got as far as having one. */
+  get member(): Member {
+    return this.machine.member;
+  }
+
+  get raft(): RawNode {
+    return this.machine.parts.raft;
+  }
+
+  start(): void {
+    const owner = this.#owner;
+    const process = this.#newProcess();
+    this.state = "opening";
+    this.process = process;
+    // A crash may have lost the directory if it was not synced yet, so every start makes it if it is missing.
+    if (!this.disk.exists(SNAPSHOT_DIRECTORY)) {
+      this.disk.makeDirectory(SNAPSHOT_DIRECTORY);
+      this.disk.syncDirectory(MEMBER_DIRECTORY);
+    }
+    owner.opening(this);
+    owner.world.time.wantMicrotasks();
+    this.#open(process).catch((error: unknown) => {
+      if (process.isEnded || owner.world.verdict.violation !== null) return;
+      process.deliver(() => owner.openFailed(this, error));
+    });
+  }
+
+  /** Power fails. */
+  crash(): void {
+    this.machine.crash();
+    this.#end();
+  }
+
+  /** kill -9. */
+  kill(): void {
+    this.machine.kill();
+    this.#end();
+  }
+
+  /** Stops the member cleanly. `done` is called when the process has ended by that, and never if something else ends it first. */
+  stop(done: (error: Error | null) => void): void {
+    const { process } = this;
+    this.state = "stopping";
+    process.deliver(() => {
+      this.member.stop((error) => {
+        process.deliver(() => {
+          this.kill();
+          done(error);
+        });
+      });
+    });
+  }
+
+  /** Ends the member for good; its machine is scrapped. */
+  retire(): void {
+    if (!this.process.isEnded) this.kill();
+    this.state = "retired";
+  }
+
+  async #open(process: SimProcess): Promise<void> {
+    const owner = this.#owner;
+    const member = await this.machine.openOver({
+      clock: process,
+      timers: process,
+      schedule: (complete) => process.storageDone(complete),
+      ...owner.linksOf(this),
+      identity: this.#identity,
+      memberOptions: { applyPace: owner.world.scenario.applyPace },
+      opened: (parts) => owner.opened(this, parts),
+    });
+    if (member === null || process.isEnded) return;
+    this.state = "up";
+    this.requests = peerRequestsOf(member);
+    owner.started(this);
+    process.deliver(() => member.start());
+  }
+
+  #end(): void {
+    this.process.end();
+    this.state = "down";
+    this.calls.fault = null;
+    this.#owner.ended(this);
+  }
+
+  #newProcess(): SimProcess {
+    const { world } = this.#owner;
+    const ran = (): void => {
+      if (this.state === "opening") world.time.wantMicrotasks();
+      else if (!process.isEnded) this.#owner.ran(this);
+    };
+    const process = new SimProcess(world.time, world.chance.dice(`process of ${this.name}`), this, ran);
+    return process;
+  }
+}
+
+export function peerUrlOf(name: string): string {
+  return `http://${name}:2380`;
+}

@@ -1,0 +1,36 @@
+/** How the parts of a cluster, its actors and its oracles learn what happens in it. */
+import type { Entry, Message, NodeId } from "@quorate/raft";
+import type { World } from "../world/world.ts";
+import type { SimNode } from "./node.ts";
+import type { SimProcess } from "./process.ts";
+
+/** `ran`, `sent` and `applying` are called very often. None of these may end a process: it may be in the midst of its work. */
+export interface ClusterObserver {
+  /** The member is about to be opened. */
+  opening?(node: SimNode): void;
+  /** The member is built and about to start. */
+  started?(node: SimNode): void;
+  /** An event of the started member is over. */
+  ran?(node: SimNode): void;
+  /** The message, which is borrowed, leaves its member. */
+  sent?(node: SimNode, message: Message): void;
+  /** The member is handed a committed entry, which it applies in this or a later turn. If `isFirst`, no member was before. */
+  applying?(node: SimNode, entry: Entry, isFirst: boolean): void;
+  /** Something has just happened at which a fault may hurt most; see {@link ClusterView.moment}. */
+  moment?(node: SimNode, name: string): void;
+  ended?(node: SimNode, process: SimProcess): void;
+}
+
+export type Listeners = { readonly [Name in keyof ClusterObserver]-?: NonNullable<ClusterObserver[Name]>[] };
+
+/** What the cluster's own parts know of it. */
+export interface ClusterView {
+  readonly world: World;
+  /** Every machine there has been, in the order of their making. */
+  readonly nodes: readonly SimNode[];
+  readonly on: Listeners;
+  observe(observer: ClusterObserver): void;
+  /** Tells that something has just happened at this member, by a constant name such as "elected". Faults lie in wait for these. */
+  moment(node: SimNode, name: string): void;
+  nameOf(id: NodeId): string;
+}

@@ -1,0 +1,27 @@
+/** What a kind of fault is, and what it is given when it strikes. nemesis.ts chooses when, where and which. */
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../world/chance.ts";
+import type { Theme } from "../world/scenario.ts";
+
+export interface Fault {
+  /** One word, under which it is counted. */
+  readonly name: string;
+  /** The worlds of these themes have it often. Others have it seldom or never. */
+  readonly themes: readonly Theme[];
+  /** Returns false if it could not strike here and now. */
+  strike(strike: Strike): unknown;
+}
+
+export interface Strike {
+  readonly cluster: Cluster;
+  /** A member that is up or opening: the leader, the one at which something has just happened, or any. */
+  readonly victim: SimNode;
+  readonly dice: Dice;
+  /** How long the fault should last. */
+  readonly lastsMs: number;
+  /** Calls `undo` once: after `afterMs`, by default `lastsMs`, or when everything heals if that is earlier. */
+  undoLater(undo: () => void, afterMs?: number): void;
+  /** Calls `run` after this time, unless everything has healed by then. */
+  later(afterMs: number, run: () => void): void;
+}

@@ -1,0 +1,93 @@
+/** Faults of the network: partitions of every shape, links that stall, and times in which many messages are lost or late. */
+import type { SimNode } from "../cluster/node.ts";
+import type { Fault, Strike } from "./fault.ts";
+
+export const NETWORK_FAULTS: readonly Fault[] = [
+  {
+    name: "split",
+    themes: ["elections", "reads", "members"],
+    strike(strike) {
+      const near = othersOf(strike).filter(() => strike.dice.oneIn(3));
+      const far = othersOf(strike).filter((node) => !near.includes(node));
+      return cut(strike, [strike.victim, ...near], far, "both ways");
+    },
+  },
+  {
+    name: "isolate",
+    themes: ["elections", "reads", "members", "leases", "recovery"],
+    strike: (strike) => cut(strike, [strike.victim], othersOf(strike), "both ways"),
+  },
+  {
+    name: "oneWay",
+    themes: ["elections", "reads"],
+    strike(strike) {
+      const others = othersOf(strike).filter(() => !strike.dice.oneIn(4));
+      if (strike.dice.oneIn(2)) return cut(strike, [strike.victim], others, "one way");
+      return cut(strike, others, [strike.victim], "one way");
+    },
+  },
+  {
+    name: "flapping",
+    themes: ["elections", "members"],
+    strike(strike) {
+      const { dice, victim, cluster } = strike;
+      const others = othersOf(strike).filter(() => !dice.oneIn(4));
+      const periodMs = cluster.world.scenario.electionMs * dice.between(0.2, 3);
+      for (let i = 2 + dice.below(5); i >= 0; i--) {
+        const lastsMs = periodMs * dice.between(0.3, 0.9);
+        strike.later(i * periodMs, () => cut({ ...strike, lastsMs }, [victim], others, "both ways"));
+      }
+    },
+  },
+  {
+    // Late answers may tell a leader that it leads when another has been elected, and must not confirm its reads.
+    name: "stall",
+    themes: ["reads", "leases"],
+    strike(strike) {
+      const { cluster, victim, dice, lastsMs, later, undoLater } = strike;
+      const { trace, scenario } = cluster.world;
+      trace.line(victim.name, () => `HEARS NOTHING for ${lastsMs.toFixed(0)} ms`);
+      for (const other of othersOf(strike)) {
+        undoLater(cluster.network.stall(other.id, victim.id), lastsMs * dice.between(0.7, 1.3));
+      }
+      if (dice.oneIn(4)) return;
+      later(dice.between(0, 2 * scenario.heartbeatMs), () => cut(strike, [victim], othersOf(strike), "one way"));
+    },
+  },
+  {
+    name: "lossy",
+    themes: ["elections", "reads"],
+    strike({ cluster, dice, undoLater }) {
+      const { network, world } = cluster;
+      const { lostOneIn, lateOneIn } = world.scenario.network;
+      world.trace.line("", () => "MANY MESSAGES ARE LOST OR LATE");
+      Object.assign(network.pace, { lostOneIn: 2 + dice.below(5), lateOneIn: 2 + dice.below(5) });
+      undoLater(() => {
+        if (world.phase === "faults") Object.assign(network.pace, { lostOneIn, lateOneIn });
+      });
+    },
+  },
+];
+
+function othersOf({ cluster, victim }: Strike): SimNode[] {
+  return cluster.live().filter((node) => node !== victim);
+}
+
+/** Cuts links for as long as the fault lasts. False if there are none. */
+function cut(strike: Strike, from: readonly SimNode[], to: readonly SimNode[], how: "both ways" | "one way"): boolean {
+  if (from.length === 0 || to.length === 0) return false;
+  const { network, world } = strike.cluster;
+  const names = (list: readonly SimNode[]): string => list.map((node) => node.name).join(" ");
+  const text = (): string => `${names(from)} ${how === "both ways" ? "from" : "cannot reach"} ${names(to)}`;
+  world.trace.line("", () => `CUT: ${text()}`);
+  const mends = from.flatMap((a) =>
+    to.flatMap((b) =>
+      how === "one way" ? [network.cut(a.id, b.id)] : [network.cut(a.id, b.id), network.cut(b.id, a.id)],
+    ),
+  );
+  strike.undoLater(() => {
+    world.trace.line("", () => `MENDED: ${text()}`);
+    for (const mend of mends) mend();
+  }, strike.lastsMs);
+  return true;
+}

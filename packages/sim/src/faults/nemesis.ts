@@ -1,0 +1,115 @@
+/**
+ * The source of faults. Each world has a few kinds often, a few seldom, and the rest not at all. Faults last for a while, so several
+ * overlap. Some strike at once. Others lie in wait for a moment, such as an election or the arrival of a snapshot, and strike the
+ * member at which it happens: blind chance would seldom hit those few milliseconds.
+ */
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../world/chance.ts";
+import { DISK_FAULTS } from "./disks.ts";
+import type { Fault } from "./fault.ts";
+import { NETWORK_FAULTS } from "./links.ts";
+import { PROCESS_FAULTS } from "./processes.ts";
+
+export const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS, ...DISK_FAULTS];
+
+/** A fault that waits for a moment. */
+interface Ambush {
+  readonly fault: Fault;
+  readonly dice: Dice;
+  readonly untilMs: number;
+}
+
+/** An ambush is given up after so many election timeouts. */
+const AMBUSH_TIMEOUTS = 6;
+
+export class Nemesis implements Actor {
+  readonly #cluster: Cluster;
+  readonly #weights: ReadonlyMap<Fault, number>;
+  readonly #undos = new Set<() => void>();
+  #ambushes: Ambush[] = [];
+  /** When each kind of moment last came (ms). */
+  readonly #momentsMs = new Map<string, number>();
+
+  constructor(cluster: Cluster) {
+    const { world } = cluster;
+    const { chance, scenario } = world;
+    this.#cluster = cluster;
+    const weightOf = ({ name, themes }: Fault): number => {
+      if (scenario.theme === "everything") return chance.trait(`fault ${name}`, [0, 1, 1, 4]);
+      return chance.trait(`fault ${name}`, themes.includes(scenario.theme) ? [0, 4, 4, 16] : [0, 0, 0, 1]);
+    };
+    this.#weights = new Map(FAULTS.map((fault) => [fault, weightOf(fault)]));
+    cluster.observe(this);
+    const everyMs = scenario.electionMs * chance.trait("faults every", [0.5, 1, 2, 4]);
+    world.every("faults", everyMs, (dice) => this.#step(dice));
+  }
+
+  heal(): void {
+    this.#ambushes = [];
+    for (const undo of this.#undos) undo();
+    this.#cluster.network.heal();
+  }
+
+  moment(node: SimNode, name: string): void {
+    const { time, scenario } = this.#cluster.world;
+    const sinceMs = time.nowMs - (this.#momentsMs.get(name) ?? Number.NEGATIVE_INFINITY);
+    this.#momentsMs.set(name, time.nowMs);
+    while (this.#ambushes.length > 0 && this.#ambushes[0]!.untilMs < time.nowMs) this.#ambushes.shift();
+    const ambush = this.#ambushes[0];
+    // Frequent moments would take all ambushes from the rare ones.
+    if (
+      ambush === undefined ||
+      ambush.dice.between(0, 12 * scenario.electionMs) > Math.min(sinceMs, 8 * scenario.electionMs)
+    )
+      return;
+    this.#ambushes.shift();
+    const { fault, dice } = ambush;
+    const { network, machine } = scenario;
+    const delayMs = dice.pick([0, 0, dice.between(0, 3 * (network.delayMs + machine.diskMs))]);
+    time.after(delayMs, () => this.#strike(fault, dice.oneIn(4) ? this.#anyVictim(dice) : node, dice, name));
+  }
+
+  #step(dice: Dice): void {
+    const { time, scenario, phase } = this.#cluster.world;
+    const fault = dice.weighted(FAULTS, (each) => this.#weights.get(each)!);
+    if (fault === null || phase !== "faults") return;
+    if (dice.oneIn(2))
+      this.#ambushes.push({ fault, dice, untilMs: time.nowMs + AMBUSH_TIMEOUTS * scenario.electionMs });
+    else this.#strike(fault, this.#anyVictim(dice), dice, "any time");
+  }
+
+  #anyVictim(dice: Dice): SimNode | null {
+    const any = dice.pickIfAny(this.#cluster.nodes.filter(isRunning));
+    return dice.oneIn(3) ? (this.#cluster.leader() ?? any) : any;
+  }
+
+  #strike(fault: Fault, victim: SimNode | null, dice: Dice, moment: string): void {
+    const cluster = this.#cluster;
+    const { world } = cluster;
+    if (victim === null || !isRunning(victim) || world.phase !== "faults") return;
+    const lastsMs = world.scenario.electionMs * dice.between(0, dice.pick([0.3, 2, 2, 4, 4, 4, 4, 20]));
+    const undoLater = (undo: () => void, afterMs: number = lastsMs): void => {
+      const once = (): void => {
+        if (this.#undos.delete(once)) undo();
+      };
+      this.#undos.add(once);
+      world.time.after(afterMs, once);
+    };
+    const later = (afterMs: number, run: () => void): void => {
+      world.time.after(afterMs, () => {
+        if (world.phase === "faults") run();
+      });
+    };
+    const underWay = cluster.calls.methodsAt(victim);
+    if (fault.strike({ cluster, victim, dice, lastsMs, undoLater, later }) === false) return;
+    world.count(fault.name);
+    world.coverage.reach(`${fault.name} at ${moment}`);
+    for (const method of underWay) world.coverage.reach(`${fault.name} during ${method}`);
+  }
+}
+
+function isRunning(node: SimNode): boolean {
+  return node.state === "up" || node.state === "opening";
+}

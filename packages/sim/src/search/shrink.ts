@@ -1,0 +1,58 @@
+/**
+ * Makes a failing world small enough to read: it leaves out steps, whole actors first, then halves, quarters and at last single
+ * steps, for as long as the same rule is still broken. Each attempt is a whole run.
+ */
+import type { Violation } from "../oracles/verdict.ts";
+import { type Outcome, simulate } from "../simulation.ts";
+import type { Recipe } from "../world/recipe.ts";
+import type { Step } from "../world/world.ts";
+
+/**
+ * Returns the outcome of the smallest world found. No single step can be left out of it, unless `hasTime`, which is asked before
+ * each attempt, has returned false.
+ */
+export async function shrink(failure: Outcome, hasTime: () => boolean): Promise<Outcome> {
+  const symptom = symptomOf(failure.violation);
+  let best = failure;
+  const attempt = async (recipe: Recipe): Promise<boolean> => {
+    if (!hasTime()) return false;
+    const outcome = await simulate(recipe);
+    if (symptomOf(outcome.violation) !== symptom) return false;
+    best = outcome;
+    return true;
+  };
+  const attemptWith = (steps: readonly Step[]): Promise<boolean> => attempt(withOnly(best, steps));
+
+  for (let before = Number.POSITIVE_INFINITY; best.steps.length < before; ) {
+    before = best.steps.length;
+    for (const share of [0.125, 0.25, 0.5, 0.75, 0.9]) {
+      const seconds = Math.floor(Math.min(best.recipe.seconds, best.simulatedMs / 1000) * share * 10) / 10;
+      if (seconds < best.recipe.seconds && (await attempt({ ...best.recipe, seconds }))) break;
+    }
+    for (const branch of best.recipe.branches) {
+      await attempt({ ...best.recipe, branches: best.recipe.branches.filter((each) => each !== branch) });
+    }
+    for (const actor of new Set(best.steps.map((step) => step.actor))) {
+      await attemptWith(best.steps.filter((step) => step.actor !== actor));
+    }
+    for (let size = Math.ceil(best.steps.length / 2); size > 0; size = size === 1 ? 0 : Math.ceil(size / 2)) {
+      // Late steps go first: leaving one out cannot change what came before it.
+      for (let end = best.steps.length; end > 0; end = Math.min(end - size, best.steps.length)) {
+        await attemptWith(best.steps.filter((_step, at) => at < end - size || at >= end));
+      }
+    }
+  }
+  return best.recipe.only === null ? best : { ...best, recipe: withOnly(best, best.steps) };
+}
+
+/** The world of an outcome with only these steps, and without the time after its violation. */
+function withOnly({ recipe, simulatedMs }: Outcome, steps: readonly Step[]): Recipe {
+  const only = new Map<string, number[]>();
+  for (const { actor, number } of steps) only.set(actor, [...(only.get(actor) ?? []), number]);
+  return { ...recipe, seconds: Math.min(recipe.seconds, Math.floor(simulatedMs / 1000) + 1), only };
+}
+
+/** Equal for two violations that count as the same: the rule, and the error behind it without its numbers. */
+function symptomOf(violation: Violation | null): string {
+  return violation === null ? "" : `${violation.rule} ${String(violation.cause).replace(/\d+/g, "")}`;
+}

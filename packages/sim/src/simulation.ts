@@ -1,0 +1,127 @@
+/**
+ * Runs one world: a cluster of real members on simulated machines, with its clients, its operator and its faults. One event happens
+ * at a time, in an order that the recipe decides, and the oracles look after each. So a recipe replays exactly.
+ *
+ *   calls and faults ──▶ all heals ──▶ every voter serves ──▶ the clients stop ──▶ at rest ──▶ the whole run is judged
+ *     recipe.seconds                   SERVES_WITHIN_MS                            RESTS_WITHIN_MS
+ *
+ * Only the opening of a member is asynchronous; it continues in the microtasks between two events.
+ */
+import type { Actor, Awaited } from "./actor.ts";
+import { castOf } from "./cast.ts";
+import { Cluster } from "./cluster/cluster.ts";
+import { ProcessEnded } from "./cluster/process.ts";
+import type { Violation } from "./oracles/verdict.ts";
+import { formatRecipe, type Recipe } from "./world/recipe.ts";
+import { describeScenario } from "./world/scenario.ts";
+import type { TraceListener } from "./world/trace.ts";
+import { type Step, World } from "./world/world.ts";
+
+export interface Outcome {
+  readonly recipe: Recipe;
+  /** Null: every promise was kept. */
+  readonly violation: Violation | null;
+  readonly events: number;
+  /** Until the end or the violation. */
+  readonly simulatedMs: number;
+  /** How long after the last fault every voter had served; null if the run did not get there. */
+  readonly servedAfterMs: number | null;
+  readonly steps: readonly Step[];
+  readonly counts: Readonly<Record<string, number>>;
+  /** See Coverage. */
+  readonly reached: ReadonlyMap<number, number>;
+}
+
+export const SERVES_WITHIN_MS = 60_000;
+const RESTS_WITHIN_MS = 60_000;
+/** How often the actors are asked whether they still wait. */
+const ASK_EVERY_MS = 50;
+/** More than an opening needs before it waits for an event. */
+const OPENING_MICROTASKS = 50;
+/** So many events without time passing are taken for a loop without end. */
+const EVENTS_PER_MS_MAX = 20_000;
+
+export async function simulate(recipe: Recipe, listener: TraceListener | null = null): Promise<Outcome> {
+  const world = new World(recipe, listener);
+  listener?.write(`world ${formatRecipe(recipe)}: ${describeScenario(world.scenario)}`);
+  const simulation = new Simulation(world);
+  await simulation.run(recipe.seconds * 1000);
+  return {
+    recipe,
+    violation: world.verdict.violation,
+    events: simulation.events,
+    simulatedMs: world.time.nowMs,
+    servedAfterMs: simulation.servedAfterMs,
+    steps: world.steps,
+    counts: world.counts,
+    reached: world.coverage.reached,
+  };
+}
+
+class Simulation {
+  events = 0;
+  servedAfterMs: number | null = null;
+  readonly #world: World;
+  readonly #cluster: Cluster;
+  readonly #actors: readonly Actor[];
+
+  constructor(world: World) {
+    this.#world = world;
+    this.#cluster = new Cluster(world);
+    this.#actors = [this.#cluster.supervisor, this.#cluster.invariants, ...castOf(this.#cluster)];
+  }
+
+  async run(faultsMs: number): Promise<void> {
+    const world = this.#world;
+    const { verdict, trace, time } = world;
+    try {
+      for (const node of this.#cluster.nodes) node.start();
+      await this.#pass(faultsMs);
+      trace.line("", () => "ALL HEALS");
+      world.phase = "healing";
+      for (const actor of this.#actors) actor.heal?.();
+      await this.#waitFor(SERVES_WITHIN_MS, (actor) => actor.awaitedToServe?.());
+      this.servedAfterMs = time.nowMs - faultsMs;
+      world.phase = "stopped";
+      await this.#waitFor(RESTS_WITHIN_MS, (actor) => actor.awaitedToRest?.());
+      for (const actor of this.#actors) actor.verify?.();
+    } catch (error) {
+      if (verdict.violation === null) verdict.broken("no-failure", "nothing is thrown", `${error}`, { cause: error });
+    }
+    if (verdict.violation !== null) trace.line("", () => `VIOLATION of ${verdict.violation?.message}`);
+  }
+
+  async #waitFor(limitMs: number, ask: (actor: Actor) => Awaited | null | undefined): Promise<void> {
+    const { time, verdict } = this.#world;
+    const untilMs = time.nowMs + limitMs;
+    for (;;) {
+      // All are asked, because asking may set something going.
+      const [awaited] = this.#actors.flatMap((actor) => ask(actor) ?? []);
+      if (awaited === undefined) return;
+      if (time.nowMs > untilMs) throw verdict.broken(awaited.oracle, awaited.rule, awaited.detail);
+      await this.#pass(ASK_EVERY_MS);
+    }
+  }
+
+  /** Lets the events of so much time happen. */
+  async #pass(forMs: number): Promise<void> {
+    const { time, verdict } = this.#world;
+    let isOver = false;
+    time.after(forMs, () => {
+      isOver = true;
+    });
+    let checkedMs = time.nowMs - 1;
+    while (!isOver) {
+      try {
+        time.step();
+      } catch (error) {
+        if (!(error instanceof ProcessEnded)) throw error;
+      }
+      if (time.takeMicrotasks()) for (let i = 0; i < OPENING_MICROTASKS; i++) await null;
+      if (verdict.violation !== null) throw verdict.violation;
+      if (++this.events % EVENTS_PER_MS_MAX > 0) continue;
+      if (time.nowMs < checkedMs + 1) throw verdict.broken("liveness", "time passes", "events follow without end");
+      checkedMs = time.nowMs;
+    }
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * A recipe says which world to simulate. It is written as one word, which `npm run sim` takes and every failure prints:
+ *
+ *   42                        seed 42, with 60 seconds of calls and faults
+ *   42:8s                     the same world, in which everything heals after 8 seconds
+ *   42:8s/5120=7              the same until 5,120 ms, when all chance is drawn anew from seed 7
+ *   42:8s@faults.2.5,kv1.9-11 only steps 2 and 5 of `faults` and 9 to 11 of `kv1` are taken, and none of any other actor
+ */
+
+export interface Branch {
+  /** A whole number. */
+  readonly atMs: number;
+  readonly seed: number;
+}
+
+/** By actor, the numbers of its steps, ascending. */
+export type StepNumbers = ReadonlyMap<string, readonly number[]>;
+
+export interface Recipe {
+  readonly seed: number;
+  /** How long clients call and faults strike before everything heals. */
+  readonly seconds: number;
+  /** In the order of their times. */
+  readonly branches: readonly Branch[];
+  /** Null: all steps are taken. */
+  readonly only: StepNumbers | null;
+}
+
+export const DEFAULT_SECONDS = 60;
+const SECONDS_MAX = 86_400;
+const STEP_MAX = 10_000_000;
+const RECIPE = /^(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
+const STEPS = /^([a-zA-Z][a-zA-Z\d]*)((?:\.\d+(?:-\d+)?)+)$/;
+
+export function recipeOf(seed: number, seconds: number = DEFAULT_SECONDS): Recipe {
+  return { seed, seconds, branches: [], only: null };
+}
+
+/** Null if the text is no recipe. */
+export function parseRecipe(text: string): Recipe | null {
+  const [, seed, seconds = DEFAULT_SECONDS, branchesText = "", onlyText] = RECIPE.exec(text) ?? [];
+  if (seed === undefined || Number(seed) >= 2 ** 32 || Number(seconds) > SECONDS_MAX) return null;
+  const branches = [...branchesText.matchAll(/(\d+)=(\d+)/g)]
+    .map(([, atMs, each]) => ({ atMs: Number(atMs), seed: Number(each) }))
+    .sort((a, b) => a.atMs - b.atMs);
+  const only = onlyText === undefined ? null : parseSteps(onlyText);
+  if (onlyText !== undefined && only === null) return null;
+  return { seed: Number(seed), seconds: Number(seconds), branches, only };
+}
+
+export function formatRecipe({ seed, seconds, branches, only }: Recipe): string {
+  const length = seconds === DEFAULT_SECONDS ? "" : `:${seconds}s`;
+  const turns = branches.map((each) => `/${each.atMs}=${each.seed}`).join("");
+  if (only === null) return `${seed}${length}${turns}`;
+  const steps = [...only].map(([actor, numbers]) => [actor, ...runsOf(numbers)].join("."));
+  return `${seed}${length}${turns}@${steps.join(",")}`;
+}
+
+function parseSteps(text: string): StepNumbers | null {
+  const only = new Map<string, number[]>();
+  for (const part of text === "" ? [] : text.split(",")) {
+    const [, actor, runs] = STEPS.exec(part) ?? [];
+    if (actor === undefined || runs === undefined) return null;
+    const numbers = new Set(only.get(actor));
+    for (const [, first, last = first] of runs.matchAll(/(\d+)(?:-(\d+))?/g)) {
+      if (Number(last) > STEP_MAX) return null;
+      for (let number = Number(first); number <= Number(last); number++) numbers.add(number);
+    }
+    only.set(
+      actor,
+      [...numbers].sort((a, b) => a - b),
+    );
+  }
+  return only;
+}
+
+/** 1, 2, 3, 7 becomes "1-3", "7". */
+function runsOf(numbers: readonly number[]): string[] {
+  const runs: string[] = [];
+  for (let start = 0, end = 0; start < numbers.length; start = ++end) {
+    while (numbers[end + 1] === numbers[end]! + 1) end++;
+    runs.push(end === start ? `${numbers[start]}` : `${numbers[start]}-${numbers[end]}`);
+  }
+  return runs;
+}

@@ -1,0 +1,117 @@
+/**
+ * What a seed decides about its world before anything happens: a theme, the size of the cluster, its settings, and the speed of
+ * machines and links. Limits are tiny, so that logs are cut, files sealed and windows filled all the time.
+ *
+ * Clients and faults choose their own traits, and look at the theme: a cluster in which everything goes wrong at once never gets
+ * far, so each world has some troubles often and others not at all.
+ */
+import type { MachineSettings, RaftLimits } from "@quorate/member/testing";
+import type { Chance } from "./chance.ts";
+
+export const THEMES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
+export type Theme = (typeof THEMES)[number];
+
+/** How the links behave; "one in" 0 means never. */
+export interface NetworkPace {
+  /** The mean time that a message takes. */
+  delayMs: number;
+  lostOneIn: number;
+  doubledOneIn: number;
+  /** One in this many messages may arrive before earlier ones of its link. */
+  overtakenOneIn: number;
+  /** One in this many messages takes up to `lateMs` instead of the ordinary time. */
+  lateOneIn: number;
+  lateMs: number;
+  snapshotBrokenOneIn: number;
+}
+
+/** How fast a machine's disk and storage are. Faults change it while the machine runs. */
+export interface MachinePace {
+  /** A durable write takes between a third of this and three times as long. */
+  diskMs: number;
+  /** How long a step of the storage takes. A commit has two: the work, and its answer. */
+  storageMs: number;
+  /** One in this many takes a hundred times as long; 0: none. */
+  stallOneIn: number;
+}
+
+export interface Scenario {
+  readonly theme: Theme;
+  readonly memberCount: number;
+  readonly heartbeatMs: number;
+  readonly electionMs: number;
+  readonly settings: Partial<MachineSettings>;
+  readonly raftLimits: Partial<RaftLimits>;
+  readonly segmentBytes: number;
+  /** The size at which the storage seals a file. A record takes 30 to 100 bytes. */
+  readonly fileBytes: number;
+  /** What members apply in one turn, in entries and keys. */
+  readonly applyPace: number;
+  readonly network: Readonly<NetworkPace>;
+  readonly machine: Readonly<MachinePace>;
+  /** How far the machines' clocks run apart: 0.02 is 2 % faster or slower. */
+  readonly clockDrift: number;
+}
+
+export function scenarioOf(chance: Chance): Scenario {
+  const trait = chance.trait.bind(chance);
+  const theme = trait("theme", THEMES);
+  const isAboutRaft = theme === "elections" || theme === "reads" || theme === "members";
+  const heartbeatMs = trait("heartbeat", [50, 100, 100]);
+  const electionTicks = trait("election ticks", [5, 10]);
+  const electionMs = heartbeatMs * electionTicks;
+  const isUnreliable = trait("unreliable", [true, true, false]);
+  const oneIn = (name: string, choices: readonly number[]): number => (isUnreliable ? trait(name, choices) : 0);
+  return {
+    theme,
+    memberCount: trait("members", isAboutRaft ? [3, 3, 3, 3, 4, 5] : [1, 2, 3, 3, 3, 3, 3, 5]),
+    heartbeatMs,
+    electionMs,
+    settings: {
+      heartbeatMs,
+      electionTicks,
+      preVote: trait("pre-vote", [true, true, true, false]),
+      strictReconfigCheck: trait("strict", [true, false, false]),
+      snapshotCount: trait("snapshot count", [5, 20, 100, 1000]),
+      snapshotCatchupEntries: trait("catch-up entries", [1, 10, 100]),
+      flushIntervalMs: trait("flush interval", [100, 1000]),
+      compactionBatchLimit: trait("compaction batch", [3, 1000]),
+    },
+    raftLimits: trait<Partial<RaftLimits>>("raft limits", [
+      {},
+      { maxSizePerMessageBytes: 1 },
+      { maxSizePerMessageBytes: 1, maxInflightMessages: 1 },
+      { maxSizePerMessageBytes: 200, maxInflightMessages: 4, maxInflightBytes: 400, maxUncommittedSizeBytes: 4096 },
+    ]),
+    segmentBytes: trait("segment", [64, 128, 512]) * 1024,
+    fileBytes: trait("file", [512, 2048, 16_384]),
+    applyPace: trait("apply pace", [1, 1, 2, 5, 4096]),
+    network: {
+      delayMs: trait("delay", [0.5, 5, heartbeatMs / 4]),
+      lostOneIn: oneIn("lost", [0, 20, 100]),
+      doubledOneIn: oneIn("doubled", [0, 20, 100]),
+      overtakenOneIn: oneIn("overtaken", [0, 3, 20]),
+      lateOneIn: oneIn("late", [0, 20, 200]),
+      lateMs: electionMs * trait("late by", [0.5, 2, 10]),
+      snapshotBrokenOneIn: trait("broken snapshots", [0, 2, 5]),
+    },
+    machine: {
+      diskMs: trait("disk", [0.5, 3, 15]),
+      storageMs: trait("storage", [1, 10, 40]),
+      stallOneIn: trait("disk stalls", [0, 0, 50, 500]),
+    },
+    clockDrift: trait("drift", [0, 0.02, 0.1]),
+  };
+}
+
+/** Describes the scenario in a few lines. */
+export function describeScenario(scenario: Scenario): string {
+  const { theme, memberCount, settings, raftLimits, applyPace, network, machine, clockDrift, fileBytes } = scenario;
+  const list = (values: object): string => JSON.stringify(values).replace(/["{}]/g, "").replace(/[:,]/g, "$& ");
+  return [
+    `theme ${theme}, ${memberCount} members, clocks ±${clockDrift * 100} %`,
+    `members   ${list({ ...settings, ...raftLimits, applyPace, fileBytes })}`,
+    `network   ${list(network)}`,
+    `machines  ${list(machine)}`,
+  ].join("\n");
+}

@@ -1,0 +1,92 @@
+/**
+ * What everything in one simulation shares: time, chance, the trace, the verdict, and the steps of the actors.
+ *
+ * An actor is a client, the operator or the source of faults. Whatever it begins by itself is a *step*, with a number, a time
+ * and random choices that depend on no other step. So a recipe can leave steps out, and the others stay what they were.
+ *
+ *   weather   storm ─ calm ─ storm ─ calm ─ …  │ healing │ stopped       steps are dense in a storm and sparse in a calm
+ *                            recipe.seconds ───┘
+ */
+import { Verdict } from "../oracles/verdict.ts";
+import { Coverage } from "../search/coverage.ts";
+import { Chance, type Dice } from "./chance.ts";
+import type { Recipe } from "./recipe.ts";
+import { type Scenario, scenarioOf } from "./scenario.ts";
+import { SimTime } from "./time.ts";
+import { Trace, type TraceListener } from "./trace.ts";
+
+/** Faults strike in the first phase alone. Clients go on calling in the second, and begin nothing in the third. */
+export type Phase = "faults" | "healing" | "stopped";
+
+/** A step that was taken. */
+export interface Step {
+  readonly actor: string;
+  readonly number: number;
+}
+
+/** Steps are this many times as far apart in a calm as in a storm. */
+const CALM_FACTOR = 12;
+
+export class World {
+  readonly time: SimTime = new SimTime();
+  readonly verdict: Verdict = new Verdict();
+  readonly coverage: Coverage = new Coverage(this.time);
+  readonly chance: Chance;
+  readonly scenario: Scenario;
+  readonly trace: Trace;
+  /** How often things have happened, by name. Tests look here to see that worlds get as far as they should. */
+  readonly counts: Record<string, number> = {};
+  readonly steps: Step[] = [];
+  phase: Phase = "faults";
+  #isStorm = true;
+  readonly #only: ReadonlyMap<string, ReadonlySet<number>> | null;
+  readonly #numbers = new Map<string, number>();
+
+  constructor(recipe: Recipe, listener: TraceListener | null) {
+    this.chance = new Chance(recipe.seed);
+    this.scenario = scenarioOf(this.chance);
+    this.trace = new Trace(this.time, listener);
+    this.#only = recipe.only && new Map([...recipe.only].map(([actor, numbers]) => [actor, new Set(numbers)]));
+    for (const { atMs, seed } of recipe.branches) this.time.after(atMs, () => this.chance.branch(seed));
+    this.#changeWeatherLater();
+  }
+
+  get isStorm(): boolean {
+    return this.#isStorm && this.phase === "faults";
+  }
+
+  count(name: string, by = 1): void {
+    this.counts[name] = (this.counts[name] ?? 0) + by;
+  }
+
+  /**
+   * Calls `act` for each step of the actor until the world has stopped, or until `act` returns false. The steps come `meanMs` apart
+   * in a storm, whether or not the one before has ended. The actor's name consists of letters and digits.
+   */
+  every(actor: string, meanMs: number, act: (dice: Dice) => unknown): void {
+    const timing = this.chance.dice(`timing of ${actor}`);
+    const tick = (): void => {
+      if (this.phase === "stopped") return;
+      const dice = this.isStorm || timing.oneIn(CALM_FACTOR) ? this.step(actor) : null;
+      if (dice === null || act(dice) !== false) this.time.after(timing.between(0, 2 * meanMs), tick);
+    };
+    this.time.after(timing.between(0, 2 * meanMs), tick);
+  }
+
+  /** Begins the actor's next step, and returns the generator for its choices; null if the recipe leaves the step out. */
+  step(actor: string): Dice | null {
+    const number = (this.#numbers.get(actor) ?? 0) + 1;
+    this.#numbers.set(actor, number);
+    if (this.#only !== null && this.#only.get(actor)?.has(number) !== true) return null;
+    this.steps.push({ actor, number });
+    return this.chance.diceOfStep(actor, number);
+  }
+
+  #changeWeatherLater(): void {
+    const timeouts = this.chance.dice("weather").between(3, this.#isStorm ? 15 : 30);
+    this.time.after(timeouts * this.scenario.electionMs, () => {
+      this.#isStorm = !this.#isStorm;
+      this.#changeWeatherLater();
+    });
+  }
+}
