@@ -34,7 +34,8 @@ let propertyCount = 0;
 /** A test that `npm run fuzz` repeats with other seeds. No round may depend on what an earlier one has left. */
 export function property(claim: string, tryRound: (round: Round) => void | Promise<void>): void {
   propertyCount++;
-  test(claim, { only: REPORT !== undefined }, async () => {
+  // With `only: false` Node would leave the test out when its file is run without `--test`.
+  test(claim, REPORT === undefined ? {} : { only: true }, async () => {
     const untilMs = performance.now() + FILE_MS / propertyCount;
     let seed = FIRST_SEED;
     do {
