@@ -13,7 +13,9 @@ property("a log with any damage is refused, or has all saves but perhaps the las
     disk.runPending();
     const path = `${DIRECTORY}/${chance.pick(disk.readDirectory(DIRECTORY))}`;
     const good = disk.contents(path);
-    const bytes = chance.oneIn(4) ? chance.mutated(good) : chance.overwritten(good);
+    const resized = chance.oneIn(3) ? chance.mutated(good) : good;
+    // A shift that another one makes up for may leave zeroes where the last stamps were, and those saves then look unwritten.
+    const bytes = resized.length === good.length ? chance.overwritten(good) : resized;
     // A last segment of which nothing is left looks like a spare. Only the caller's `mustReach` can tell them apart.
     if (bytes.every((byte) => byte === 0)) continue;
     disk.replace(path, bytes);

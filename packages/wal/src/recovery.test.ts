@@ -306,21 +306,20 @@ test("a missing segment is corruption", () => {
   openWal(disk).wal.close();
 });
 
-test("a last segment that is cut short within its first page is corruption, and no spare", () => {
+test("a last segment whose stamps were cut off or shifted is corruption, and not unwritten", () => {
   const disk = newDisk(34);
   const wal = createWal(disk);
-  for (let at = 1; at <= 6; at++) save(disk, wal, [entry(at, 1, 4000)]);
+  for (let at = 1; at <= 4; at++) save(disk, wal, [entry(at, 1, 4000)]);
+  for (let at = 5; at <= 7; at++) save(disk, wal, [entry(at)]);
   wal.close();
   disk.runPending();
   const good = disk.contents(segmentPath(2));
-  // Neither has a stamp: one ends before the first, and the other has lost it.
-  for (const bytes of [good.subarray(0, 42), good.slice(0, 900).fill(0, 500, 512)]) {
+  const lastTwo = (usedSectors(good) - 2) * SECTOR;
+  const shifted = Buffer.concat([good.subarray(0, lastTwo), Buffer.alloc(21), good.subarray(lastTwo)]);
+  for (const bytes of [good.subarray(0, 42), good.slice(0, SECTOR).fill(0, 500), shifted]) {
     disk.replace(segmentPath(2), bytes);
-    assert.throws(() => openWal(disk), {
-      kind: "WalCorrupt",
-      file: segmentPath(2),
-      reason: "the segment is cut short",
-    });
+    const reason = `no segment has ${bytes.length} bytes`;
+    assert.throws(() => openWal(disk), { kind: "WalCorrupt", file: segmentPath(2), reason });
   }
 });
 

@@ -123,9 +123,11 @@ export class SegmentReader {
    * missing here had been acknowledged.
    */
   tornSectors(start: number): number {
-    // A spare may be this short, but then it has only zeroes: a segment has its full size before anything is saved in it.
-    if (this.#sizeBytes < PAGE_BYTES && !isZero(this.#window.subarray(this.#locate(0)))) {
-      throw this.corrupt(0, "the segment is cut short");
+    // Only a spare that is being filled with zeroes may have such a size. Bytes that were cut off or shifted take the stamps with
+    // them, so that saves would look unwritten.
+    const isOfOddSize = this.#sizeBytes < PAGE_BYTES || this.#sizeBytes % SECTOR_BYTES !== 0;
+    if (isOfOddSize && !isZero(this.#window.subarray(this.#locate(0)))) {
+      throw this.corrupt(0, `no segment has ${this.#sizeBytes} bytes`);
     }
     let reach = 0;
     for (let sector = start; sector < this.sectorCount; sector++) {
