@@ -58,11 +58,18 @@ export interface MemberSettings {
   readonly stopsServingOnDefrag: boolean;
 }
 
+export interface RecordMemory {
+  readonly chunkBytes: number;
+  readonly cacheBytes: number;
+}
+
 export interface MemberOptions extends MemberSettings {
   /** The version of etcd that this member is like: "major.minor.patch". */
   readonly serverVersion: string;
   /** Entries and keys applied in one turn. Default 4096, which takes 3 to 10 ms. */
   readonly applyPace?: number;
+  /** The memory for the newest records, and its pieces. Default: those of the backend. */
+  readonly recordMemory?: RecordMemory | undefined;
   readonly tokens: Tokens;
   /** What a log-in is told that gets no token. */
   readonly refusalToIssue: ErrorKind;

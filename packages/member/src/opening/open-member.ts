@@ -18,7 +18,7 @@ import { Backend, type Storage } from "@quorate/mvcc";
 import { type Entry, type HardState, index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import type { Clock, Disk, Log, Random, Timers } from "@quorate/world";
-import type { MemberSettings } from "../member-options.ts";
+import type { MemberSettings, RecordMemory } from "../member-options.ts";
 import { AppliedState } from "../state/applied-state.ts";
 import type { Databases } from "../state/databases.ts";
 import { IndexFile } from "../state/index-file.ts";
@@ -46,6 +46,8 @@ export interface World {
   readonly segmentBytes?: number;
   /** Replace the sizes of raft's messages and windows. The simulator's are tiny, so that they are reached all the time. */
   readonly raftLimits?: Partial<RaftLimits>;
+  /** The simulator's is tiny, so that records are read back from the database's files. */
+  readonly recordMemory?: RecordMemory | undefined;
 }
 
 export type RaftLimits = Pick<
@@ -193,7 +195,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     });
   }
   const indexFile = new IndexFile({ disk, path: `${memberDirectory}/index`, timers, log });
-  const stateOptions = { ...settings, clusterId, clock, log };
+  const stateOptions = { ...settings, clusterId, clock, log, recordMemory: world.recordMemory };
   const state = AppliedState.open(used.storage, stateOptions, indexFile.reader());
   if (!state.storageVersion.isSupported) {
     // A newer server wrote it, with contents that this one may not understand, or the version is damaged.

@@ -23,7 +23,7 @@ import { Alarms } from "./alarms.ts";
 
 export type AppliedStateOptions = Pick<
   MemberOptions,
-  "clock" | "electionTicks" | "heartbeatMs" | "leaseCheckpointMs" | "log"
+  "clock" | "electionTicks" | "heartbeatMs" | "leaseCheckpointMs" | "log" | "recordMemory"
 > & { readonly clusterId: bigint };
 
 export const CONF_STATE_KEY: Uint8Array = Buffer.from("confState");
@@ -52,7 +52,7 @@ export class AppliedState {
   /** Can be used once {@link opening} has come to its end. */
   constructor(storage: Storage, options: AppliedStateOptions, checkpoint?: CheckpointReader) {
     const { clusterId, heartbeatMs, electionTicks, clock, log } = options;
-    const backend = new Backend({ storage });
+    const backend = new Backend({ storage, ...options.recordMemory });
     this.backend = backend;
     this.storageVersion = new StorageVersion(backend);
     this.membership = new Membership(clusterId, {

@@ -19,7 +19,7 @@ import { VERSIONS } from "../../../membership/src/versions.ts";
 import type { CorruptionMonitorOptions } from "../corruption/corruption-monitor.ts";
 import { Counter } from "../counters/instruments.ts";
 import { Member, type Outward } from "../member.ts";
-import type { MemberOptions, MemberSettings } from "../member-options.ts";
+import type { MemberOptions, MemberSettings, RecordMemory } from "../member-options.ts";
 import type { Bootstrap } from "../opening/bootstrap.ts";
 import type { Survivor } from "../opening/forced-start.ts";
 import {
@@ -55,6 +55,8 @@ export interface SimulatedMachineOptions {
   readonly raftLimits?: Partial<RaftLimits>;
   /** The size at which the storage seals a file. Default 64 KiB, so that tests meet many files. */
   readonly fileBytes?: number;
+  /** Default: that of a real member. */
+  readonly recordMemory?: RecordMemory;
   /** Gets a function that completes each durable write. Default: `disk.runPending` completes them. */
   readonly defer?: (run: () => void) => void;
 }
@@ -90,6 +92,7 @@ export class SimulatedMachine {
   readonly #random: Random;
   readonly #segmentBytes: number;
   readonly #raftLimits: Partial<RaftLimits>;
+  readonly #recordMemory: RecordMemory | undefined;
   /** What the latest run of the process has opened; null until the first one. */
   #opened: { readonly member: Member; readonly parts: MemberParts } | null = null;
   /** The error for which the member wants the process to end. */
@@ -106,6 +109,7 @@ export class SimulatedMachine {
     this.#random = options.random;
     this.#segmentBytes = options.segmentBytes ?? 2 * 1024 * 1024;
     this.#raftLimits = options.raftLimits ?? {};
+    this.#recordMemory = options.recordMemory;
     this.disk = new SimDisk({
       random: options.random,
       ...(options.defer === undefined ? {} : { defer: options.defer }),
@@ -148,6 +152,7 @@ export class SimulatedMachine {
       raftLog: log,
       segmentBytes: this.#segmentBytes,
       raftLimits: this.#raftLimits,
+      recordMemory: this.#recordMemory,
     };
   }
 

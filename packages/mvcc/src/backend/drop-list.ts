@@ -7,8 +7,9 @@
  * uses open addressing with linear probing over entry numbers + 1, and is at most half full.
  */
 export class DropList {
-  #pairs = new Float64Array(2 * 64);
-  #table = new Int32Array(2 * 64);
+  /** Each flush makes lists, and most stay empty. Arrays of up to 64 bytes cost the runtime no allocation of their own. */
+  #pairs = new Float64Array(2 * 4);
+  #table = new Int32Array(2 * 4);
   #length = 0;
 
   get length(): number {

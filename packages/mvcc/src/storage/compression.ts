@@ -35,6 +35,8 @@ const GOOD_BYTES = 32;
 /** Bytes that a hash covers. */
 const HASHED_BYTES = 8;
 const DICTIONARY_HASH_BITS = 16;
+/** A dictionary of up to a quarter as many bytes has a table of this many bits: small files are many, and short-lived. */
+const FIRST_DICTIONARY_HASH_BITS = 12;
 const RECORD_HASH_BITS = 13;
 /** From this many bytes on, a call into the engine copies faster than a loop over words. */
 const NATIVE_BYTES_MIN = 64;
@@ -69,17 +71,19 @@ export class Compressor {
   /** Holds the last result in [0, its length). */
   output: Buffer = Buffer.allocUnsafeSlow(0);
   /** The dictionary, and from DICTIONARY_BYTES_MAX on the record at hand. */
-  #window = new Words(DICTIONARY_BYTES_MAX);
+  #window: Words;
   #dictionaryBytes = 0;
   #creditBytes = 0;
   /** Records in a row that were left as they are. */
   #plainCount = 0;
   /** By hash, the last place in the window that had it. Entries may be stale: the bytes there are compared. */
-  readonly #inDictionary = new Int32Array(1 << DICTIONARY_HASH_BITS);
+  #inDictionary = new Int32Array(1 << FIRST_DICTIONARY_HASH_BITS);
+  #dictionaryShift = 32 - FIRST_DICTIONARY_HASH_BITS;
   readonly #inRecord = new Int32Array(1 << RECORD_HASH_BITS);
 
   /** @param dictionary what the file has of it so far; copied. */
   constructor(dictionary: Uint8Array) {
+    this.#window = new Words(dictionary.length);
     this.#window.bytes.set(dictionary);
     this.#extendDictionary(dictionary.length);
     this.#creditBytes = Math.max(0, FIRST_CREDIT_BYTES - dictionary.length);
@@ -127,10 +131,15 @@ export class Compressor {
 
   #extendDictionary(sizeBytes: number): void {
     const { view } = this.#window;
-    const start = this.#dictionaryBytes;
+    let start = this.#dictionaryBytes;
     this.#dictionaryBytes += sizeBytes;
+    if (this.#inDictionary.length < Math.min(4 * this.#dictionaryBytes, 1 << DICTIONARY_HASH_BITS)) {
+      this.#inDictionary = new Int32Array(1 << DICTIONARY_HASH_BITS);
+      this.#dictionaryShift = 32 - DICTIONARY_HASH_BITS;
+      start = 0;
+    }
     for (let at = start; at + HASHED_BYTES <= this.#dictionaryBytes; at++) {
-      this.#inDictionary[hashAt(view, at) >>> (32 - DICTIONARY_HASH_BITS)] = at;
+      this.#inDictionary[hashAt(view, at) >>> this.#dictionaryShift] = at;
     }
   }
 
@@ -139,6 +148,7 @@ export class Compressor {
     const { bytes, view } = this.#window;
     const { output } = this;
     const inDictionary = this.#inDictionary;
+    const dictionaryShift = this.#dictionaryShift;
     const inRecord = this.#inRecord;
     const dictionaryEnd = this.#dictionaryBytes;
     const end = DICTIONARY_BYTES_MAX + sizeBytes;
@@ -152,7 +162,7 @@ export class Compressor {
       let length = matchLength(view, source, at, Math.min(dictionaryEnd - source, end - at));
       if (length < GOOD_BYTES) {
         const hash = hashAt(view, at);
-        const known = inDictionary[hash >>> (32 - DICTIONARY_HASH_BITS)]!;
+        const known = inDictionary[hash >>> dictionaryShift]!;
         const knownLength = matchLength(view, known, at, Math.min(dictionaryEnd - known, end - at));
         if (knownLength >= FOUND_BYTES_MIN && knownLength > length + 2) {
           source = known;

@@ -15,7 +15,7 @@ import { DICTIONARY_BYTES_MAX } from "./compression.ts";
 /** What a record counts besides its bytes: as much as its key and its place in a page take in etcd's database. */
 const RECORD_OVERHEAD_BYTES = 32;
 
-const FIRST_CAPACITY = 16;
+const FIRST_CAPACITY = 8;
 const NAME = /^[0-9a-f]{16}\.rev$/;
 
 export function isRevisionFileName(name: string): boolean {

@@ -66,6 +66,7 @@ export class SimNode {
       raftLimits,
       segmentBytes,
       fileBytes,
+      recordMemory: { chunkBytes: fileBytes / 4, cacheBytes: fileBytes },
       defer: (run) => this.process.diskDone(run),
     });
     this.calls = new DatabaseCalls(this.machine, owner.world);
