@@ -12,6 +12,7 @@ import {
 } from "@quorate/member/testing";
 import { type NodeId, Role, roleName } from "@quorate/raft";
 import { Calls } from "../clients/calls.ts";
+import { Durability } from "../oracles/durability.ts";
 import { RaftInvariants } from "../oracles/raft-invariants.ts";
 import type { World } from "../world/world.ts";
 import { simLeaderLink } from "./leader-link.ts";
@@ -28,6 +29,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   readonly nodes: SimNode[] = [];
   readonly on: Listeners = { opening: [], started: [], ran: [], sent: [], applying: [], moment: [], ended: [] };
   readonly network: SimNetwork;
+  readonly durability: Durability;
   readonly invariants: RaftInvariants;
   readonly supervisor: Supervisor;
   readonly calls: Calls;
@@ -35,7 +37,8 @@ export class Cluster implements ClusterView, SimNodeOwner {
   constructor(world: World) {
     this.world = world;
     this.network = new SimNetwork(this);
-    this.invariants = new RaftInvariants(this);
+    this.durability = new Durability(this);
+    this.invariants = new RaftInvariants(this, this.durability);
     this.supervisor = new Supervisor(this);
     this.calls = new Calls(this);
     const names = Array.from({ length: world.scenario.memberCount }, (_each, at) => `m${at + 1}`);
@@ -116,7 +119,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   }
 
   opened(_node: SimNode, parts: MemberParts): void {
-    this.invariants.opened(parts);
+    this.durability.opened(parts);
   }
 
   openFailed(node: SimNode, error: unknown): void {

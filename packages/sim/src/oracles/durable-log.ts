@@ -1,5 +1,5 @@
 /**
- * A record of what one machine's log must still hold after any crash. raft-invariants.ts adds to it whenever the real log
+ * A record of what one machine's log must still hold after any crash. durability.ts adds to it whenever the real log
  * reports something as durable, and compares the two after each start.
  *
  *   ──────── base ────────┼── terms of the entries ──┤ lastIndex

@@ -14,8 +14,6 @@ import {
   type ConfState,
   type Entry,
   EntryType,
-  type HardState,
-  index,
   type Message,
   MessageType,
   type NodeId,
@@ -26,7 +24,8 @@ import {
 import type { Actor } from "../actor.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { ClusterView } from "../cluster/observers.ts";
-import { DurableLog } from "./durable-log.ts";
+import type { Durability } from "./durability.ts";
+import type { DurableLog } from "./durable-log.ts";
 import type { Verdict } from "./verdict.ts";
 
 /** One process of a member. */
@@ -54,21 +53,12 @@ interface KnownEntry {
   readonly data: Uint8Array;
 }
 
-/** A write of the log that has not been reported durable. */
-interface PendingSave {
-  readonly firstIndex: number;
-  readonly hardState: HardState | null;
-}
-
 export class RaftInvariants implements Actor {
   readonly #cluster: ClusterView;
   readonly #names: (id: NodeId) => string;
   readonly #verdict: Verdict;
   readonly #request: RaftRequestView = new RaftRequestView();
-  readonly #logs: Map<NodeId, DurableLog> = new Map();
-  readonly #pendingSaves: Map<NodeId, PendingSave> = new Map();
-  /** The highest index that each machine's database has called durable, or has shown at a start. */
-  readonly #flushed: Map<NodeId, number> = new Map();
+  readonly #durability: Durability;
   readonly #running: Map<NodeId, Watched> = new Map();
   readonly #leaders: Map<number, NodeId> = new Map();
   readonly #votes: Map<string, NodeId> = new Map();
@@ -84,34 +74,13 @@ export class RaftInvariants implements Actor {
   /** The configurations in force now and before, as of the newest entry that any member has applied. */
   #configs: ConfState[] = [];
 
-  constructor(cluster: ClusterView) {
+  constructor(cluster: ClusterView, durability: Durability) {
+    this.#durability = durability;
+    durability.onDurable = (id, log, entries) => this.#remember(id, log, entries);
     this.#cluster = cluster;
     this.#verdict = cluster.world.verdict;
     this.#names = (id) => cluster.nameOf(id);
     cluster.observe(this);
-  }
-
-  /** Called when a member has opened its parts and done nothing with them yet. */
-  opened(parts: MemberParts): void {
-    const { id, logStorage, wal } = parts;
-    let log = this.#logs.get(id);
-    if (log === undefined) {
-      log = new DurableLog();
-      this.#logs.set(id, log);
-    }
-    this.#compareWithDisk(parts, log);
-    this.#pendingSaves.delete(id);
-    log.restartAt(logStorage.firstIndex() - 1, logStorage.term(index(logStorage.firstIndex() - 1)) ?? 0);
-    log.append(
-      logStorage.entries(logStorage.firstIndex(), index(logStorage.lastIndex() + 1), Number.POSITIVE_INFINITY) ?? [],
-    );
-    this.#remember(
-      id,
-      log,
-      logStorage.entries(logStorage.firstIndex(), index(logStorage.lastIndex() + 1), Number.POSITIVE_INFINITY) ?? [],
-    );
-    log.setHardState(logStorage.initialState().hardState);
-    this.#spyOnLog(wal, id, log);
   }
 
   /** Called when the member is about to start. */
@@ -132,7 +101,6 @@ export class RaftInvariants implements Actor {
       announcedIndex: 0,
     };
     this.#running.set(parts.id, watched);
-    this.#checkDatabase(watched);
     const { state } = member;
     const apply = state.apply.bind(state);
     state.apply = (entries, first) => {
@@ -151,7 +119,7 @@ export class RaftInvariants implements Actor {
    * lose an entry that was committed by its acknowledgement.
    */
   sent({ id: from }: SimNode, message: Message): void {
-    const log = this.#logs.get(from)!;
+    const log = this.#durability.logOf(from)!;
     if (message.reject) return;
     if (message.type === MessageType.VoteResp) {
       // A later term on disk is as good: the member cannot vote in this term any more.
@@ -214,7 +182,7 @@ export class RaftInvariants implements Actor {
     }
     // A leader commits entries of earlier terms only together with one of its own term, since a later leader could still
     // replace them before that.
-    const committedTerm = this.#logs.get(watched.id)!.termAt(committed);
+    const committedTerm = this.#durability.logOf(watched.id)!.termAt(committed);
     const isCounting = role === Role.Leader && watched.role === Role.Leader && watched.term === term;
     if (isCounting && committed > watched.committed && committedTerm !== undefined && committedTerm !== term) {
       throw this.#verdict.broken(
@@ -231,7 +199,6 @@ export class RaftInvariants implements Actor {
       if (role === Role.Leader) this.#elected(watched);
     }
     if (watched.unprovenIndex > 0) this.#checkCompleteness(watched);
-    this.#flushed.set(watched.id, backend.flushedIndex);
     const applied = backend.appliedIndex;
     if (applied === watched.applied) return;
     if (applied < watched.applied) {
@@ -273,87 +240,6 @@ export class RaftInvariants implements Actor {
           "equal-state",
           "members agree in the end",
           `${JSON.stringify(first)} and ${JSON.stringify(state)}`,
-        );
-      }
-    }
-  }
-
-  /** After a start, checks that the database is not older than it was, and that each of its records can be read. */
-  #checkDatabase({ id, name, member }: Watched): void {
-    const { flushedIndex, storage } = member.state.backend;
-    const before = this.#flushed.get(id) ?? 0;
-    if (flushedIndex < before) {
-      throw this.#verdict.broken(
-        "nothing-lost",
-        "the database survives a crash",
-        `${name} had index ${before}, has ${flushedIndex}`,
-      );
-    }
-    try {
-      storage.scanRecords(0, 0, { visit: () => true });
-    } catch (error) {
-      throw this.#verdict.broken("nothing-lost", "the database survives a crash", `${name}: ${error}`, {
-        cause: error,
-      });
-    }
-  }
-
-  #spyOnLog(wal: MemberParts["wal"], id: NodeId, log: DurableLog): void {
-    const save = wal.save.bind(wal);
-    wal.save = (entries, hardState, done) => {
-      this.#pendingSaves.set(id, { firstIndex: entries[0]?.index ?? Number.POSITIVE_INFINITY, hardState });
-      save(entries, hardState, (error) => {
-        if (error === null) {
-          log.append(entries);
-          if (hardState !== null) log.setHardState(hardState);
-          this.#remember(id, log, entries);
-          this.#pendingSaves.delete(id);
-        }
-        done(error);
-      });
-    };
-    const replace = wal.replaceWithSnapshot.bind(wal);
-    wal.replaceWithSnapshot = (mark, hardState, done) => {
-      this.#pendingSaves.set(id, { firstIndex: 0, hardState });
-      replace(mark, hardState, (error) => {
-        if (error === null) {
-          log.restartAt(mark.index, mark.term);
-          log.setHardState(hardState);
-          this.#pendingSaves.delete(id);
-        }
-        done(error);
-      });
-    };
-  }
-
-  /**
-   * After a start, checks that the log has everything it ever reported as durable, except what an unfinished write
-   * replaced.
-   */
-  #compareWithDisk(parts: MemberParts, log: DurableLog): void {
-    const { id, logStorage } = parts;
-    const name = this.#names(id);
-    const pending = this.#pendingSaves.get(id);
-    if (pending !== undefined) log.truncate(pending.firstIndex);
-    const { hardState } = logStorage.initialState();
-    // Term 0: nothing was ever reported as durable, and the log has only what opening it wrote.
-    const isOld = log.term === 0 || (hardState.term === log.term && hardState.vote === log.vote);
-    const isNew = pending?.hardState?.term === hardState.term && pending.hardState.vote === hardState.vote;
-    if (!isOld && !isNew) {
-      throw this.#verdict.broken(
-        "nothing-lost",
-        "the hard state survives a crash",
-        `${name} had term ${log.term}, has ${hardState.term}`,
-      );
-    }
-    if (pending?.firstIndex === 0) return;
-    for (let at = Math.max(log.base + 1, logStorage.firstIndex()); at <= log.lastIndex; at++) {
-      const found = logStorage.term(index(at));
-      if (found !== log.termAt(at)) {
-        throw this.#verdict.broken(
-          "nothing-lost",
-          "the log survives a crash",
-          `${name} had ${log.termAt(at)}/${at}, has ${found}/${at}`,
         );
       }
     }
@@ -401,7 +287,7 @@ export class RaftInvariants implements Actor {
 
   /** A leader has everything committed in earlier terms. Its log is known once its own first entry is durable. */
   #checkCompleteness(leader: Watched): void {
-    const log = this.#logs.get(leader.id)!;
+    const log = this.#durability.logOf(leader.id)!;
     if (leader.role !== Role.Leader) leader.unprovenIndex = 0;
     if (log.termAt(leader.unprovenIndex) !== leader.term) return;
     const last = Math.min(leader.unprovenIndex, this.#applied.length - 1);
@@ -457,7 +343,7 @@ export class RaftInvariants implements Actor {
     if (!this.#configs.some((each) => isSameConfig(each, config)))
       this.#configs = [config, ...this.#configs.slice(0, 1)];
     const holders = (voters: readonly NodeId[]): number =>
-      voters.filter((id) => this.#logs.get(id)?.holds(entry.index, entry.term) === true).length;
+      voters.filter((id) => this.#durability.logOf(id)?.holds(entry.index, entry.term) === true).length;
     const isQuorum = (voters: readonly NodeId[]): boolean => holders(voters) > Math.floor(voters.length / 2);
     const isCommittedIn = ({ voters, votersOutgoing }: ConfState): boolean =>
       isQuorum(voters) && (votersOutgoing.length === 0 || isQuorum(votersOutgoing));
