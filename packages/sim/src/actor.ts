@@ -1,4 +1,5 @@
 /** What the simulation asks of a client, the operator, the source of faults or an oracle. Each is built from a cluster. */
+import type { ClusterObserver } from "./cluster/observers.ts";
 import type { Oracle } from "./oracles/verdict.ts";
 
 /** Something that has to happen once all is well, and has not yet. */
@@ -9,7 +10,10 @@ export interface Awaited {
   readonly detail: string;
 }
 
-export interface Actor {
+/** An actor that wants to be told what happens passes itself to `cluster.observe`. */
+export interface Actor extends ClusterObserver {
+  /** The time of the faults is over, but the actor has something to see through first. */
+  delaysHealing?(): boolean;
   /** The faults have ended: the actor undoes whatever it has broken. */
   heal?(): void;
   /** Asked while the world heals. When no actor waits for anything, the world stops. */

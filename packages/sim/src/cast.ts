@@ -4,12 +4,16 @@ import { Workload } from "./clients/workload.ts";
 import type { Cluster } from "./cluster/cluster.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { MemberChanges } from "./operator/member-changes.ts";
+import { LeaderRules } from "./oracles/leader-rules.ts";
 import { Liveness } from "./oracles/liveness.ts";
+import { RaftSituations } from "./search/raft-situations.ts";
 
 export function castOf(cluster: Cluster): Actor[] {
   return [
     // Oracles
     new Liveness(cluster),
+    new LeaderRules(cluster),
+    new RaftSituations(cluster),
 
     // Faults
     new Nemesis(cluster),

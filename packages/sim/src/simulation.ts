@@ -77,11 +77,13 @@ class Simulation {
     try {
       for (const node of this.#cluster.nodes) node.start();
       await this.#pass(faultsMs);
+      while (this.#actors.some((actor) => actor.delaysHealing?.())) await this.#pass(ASK_EVERY_MS);
+      const healedMs = time.nowMs;
       trace.line("", () => "ALL HEALS");
       world.phase = "healing";
       for (const actor of this.#actors) actor.heal?.();
       await this.#waitFor(SERVES_WITHIN_MS, (actor) => actor.awaitedToServe?.());
-      this.servedAfterMs = time.nowMs - faultsMs;
+      this.servedAfterMs = time.nowMs - healedMs;
       world.phase = "stopped";
       await this.#waitFor(RESTS_WITHIN_MS, (actor) => actor.awaitedToRest?.());
       for (const actor of this.#actors) actor.verify?.();

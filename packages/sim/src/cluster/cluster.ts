@@ -46,11 +46,17 @@ export class Cluster implements ClusterView, SimNodeOwner {
     for (const name of names) this.addNode(name, identityOf(name, urls));
   }
 
-  observe(observer: ClusterObserver): void {
-    for (const name of Object.keys(this.on) as (keyof ClusterObserver)[]) {
+  observe(observer: ClusterObserver): () => void {
+    const ends = (Object.keys(this.on) as (keyof ClusterObserver)[]).map((name) => {
+      const listeners: unknown[] = this.on[name];
       const listener = observer[name]?.bind(observer);
-      if (listener !== undefined) (this.on[name] as unknown[]).push(listener);
-    }
+      if (listener === undefined) return null;
+      listeners.push(listener);
+      return () => listeners.splice(listeners.indexOf(listener), 1);
+    });
+    return () => {
+      for (const end of ends.splice(0)) end?.();
+    };
   }
 
   moment(node: SimNode, name: string): void {

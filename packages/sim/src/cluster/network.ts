@@ -24,6 +24,9 @@ interface Link {
   readonly dice: Dice;
   /** The numbers of faults that cut it and that stall it. */
   cuts: number;
+  /** The numbers of faults that make it lose all messages, and all with entries, without the sender noticing. */
+  swallowsAll: number;
+  swallowsEntries: number;
   stalls: number;
   /** The arrivals that a stall holds back. */
   held: (() => void)[];
@@ -36,6 +39,8 @@ const SNAPSHOT_BYTES_PER_MS = 10_000;
 
 export class SimNetwork implements Carrier {
   readonly pace: NetworkPace;
+  /** No message that was made late arrives after this time. */
+  lastLateArrivalMs = 0;
   readonly #cluster: ClusterView;
   readonly #world: World;
   readonly #dice: Dice;
@@ -78,6 +83,15 @@ export class SimNetwork implements Carrier {
     };
   }
 
+  /** Loses messages from `from` to `to`, although the connection seems to stand, until the returned function is called. */
+  swallow(from: NodeId, to: NodeId, what: "swallowsAll" | "swallowsEntries"): () => void {
+    const link = this.#link(from, to);
+    link[what]++;
+    return () => {
+      link[what]--;
+    };
+  }
+
   /** Holds back everything from `from` to `to`, messages under way included, until the returned function is called. */
   stall(from: NodeId, to: NodeId): () => void {
     const link = this.#link(from, to);
@@ -111,10 +125,11 @@ export class SimNetwork implements Carrier {
     const { to } = message;
     const { pace } = this;
     const link = this.#link(from.id, to);
-    const isLost = link.cuts > 0 || link.dice.oneIn(pace.lostOneIn);
+    const isSwallowed = link.swallowsAll > 0 || (link.swallowsEntries > 0 && message.entries.length > 0);
+    const isLost = isSwallowed || link.cuts > 0 || link.dice.oneIn(pace.lostOneIn);
     this.#world.trace.detail(from.node.name, () => `${isLost ? "loses" : "sends"} ${this.#describe(message)}`);
     if (isLost) {
-      if (link.dice.oneIn(3)) from.unreachable(to);
+      if (!isSwallowed && link.dice.oneIn(3)) from.unreachable(to);
       return;
     }
     const bytes = encodeMessage(message);
@@ -175,7 +190,10 @@ export class SimNetwork implements Carrier {
     const { time } = this.#world;
     const { dice } = link;
     let arrivalMs = time.nowMs + pace.delayMs * dice.between(0.5, 1.5);
-    if (dice.oneIn(pace.lateOneIn)) arrivalMs += dice.between(0, pace.lateMs);
+    if (dice.oneIn(pace.lateOneIn)) {
+      arrivalMs += dice.between(0, pace.lateMs);
+      this.lastLateArrivalMs = Math.max(this.lastLateArrivalMs, arrivalMs);
+    }
     if (!dice.oneIn(pace.overtakenOneIn)) {
       arrivalMs = Math.max(arrivalMs, link.lastArrivalMs);
       link.lastArrivalMs = arrivalMs;
@@ -204,7 +222,15 @@ export class SimNetwork implements Carrier {
     }
     let link = links.get(to);
     if (link === undefined) {
-      link = { dice: this.#world.chance.dice(`link ${from} ${to}`), cuts: 0, stalls: 0, held: [], lastArrivalMs: 0 };
+      link = {
+        dice: this.#world.chance.dice(`link ${from} ${to}`),
+        cuts: 0,
+        swallowsAll: 0,
+        swallowsEntries: 0,
+        stalls: 0,
+        held: [],
+        lastArrivalMs: 0,
+      };
       links.set(to, link);
     }
     return link;

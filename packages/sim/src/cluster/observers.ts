@@ -29,7 +29,8 @@ export interface ClusterView {
   /** Every machine there has been, in the order of their making. */
   readonly nodes: readonly SimNode[];
   readonly on: Listeners;
-  observe(observer: ClusterObserver): void;
+  /** Returns the function that ends the observing. */
+  observe(observer: ClusterObserver): () => void;
   /** Tells that something has just happened at this member, by a constant name such as "elected". Faults lie in wait for these. */
   moment(node: SimNode, name: string): void;
   nameOf(id: NodeId): string;

@@ -27,8 +27,8 @@ export class ProcessEnded extends BrokenInvariant {
 const EPOCH_MS = 1_700_000_000_000;
 /** A turn of the event loop takes up to this long. */
 const TURN_MS = 0.05;
-/** No write takes longer: a disk that does not answer at all is another fault. */
-const LONGEST_MS = 3000;
+/** No write takes longer, unless the disk hangs. */
+export const LONGEST_WRITE_MS = 3000;
 
 export class SimProcess implements Clock, Timers, Suspendable {
   readonly #time: SimTime;
@@ -39,6 +39,7 @@ export class SimProcess implements Clock, Timers, Suspendable {
   #isEnded = false;
   #isSuspended = false;
   #held: SimEvent[] = [];
+  #hungWrites: (() => void)[] | null = null;
   /** The world's time at which the monotonic clock was stopped; null while it runs. */
   #clockStoppedMs: number | null = null;
   /** The world's time that the monotonic clock has missed. */
@@ -92,7 +93,18 @@ export class SimProcess implements Clock, Timers, Suspendable {
 
   /** Calls `run` when a durable write that begins now would end. Writes to different files may end in any order. */
   diskDone(run: () => void): void {
-    this.#time.after(this.#takes(this.#pace.diskMs), run, this);
+    if (this.#hungWrites !== null) this.#hungWrites.push(run);
+    else this.#time.after(this.#takes(this.#pace.diskMs), run, this);
+  }
+
+  /** No durable write that begins from here on ends before the returned function is called. */
+  hangDisk(): () => void {
+    const writes = this.#hungWrites ?? [];
+    this.#hungWrites = writes;
+    return () => {
+      this.#hungWrites = null;
+      for (const run of writes.splice(0)) this.diskDone(run);
+    };
   }
 
   /** Calls `run` when a step of the storage that begins now would end. Its threads may overtake each other. */
@@ -142,6 +154,6 @@ export class SimProcess implements Clock, Timers, Suspendable {
     const { stallOneIn } = this.#pace;
     const isStalled = stallOneIn > 0 && this.#random.below(stallOneIn) === 0;
     const factor = 0.3 + (this.#random.below(1000) / 1000) ** 3 * 2.7;
-    return Math.min(LONGEST_MS, middleMs * factor * (isStalled ? 100 : 1));
+    return Math.min(LONGEST_WRITE_MS, middleMs * factor * (isStalled ? 100 : 1));
   }
 }

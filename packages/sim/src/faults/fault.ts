@@ -22,6 +22,8 @@ export interface Strike {
   readonly lastsMs: number;
   /** Calls `undo` once: after `afterMs`, by default `lastsMs`, or when everything heals if that is earlier. */
   undoLater(undo: () => void, afterMs?: number): void;
-  /** Calls `run` after this time, unless everything has healed by then. */
+  /** Calls `run` after this time, unless everything has healed or a truce has begun by then. */
   later(afterMs: number, run: () => void): void;
+  /** Undoes all faults and calms network and disks. Nothing strikes, and nothing heals, until the returned function is called. */
+  truce(): () => void;
 }

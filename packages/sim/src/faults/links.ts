@@ -27,6 +27,22 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     },
   },
   {
+    // A path that takes only small packets carries heartbeats and votes, and no entries.
+    name: "blackHole",
+    themes: ["elections", "members"],
+    strike(strike) {
+      const { cluster, victim, dice, lastsMs, undoLater } = strike;
+      const what = dice.pick(["swallowsAll", "swallowsEntries"] as const);
+      const isSender = victim === cluster.leader() || dice.oneIn(4);
+      for (const other of othersOf(strike).filter(() => !dice.oneIn(3))) {
+        const [from, to] = isSender ? [victim, other] : [other, victim];
+        const lost = what === "swallowsAll" ? "MESSAGES" : "ENTRIES";
+        cluster.world.trace.line(from.name, () => `${lost} FOR ${to.name} VANISH for ${lastsMs.toFixed(0)} ms`);
+        undoLater(cluster.network.swallow(from.id, to.id, what));
+      }
+    },
+  },
+  {
     name: "flapping",
     themes: ["elections", "members"],
     strike(strike) {

@@ -11,8 +11,9 @@ import { DISK_FAULTS } from "./disks.ts";
 import type { Fault } from "./fault.ts";
 import { NETWORK_FAULTS } from "./links.ts";
 import { PROCESS_FAULTS } from "./processes.ts";
+import { SIEGE } from "./siege.ts";
 
-export const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS, ...DISK_FAULTS];
+export const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS, ...DISK_FAULTS, SIEGE];
 
 /** A fault that waits for a moment. */
 interface Ambush {
@@ -29,6 +30,9 @@ export class Nemesis implements Actor {
   readonly #weights: ReadonlyMap<Fault, number>;
   readonly #undos = new Set<() => void>();
   #ambushes: Ambush[] = [];
+  #isInTruce = false;
+  /** Counts the times that all faults were undone. */
+  #healings = 0;
   /** When each kind of moment last came (ms). */
   readonly #momentsMs = new Map<string, number>();
 
@@ -46,10 +50,16 @@ export class Nemesis implements Actor {
     world.every("faults", everyMs, (dice) => this.#step(dice));
   }
 
+  delaysHealing(): boolean {
+    return this.#isInTruce;
+  }
+
   heal(): void {
     this.#ambushes = [];
+    this.#healings++;
     for (const undo of this.#undos) undo();
     this.#cluster.network.heal();
+    for (const node of this.#cluster.nodes) node.pace.stallOneIn = 0;
   }
 
   moment(node: SimNode, name: string): void {
@@ -88,7 +98,7 @@ export class Nemesis implements Actor {
   #strike(fault: Fault, victim: SimNode | null, dice: Dice, moment: string): void {
     const cluster = this.#cluster;
     const { world } = cluster;
-    if (victim === null || !isRunning(victim) || world.phase !== "faults") return;
+    if (victim === null || !isRunning(victim) || world.phase !== "faults" || this.#isInTruce) return;
     const lastsMs = world.scenario.electionMs * dice.between(0, dice.pick([0.3, 2, 2, 4, 4, 4, 4, 20]));
     const undoLater = (undo: () => void, afterMs: number = lastsMs): void => {
       const once = (): void => {
@@ -98,15 +108,29 @@ export class Nemesis implements Actor {
       world.time.after(afterMs, once);
     };
     const later = (afterMs: number, run: () => void): void => {
+      const healings = this.#healings;
       world.time.after(afterMs, () => {
-        if (world.phase === "faults") run();
+        if (world.phase === "faults" && healings === this.#healings) run();
       });
     };
     const underWay = cluster.calls.methodsAt(victim);
-    if (fault.strike({ cluster, victim, dice, lastsMs, undoLater, later }) === false) return;
+    if (fault.strike({ cluster, victim, dice, lastsMs, undoLater, later, truce: () => this.#truce() }) === false)
+      return;
     world.count(fault.name);
     world.coverage.reach(`${fault.name} at ${moment}`);
     for (const method of underWay) world.coverage.reach(`${fault.name} during ${method}`);
+  }
+
+  #truce(): () => void {
+    const { network, nodes, world } = this.#cluster;
+    this.#isInTruce = true;
+    this.heal();
+    return () => {
+      this.#isInTruce = false;
+      if (world.phase !== "faults") return;
+      Object.assign(network.pace, world.scenario.network);
+      for (const node of nodes) node.pace.stallOneIn = world.scenario.machine.stallOneIn;
+    };
   }
 }
 

@@ -1,12 +1,9 @@
 /** The oracle that a cluster serves once all is well: every voter takes a write, and then all members apply everything. */
-import { DeleteRangeRequest } from "@quorate/api/messages";
+
 import type { Actor, Awaited } from "../actor.ts";
+import { probe } from "../clients/probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-
-/** Deleting a key that nobody writes goes through the log like any write, and adds no revision. */
-const PROBE = { key: Buffer.from("probe") };
-const PROBE_PATIENCE_MS = 1000;
 
 export class Liveness implements Actor {
   readonly #cluster: Cluster;
@@ -43,10 +40,9 @@ export class Liveness implements Actor {
 
   #probe(node: SimNode): void {
     this.#probing.add(node);
-    const path = "/etcdserverpb.KV/DeleteRange";
-    this.#cluster.calls.call(node, path, DeleteRangeRequest, PROBE, PROBE_PATIENCE_MS, ({ bytes }) => {
+    probe(this.#cluster, node, (isTaken) => {
       this.#probing.delete(node);
-      if (bytes !== null) this.#served.add(node);
+      if (isTaken) this.#served.add(node);
     });
   }
 

@@ -81,7 +81,7 @@ export function scenarioOf(chance: Chance): Scenario {
       {},
       { maxSizePerMessageBytes: 1 },
       { maxSizePerMessageBytes: 1, maxInflightMessages: 1 },
-      { maxSizePerMessageBytes: 200, maxInflightMessages: 4, maxInflightBytes: 400, maxUncommittedSizeBytes: 4096 },
+      { maxSizePerMessageBytes: 200, maxInflightMessages: 4, maxInflightBytes: 400, maxUncommittedSizeBytes: 1024 },
     ]),
     segmentBytes: trait("segment", [64, 128, 512]) * 1024,
     fileBytes: trait("file", [512, 2048, 16_384]),

@@ -1,0 +1,101 @@
+/**
+ * Checks the rules that a leader has to keep at each moment, whose breach would show to clients only if more went wrong afterwards:
+ * reads are confirmed at an index that is not out of date, members change one at a time, and uncommitted entries are limited.
+ */
+import { type Entry, EntryType, index, Role } from "@quorate/raft";
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+
+/** What a leader's log was like after its last event. */
+interface Seen {
+  storedIndex: number;
+  applied: number;
+  uncommittedBytes: number;
+}
+
+export class LeaderRules implements Actor {
+  readonly #cluster: Cluster;
+  readonly #seen = new Map<SimNode, Seen>();
+  /** The highest index that any member has been given to apply. */
+  #committed = 0;
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    cluster.observe(this);
+  }
+
+  started(node: SimNode): void {
+    this.#seen.set(node, { storedIndex: 0, applied: 0, uncommittedBytes: 0 });
+    const { raft } = node;
+    /** By the context of each question, what was committed when it was asked. */
+    const asked = new Map<string, number>();
+    const readIndex = raft.readIndex.bind(raft);
+    raft.readIndex = (context) => {
+      asked.set(Buffer.from(context).toString("hex"), this.#committed);
+      readIndex(context);
+    };
+    const takeReady = raft.ready.bind(raft);
+    raft.ready = () => {
+      const ready = takeReady();
+      for (const { index: confirmed, requestContext } of ready.readStates) {
+        const committed = asked.get(Buffer.from(requestContext).toString("hex")) ?? 0;
+        if (confirmed >= committed) continue;
+        throw this.#cluster.world.verdict.broken(
+          "strict-serializability",
+          "a read is confirmed at no earlier index than was committed when it was asked",
+          `${node.name} is told ${confirmed}, and asked when ${committed} was committed`,
+        );
+      }
+      return ready;
+    };
+  }
+
+  applying(_node: SimNode, entry: Entry): void {
+    this.#committed = Math.max(this.#committed, entry.index);
+  }
+
+  ran(node: SimNode): void {
+    const seen = this.#seen.get(node)!;
+    if (node.raft.role !== Role.Leader) {
+      seen.uncommittedBytes = 0;
+      return;
+    }
+    this.#checkChanges(node, seen);
+    this.#checkUncommitted(node, seen);
+  }
+
+  /** Two changes that are both under way can make two majorities without a common member. */
+  #checkChanges(node: SimNode, seen: Seen): void {
+    const { logStorage } = node.machine.parts;
+    const storedIndex = logStorage.lastIndex();
+    if (storedIndex === seen.storedIndex) return;
+    seen.storedIndex = storedIndex;
+    const from = Math.max(node.member.consensus.appliedIndex + 1, logStorage.firstIndex());
+    if (from >= storedIndex) return;
+    const entries = logStorage.entries(index(from), index(storedIndex + 1), Number.POSITIVE_INFINITY) ?? [];
+    const changes = entries.filter(({ type }) => type !== EntryType.Normal);
+    if (changes.length < 2 || changes.at(-1)!.term !== node.raft.term) return;
+    throw this.#cluster.world.verdict.broken(
+      "membership",
+      "a leader appends a change of members only when it has applied all earlier ones",
+      `${node.name} has changes at ${changes.map((each) => `${each.term}/${each.index}`).join(" and ")}, and has applied ${from - 1}`,
+    );
+  }
+
+  /** A leader without uncommitted entries takes a proposal of any size. Otherwise it stays within its limit. */
+  #checkUncommitted(node: SimNode, seen: Seen): void {
+    const { world } = this.#cluster;
+    const limitBytes = world.scenario.raftLimits.maxUncommittedSizeBytes;
+    if (limitBytes === undefined) return;
+    const { applied, uncommittedSizeBytes } = node.raft.basicStatus();
+    const hasGrown =
+      applied === seen.applied && seen.uncommittedBytes > 0 && uncommittedSizeBytes > seen.uncommittedBytes;
+    if (hasGrown && uncommittedSizeBytes > limitBytes) {
+      const detail = `${node.name} holds ${uncommittedSizeBytes} bytes, of ${limitBytes}`;
+      throw world.verdict.broken("bounds", "a leader's uncommitted entries stay within their limit", detail);
+    }
+    seen.applied = applied;
+    seen.uncommittedBytes = uncommittedSizeBytes;
+  }
+}
