@@ -4,6 +4,7 @@ import { Workload } from "./clients/workload.ts";
 import type { Cluster } from "./cluster/cluster.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { MemberChanges } from "./operator/member-changes.ts";
+import { EqualState } from "./oracles/equal-state.ts";
 import { LeaderRules } from "./oracles/leader-rules.ts";
 import { Liveness } from "./oracles/liveness.ts";
 import { RaftSituations } from "./search/raft-situations.ts";
@@ -11,6 +12,7 @@ import { RaftSituations } from "./search/raft-situations.ts";
 export function castOf(cluster: Cluster): Actor[] {
   return [
     // Oracles
+    new EqualState(cluster, cluster.ledger),
     new Liveness(cluster),
     new LeaderRules(cluster),
     new RaftSituations(cluster),

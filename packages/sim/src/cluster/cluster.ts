@@ -13,6 +13,7 @@ import {
 import { type NodeId, Role, roleName } from "@quorate/raft";
 import { Calls } from "../clients/calls.ts";
 import { Durability } from "../oracles/durability.ts";
+import { Ledger } from "../oracles/ledger.ts";
 import { RaftInvariants } from "../oracles/raft-invariants.ts";
 import type { World } from "../world/world.ts";
 import { simLeaderLink } from "./leader-link.ts";
@@ -33,6 +34,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   readonly invariants: RaftInvariants;
   readonly supervisor: Supervisor;
   readonly calls: Calls;
+  readonly ledger: Ledger = new Ledger();
 
   constructor(world: World) {
     this.world = world;

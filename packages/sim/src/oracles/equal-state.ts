@@ -1,0 +1,278 @@
+/**
+ * The oracle that members which have applied the same entries have the same state. The first member to apply an entry writes the
+ * ledger, and all others are held against it, as is the same member when it applies the entry again after a start.
+ *
+ *   each commit of a store ─────────────────▶ the same events, by the same entry
+ *   each entry that is no write of keys ────▶ the same leases, users, members, alarms and compacted revision
+ *   each start, each snapshot, the end ─────▶ all that, and every key, its history and its lease, read back from the database
+ *
+ * Only the last of these reads the disk, so the oracle does not find rot before the member does.
+ */
+import { AlarmType, RaftOp, RaftRequestView } from "@quorate/api";
+import { KeyValue } from "@quorate/api/messages";
+import type { Member } from "@quorate/member/testing";
+import { RecordSpan, StorageDamagedError, type Store } from "@quorate/mvcc";
+import { type Entry, EntryType } from "@quorate/raft";
+import type { Actor } from "../actor.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { ClusterView } from "../cluster/observers.ts";
+import {
+  describeEvents,
+  describeKey,
+  FIRST_REVISION,
+  isSameEvent,
+  isSameKey,
+  isSameList,
+  type KeyEvent,
+  type KeyState,
+  keyStateOf,
+  type Ledger,
+  textOf,
+} from "./ledger.ts";
+
+/** One process of a member. */
+interface Watched {
+  /** The ledger's era in which the process started. A process of an earlier era is not judged. */
+  readonly era: number;
+  /** The store whose keys were last read back. A snapshot replaces it. */
+  store: Store | null;
+  /** The last entry, other than a write of keys, after which the member's tables were compared. */
+  tablesIndex: number;
+}
+
+export class EqualState implements Actor {
+  readonly #cluster: ClusterView;
+  readonly #ledger: Ledger;
+  readonly #running = new Map<SimNode, Watched>();
+  readonly #request = new RaftRequestView();
+  readonly #span = new RecordSpan();
+  #era = 0;
+  /** By index, the last entry up to there that is no write of keys. */
+  #tablesIndexes: number[] = [];
+  /** By the index of such an entry, the state other than keys after it. */
+  readonly #tables = new Map<number, string>();
+  /** The indexes of the entries that delete a role. Like writes of many keys, they may take several turns. */
+  readonly #roleDeletions = new Set<number>();
+
+  constructor(cluster: ClusterView, ledger: Ledger) {
+    this.#cluster = cluster;
+    this.#ledger = ledger;
+    cluster.observe(this);
+  }
+
+  started(node: SimNode): void {
+    const ledger = this.#ledger;
+    const { era } = ledger;
+    if (era !== this.#era) {
+      this.#era = era;
+      this.#tablesIndexes = [];
+      this.#tables.clear();
+      this.#roleDeletions.clear();
+    }
+    this.#running.set(node, { era, store: null, tablesIndex: -1 });
+    const { state } = node.member;
+    const { hub } = state;
+    const committed = hub.committed.bind(hub);
+    hub.committed = (revision, changes) => {
+      const events: KeyEvent[] = [];
+      // The records of a commit are still in memory.
+      for (let i = 0; i < changes.length; i++) {
+        const span = this.#span;
+        state.store.read(changes.node(i), span);
+        events.push(eventOf(changes.isTombstone(i), span.buffer, span.start, span.end));
+      }
+      if (ledger.era === era) this.#committed(node, revision, events);
+      committed(revision, changes);
+    };
+    const compacting = hub.compacting.bind(hub);
+    hub.compacting = (revision) => {
+      if (ledger.era === era) ledger.compactRevision = Math.max(ledger.compactRevision, revision);
+      compacting(revision);
+    };
+    this.ran(node);
+  }
+
+  applying(node: SimNode, entry: Entry): void {
+    const indexes = this.#tablesIndexes;
+    if (indexes[entry.index] !== undefined || this.#running.get(node)?.era !== this.#ledger.era) return;
+    const op = this.#operationOf(entry);
+    const writesKeys = op === RaftOp.Put || op === RaftOp.DeleteRange || op === RaftOp.Txn;
+    indexes[entry.index] = writesKeys ? (indexes[entry.index - 1] ?? entry.index) : entry.index;
+    if (op === RaftOp.AuthRoleDelete) this.#roleDeletions.add(entry.index);
+  }
+
+  ran(node: SimNode): void {
+    const watched = this.#running.get(node)!;
+    const { store, backend } = node.member.state;
+    const mayBeInPart = store.isWriting || this.#roleDeletions.has(backend.appliedIndex + 1);
+    if (mayBeInPart || watched.era !== this.#ledger.era) return;
+    const tablesIndex = this.#tablesIndexes[backend.appliedIndex] ?? -1;
+    if (store === watched.store && tablesIndex === watched.tablesIndex) return;
+    watched.tablesIndex = tablesIndex;
+    if (tablesIndex >= 0) this.#compareTables(node, tablesIndex);
+    if (store !== watched.store) this.#readBack(node);
+    watched.store = store;
+  }
+
+  ended(node: SimNode): void {
+    this.#running.delete(node);
+  }
+
+  verify(): void {
+    for (const [node, watched] of this.#running) {
+      if (watched.era !== this.#ledger.era) continue;
+      watched.store = null;
+      this.ran(node);
+      const { revision } = node.member.state.store;
+      if (revision === this.#ledger.revision) continue;
+      const detail = `${node.name} is at revision ${revision} of ${this.#ledger.revision}`;
+      throw this.#cluster.world.verdict.broken("nothing-lost", "every member has every revision in the end", detail);
+    }
+  }
+
+  #operationOf({ type, data }: Entry): RaftOp | null {
+    if (type !== EntryType.Normal || data.length === 0) return null;
+    this.#request.decode(data, 0, data.length);
+    return this.#request.op;
+  }
+
+  #committed(node: SimNode, revision: number, events: readonly KeyEvent[]): void {
+    const ledger = this.#ledger;
+    const { world } = this.#cluster;
+    const index = node.member.state.backend.appliedIndex + 1;
+    if (revision === ledger.revision + 1) {
+      world.count("revisions");
+      ledger.add({ revision, index, atMs: world.time.nowMs, events }, node);
+      return;
+    }
+    const known = ledger.change(revision);
+    if (known?.index === index && isSameList(known.events, events, isSameEvent)) return;
+    const first = known === undefined ? "none" : `entry ${known.index}: ${describeEvents(known.events)}`;
+    const detail = `makes revision ${revision} by entry ${index}: ${describeEvents(events)}; the first was ${first}`;
+    throw this.#broken("an entry has the same effect everywhere", node, detail);
+  }
+
+  #compareTables(node: SimNode, tablesIndex: number): void {
+    const text = describeTables(node.member.state);
+    const known = this.#tables.get(tablesIndex) ?? text;
+    this.#tables.set(tablesIndex, known);
+    if (text === known) return;
+    const own = text.split("\n");
+    const others = known.split("\n");
+    const at = own.findIndex((line, number) => line !== others[number]);
+    const detail = `has ${own[at]} after entry ${tablesIndex}, where there was ${others[at]}`;
+    throw this.#broken("leases, users, members, alarms and compactions are equal at equal index", node, detail);
+  }
+
+  #readBack(node: SimNode): void {
+    const { store } = node.member.state;
+    if (store.revision > this.#ledger.revision) {
+      throw this.#broken("revisions come from entries", node, `is at revision ${store.revision}`);
+    }
+    this.#compareLeases(node);
+    try {
+      this.#compareKeys(node, store.revision);
+      if (store.compactRevision > 0) this.#compareKeys(node, store.compactRevision);
+      this.#compareHistory(node);
+      this.#cluster.world.count("statesReadBack");
+    } catch (error) {
+      // The member has been told of the damage by this read, as by any other.
+      if (!(error instanceof StorageDamagedError)) throw error;
+    }
+  }
+
+  #compareLeases(node: SimNode): void {
+    const { store, lessor } = node.member.state;
+    const keys = this.#ledger.keysAt(store.revision);
+    for (const id of lessor.leases()) {
+      const own = String([...lessor.keyTexts(id)].sort());
+      const due = String(keys.filter(({ lease }) => lease === id).map(({ key }) => key));
+      if (own === due) continue;
+      throw this.#broken("leases hold the keys that name them", node, `has [${own}] on lease ${id}, due is [${due}]`);
+    }
+  }
+
+  #compareKeys(node: SimNode, revision: number): void {
+    const { records } = node.member.state.store.range({ ...ALL_KEYS, revision });
+    const own: KeyState[] = [];
+    for (let i = 0; i < records.length; i++) {
+      const bytes = records.toBytes(i);
+      own.push(keyStateOf(KeyValue.decode(bytes, 0, bytes.length)));
+    }
+    const due = this.#ledger.keysAt(revision);
+    if (isSameList(own, due, isSameKey)) return;
+    const without = (keys: KeyState[], others: KeyState[]): string =>
+      String(keys.filter((key) => !others.some((other) => isSameKey(key, other))).map(describeKey));
+    const detail = `has [${without(own, due)}] at revision ${revision}, due is [${without(due, own)}]`;
+    throw this.#broken("a database holds the keys that were applied", node, detail);
+  }
+
+  /** Compares every revision that can still be watched. */
+  #compareHistory(node: SimNode): void {
+    const { store } = node.member.state;
+    const first = Math.max(FIRST_REVISION, store.compactRevision);
+    const own = new Map<number, KeyEvent[]>();
+    store.changesFrom(first, {
+      visit: (main, _sub, isTombstone, bytes, start, end) => {
+        if (!own.has(main)) own.set(main, []);
+        own.get(main)!.push(eventOf(isTombstone, bytes, start, end));
+        return true;
+      },
+    });
+    for (const { revision, events } of this.#ledger.changes()) {
+      if (revision < first || revision > store.revision) continue;
+      const found = own.get(revision) ?? [];
+      if (isSameList(found, events, isSameEvent)) continue;
+      const detail = `has ${describeEvents(found)} as revision ${revision}, due is ${describeEvents(events)}`;
+      throw this.#broken("a database holds the history that is not compacted", node, detail);
+    }
+  }
+
+  #broken(rule: string, node: SimNode, detail: string): Error {
+    return this.#cluster.world.verdict.broken("equal-state", rule, `${node.name} ${detail}`);
+  }
+}
+
+const ALL_KEYS = {
+  key: Uint8Array.of(0),
+  rangeEnd: Uint8Array.of(0),
+  limit: 0,
+  sortOrder: 0,
+  sortTarget: 0,
+  serializable: true,
+  keysOnly: false,
+  countOnly: false,
+  minModRevision: 0,
+  maxModRevision: 0,
+  minCreateRevision: 0,
+  maxCreateRevision: 0,
+};
+
+function eventOf(isTombstone: boolean, bytes: Uint8Array, start: number, end: number): KeyEvent {
+  const state = keyStateOf(KeyValue.decode(bytes, start, end));
+  return { key: state.key, state: isTombstone ? null : state };
+}
+
+/** The replicated state other than keys, with one line for each part. */
+function describeTables({ store, lessor, auth, membership, alarms, confState }: Member["state"]): string {
+  const sorted = (values: Iterable<unknown>): string => `[${Array.from(values, String).sort().join(" ")}]`;
+  const lease = (id: bigint): string => `${id}:${lessor.timeToLive(id)?.grantedTtlSeconds}s`;
+  const user = (name: string): string =>
+    `${name}:${textOf(auth.passwordHashOf(name) ?? new Uint8Array())}:${sorted(auth.rolesOf(name) ?? [])}`;
+  const role = (name: string): string =>
+    name + sorted(auth.permissionsOfRole(name)!.map((it) => `${it.permType}:${textOf(it.key)}:${textOf(it.rangeEnd)}`));
+  const members = membership
+    .members()
+    .map((it) => `${it.id}:${it.name}:${it.isLearner}:${it.peerUrls}:${it.clientUrls}`);
+  return [
+    `compacted revision ${store.compactRevision}`,
+    `leases ${sorted(lessor.leases().map(lease))}`,
+    `auth ${auth.isEnabled ? "on" : "off"} at revision ${auth.revision}`,
+    `users ${sorted(Array.from(auth.users(), user))}`,
+    `roles ${sorted(Array.from(auth.roles(), role))}`,
+    `members ${sorted(members)}, removed ${sorted(membership.removedIds())}`,
+    `voters ${sorted(confState.voters)}, learners ${sorted(confState.learners)}`,
+    `cluster version ${membership.clusterVersion}, downgrade to ${membership.downgradeTarget}`,
+    `alarms ${sorted(alarms.list(AlarmType.NONE).map((it) => `${it.memberId}:${it.alarm}`))}`,
+  ].join("\n");
+}
