@@ -3,6 +3,7 @@
  * operator will look at it, or let this member get its data from its peers.
  */
 import { posix } from "node:path";
+import { throwIfBroken } from "@quorate/world";
 
 /** The files are damaged in a way that a crash does not explain. Nothing was changed on disk. */
 export class WalCorruptError extends Error {
@@ -107,13 +108,14 @@ export class WalIoError extends Error {
   }
 }
 
-/** Turns an error of the operating system into one of the log's. */
+/** Turns an error of the operating system into one of the log's. Throws a broken invariant on. */
 export function diskError(
   operation: string,
   file: string,
   cause: unknown,
   neededBytes?: number,
 ): WalNoSpaceError | WalIoError {
+  throwIfBroken(cause);
   return isNoSpace(cause)
     ? new WalNoSpaceError(operation, file, cause, neededBytes)
     : new WalIoError(operation, file, cause);

@@ -16,7 +16,7 @@
  *                   └──┘ next batch; in a new segment if this one is full
  */
 import type { Entry, HardState, Index } from "@quorate/raft";
-import { assert, type Disk, type DiskFile, type Log, type Random } from "@quorate/world";
+import { assert, type Disk, type DiskFile, type Log, type Random, throwIfBroken } from "@quorate/world";
 import { BatchWriter } from "./batch-writer.ts";
 import { createLog, logExists } from "./create.ts";
 import { diskError, WalTooLargeError } from "./errors.ts";
@@ -476,6 +476,7 @@ export class Wal {
   }
 
   #fail(error: unknown): Error {
+    throwIfBroken(error);
     this.#failure ??= error instanceof Error ? error : new Error(String(error));
     return this.#failure;
   }

@@ -129,3 +129,18 @@ test("a full disk refuses to grow a file and still overwrites", () => {
   file.write(twos, 0, 2048, 0);
   assert.equal(look(disk, "/d/f"), "2222");
 });
+
+test("a directory that was moved is whole in one of its places after a crash, and in the new one after a sync", () => {
+  const seen = new Set<string>();
+  for (let seed = 0; seed < 40; seed++) {
+    const disk = make(seed);
+    disk.makeDirectory("/d/a");
+    disk.open("/d/a/f", "create").close();
+    for (const directory of ["/d/a", "/d"]) disk.syncDirectory(directory);
+    disk.rename("/d/a", "/b");
+    if (seed % 2 === 0) disk.syncDirectory("/");
+    disk.crash();
+    seen.add(`${seed % 2 === 0 ? "synced" : "unsynced"} ${disk.paths()}`);
+  }
+  assert.deepEqual([...seen].sort(), ["synced /b/f", "unsynced /b/f", "unsynced /d/a/f"]);
+});

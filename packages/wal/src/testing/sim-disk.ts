@@ -7,6 +7,8 @@
  *   directory   memory ──syncDirectory──────▶ medium          new, each on its own; so is each creation, renaming and
  *                                                             removal (a renaming is never half done)
  *
+ * A renaming from one directory into another becomes durable when either is synced.
+ *
  * Faults: `onCall` sees every call before it happens and may return an error for it to fail with. A failed write or sync
  * leaves the bytes in memory and marks them clean, as Linux does: later reads see them, a later sync does not write
  * them, a crash loses them. `onCall` may also call `crash` or `kill`, to end a process between two calls; it must then fail
@@ -49,20 +51,25 @@ interface Inode {
   readonly dirty: Set<number>;
   /** Sectors that a failed write or sync has marked clean although the medium lacks them. */
   readonly abandoned: Set<number>;
+  isDamaged: boolean;
 }
 
-type DirectoryChange =
-  | { readonly kind: "create"; readonly name: string; readonly inode: Inode }
-  | { readonly kind: "remove"; readonly name: string }
-  | { readonly kind: "rename"; readonly from: string; readonly to: string };
+class Directory {
+  readonly memory = new Map<string, Inode | Directory>();
+  readonly medium = new Map<string, Inode | Directory>();
+}
 
-interface Directory {
-  readonly memory: Map<string, Inode>;
-  readonly medium: Map<string, Inode>;
-  /** What was done in memory since the last sync, in order. */
-  changes: DirectoryChange[];
-  /** False while the directory's own creation may still be lost. */
-  isDurable: boolean;
+/** A name in a directory. */
+interface Place {
+  readonly directory: Directory;
+  readonly name: string;
+}
+
+/** A creation has no `from`, a removal no `to`, and a renaming has both. */
+interface NameChange {
+  readonly from: Place | null;
+  readonly to: Place | null;
+  readonly entry: Inode | Directory;
 }
 
 export class SimDisk implements Disk {
@@ -73,7 +80,11 @@ export class SimDisk implements Disk {
 
   readonly #random: Random;
   readonly #defer: (run: () => void) => void;
+  readonly #root = new Directory();
+  /** The directories as memory has them, by their paths. */
   readonly #directories: Map<string, Directory> = new Map();
+  /** What was done to names in memory and is not durable yet, in order. */
+  #changes: NameChange[] = [];
   #pending: (() => void)[] = [];
   /** Counts crashes and kills; files opened before the last one can no longer be used. */
   #boot = 0;
@@ -81,7 +92,7 @@ export class SimDisk implements Disk {
   constructor(options: SimDiskOptions) {
     this.#random = options.random;
     this.#defer = options.defer ?? ((run) => this.#pending.push(run));
-    this.#directories.set("/", { memory: new Map(), medium: new Map(), changes: [], isDurable: true });
+    this.#indexDirectories();
   }
 
   /** Ends the pending writes, and those that follow from them, in order, `count` at most. */
@@ -97,22 +108,26 @@ export class SimDisk implements Disk {
     return this.#pending.length;
   }
 
+  /** How much the files may still grow. */
+  get freeBytes(): number {
+    return Number.isFinite(this.capacityBytes) ? Math.max(0, this.capacityBytes - this.usedBytes) : this.capacityBytes;
+  }
+
+  /** The size of all files together, holes included. */
+  get usedBytes(): number {
+    let total = 0;
+    for (const inode of this.#files().values()) total += inode.sizeBytes;
+    return total;
+  }
+
   /** Power fails and comes back: memory is lost, open files are closed, and pending writes never end. */
   crash(): void {
     this.#boot++;
     this.#pending = [];
-    for (const directory of this.#directories.values()) this.#crashDirectory(directory);
-    for (const [path, directory] of [...this.#directories]) {
-      if (!directory.isDurable && this.#flip()) this.#directories.delete(path);
-      else directory.isDurable = true;
-    }
-    const seen = new Set<Inode>();
-    for (const directory of this.#directories.values()) {
-      for (const inode of directory.memory.values()) {
-        if (!seen.has(inode)) this.#crashInode(inode);
-        seen.add(inode);
-      }
-    }
+    for (const change of this.#changes.splice(0)) if (this.#flip()) applyChange(change);
+    revert(this.#root);
+    this.#indexDirectories();
+    for (const inode of new Set(this.#files().values())) this.#crashInode(inode);
   }
 
   /** The process is killed and the system stays: memory survives, open files are closed, and pending writes never end. */
@@ -123,19 +138,13 @@ export class SimDisk implements Disk {
 
   makeDirectory(path: string): void {
     this.#fault("makeDirectory", path);
-    if (this.#directories.has(path)) throw systemError("EEXIST", "mkdir", path);
-    const parent = posix.dirname(path);
-    if (!this.#directories.has(parent)) throw systemError("ENOENT", "mkdir", path);
-    this.#directories.set(path, { memory: new Map(), medium: new Map(), changes: [], isDurable: false });
+    if (this.exists(path)) throw systemError("EEXIST", "mkdir", path);
+    this.#change({ from: null, to: this.#place(path, "mkdir"), entry: new Directory() });
   }
 
   readDirectory(path: string): string[] {
     this.#fault("readDirectory", path);
-    const names = [...this.#directory(path, "scandir").memory.keys()];
-    for (const other of this.#directories.keys()) {
-      if (other !== "/" && posix.dirname(other) === path) names.push(posix.basename(other));
-    }
-    return names.sort();
+    return [...this.#directory(path, "scandir").memory.keys()].sort();
   }
 
   exists(path: string): boolean {
@@ -145,41 +154,27 @@ export class SimDisk implements Disk {
 
   rename(from: string, to: string): void {
     this.#fault("rename", from);
-    const directory = this.#directory(posix.dirname(from), "rename");
-    if (posix.dirname(to) !== posix.dirname(from)) throw systemError("EXDEV", "rename", from);
-    const inode = directory.memory.get(posix.basename(from));
-    if (inode === undefined) throw systemError("ENOENT", "rename", from);
-    directory.memory.delete(posix.basename(from));
-    directory.memory.set(posix.basename(to), inode);
-    directory.changes.push({ kind: "rename", from: posix.basename(from), to: posix.basename(to) });
+    const entry = this.#entry(from, "rename");
+    if ((this.#directories.get(to)?.memory.size ?? 0) > 0) throw systemError("ENOTEMPTY", "rename", to);
+    this.#change({ from: this.#place(from, "rename"), to: this.#place(to, "rename"), entry });
   }
 
   remove(path: string): void {
     this.#fault("remove", path);
-    if (this.#directories.has(path)) {
-      if (this.readDirectory(path).length > 0) throw systemError("ENOTEMPTY", "rmdir", path);
-      this.#directories.delete(path);
-      return;
-    }
-    const directory = this.#directory(posix.dirname(path), "unlink");
-    if (!directory.memory.delete(posix.basename(path))) throw systemError("ENOENT", "unlink", path);
-    directory.changes.push({ kind: "remove", name: posix.basename(path) });
+    const entry = this.#entry(path, "unlink");
+    if (entry instanceof Directory && entry.memory.size > 0) throw systemError("ENOTEMPTY", "rmdir", path);
+    this.#change({ from: this.#place(path, "unlink"), to: null, entry });
   }
 
   syncDirectory(path: string): void {
     this.#fault("syncDirectory", path);
-    const directory = this.#directory(path, "fsync");
-    for (const change of directory.changes) applyChange(directory.medium, change);
-    directory.changes = [];
-    for (const [other, child] of this.#directories) {
-      if (posix.dirname(other) === path) child.isDurable = true;
-    }
+    this.#syncNames(this.#directory(path, "fsync"), this.#changes);
   }
 
   /** Makes durable what was done before the call, and only at its end: a crash in between may lose any of it. */
   syncDirectoryInBackground(path: string, done: (error: Error | null) => void): void {
     const boot = this.#boot;
-    const before = new Set(this.#directories.get(path)?.changes);
+    const before = new Set(this.#changes);
     this.#defer(() => {
       if (boot !== this.#boot) return;
       let directory: Directory;
@@ -190,40 +185,43 @@ export class SimDisk implements Disk {
         done(error as Error);
         return;
       }
-      for (const change of directory.changes) if (before.has(change)) applyChange(directory.medium, change);
-      directory.changes = directory.changes.filter((change) => !before.has(change));
+      this.#syncNames(
+        directory,
+        this.#changes.filter((change) => before.has(change)),
+      );
       done(null);
     });
   }
 
   open(path: string, mode: "read" | "write" | "create"): DiskFile {
     this.#fault("open", path);
-    const directory = this.#directory(posix.dirname(path), "open");
-    const name = posix.basename(path);
-    let inode = directory.memory.get(name);
     if (mode === "create") {
-      if (inode !== undefined || this.#directories.has(path)) throw systemError("EEXIST", "open", path);
-      inode = {
+      if (this.exists(path)) throw systemError("EEXIST", "open", path);
+      const entry: Inode = {
         memory: new SparseBytes(),
         medium: new SparseBytes(),
         sizeBytes: 0,
         mediumSizeBytes: 0,
         dirty: new Set(),
         abandoned: new Set(),
+        isDamaged: false,
       };
-      directory.memory.set(name, inode);
-      directory.changes.push({ kind: "create", name, inode });
+      this.#change({ from: null, to: this.#place(path, "open"), entry });
     }
-    if (inode === undefined) throw systemError("ENOENT", "open", path);
-    return this.#file(path, inode, mode !== "read");
+    return this.#file(path, this.#inode(path, "open"), mode !== "read");
   }
 
   /** For tests: damages a file, by changing bytes on the medium and in memory alike. */
   damage(path: string, position: number, bytes: Uint8Array): void {
-    const inode = this.#directory(posix.dirname(path), "damage").memory.get(posix.basename(path));
-    if (inode === undefined) throw systemError("ENOENT", "damage", path);
+    const inode = this.#inode(path, "damage");
     inode.memory.write(bytes, 0, bytes.length, position);
     inode.medium.write(bytes, 0, bytes.length, position);
+    inode.isDamaged = true;
+  }
+
+  /** For tests: the paths of all files, or of those that {@link damage} has touched, under whatever name they have by now. */
+  paths(which: "all" | "damaged" = "all"): string[] {
+    return [...this.#files()].flatMap(([path, { isDamaged }]) => (isDamaged || which === "all" ? [path] : [])).sort();
   }
 
   /** For tests: gives a file other contents, of any length, durably. */
@@ -293,7 +291,7 @@ export class SimDisk implements Disk {
       },
       truncate: (sizeBytes) => {
         check("truncate", true);
-        if (this.#usedBytes() + sizeBytes - inode.sizeBytes > this.capacityBytes) {
+        if (sizeBytes - inode.sizeBytes > this.freeBytes) {
           throw systemError("ENOSPC", "ftruncate", path);
         }
         for (let sector = Math.floor(sizeBytes / SECTOR_BYTES); sector * SECTOR_BYTES < inode.sizeBytes; sector++) {
@@ -311,7 +309,7 @@ export class SimDisk implements Disk {
   #write(inode: Inode, from: Uint8Array, start: number, end: number, position: number, path: string): void {
     const last = position + end - start;
     if (last > inode.sizeBytes) {
-      if (this.#usedBytes() + last - inode.sizeBytes > this.capacityBytes) throw systemError("ENOSPC", "write", path);
+      if (last - inode.sizeBytes > this.freeBytes) throw systemError("ENOSPC", "write", path);
       inode.sizeBytes = last;
     }
     inode.memory.write(from, start, end, position);
@@ -321,21 +319,46 @@ export class SimDisk implements Disk {
     }
   }
 
-  #usedBytes(): number {
-    let total = 0;
-    for (const directory of this.#directories.values()) {
-      for (const inode of directory.memory.values()) total += inode.sizeBytes;
+  /** All files that have a name in memory, by their paths. */
+  #files(): Map<string, Inode> {
+    const files = new Map<string, Inode>();
+    for (const [path, { memory }] of this.#directories) {
+      for (const [name, entry] of memory) if (!(entry instanceof Directory)) files.set(pathIn(path, name), entry);
     }
-    return total;
+    return files;
   }
 
-  #crashDirectory(directory: Directory): void {
-    for (const change of directory.changes) {
-      if (this.#flip()) applyChange(directory.medium, change);
+  #change(change: NameChange): void {
+    const { from, to, entry } = change;
+    from?.directory.memory.delete(from.name);
+    to?.directory.memory.set(to.name, entry);
+    this.#changes.push(change);
+    if (entry instanceof Directory) this.#indexDirectories();
+  }
+
+  /** Makes durable those of `changes` that concern the directory. A renaming between two directories takes along what came before it in both. */
+  #syncNames(directory: Directory, changes: readonly NameChange[]): void {
+    const concerned = new Set([directory]);
+    const synced: NameChange[] = [];
+    for (let i = changes.length - 1; i >= 0; i--) {
+      const { from, to } = changes[i]!;
+      const [one, other] = [(from ?? to)!.directory, (to ?? from)!.directory];
+      if (!concerned.has(one) && !concerned.has(other)) continue;
+      concerned.add(one).add(other);
+      synced.unshift(changes[i]!);
     }
-    directory.changes = [];
-    directory.memory.clear();
-    for (const [name, inode] of directory.medium) directory.memory.set(name, inode);
+    for (const change of synced) applyChange(change);
+    this.#changes = this.#changes.filter((change) => !synced.includes(change));
+  }
+
+  #indexDirectories(): void {
+    this.#directories.clear();
+    this.#directories.set("/", this.#root);
+    // The loop also visits the directories that it adds.
+    for (const [path, { memory }] of this.#directories) {
+      for (const [name, entry] of memory)
+        if (entry instanceof Directory) this.#directories.set(pathIn(path, name), entry);
+    }
   }
 
   #crashInode(inode: Inode): void {
@@ -358,6 +381,23 @@ export class SimDisk implements Disk {
     return directory;
   }
 
+  #place(path: string, call: string): Place {
+    return { directory: this.#directory(posix.dirname(path), call), name: posix.basename(path) };
+  }
+
+  #entry(path: string, call: string): Inode | Directory {
+    const { directory, name } = this.#place(path, call);
+    const entry = directory.memory.get(name);
+    if (entry === undefined) throw systemError("ENOENT", call, path);
+    return entry;
+  }
+
+  #inode(path: string, call: string): Inode {
+    const entry = this.#entry(path, call);
+    if (entry instanceof Directory) throw systemError("EISDIR", call, path);
+    return entry;
+  }
+
   #fault(call: SimDiskCall, path: string): void {
     const error = this.onCall?.(call, path) ?? null;
     if (error !== null) throw error;
@@ -373,24 +413,25 @@ export function systemError(code: string, call: string, path: string): Error {
   return Object.assign(new Error(`${code}: simulated, ${call} '${path}'`), { code, syscall: call, path });
 }
 
-function applyChange(names: Map<string, Inode>, change: DirectoryChange): void {
-  switch (change.kind) {
-    case "create":
-      names.set(change.name, change.inode);
-      break;
-    case "remove":
-      names.delete(change.name);
-      break;
-    case "rename": {
-      // Its source may be missing because the change that made it was lost.
-      const inode = names.get(change.from);
-      if (inode === undefined) break;
-      names.delete(change.from);
-      names.set(change.to, inode);
-      break;
-    }
-    default:
-      change satisfies never;
+function pathIn(directory: string, name: string): string {
+  return directory === "/" ? `/${name}` : `${directory}/${name}`;
+}
+
+/** Makes the change on the medium. */
+function applyChange({ from, to, entry }: NameChange): void {
+  // The source of a renaming may be missing, because the change that made it was lost.
+  const moved = from === null ? entry : from.directory.medium.get(from.name);
+  if (moved === undefined) return;
+  from?.directory.medium.delete(from.name);
+  to?.directory.medium.set(to.name, moved);
+}
+
+/** Leaves in memory the names that the medium has, in the directory and below it. */
+function revert({ memory, medium }: Directory): void {
+  memory.clear();
+  for (const [name, entry] of medium) {
+    memory.set(name, entry);
+    if (entry instanceof Directory) revert(entry);
   }
 }
 
