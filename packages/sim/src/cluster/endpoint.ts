@@ -102,7 +102,7 @@ export class SimEndpoint implements PeerNetwork {
       } catch (error) {
         if (!isRefusal(error)) throw error;
       }
-    });
+    }, from.id);
   }
 
   receiveSnapshot(from: SimEndpoint, message: Message, path: string, done: (error: Error | null) => void): void {
@@ -139,10 +139,10 @@ export class SimEndpoint implements PeerNetwork {
     this.#owner.openSnapshot(message, send, this.#network.snapshotForm());
   }
 
-  #tell(what: () => void): void {
+  #tell(what: () => void, source: NodeId | "transport" = "transport"): void {
     this.process.deliver(() => {
       if (!this.isStopped) what();
-    });
+    }, source);
   }
 }
 

@@ -31,6 +31,8 @@ interface Link {
   /** The arrivals that a stall holds back. */
   held: (() => void)[];
   lastArrivalMs: number;
+  /** Each of these sends the last message of one kind again. */
+  readonly echoes: Map<number, () => void>;
 }
 
 /** How soon the sender of a snapshot notices that the receiver's process has ended. */
@@ -101,6 +103,13 @@ export class SimNetwork implements Carrier {
     };
   }
 
+  /** The connection breaks, `to` notices, and some of the last messages of `from` come once more, however old they are. */
+  echo(from: NodeId, to: NodeId): void {
+    const { echoes, dice } = this.#link(from, to);
+    this.#listening(to)?.unreachable(from);
+    for (const travel of echoes.values()) if (dice.oneIn(2)) travel();
+  }
+
   /** No more messages are lost or late, and no snapshot breaks off. */
   heal(): void {
     Object.assign(this.pace, { lostOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 });
@@ -133,8 +142,11 @@ export class SimNetwork implements Carrier {
       return;
     }
     const bytes = encodeMessage(message);
-    this.#travel(from, to, bytes, link);
-    if (message.type !== MessageType.Prop && link.dice.oneIn(pace.doubledOneIn)) this.#travel(from, to, bytes, link);
+    const travel = (): void => this.#travel(from, to, bytes, link);
+    travel();
+    if (message.type === MessageType.Prop) return;
+    link.echoes.set(4 * message.type + 2 * Number(message.reject) + Number(message.context.length > 0), travel);
+    if (link.dice.oneIn(pace.doubledOneIn)) travel();
   }
 
   /** Draws the form of the next snapshot: etcd takes only bbolt, and our members ask for the files. */
@@ -230,6 +242,7 @@ export class SimNetwork implements Carrier {
         stalls: 0,
         held: [],
         lastArrivalMs: 0,
+        echoes: new Map(),
       };
       links.set(to, link);
     }

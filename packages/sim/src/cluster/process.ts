@@ -25,8 +25,6 @@ export class ProcessEnded extends BrokenInvariant {
 
 /** The wall clock at the start of every simulation. */
 const EPOCH_MS = 1_700_000_000_000;
-/** A turn of the event loop takes up to this long. */
-const TURN_MS = 0.05;
 /** No write takes longer, unless the disk hangs. */
 export const LONGEST_WRITE_MS = 3000;
 
@@ -88,7 +86,7 @@ export class SimProcess implements Clock, Timers, Suspendable {
   }
 
   nextTurn(run: () => void): void {
-    this.#time.after((this.#random.below(1000) / 1000) * TURN_MS, run, this);
+    this.#time.after((this.#random.below(1000) / 1000) * this.#pace.turnMs, run, this);
   }
 
   /** Calls `run` when a durable write that begins now would end. Writes to different files may end in any order. */
@@ -113,8 +111,8 @@ export class SimProcess implements Clock, Timers, Suspendable {
   }
 
   /** Lets something from outside reach the process: a message, a call, or its start. */
-  deliver(run: () => void): void {
-    this.#time.after(0, run, this);
+  deliver(run: () => void, source: SimEvent["source"] = "clients"): void {
+    this.#time.after(0, run, this).source = source;
   }
 
   suspend(stopsClock: boolean): void {
@@ -135,7 +133,9 @@ export class SimProcess implements Clock, Timers, Suspendable {
     this.#isSuspended = false;
     this.#missedMs += this.#time.nowMs - (this.#clockStoppedMs ?? this.#time.nowMs);
     this.#clockStoppedMs = null;
-    const held = this.#held;
+    // A process reads its sockets in any order, and each of them from its beginning.
+    const ranks = new Map(this.#held.map(({ source }) => [source, this.#random.below(100)]));
+    const held = this.#held.sort((a, b) => ranks.get(a.source)! - ranks.get(b.source)!);
     this.#held = [];
     for (const event of held) {
       // The flag is read again because a timer may be cancelled before its held event runs.
@@ -145,7 +145,7 @@ export class SimProcess implements Clock, Timers, Suspendable {
           if (!event.isCancelled) event.run();
         },
         this,
-      );
+      ).source = event.source;
     }
   }
 

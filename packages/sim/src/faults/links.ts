@@ -71,6 +71,42 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     },
   },
   {
+    name: "slowLink",
+    themes: ["elections", "reads", "members"],
+    strike(strike) {
+      const { cluster, victim, dice, undoLater } = strike;
+      const leader = cluster.leader();
+      const other = leader !== null && leader !== victim ? leader : dice.pickIfAny(othersOf(strike));
+      if (other === null) return false;
+      const forMs = 2 * strike.lastsMs;
+      cluster.world.trace.line(
+        victim.name,
+        () => `MESSAGES FOR ${other.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`,
+      );
+      undoLater(cluster.network.stall(victim.id, other.id), forMs);
+      return true;
+    },
+  },
+  {
+    name: "echo",
+    themes: ["elections", "reads"],
+    strike(strike) {
+      const { cluster, victim, dice, lastsMs, later } = strike;
+      cluster.world.trace.line(
+        victim.name,
+        () => `OLD MESSAGES TO AND FROM IT COME AGAIN for ${lastsMs.toFixed(0)} ms`,
+      );
+      for (let i = 0; i < 6; i++) {
+        later(dice.between(0, lastsMs), () => {
+          for (const other of othersOf(strike)) {
+            cluster.network.echo(other.id, victim.id);
+            cluster.network.echo(victim.id, other.id);
+          }
+        });
+      }
+    },
+  },
+  {
     name: "lossy",
     themes: ["elections", "reads"],
     strike({ cluster, dice, undoLater }) {

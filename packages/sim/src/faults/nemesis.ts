@@ -1,7 +1,8 @@
 /**
  * The source of faults. Each world has a few kinds often, a few seldom, and the rest not at all. Faults last for a while, so several
  * overlap. Some strike at once. Others lie in wait for a moment, such as an election or the arrival of a snapshot, and strike the
- * member at which it happens: blind chance would seldom hit those few milliseconds.
+ * member at which it happens: blind chance would seldom hit those few milliseconds. A pursuit strikes at the same kind of moment
+ * several times in a row, so that, say, one leader after the other falls before it has replicated anything.
  */
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -15,14 +16,17 @@ import { SIEGE } from "./siege.ts";
 
 export const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS, ...DISK_FAULTS, SIEGE];
 
-/** A fault that waits for a moment. */
+/** Faults that wait for a moment. */
 interface Ambush {
-  readonly fault: Fault;
   readonly dice: Dice;
-  readonly untilMs: number;
+  untilMs: number;
+  /** How many times it still strikes. */
+  left: number;
+  /** The kind of moment at which it has struck, and when it may again (ms); null before the first time. */
+  pursued: { readonly name: string; readonly fromMs: number } | null;
 }
 
-/** An ambush is given up after so many election timeouts. */
+/** An ambush is given up after so many election timeouts without a strike. */
 const AMBUSH_TIMEOUTS = 6;
 
 export class Nemesis implements Actor {
@@ -66,28 +70,41 @@ export class Nemesis implements Actor {
     const { time, scenario } = this.#cluster.world;
     const sinceMs = time.nowMs - (this.#momentsMs.get(name) ?? Number.NEGATIVE_INFINITY);
     this.#momentsMs.set(name, time.nowMs);
-    while (this.#ambushes.length > 0 && this.#ambushes[0]!.untilMs < time.nowMs) this.#ambushes.shift();
-    const ambush = this.#ambushes[0];
-    // Frequent moments would take all ambushes from the rare ones.
-    if (
-      ambush === undefined ||
-      ambush.dice.between(0, 12 * scenario.electionMs) > Math.min(sinceMs, 8 * scenario.electionMs)
-    )
-      return;
-    this.#ambushes.shift();
-    const { fault, dice } = ambush;
-    const { network, machine } = scenario;
+    if (this.#ambushes.length === 0) return;
+    const { electionMs, heartbeatMs, network, machine } = scenario;
+    this.#ambushes = this.#ambushes.filter(({ untilMs, left }) => left > 0 && untilMs > time.nowMs);
+    const ambush = this.#ambushes.find(({ dice, pursued }) => {
+      if (pursued !== null) return pursued.name === name && pursued.fromMs < time.nowMs;
+      // Frequent moments would take all ambushes from the rare ones.
+      return dice.between(0, 12 * electionMs) < Math.min(sinceMs, 8 * electionMs);
+    });
+    if (ambush === undefined) return;
+    ambush.left--;
+    ambush.untilMs = time.nowMs + AMBUSH_TIMEOUTS * electionMs;
+    ambush.pursued = { name, fromMs: time.nowMs + heartbeatMs };
+    const { dice } = ambush;
     const delayMs = dice.pick([0, 0, dice.between(0, 3 * (network.delayMs + machine.diskMs))]);
-    time.after(delayMs, () => this.#strike(fault, dice.oneIn(4) ? this.#anyVictim(dice) : node, dice, name));
+    time.after(delayMs, () => this.#attack(dice.oneIn(5) ? this.#anyVictim(dice) : node, dice, name));
   }
 
   #step(dice: Dice): void {
     const { time, scenario, phase } = this.#cluster.world;
-    const fault = dice.weighted(FAULTS, (each) => this.#weights.get(each)!);
-    if (fault === null || phase !== "faults") return;
-    if (dice.oneIn(2))
-      this.#ambushes.push({ fault, dice, untilMs: time.nowMs + AMBUSH_TIMEOUTS * scenario.electionMs });
-    else this.#strike(fault, this.#anyVictim(dice), dice, "any time");
+    if (phase !== "faults") return;
+    const left = dice.pick([0, 0, 0, 0, 1, 1, 1, 4]);
+    if (left === 0) {
+      // Striking a cluster that is down already only keeps it down.
+      if (this.#cluster.leader() !== null || dice.oneIn(4)) this.#attack(this.#anyVictim(dice), dice, "any time");
+    } else {
+      this.#ambushes.push({ dice, left, pursued: null, untilMs: time.nowMs + AMBUSH_TIMEOUTS * scenario.electionMs });
+    }
+  }
+
+  /** Strikes the victim with one fault, and sometimes with a second: a leader that is cut off and paused meets cases of its own. */
+  #attack(victim: SimNode | null, dice: Dice, moment: string): void {
+    for (let left = dice.oneIn(3) ? 2 : 1; left > 0; left--) {
+      const fault = dice.weighted(FAULTS, (each) => this.#weights.get(each)!);
+      if (fault !== null) this.#strike(fault, victim, dice, moment);
+    }
   }
 
   #anyVictim(dice: Dice): SimNode | null {
@@ -99,7 +116,7 @@ export class Nemesis implements Actor {
     const cluster = this.#cluster;
     const { world } = cluster;
     if (victim === null || !isRunning(victim) || world.phase !== "faults" || this.#isInTruce) return;
-    const lastsMs = world.scenario.electionMs * dice.between(0, dice.pick([0.3, 2, 2, 4, 4, 4, 4, 20]));
+    const lastsMs = world.scenario.electionMs * dice.between(0, dice.pick([0.3, 0.3, 2, 2, 3, 3, 3, 5, 5, 20]));
     const undoLater = (undo: () => void, afterMs: number = lastsMs): void => {
       const once = (): void => {
         if (this.#undos.delete(once)) undo();

@@ -2,9 +2,10 @@
  * A fault that is an oracle too: a majority that can talk elects a leader, serves, and keeps that leader, whatever the rest does.
  *
  * A siege begins in whatever state the other faults have left. They all end, and a minority is cut off instead, wholly or in any
- * pattern, or the leader's disk hangs. That lasts until the majority has taken a write.
+ * pattern, or the leader's disk hangs. That lasts until the majority has taken a write. Half of the sieges go on from there:
  *
- *   serving ── a write is taken ──▶ settling ── old messages and writes are over ──▶ holding ── the minority is back ──▶ over
+ *   a write is taken ─▶ a leader that is cut off has stepped down ─▶ the cuts end, and all follow one leader ─▶ a minority of its
+ *   followers is cut off, and comes back ─▶ it has led all the time
  *
  * If meanwhile a process ends, the members change or the leadership is handed over, the siege ends without a judgement.
  */
@@ -20,11 +21,11 @@ import type { Fault, Strike } from "./fault.ts";
 /** A majority takes a write within so many election timeouts and the time that an earlier write to its disks may still take. */
 export const SERVES_WITHIN_TIMEOUTS = 40;
 /** The leader is watched for so many election timeouts before the minority comes back, and for as many after it. */
-const HOLDS_TIMEOUTS = 4;
+const HOLDS_TIMEOUTS = 3;
 
 export const SIEGE: Fault = {
   name: "siege",
-  themes: ["elections", "reads"],
+  themes: ["elections", "reads", "members"],
   strike(strike) {
     const { cluster, victim, dice } = strike;
     const voters = votersOf(cluster);
@@ -71,26 +72,19 @@ class Siege {
   }
 
   begin(): void {
-    const { network, world } = this.#cluster;
+    const { world } = this.#cluster;
     const dice = this.#dice;
     const leader = this.#cluster.leader();
     const names = (nodes: readonly SimNode[]): string => nodes.map((node) => node.name).join(" ");
     world.trace.line("", () => `SIEGE: all other faults end, and ${names(this.#majority)} can talk`);
-    if (leader !== null && this.#minority.includes(leader) && dice.oneIn(5)) {
+    if (leader !== null && this.#minority.includes(leader) && dice.oneIn(4)) {
       world.trace.line(leader.name, () => "DISK HANGS");
       this.#hung = leader;
       this.#mends.push(leader.process.hangDisk());
     } else {
       // Without pre-votes a member that is half cut off may depose one leader after the other.
       this.#isSealed = world.scenario.settings.preVote === false || dice.oneIn(3);
-      for (const outside of this.#minority) {
-        for (const other of this.#cluster.live().filter((node) => node !== outside)) {
-          const ways = this.#isSealed ? "both" : dice.pick(["both", "both", "both", "out", "in", "none", "none"]);
-          if (ways === "both" || ways === "out") this.#mends.push(network.cut(outside.id, other.id));
-          if (ways === "both" || ways === "in") this.#mends.push(network.cut(other.id, outside.id));
-          if (ways !== "none") world.trace.line("", () => `CUT: ${outside.name} ${CUTS[ways]} ${other.name}`);
-        }
-      }
+      this.#cutOff(this.#minority, this.#isSealed);
     }
     this.#everyHeartbeat(() => this.#serve());
   }
@@ -147,28 +141,53 @@ class Siege {
     return false;
   }
 
+  #cutOff(minority: readonly SimNode[], isSealed: boolean): void {
+    const { network, world } = this.#cluster;
+    for (const outside of minority) {
+      for (const other of this.#cluster.live().filter((node) => node !== outside)) {
+        const ways = isSealed ? "both" : this.#dice.pick(["both", "both", "out", "in", "none", "none"] as const);
+        if (ways === "both" || ways === "out") this.#mends.push(network.cut(outside.id, other.id));
+        if (ways === "both" || ways === "in") this.#mends.push(network.cut(other.id, outside.id));
+        if (ways !== "none") world.trace.line("", () => `CUT: ${outside.name} ${CUTS[ways]} ${other.name}`);
+      }
+    }
+  }
+
   #settle(): boolean {
     const { network, world } = this.#cluster;
-    if (!this.#passed(3) || network.lastLateArrivalMs + world.scenario.electionMs > world.time.nowMs) return false;
-    const leads = (node: SimNode): boolean => node.state === "up" && node.raft.role === Role.Leader;
-    const leader = this.#majority.find(leads);
-    // A member outside may be the only voter that it knows of.
-    const needsOthers = (node: SimNode): boolean => leads(node) && configOf(node) === this.#config;
-    if (this.#isSealed && this.#minority.some(needsOthers))
+    if (!this.#passed(3) || network.lastLateArrivalMs + 3 * world.scenario.electionMs > world.time.nowMs) return false;
+    // A member that has another configuration may be the only voter that it knows of.
+    const leads = (node: SimNode): boolean =>
+      node.state === "up" && node.raft.role === Role.Leader && configOf(node) === this.#config;
+    if (this.#isSealed && this.#minority.some(leads))
       throw this.#broken("stable-leader", "a leader without a majority steps down");
-    const term = leader?.raft.term ?? 0;
-    // A member that got into a later term before the siege rightly ends the leader's.
-    const isAhead = (node: SimNode): boolean => node.state !== "up" || node.raft.term > term;
-    const isFollowed = this.#majority.every((node) => node.raft.lead === leader?.id);
-    if (
-      leader === undefined ||
-      !isFollowed ||
-      this.#minority.some(isAhead) ||
-      world.scenario.settings.preVote === false
-    )
-      this.#end();
-    else this.#hold(leader, term);
+    this.#mend();
+    if (world.scenario.settings.preVote === false || this.#minority.some((node) => node.state !== "up")) this.#end();
+    else this.#gather();
     return true;
+  }
+
+  /** Waits until all voters have followed one leader for an election timeout. */
+  #gather(): void {
+    const { time, scenario } = this.#cluster.world;
+    let steady = { term: 0, sinceMs: 0 };
+    this.#everyHeartbeat(() => {
+      const leader = this.#cluster.leader();
+      const term = leader?.raft.term ?? 0;
+      const voters = votersOf(this.#cluster) ?? [];
+      const isFollowed =
+        voters.length > 0 && voters.every(({ raft }) => raft.lead === leader?.id && raft.term === term);
+      if (!isFollowed || term !== steady.term) steady = { term, sinceMs: time.nowMs };
+      if (leader !== null && time.nowMs > steady.sinceMs + scenario.electionMs) {
+        const followers = voters.filter((node) => node !== leader);
+        const size = Math.floor((voters.length - 1) / 2);
+        const first = this.#dice.below(followers.length - size + 1);
+        this.#cutOff(followers.slice(first, first + size), false);
+        this.#hold(leader, term);
+      } else if (this.#passed(SERVES_WITHIN_TIMEOUTS)) this.#end();
+      else return false;
+      return true;
+    });
   }
 
   #hold(leader: SimNode, term: number): void {
@@ -207,7 +226,7 @@ class Siege {
   }
 }
 
-const CUTS: Readonly<Record<string, string>> = { both: "from", out: "cannot reach", in: "does not hear" };
+const CUTS = { both: "from", out: "cannot reach", in: "does not hear" };
 
 /** The machines of the voters; null unless all running members agree on who votes. */
 function votersOf(cluster: Cluster): SimNode[] | null {

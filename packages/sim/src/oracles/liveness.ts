@@ -1,17 +1,37 @@
-/** The oracle that a cluster serves once all is well: every voter takes a write, and then all members apply everything. */
-
+/**
+ * The oracle that a cluster serves once all is well: every voter takes a write, and then all members apply everything. It also
+ * notices at any time a leader and a follower that go round in a circle. faults/siege.ts asks for more than that while faults last.
+ */
+import { type Message, MessageType } from "@quorate/raft";
 import type { Actor, Awaited } from "../actor.ts";
 import { probe } from "../clients/probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
+/** Lost and doubled messages make a follower repeat a refusal a few times, and never this often. */
+const SAME_REFUSALS_MAX = 100;
+
 export class Liveness implements Actor {
   readonly #cluster: Cluster;
   readonly #probing = new Set<SimNode>();
   readonly #served = new Set<SimNode>();
+  /** The last refusal of entries by each member, and how often in a row it was sent. */
+  readonly #refusals = new Map<SimNode, { readonly term: number; readonly index: number; count: number }>();
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
+    cluster.observe(this);
+  }
+
+  sent(node: SimNode, { type, reject, term, index }: Message): void {
+    if (type !== MessageType.AppResp || !reject) return;
+    const last = this.#refusals.get(node);
+    if (last?.term !== term || last.index !== index) {
+      this.#refusals.set(node, { term, index, count: 1 });
+    } else if (++last.count > SAME_REFUSALS_MAX) {
+      const detail = `${node.name} has refused the entries after ${index} ${last.count} times in term ${term}`;
+      throw this.#cluster.world.verdict.broken("liveness", "a leader finds where a follower's log goes on", detail);
+    }
   }
 
   awaitedToServe(): Awaited | null {

@@ -101,6 +101,16 @@ export class RaftInvariants implements Actor {
       announcedIndex: 0,
     };
     this.#running.set(parts.id, watched);
+    const { term, vote } = parts.raft.basicStatus();
+    const stored = this.#durability.logOf(parts.id)!;
+    if (term !== stored.term || vote !== stored.vote) {
+      const detail = `${node.name} is in term ${term} and for ${this.#names(vote)}, its disk in term ${stored.term} and for ${this.#names(stored.vote)}`;
+      throw this.#verdict.broken(
+        "election-safety",
+        "a member starts with the term and vote that it has stored",
+        detail,
+      );
+    }
     const { state } = member;
     const apply = state.apply.bind(state);
     state.apply = (entries, first) => {

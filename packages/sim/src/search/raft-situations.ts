@@ -29,6 +29,7 @@ export class RaftSituations implements Actor {
   sent(node: SimNode, message: Message): void {
     const name = momentOf(message);
     if (name !== undefined) this.#cluster.moment(node, name);
+    if (node.raft.lastIndex === 0) this.#cluster.moment(node, "answers without a log");
   }
 
   ran(node: SimNode): void {

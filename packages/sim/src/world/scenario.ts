@@ -27,6 +27,8 @@ export interface NetworkPace {
 
 /** How fast a machine's disk and storage are. Faults change it while the machine runs. */
 export interface MachinePace {
+  /** What has arrived waits up to this long for the next turn of the loop. On a busy machine much gathers meanwhile. */
+  turnMs: number;
   /** A durable write takes between a third of this and three times as long. */
   diskMs: number;
   /** How long a step of the storage takes. A commit has two: the work, and its answer. */
@@ -58,7 +60,7 @@ export function scenarioOf(chance: Chance): Scenario {
   const theme = trait("theme", THEMES);
   const isAboutRaft = theme === "elections" || theme === "reads" || theme === "members";
   const heartbeatMs = trait("heartbeat", [50, 100, 100]);
-  const electionTicks = trait("election ticks", [5, 10]);
+  const electionTicks = trait("election ticks", isAboutRaft ? [5, 5, 5, 10] : [5, 10]);
   const electionMs = heartbeatMs * electionTicks;
   const isUnreliable = trait("unreliable", [true, true, false]);
   const oneIn = (name: string, choices: readonly number[]): number => (isUnreliable ? trait(name, choices) : 0);
@@ -73,7 +75,7 @@ export function scenarioOf(chance: Chance): Scenario {
       preVote: trait("pre-vote", [true, true, true, false]),
       strictReconfigCheck: trait("strict", [true, false, false]),
       snapshotCount: trait("snapshot count", [5, 20, 100, 1000]),
-      snapshotCatchupEntries: trait("catch-up entries", [1, 10, 100]),
+      snapshotCatchupEntries: trait("catch-up entries", [1, 1, 10, 100]),
       flushIntervalMs: trait("flush interval", [100, 1000]),
       compactionBatchLimit: trait("compaction batch", [3, 1000]),
     },
@@ -81,7 +83,7 @@ export function scenarioOf(chance: Chance): Scenario {
       {},
       { maxSizePerMessageBytes: 1 },
       { maxSizePerMessageBytes: 1, maxInflightMessages: 1 },
-      { maxSizePerMessageBytes: 200, maxInflightMessages: 4, maxInflightBytes: 400, maxUncommittedSizeBytes: 1024 },
+      { maxSizePerMessageBytes: 100, maxInflightMessages: 4, maxInflightBytes: 100, maxUncommittedSizeBytes: 500 },
     ]),
     segmentBytes: trait("segment", [64, 128, 512]) * 1024,
     fileBytes: trait("file", [512, 2048, 16_384]),
@@ -96,6 +98,7 @@ export function scenarioOf(chance: Chance): Scenario {
       snapshotBrokenOneIn: trait("broken snapshots", [0, 2, 5]),
     },
     machine: {
+      turnMs: trait("turn", [0.05, 0.05, 1, heartbeatMs / 10]),
       diskMs: trait("disk", [0.5, 3, 15]),
       storageMs: trait("storage", [1, 10, 40]),
       stallOneIn: trait("disk stalls", [0, 0, 50, 500]),

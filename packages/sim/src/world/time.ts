@@ -14,6 +14,8 @@ export interface SimEvent {
    */
   readonly process: Suspendable | null;
   isCancelled: boolean;
+  /** The member that it comes from, or any other name for a way on which events keep their order. */
+  source: bigint | string;
 }
 
 export interface Suspendable {
@@ -42,7 +44,7 @@ export class SimTime {
 
   at(atMs: number, run: () => void, process: Suspendable | null = null): SimEvent {
     assert(atMs >= this.#nowMs, "events are not set in the past");
-    const event = { atMs, number: this.#count++, run, process, isCancelled: false };
+    const event = { atMs, number: this.#count++, run, process, isCancelled: false, source: "own" };
     this.#push(event);
     return event;
   }

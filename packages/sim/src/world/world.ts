@@ -4,8 +4,10 @@
  * An actor is a client, the operator or the source of faults. Whatever it begins by itself is a *step*, with a number, a time
  * and random choices that depend on no other step. So a recipe can leave steps out, and the others stay what they were.
  *
- *   weather   storm ─ calm ─ storm ─ calm ─ …  │ healing │ stopped       steps are dense in a storm and sparse in a calm
+ *   weather   storm ─ calm ─ storm ─ still ─ … │ healing │ stopped
  *                            recipe.seconds ───┘
+ *
+ * Steps are dense in a storm and sparse in a calm. While it is still there are none, so that what waits for the next write shows.
  */
 import { Verdict } from "../oracles/verdict.ts";
 import { Coverage } from "../search/coverage.ts";
@@ -38,7 +40,7 @@ export class World {
   readonly counts: Record<string, number> = {};
   readonly steps: Step[] = [];
   phase: Phase = "faults";
-  #isStorm = true;
+  #weather: "storm" | "calm" | "still" = "storm";
   readonly #only: ReadonlyMap<string, ReadonlySet<number>> | null;
   readonly #numbers = new Map<string, number>();
 
@@ -52,7 +54,7 @@ export class World {
   }
 
   get isStorm(): boolean {
-    return this.#isStorm && this.phase === "faults";
+    return this.#weather === "storm" && this.phase === "faults";
   }
 
   count(name: string, by = 1): void {
@@ -67,7 +69,8 @@ export class World {
     const timing = this.chance.dice(`timing of ${actor}`);
     const tick = (): void => {
       if (this.phase === "stopped") return;
-      const dice = this.isStorm || timing.oneIn(CALM_FACTOR) ? this.step(actor) : null;
+      const isStill = this.#weather === "still" && this.phase === "faults";
+      const dice = this.isStorm || (timing.oneIn(CALM_FACTOR) && !isStill) ? this.step(actor) : null;
       if (dice === null || act(dice) !== false) this.time.after(timing.between(0, 2 * meanMs), tick);
     };
     this.time.after(timing.between(0, 2 * meanMs), tick);
@@ -83,9 +86,10 @@ export class World {
   }
 
   #changeWeatherLater(): void {
-    const timeouts = this.chance.dice("weather").between(3, this.#isStorm ? 15 : 30);
+    const dice = this.chance.dice("weather");
+    const timeouts = dice.between(3, this.#weather === "calm" ? 25 : 15);
     this.time.after(timeouts * this.scenario.electionMs, () => {
-      this.#isStorm = !this.#isStorm;
+      this.#weather = this.#weather === "storm" ? dice.pick(["calm", "still"]) : "storm";
       this.#changeWeatherLater();
     });
   }
