@@ -10,7 +10,9 @@
  * Invariants:
  *  - no message from a removed member reaches raft: it could depose a leader it was never told of;
  *  - the network knows every member of the applied membership. Until the log has named the members, it knows those that this
- *    one was told of when it started.
+ *    one was told of when it started;
+ *  - of two voters, the one that stays needs the other's vote until it knows for good that the removal is committed. So the removed
+ *    one ends only when it is told of its removal, and a member tells another that only when its database has the removal.
  */
 
 import { ERRORS, RaftOp } from "@quorate/api";
@@ -29,8 +31,11 @@ import type { PeerNetwork, PeerNetworkOwner } from "./turn/peer-network.ts";
 
 interface OtherMembersParts {
   readonly memberId: bigint;
-  readonly state: Pick<StateMachine, "membership">;
-  readonly consensus: Pick<Consensus, "role" | "greet" | "progress" | "step" | "reportUnreachable" | "reportSnapshot">;
+  readonly state: Pick<StateMachine, "membership" | "whenFlushed">;
+  readonly consensus: Pick<
+    Consensus,
+    "role" | "greet" | "progress" | "step" | "reportUnreachable" | "reportSnapshot" | "trustLogOf"
+  >;
   readonly outgoing: Pick<OutgoingSnapshots, "open" | "heldIndex">;
   readonly installation: Pick<SnapshotInstallation, "receive">;
   /** Makes the network that connects this member with the others. */
@@ -60,7 +65,10 @@ export class OtherMembers {
   readonly #owner: OtherMembersOwner;
   /** Those that say this member was removed. */
   readonly #removers: Set<NodeId> = new Set();
+  /** Removed members whose removal a crash could still make this one forget. */
+  readonly #leaving: Set<NodeId> = new Set();
   #isRemoved = false;
+  #isEnding = false;
   #isStopped = false;
 
   constructor(parts: OtherMembersParts, options: OtherMembersOptions, owner: OtherMembersOwner) {
@@ -70,7 +78,7 @@ export class OtherMembers {
     this.network = parts.network(this.#networkOwner());
   }
 
-  /** This member was removed from the cluster and is about to end. */
+  /** This member was removed from the cluster, and takes no more part in it than the others need. */
   get isRemoved(): boolean {
     return this.#isRemoved;
   }
@@ -106,7 +114,9 @@ export class OtherMembers {
   /** Connects to the members of the applied state and to `first`, those that the configuration names. */
   begin(first: readonly ClusterMember[]): void {
     for (const peer of first) this.#addPeer(peer);
-    for (const peer of this.#parts.state.membership.members()) this.#addPeer(peer);
+    const { memberId, state } = this.#parts;
+    for (const peer of state.membership.members()) this.#addPeer(peer);
+    if (state.membership.isRemoved(memberId)) this.#removalApplied();
   }
 
   /** Call when a change of the membership was applied. */
@@ -131,8 +141,8 @@ export class OtherMembers {
         return;
       case "remove":
         this.#logChange("removed member", { "removed-remote-peer-id": idText(change.id) });
-        if (change.id === memberId) return this.#removed();
-        this.network.removePeer(change.id);
+        if (change.id === memberId) return this.#removalApplied();
+        this.#dismiss(change.id);
         this.#owner.gone(change.id, "was removed");
         return;
       default:
@@ -147,7 +157,7 @@ export class OtherMembers {
       if (id !== memberId && state.membership.member(id) === undefined) this.network.removePeer(id);
     }
     for (const peer of state.membership.members()) this.#addPeer(peer);
-    if (state.membership.isRemoved(memberId)) this.#removed();
+    if (state.membership.isRemoved(memberId)) this.#removalApplied();
   }
 
   stop(): void {
@@ -178,7 +188,7 @@ export class OtherMembers {
         };
         outgoing.open(message, opened, form);
       },
-      isRemoved: (id) => state.membership.isRemoved(id),
+      isRemoved: (id) => state.membership.isRemoved(id) && !this.#leaving.has(id),
       removedFromCluster: (by) => this.#toldRemoved(by),
     };
   }
@@ -187,12 +197,39 @@ export class OtherMembers {
     if (id !== this.#parts.memberId && peerUrls.length > 0) this.network.addPeer(id, peerUrls);
   }
 
+  /** Cuts a removed member off: at once if a majority is left without it, otherwise when the database has its removal. */
+  #dismiss(id: NodeId): void {
+    const { state } = this.#parts;
+    if (state.membership.voters().length > 1) return this.network.removePeer(id);
+    this.#leaving.add(id);
+    // Not now: the entry is still being applied.
+    this.#options.timers.nextTurn(() => {
+      if (this.#isStopped) return;
+      state.whenFlushed(() => {
+        this.#leaving.delete(id);
+        if (!this.#isStopped) this.network.removePeer(id);
+      });
+    });
+  }
+
+  /** The applied state has this member's own removal. */
+  #removalApplied(): void {
+    const { state, consensus } = this.#parts;
+    const [last, ...more] = state.membership.voters();
+    if (last === undefined || more.length > 0) return this.#removed();
+    this.#isRemoved = true;
+    consensus.trustLogOf(last.id);
+    this.#options.log.info("this member was removed, and stays until the last voter has shown that it knows", {
+      "remote-peer-id": idText(last.id),
+    });
+  }
+
   /**
    * One that --force-new-cluster has made a cluster of its own says so too, to members that may have the newest data. It is believed when
    * most of the other voters agree.
    */
   #toldRemoved(by: NodeId): void {
-    if (this.#isRemoved) return;
+    if (this.#isEnding) return;
     const { memberId, state } = this.#parts;
     this.#removers.add(by);
     const members = state.membership.members();
@@ -215,7 +252,8 @@ export class OtherMembers {
 
   /** The process ends a second later, so that the others get our acknowledgement and waiting clients their answers. */
   #removed(): void {
-    if (this.#isRemoved || this.#isStopped) return;
+    if (this.#isEnding || this.#isStopped) return;
+    this.#isEnding = true;
     this.#isRemoved = true;
     this.#options.timers.after(REMOVED_STOP_MS, () => {
       if (!this.#isStopped) this.#owner.removed();

@@ -75,6 +75,8 @@ export class Raft {
   readStates: ReadState[] = [];
   /** Rises when this node enters a term, and when it grants a vote or a pre-vote: another node may soon lead. */
   electionsSeen = 0;
+  /** See {@link RawNode.trustLogOf}. */
+  trusted: NodeId = NO_NODE;
 
   readonly #electionTicks: number;
   readonly #heartbeatTicks: number;
@@ -360,7 +362,8 @@ export class Raft {
       (this.vote === NO_NODE && this.lead === NO_NODE) ||
       // or it is asked about a later term, in which it has not voted.
       (m.type === MessageType.PreVote && m.term > this.term);
-    const granted = canVote && this.raftLog.isUpToDate({ term: m.logTerm, index: m.index });
+    const isComplete = m.from === this.trusted || this.raftLog.isUpToDate({ term: m.logTerm, index: m.index });
+    const granted = canVote && isComplete;
     this.#logVote(m, granted ? "cast" : "rejected", "");
     const answer = new Message(responseTo(m.type), m.from, NO_NODE);
     if (granted) {

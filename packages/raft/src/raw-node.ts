@@ -281,6 +281,14 @@ export class RawNode {
     this.#raft.step(message);
   }
 
+  /**
+   * From here on this node votes for `id` even if its own log is longer. Call it only when this node's committed removal has left `id`
+   * as the only voter. Each committed entry is in that voter's log then, and without the vote it may never learn of the commit.
+   */
+  trustLogOf(id: NodeId): void {
+    this.#raft.trusted = id;
+  }
+
   /** Makes a follower forget who leads, so that it may grant pre-votes and votes at once. A leader ignores it. */
   forgetLeader(): void {
     this.#raft.step(new Message(MessageType.ForgetLeader, NO_NODE, NO_NODE));

@@ -61,7 +61,7 @@ const ELECTIONS: readonly KnownFault[] = [
     id: "vote-without-comparing-logs",
     fault: "A member votes for a candidate whose log is behind its own.",
     losesData: true,
-    edits: [{ file: CORE, find: " && this.raftLog.isUpToDate({ term: m.logTerm, index: m.index });", put: ";" }],
+    edits: [{ file: CORE, find: " && isComplete;", put: ";" }],
   },
   {
     id: "RA-09",

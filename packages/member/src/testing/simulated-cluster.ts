@@ -222,7 +222,8 @@ export class SimulatedCluster {
     if (to === null || this.isLost(message)) {
       from.owner!.reportUnreachable(message.to);
       if (message.snapshot !== null) from.owner!.reportSnapshot(message.to, "failed");
-    } else if (message.snapshot !== null) this.#deliverSnapshot(from, to, message);
+    } else if (to.owner!.isRemoved(from.id)) from.owner!.removedFromCluster(to.id);
+    else if (message.snapshot !== null) this.#deliverSnapshot(from, to, message);
     else to.owner!.step(message);
   }
 

@@ -462,6 +462,11 @@ export class Consensus {
     this.#schedule();
   }
 
+  /** See {@link RawNode.trustLogOf}. */
+  trustLogOf(id: NodeId): void {
+    this.#raft.trustLogOf(id);
+  }
+
   /** Starts an election now: a single voter need not wait to find out that it is alone. */
   campaign(): void {
     if (this.#isStopped) return;
