@@ -3,10 +3,12 @@ import type { Actor } from "./actor.ts";
 import { Workload } from "./clients/workload.ts";
 import type { Cluster } from "./cluster/cluster.ts";
 import { Nemesis } from "./faults/nemesis.ts";
+import { Machines } from "./operator/machines.ts";
 import { MemberChanges } from "./operator/member-changes.ts";
 import { EqualState } from "./oracles/equal-state.ts";
 import { LeaderRules } from "./oracles/leader-rules.ts";
 import { Liveness } from "./oracles/liveness.ts";
+import { MembershipRules } from "./oracles/membership.ts";
 import { RaftSituations } from "./search/raft-situations.ts";
 
 export function castOf(cluster: Cluster): Actor[] {
@@ -26,7 +28,10 @@ export function castOf(cluster: Cluster): Actor[] {
     // Leases, locks and users
 
     // The operator
+    new MembershipRules(cluster),
+    new Machines(cluster),
     new MemberChanges(cluster),
+    cluster.operator,
 
     // Backups and rescues
   ];

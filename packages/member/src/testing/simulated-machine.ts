@@ -20,7 +20,7 @@ import type { CorruptionMonitorOptions } from "../corruption/corruption-monitor.
 import { Counter } from "../counters/instruments.ts";
 import { Member, type Outward } from "../member.ts";
 import type { MemberOptions, MemberSettings, RecordMemory } from "../member-options.ts";
-import type { Bootstrap } from "../opening/bootstrap.ts";
+import type { Bootstrap, LogIdentity } from "../opening/bootstrap.ts";
 import type { Survivor } from "../opening/forced-start.ts";
 import {
   createLog,
@@ -73,6 +73,8 @@ export interface ProcessWorld {
   readonly opened?: (parts: MemberParts) => void;
   /** The identity of a member without a log. Default: a member of the new cluster that the settings describe. */
   readonly identity?: Bootstrap;
+  /** Finds the identity out instead. `stored` is what a log without entries says; null if there is no log. */
+  readonly discover?: (stored: LogIdentity | null) => Promise<Bootstrap>;
   /** How services reach the leader. Default: not at all. */
   readonly leaderLink?: LeaderLink;
   /** Replace options that follow from the settings. */
@@ -163,9 +165,10 @@ export class SimulatedMachine {
   async openOver(process: ProcessWorld): Promise<Member | null> {
     const run = ++this.#run;
     const world = this.worldOf(process);
-    const identify = (): Promise<Bootstrap> => Promise.resolve(process.identity ?? this.identity);
+    const identify = (stored: LogIdentity | null): Promise<Bootstrap> =>
+      process.discover?.(stored) ?? Promise.resolve(process.identity ?? this.identity);
     const directory = this.settings.walDirectory;
-    const created = Wal.exists({ disk: this.disk, directory }) ? null : await identify();
+    const created = Wal.exists({ disk: this.disk, directory }) ? null : await identify(null);
     if (created !== null) createLog(created, directory, world);
     this.failure = null;
     this.isReady = false;

@@ -39,6 +39,8 @@ import { openRegistry } from "./etcd-registry.ts";
 import { joinRegistry } from "./registry-discovery.ts";
 import { joinCluster } from "./running-cluster.ts";
 
+export type { DiscoveryWorld };
+
 /** Finds out, while the log has no entries, who the others are; and which member this is, unless the log is there and says so. */
 export function discover(
   stored: LogIdentity | null,

@@ -12,6 +12,7 @@ import {
 } from "@quorate/member/testing";
 import { type NodeId, Role, roleName } from "@quorate/raft";
 import { Calls } from "../clients/calls.ts";
+import { Operator } from "../operator/operator.ts";
 import { Durability } from "../oracles/durability.ts";
 import { Ledger } from "../oracles/ledger.ts";
 import { RaftInvariants } from "../oracles/raft-invariants.ts";
@@ -34,6 +35,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   readonly invariants: RaftInvariants;
   readonly supervisor: Supervisor;
   readonly calls: Calls;
+  readonly operator: Operator;
   readonly ledger: Ledger = new Ledger();
 
   constructor(world: World) {
@@ -46,6 +48,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
     const names = Array.from({ length: world.scenario.memberCount }, (_each, at) => `m${at + 1}`);
     const urls = Object.fromEntries(names.map((name) => [name, peerUrlOf(name)]));
     for (const name of names) this.addNode(name, identityOf(name, urls));
+    this.operator = new Operator(this);
   }
 
   observe(observer: ClusterObserver): () => void {

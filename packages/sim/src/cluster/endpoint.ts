@@ -112,6 +112,14 @@ export class SimEndpoint implements PeerNetwork {
     });
   }
 
+  /** The transport dials each peer again and again, and so hears of its own removal without having sent a message. */
+  dial(target: SimEndpoint): void {
+    if (!this.#peers.has(target.id)) return;
+    target.#tell(() => {
+      if (target.#owner.isRemoved(this.id)) this.#tell(() => this.#owner.removedFromCluster(target.id));
+    });
+  }
+
   gone(id: NodeId): void {
     if (!this.#peers.has(id)) return;
     this.connectionBroke(id);

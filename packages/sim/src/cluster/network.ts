@@ -110,6 +110,11 @@ export class SimNetwork implements Carrier {
     for (const travel of echoes.values()) if (dice.oneIn(2)) travel();
   }
 
+  /** The member dials all that it can reach. */
+  redial({ id }: SimNode): void {
+    for (const [other, target] of this.#endpoints) if (this.isConnected(id, other)) this.#listening(id)?.dial(target);
+  }
+
   /** No more messages are lost or late, and no snapshot breaks off. */
   heal(): void {
     Object.assign(this.pace, { lostOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 });

@@ -22,6 +22,9 @@ import { type MachineClock, SimProcess } from "./process.ts";
 
 export const SNAPSHOT_DIRECTORY: string = `${MEMBER_DIRECTORY}/snap`;
 
+/** The time that the server gives a leader to hand over before it stops. */
+const HAND_OVER_MS = 1000;
+
 export interface SimNodeOwner {
   readonly world: World;
   /** How the node's present process reaches the other members. */
@@ -46,6 +49,8 @@ export class SimNode {
   /** Answers what other members ask the running member; null until it is up for the first time. */
   requests: PeerRequests | null = null;
   process: SimProcess;
+  /** Finds out who the member is while its log has no entries; null: the machine knows that by itself. */
+  discover: NonNullable<ProcessWorld["discover"]> | null = null;
   readonly #owner: SimNodeOwner;
   readonly #identity: Bootstrap;
 
@@ -118,14 +123,14 @@ export class SimNode {
   /** Stops the member cleanly. `done` is called when the process has ended by that, and never if something else ends it first. */
   stop(done: (error: Error | null) => void): void {
     const { process } = this;
+    const stopped = (error: Error | null): void =>
+      process.deliver(() => {
+        this.kill();
+        done(error);
+      });
     this.state = "stopping";
     process.deliver(() => {
-      this.member.stop((error) => {
-        process.deliver(() => {
-          this.kill();
-          done(error);
-        });
-      });
+      this.member.prepareStop(HAND_OVER_MS, () => process.deliver(() => this.member.stop(stopped)));
     });
   }
 
@@ -143,6 +148,7 @@ export class SimNode {
       schedule: (complete) => process.storageDone(complete),
       ...owner.linksOf(this),
       identity: this.#identity,
+      ...(this.discover === null ? {} : { discover: this.discover }),
       memberOptions: { applyPace: owner.world.scenario.applyPace },
       opened: (parts) => owner.opened(this, parts),
     });

@@ -1,151 +1,104 @@
 /**
- * Simulates an operator who changes the cluster while it runs: adds voters and learners, promotes learners and removes
- * members, each by a call to any member. The member that has applied most decides who belongs to the cluster: new members
- * get a machine, and removed ones lose theirs after a while. Before that, a removed member may start again, and must find
- * out that it was removed.
+ * An operator who changes the cluster while it runs, without waiting for answers and through any member. It adds voters and learners,
+ * promotes them (also too early), removes members down to one, changes URLs, names members that there are not, replaces members, and
+ * moves the leadership to anybody. Some requests are made together, and some wait for the next leader.
  */
-import { MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest } from "@quorate/api/messages";
-import type { Membership } from "@quorate/membership";
 import type { NodeId } from "@quorate/raft";
-import type { Actor, Awaited } from "../actor.ts";
-import type { CallResult } from "../clients/calls.ts";
+import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import type { Dice } from "../world/chance.ts";
+import type { Theme } from "../world/scenario.ts";
 
-const PATIENCE_MS = 3000;
-const MEMBERS_MAX = 7;
+/** By theme, the choices for the mean time between two requests, in election timeouts; 0: never. */
+const CHANGES_EVERY: Partial<Record<Theme, number[]>> = { members: [0.5, 1, 2, 10], everything: [0, 4, 10] };
+const MOVES_EVERY: Partial<Record<Theme, number[]>> = { members: [0, 1, 4], elections: [0, 1, 4], everything: [0, 4] };
+const MEMBERS_MAX = 6;
+const NOBODY = 0xdeadn;
 
 export class MemberChanges implements Actor {
   readonly #cluster: Cluster;
-  #nextName: number;
-  #isWaiting = false;
-  /**
-   * Members whose removal was asked for and is not applied yet. They count as removed already, so that two voters never
-   * become one: if the removed voter stops before the other knows of the commit, that one waits for its vote for ever.
-   */
-  readonly #unresolved: Set<NodeId> = new Set();
+  /** The number of members around which the cluster stays. */
+  readonly #size: number;
+  /** The steps that wait for the next leader. */
+  #waiting: Dice[] = [];
 
   constructor(cluster: Cluster) {
     const { world } = cluster;
     const { chance, scenario } = world;
     this.#cluster = cluster;
-    this.#nextName = cluster.nodes.length + 1;
-    const timeouts = chance.trait("members change every", scenario.theme === "members" ? [0.5, 2] : [0, 0, 0, 10]);
-    if (timeouts === 0) return;
-    world.every("members", timeouts * scenario.electionMs, (dice) => {
-      this.#follow();
-      if (world.phase === "faults" && !this.#isWaiting) this.#change(dice);
-    });
-  }
-
-  /** Waits until every member has a machine, every machine a member, and no change is under way. */
-  awaitedToServe(): Awaited | null {
-    this.#follow();
-    const membership = this.#believed();
-    const live = this.#cluster.live();
-    const isFollowed =
-      live.length === membership?.members().length && live.every((node) => membership.member(node.id) !== undefined);
-    if (isFollowed && !this.#isWaiting) return null;
-    return {
-      oracle: "liveness",
-      rule: "machines follow the membership once all is well",
-      detail: this.#cluster.describe(),
+    this.#size = chance.trait("members wanted", scenario.theme === "members" ? [1, 2, 2, 3, 3, 4] : [3, 3, 4]);
+    cluster.observe(this);
+    const every = (actor: string, timeouts: number, act: (dice: Dice) => void): void => {
+      if (timeouts === 0) return;
+      world.every(actor, timeouts * scenario.electionMs, (dice) => world.phase === "faults" && act(dice));
     };
+    const changesEvery = chance.trait("members change every", CHANGES_EVERY[scenario.theme] ?? [0, 0, 0, 0, 0, 10]);
+    every("members", changesEvery, (dice) => this.#step(dice));
+    const movesEvery = chance.trait("leaders move every", MOVES_EVERY[scenario.theme] ?? [0, 0, 0, 8]);
+    every("moves", movesEvery, (dice) => this.#moveLeader(dice));
   }
 
-  awaitedToRest(): Awaited | null {
-    return this.awaitedToServe();
+  heal(): void {
+    const { world, operator } = this.#cluster;
+    this.#waiting = [];
+    if (world.chance.trait("learners vote in the end", [true, true, false])) operator.promoteLearners();
   }
 
-  /** The membership as the member that has applied most knows it. */
-  #believed(): Membership | null {
-    let best: SimNode | null = null;
-    for (const node of this.#cluster.nodes) {
-      if (node.state !== "up") continue;
-      if (best === null || node.machine.member.consensus.appliedIndex > best.machine.member.consensus.appliedIndex)
-        best = node;
-    }
-    return best?.machine.member.state.membership ?? null;
-  }
-
-  #follow(): void {
-    const membership = this.#believed();
-    if (membership === null) return;
-    const { world, nodes } = this.#cluster;
-    const { trace } = world;
-    for (const { id, peerUrls } of membership.members()) {
-      if (nodes.some((node) => node.id === id)) continue;
-      const name = new URL(peerUrls[0]!).hostname;
-      trace.line(name, () => "JOINS");
-      world.count("joined");
-      const { clusterId } = membership;
-      this.#cluster
-        .addNode(name, { kind: "join", memberId: id, clusterId, members: membership.members(), token: "etcd-cluster" })
-        .start();
-    }
-    for (const node of nodes) {
-      if (node.state === "retired" || !membership.isRemoved(node.id)) continue;
-      if (world.phase === "faults" && !world.chance.dice("scrapping").oneIn(4)) continue;
-      trace.line(node.name, () => "IS SCRAPPED");
-      world.count("retired");
-      node.retire();
+  moment(node: SimNode, name: string): void {
+    if (name !== "elected") return;
+    const { world } = this.#cluster;
+    for (const dice of this.#waiting.splice(0)) {
+      world.time.after(0, () => {
+        if (world.phase === "faults" && node.state === "up" && node.machine.isReady) this.#change(node, dice);
+      });
     }
   }
 
-  #change(random: Dice): void {
-    const { trace } = this.#cluster.world;
-    const served = this.#cluster.served();
-    const membership = this.#believed();
-    if (served.length === 0 || membership === null) return;
-    const at = served[random.below(served.length)]!;
-    const members = membership.members();
-    const learners = members.filter((each) => each.isLearner);
-    for (const id of this.#unresolved) if (membership.isRemoved(id)) this.#unresolved.delete(id);
-    const done = (what: string) => (result: CallResult) => {
-      this.#isWaiting = false;
-      trace.line("op", () => `${what}: ${result.bytes !== null ? "done" : (result.error?.message ?? "no answer")}`);
-    };
-    const dice = random.below(10);
-    if (dice < 5 && members.length < MEMBERS_MAX) {
-      const isLearner = random.below(2) === 0;
-      const name = `m${this.#nextName++}`;
-      const request = { peerURLs: [peerUrlOf(name)], isLearner };
-      const what = `add ${isLearner ? "learner" : "voter"} ${name} through ${at.name}`;
-      this.#begin(what);
-      this.#cluster.calls.call(
-        at,
-        "/etcdserverpb.Cluster/MemberAdd",
-        MemberAddRequest,
-        request,
-        PATIENCE_MS,
-        done(what),
-      );
-    } else if (dice < 8 && learners.length > 0) {
-      const { id, name } = learners[random.below(learners.length)]!;
-      const what = `promote ${name} through ${at.name}`;
-      this.#begin(what);
-      const path = "/etcdserverpb.Cluster/MemberPromote";
-      this.#cluster.calls.call(at, path, MemberPromoteRequest, { ID: id }, PATIENCE_MS, done(what));
-    } else if (members.length - learners.length - this.#unresolved.size > 2) {
-      const { id, name } = members[random.below(members.length)]!;
-      this.#unresolved.add(id);
-      const what = `remove ${name} through ${at.name}`;
-      this.#begin(what);
-      this.#cluster.calls.call(
-        at,
-        "/etcdserverpb.Cluster/MemberRemove",
-        MemberRemoveRequest,
-        { ID: id },
-        PATIENCE_MS,
-        done(what),
-      );
+  #step(dice: Dice): void {
+    const { operator } = this.#cluster;
+    const leader = this.#cluster.leader();
+    for (let count = dice.pick([1, 1, 1, 2, 3]); count > 0; count--) {
+      const any = dice.pickIfAny(operator.requests.reachable());
+      const at = leader?.machine.isReady === true && dice.oneIn(3) ? leader : any;
+      if (at !== null) this.#change(at, dice);
     }
+    if (dice.oneIn(3)) this.#waiting = [dice];
   }
 
-  #begin(what: string): void {
-    this.#cluster.world.count("memberChanges");
-    this.#isWaiting = true;
-    this.#cluster.world.trace.line("op", () => what);
+  #change(at: SimNode, dice: Dice): void {
+    const { operator } = this.#cluster;
+    const { requests, history } = operator;
+    const { members, removed } = history.latest;
+    if (!operator.isFree) return;
+    const learner = members.find((each) => each.isLearner);
+    const anybody = (): NodeId => (dice.oneIn(8) ? dice.pick([NOBODY, ...removed]) : dice.pick(members).id);
+    const lot = dice.below(20);
+    if (lot < 2) this.#updateUrls(at, learner !== undefined && dice.oneIn(2) ? learner.id : anybody(), dice);
+    else if (lot < 3) requests.promote(at, anybody());
+    else if (lot < 4 && members.length < MEMBERS_MAX) operator.exchange(dice.pick(members).id);
+    else if (lot < 12 && learner !== undefined) requests.promote(at, learner.id);
+    else if (members.length > this.#size - dice.below(2)) requests.remove(at, dice.oneIn(3) ? at.id : anybody());
+    else requests.add(at, operator.newName(), dice.oneIn(2));
+  }
+
+  /** A machine stays at the first of its URLs. The second is new, another member's, or malformed. */
+  #updateUrls(at: SimNode, id: NodeId, dice: Dice): void {
+    const { operator, nodes } = this.#cluster;
+    const name = nodes.find((node) => node.id === id)?.name ?? "nobody";
+    const spare = `http://${name}:${3000 + dice.below(1000)}`;
+    const taken = dice.pick(operator.history.latest.members).peerUrls[1] ?? spare;
+    const second = dice.pick([spare, spare, taken, `ftp://${name}:21`]);
+    operator.requests.update(at, id, [peerUrlOf(name), second]);
+  }
+
+  #moveLeader(dice: Dice): void {
+    const { requests, history } = this.#cluster.operator;
+    const reachable = requests.reachable();
+    const leaders = reachable.filter(({ member }) => member.consensus.isLeader);
+    const at = dice.pickIfAny(dice.oneIn(10) ? reachable : leaders);
+    if (at === null) return;
+    const slowest = [...at.member.consensus.progress].sort((a, b) => a.match - b.match)[0];
+    requests.moveLeader(at, slowest !== undefined && dice.oneIn(2) ? slowest.id : dice.pick(history.latest.members).id);
   }
 }

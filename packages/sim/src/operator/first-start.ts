@@ -1,0 +1,116 @@
+/**
+ * Lets a machine without a log find out who it is by the server's own discovery (server/src/bootstrap), whose questions the running
+ * members answer over the simulated network. It is also the oracle that a member which has run does not begin again without its data.
+ */
+import { BootstrapError, type LogIdentity } from "@quorate/member";
+import type { Bootstrap, PeerRequests } from "@quorate/member/testing";
+import { type DiscoveryWorld, discoverAgain, discoverCluster } from "@quorate/server/bootstrap";
+import { silentLog } from "@quorate/world";
+import type { Cluster } from "../cluster/cluster.ts";
+import { peerUrlOf, type SimNode } from "../cluster/node.ts";
+import type { Listed } from "../oracles/member-history.ts";
+
+/** The flags --initial-cluster-state and --initial-cluster. */
+export interface FirstFlags {
+  readonly state: "new" | "existing";
+  readonly members: readonly Listed[];
+}
+
+/** The start may have been let through only because nobody answered who knew better. The product promises nothing then. */
+export class StartCalledOff extends Error {}
+
+export function isRefusedStart(error: unknown): boolean {
+  return error instanceof BootstrapError || error instanceof StartCalledOff;
+}
+
+/** Rejects with an error that {@link isRefusedStart} accepts, or with a Violation. Never settles if the process ends meanwhile. */
+export async function discover(
+  cluster: Cluster,
+  node: SimNode,
+  flags: FirstFlags,
+  stored: LogIdentity | null,
+): Promise<Bootstrap> {
+  const { settings } = node.machine;
+  const initialCluster = flags.members.map(({ peerUrls }) => ({ name: new URL(peerUrls[0]!).hostname, peerUrls }));
+  const config = {
+    ...settings,
+    advertisePeerUrls: initialCluster.find(({ name }) => name === node.name)?.peerUrls ?? [],
+    initialCluster,
+    initialClusterState: flags.state,
+    initialClusterToken: "etcd-cluster",
+    discoverySrv: null,
+    discoverySrvName: "",
+    discovery: null,
+  };
+  const witnesses = new Set(
+    cluster.served().filter(({ id, member }) => {
+      const clientUrls = member.state.membership.member(node.id)?.clientUrls ?? [];
+      return id !== node.id && clientUrls.length > 0 && flags.members.some((each) => each.id === id);
+    }),
+  );
+  const world = discoveryWorldOf(cluster, node, (url) => {
+    for (const witness of witnesses) if (url === peerUrlOf(witness.name)) witnesses.delete(witness);
+  });
+  const found = await (stored === null ? discoverCluster(config, world) : discoverAgain(stored, config, world));
+  for (const { name } of witnesses) {
+    const rule = "a member does not start without its data while another that it can ask knows that it has run";
+    throw cluster.world.verdict.broken("membership", rule, `${node.name} starts, and ${name} knows`);
+  }
+  if (found.memberId !== node.id) throw new StartCalledOff("the member that answered had an old list");
+  return found;
+}
+
+/** `unanswered` gets each URL at which a question was asked in vain. */
+function discoveryWorldOf(cluster: Cluster, node: SimNode, unanswered: (url: string) => void): DiscoveryWorld {
+  const { process } = node;
+  const { time } = cluster.world;
+  const { network } = cluster;
+  const ask = <Answer>(
+    url: string,
+    timeoutMs: number,
+    question: (requests: PeerRequests, asked: SimNode, answer: (answer: Answer) => void) => void,
+  ): Promise<Answer> =>
+    new Promise((resolve, reject) => {
+      const asked = cluster.served().find((each) => peerUrlOf(each.name) === url && each !== node);
+      const limit = process.after(asked === undefined ? network.pace.delayMs : timeoutMs, () => {
+        unanswered(url);
+        reject(new Error("no answer"));
+      });
+      if (asked === undefined || !network.isConnected(node.id, asked.id)) return;
+      const answer = (value: Answer): void => {
+        const arrive = (): void => {
+          limit.cancel();
+          resolve(value);
+        };
+        time.after(network.pace.delayMs, arrive, process);
+      };
+      time.after(network.pace.delayMs, () => question(asked.requests!, asked, answer), asked.process);
+    });
+  const absent = (): never => {
+    throw new Error("simulated machines are named by --initial-cluster");
+  };
+  return {
+    peers: {
+      members: (url, timeoutMs) =>
+        ask(url, timeoutMs, (requests, { member }, answer) =>
+          answer({ clusterId: member.state.membership.clusterId, members: requests.members() }),
+        ),
+      version: (url, timeoutMs) =>
+        ask(url, timeoutMs, (_requests, { member }, answer) => {
+          const cluster = member.state.membership.clusterVersion ?? "not_decided";
+          answer({ server: member.options.serverVersion, cluster });
+        }),
+      downgradeEnabled: (url, timeoutMs) =>
+        ask(url, timeoutMs, (requests, _asked, answer) =>
+          requests.downgradeEnabled((outcome) => {
+            if (outcome.kind === "answered") answer(outcome.isEnabled);
+          }),
+        ),
+    },
+    names: { services: absent, addresses: (host) => Promise.resolve([`10.0.0.${host.slice(1)}`]) },
+    openRegistry: absent,
+    clock: process,
+    timers: process,
+    log: silentLog,
+  };
+}

@@ -1,0 +1,171 @@
+/**
+ * The operator as faults and other actors know it: it says which members the cluster can do without, and replaces them. For each step
+ * of a replacement it asks the plan that `quorate cluster replace` follows (health/src/plan.ts), over the members' own reports.
+ *
+ *   sound ── writeOff ──▶ written off ── replace ──▶ its machine is scrapped ──▶ a learner comes, it is removed, the learner votes
+ *     ▲                       │
+ *     └──────── keep ─────────┘
+ *
+ * While a member is written off, the members change by replacements alone, so that the sound voters stay a majority.
+ */
+import { nextStep, type ReportedMember, type Seat, seatsOf } from "@quorate/health";
+import { idText } from "@quorate/membership";
+import type { NodeId } from "@quorate/raft";
+import type { Actor, Awaited } from "../actor.ts";
+import { peerUrlOf, type SimNode } from "../cluster/node.ts";
+import { MemberHistory, votersOf } from "../oracles/member-history.ts";
+import { type OperatedCluster, Requests } from "./requests.ts";
+
+export class Operator implements Actor {
+  readonly history: MemberHistory;
+  readonly requests: Requests;
+  readonly #cluster: OperatedCluster;
+  readonly #writtenOff = new Set<NodeId>();
+  /** The peer URLs of those that should vote in the end, and the ids of those that should be gone. */
+  readonly #comes = new Set<string>();
+  readonly #goes = new Set<NodeId>();
+  #nameCount: number;
+  #isPlanning = false;
+
+  constructor(cluster: OperatedCluster) {
+    this.#cluster = cluster;
+    this.history = new MemberHistory(cluster);
+    this.requests = new Requests(cluster, this.history);
+    this.#nameCount = cluster.nodes.length;
+    this.history.onChange.push((change) => {
+      if (change.kind === "remove" && this.#goes.delete(change.id)) cluster.world.count("replaced");
+      if (change.kind === "remove") this.#writtenOff.delete(change.id);
+      if (change.kind === "promote")
+        for (const url of this.history.member(change.id)!.peerUrls) this.#comes.delete(url);
+    });
+  }
+
+  /** Whether members may be added and removed at will. */
+  get isFree(): boolean {
+    return this.#writtenOff.size === 0 && !this.#isPlanning;
+  }
+
+  /** A name that no machine has had. */
+  newName(): string {
+    return `m${++this.#nameCount}`;
+  }
+
+  isWrittenOff(id: NodeId): boolean {
+    return this.#writtenOff.has(id);
+  }
+
+  /**
+   * A fault calls this before it destroys what a member needs. False if the cluster's promises would not hold without the member, and
+   * then the fault must not strike. Otherwise {@link replace} or {@link keep} has to follow, at the latest when everything heals.
+   */
+  writeOff(node: SimNode): boolean {
+    if (this.history.member(node.id) === undefined || this.#writtenOff.has(node.id)) return false;
+    const { index } = this.history.latest;
+    // A voter that could start again with an earlier list may need the votes of that list.
+    const sound = this.#cluster.nodes.filter(
+      (each) =>
+        each !== node &&
+        votersOf(this.history.latest).includes(each.id) &&
+        !this.#writtenOff.has(each.id) &&
+        !this.#goes.has(each.id) &&
+        !this.requests.mayGo(each.id) &&
+        each.state === "up" &&
+        each.member.state.backend.flushedIndex >= index,
+    );
+    if (sound.length <= this.#writtenOff.size + 1) return false;
+    this.#writtenOff.add(node.id);
+    return true;
+  }
+
+  /** The member that was written off is sound after all. */
+  keep(node: SimNode): void {
+    if (node.state !== "retired") this.#writtenOff.delete(node.id);
+  }
+
+  /** Scraps the machine of a member that is written off, and has a new member take its place. Not for use within an observer. */
+  replace(node: SimNode): void {
+    if (node.state === "retired") return;
+    this.#cluster.world.trace.line(node.name, () => "IS SCRAPPED");
+    node.retire();
+    if (this.history.member(node.id) === undefined) return;
+    this.#writtenOff.add(node.id);
+    this.exchange(node.id);
+  }
+
+  /** Has a new member take the place of this one, which may be well. */
+  exchange(id: NodeId): void {
+    if (this.#goes.has(id)) return;
+    const name = this.newName();
+    this.#cluster.world.trace.line("op", () => `begins to replace ${this.#cluster.nameOf(id)} by ${name}`);
+    this.#goes.add(id);
+    this.#comes.add(peerUrlOf(name));
+    this.promoteLearners();
+  }
+
+  /** Gives each learner its vote when it has caught up. A replacement needs its place, since a cluster has room for one. */
+  promoteLearners(): void {
+    if (this.#isPlanning) return;
+    this.#isPlanning = true;
+    this.#cluster.world.time.after(0, () => this.#plan());
+  }
+
+  awaitedToServe(): Awaited | null {
+    if (!this.#isPlanning && this.requests.waitingCount === 0) return null;
+    const goes = [...this.#goes].map((id) => this.#cluster.nameOf(id));
+    const detail = `[${[...this.#comes]}] should come and [${goes}] should go`;
+    return { oracle: "liveness", rule: "members are replaced and promoted once all is well", detail };
+  }
+
+  awaitedToRest(): Awaited | null {
+    return this.awaitedToServe();
+  }
+
+  #plan(): void {
+    const { time, scenario } = this.#cluster.world;
+    for (const { id, isLearner, peerUrls } of this.history.latest.members) {
+      if (isLearner && !this.#goes.has(id)) this.#comes.add(peerUrls[0]!);
+    }
+    // A learner that was removed meanwhile, and whose place nobody has to take, is not added again.
+    const owed = [...this.#comes].filter((url) => this.#nodeAt(url) === undefined || this.#isMemberAt(url));
+    for (const url of this.#comes) if (!owed.includes(url)) this.#comes.delete(url);
+    this.#isPlanning = this.#comes.size + this.#goes.size > 0;
+    if (!this.#isPlanning) return;
+    if (this.requests.waitingCount === 0) this.#takeStep();
+    time.after(scenario.electionMs / 2, () => this.#plan());
+  }
+
+  #takeStep(): void {
+    const { requests } = this;
+    const leader = this.#cluster.leader();
+    const voters = requests.reachable().filter((node) => this.history.member(node.id)?.isLearner === false);
+    // A follower has to pass the request on.
+    const at = this.#cluster.world.chance.dice("replacing").pickIfAny(voters.filter((node) => node !== leader));
+    const asked = at ?? voters[0];
+    if (asked === undefined) return;
+    const step = nextStep(this.#seatsAt(asked), { comes: [...this.#comes], goes: [...this.#goes].map(idText) });
+    const idOf = (seat: Seat): NodeId => BigInt(`0x${seat.id}`);
+    if (step.kind === "add") requests.add(asked, new URL(step.peerUrl).hostname, true);
+    else if (step.kind === "promote") requests.promote(asked, idOf(step.seat));
+    else if (step.kind === "remove") requests.remove(asked, idOf(step.seat));
+    else if (step.kind === "hand-over" && leader !== null) requests.moveLeader(leader, idOf(step.to));
+  }
+
+  /** The cluster as the report of this member shows it. */
+  #seatsAt(asked: SimNode): Seat[] {
+    const running = this.#cluster.served().filter((node) => !node.process.isSuspended);
+    const members = asked.member.state.membership.members().map((member): ReportedMember => {
+      const report = running.find((node) => node.id === member.id)?.requests?.selfReport() ?? null;
+      const kind = report === null ? "silent" : "reported";
+      return { ...member, id: idText(member.id), kind, report, etcdVersion: null, roundTripMs: null, problem: null };
+    });
+    return seatsOf({ askedId: idText(asked.id), revision: asked.member.state.store.revision, members, alarms: [] });
+  }
+
+  #nodeAt(url: string): SimNode | undefined {
+    return this.#cluster.nodes.find((node) => peerUrlOf(node.name) === url);
+  }
+
+  #isMemberAt(url: string): boolean {
+    return this.history.latest.members.some(({ peerUrls }) => peerUrls.includes(url));
+  }
+}

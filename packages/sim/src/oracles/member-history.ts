@@ -1,0 +1,93 @@
+/**
+ * Who belongs to the cluster at each index of the log. It follows the committed changes by rules of its own, so that the members'
+ * lists can be held against it (membership.ts). The operator takes it for what MemberList would tell.
+ */
+import { decodeChange, type MembershipChange, subjectOf } from "@quorate/membership";
+import { decodeConfChange, type Entry, EntryType, type NodeId } from "@quorate/raft";
+import { peerUrlOf, type SimNode } from "../cluster/node.ts";
+import type { ClusterView } from "../cluster/observers.ts";
+
+export interface Listed {
+  readonly id: NodeId;
+  readonly peerUrls: readonly string[];
+  readonly isLearner: boolean;
+}
+
+export interface MemberList {
+  /** The list holds from this entry on. */
+  readonly index: number;
+  readonly members: readonly Listed[];
+  readonly removed: readonly NodeId[];
+  /** The change that made it; null for the first list, and after a change that had to be refused. */
+  readonly change: MembershipChange | null;
+}
+
+/** etcd's default for --max-learners, which simulated members keep. */
+const LEARNERS_MAX = 1;
+
+export class MemberHistory {
+  /** Ascending by index. */
+  readonly lists: MemberList[];
+  /** They get each change that takes effect. They must not end a process. */
+  readonly onChange: ((change: MembershipChange, node: SimNode) => void)[] = [];
+
+  /** The cluster has the machines of its founders, and no others yet. */
+  constructor(cluster: ClusterView) {
+    const members = cluster.nodes.map(({ id, name }) => ({ id, peerUrls: [peerUrlOf(name)], isLearner: false }));
+    this.lists = [{ index: members.length, members, removed: [], change: null }];
+    cluster.observe(this);
+  }
+
+  get latest(): MemberList {
+    return this.lists.at(-1)!;
+  }
+
+  /** Undefined within the entries by which the founders add each other. */
+  at(index: number): MemberList | undefined {
+    return this.lists.findLast((list) => list.index <= index);
+  }
+
+  member(id: NodeId): Listed | undefined {
+    return this.latest.members.find((each) => each.id === id);
+  }
+
+  applying(node: SimNode, { type, index, data }: Entry, isFirst: boolean): void {
+    const { members, removed } = this.latest;
+    if (!isFirst || type === EntryType.Normal || index <= this.latest.index) return;
+    const change = decodeChange(decodeConfChange(data));
+    const after = removed.includes(subjectOf(change)) ? null : changed(members, change);
+    if (after === null) {
+      this.lists.push({ index, members, removed, change: null });
+      return;
+    }
+    this.lists.push({
+      index,
+      members: after,
+      removed: change.kind === "remove" ? [...removed, change.id] : removed,
+      change,
+    });
+    for (const listener of this.onChange) listener(change, node);
+  }
+}
+
+export function votersOf({ members }: Pick<MemberList, "members">): NodeId[] {
+  return members.filter((each) => !each.isLearner).map(({ id }) => id);
+}
+
+/** Null if the change has to be refused. */
+function changed(members: readonly Listed[], change: MembershipChange): Listed[] | null {
+  const id = subjectOf(change);
+  const present = members.find((each) => each.id === id);
+  const others = members.filter((each) => each !== present);
+  const isTaken = (urls: readonly string[]): boolean =>
+    others.some(({ peerUrls }) => peerUrls.some((url) => urls.includes(url)));
+  if (change.kind === "add") {
+    const { peerUrls, isLearner } = change.member;
+    const isFull = isLearner && members.filter((each) => each.isLearner).length >= LEARNERS_MAX;
+    return present !== undefined || isTaken(peerUrls) || isFull ? null : [...members, { id, peerUrls, isLearner }];
+  }
+  if (present === undefined) return null;
+  if (change.kind === "remove") return others.some((each) => !each.isLearner) ? others : null;
+  if (change.kind === "promote") return present.isLearner ? [...others, { ...present, isLearner: false }] : null;
+  return isTaken(change.peerUrls) ? null : [...others, { ...present, peerUrls: change.peerUrls }];
+}

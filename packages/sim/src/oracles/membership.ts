@@ -1,0 +1,95 @@
+/**
+ * The oracle "membership" as far as it looks into members: each has the list that the committed changes give at its applied index,
+ * in its state and in raft, also after a start and a snapshot. Only a voter leads, and is handed the leadership only when it has
+ * caught up. What the operator is told is judged in operator/requests.ts, and what becomes of machines in operator/machines.ts.
+ */
+import { type ConfState, type Message, MessageType, type NodeId, Role } from "@quorate/raft";
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { type Listed, type MemberHistory, votersOf } from "./member-history.ts";
+import type { Violation } from "./verdict.ts";
+
+export class MembershipRules implements Actor {
+  readonly #cluster: Cluster;
+  readonly #history: MemberHistory;
+  /** A member is looked at again when it has applied so far that its list may be another. */
+  readonly #dueIndexes = new Map<SimNode, number>();
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    this.#history = cluster.operator.history;
+    cluster.observe(this);
+    this.#history.onChange.push((change) => {
+      if (change.kind !== "promote" || cluster.durability.logOf(change.id) !== undefined) return;
+      throw this.#broken("a learner that has never run is not promoted", cluster.nameOf(change.id));
+    });
+  }
+
+  started(node: SimNode): void {
+    this.#check(node);
+  }
+
+  ran(node: SimNode): void {
+    const due = this.#history.lists[this.#dueIndexes.get(node)!];
+    if (due !== undefined && node.member.state.backend.appliedIndex >= due.index) this.#check(node);
+  }
+
+  moment(node: SimNode, name: string): void {
+    if (name !== "elected") return;
+    const list = this.#history.at(node.member.state.backend.appliedIndex);
+    if (list === undefined || votersOf(list).includes(node.id)) return;
+    throw this.#broken("only a voter is elected", `${node.name} leads term ${node.raft.term}`);
+  }
+
+  sent({ name, raft }: SimNode, { type, to, term }: Message): void {
+    if (type !== MessageType.TimeoutNow || raft.role !== Role.Leader || raft.term !== term) return;
+    const reached = this.#cluster.durability.logOf(to)?.lastIndex;
+    if (reached === undefined || reached >= raft.committed || this.#cluster.operator.isWrittenOff(to)) return;
+    throw this.#broken(
+      "the leadership is handed only to a member that has all committed entries",
+      `${name} has committed ${raft.committed}, and hands over to ${this.#cluster.nameOf(to)} with ${reached}`,
+    );
+  }
+
+  verify(): void {
+    for (const node of this.#cluster.served()) this.#check(node);
+  }
+
+  #check(node: SimNode): void {
+    const { membership, confState, backend } = node.member.state;
+    const list = this.#history.at(backend.appliedIndex);
+    this.#dueIndexes.set(node, list === undefined ? 0 : this.#history.lists.indexOf(list) + 1);
+    if (list === undefined) return;
+    const compare = (rule: string, found: string, due: string): void => {
+      if (found === due) return;
+      throw this.#broken(rule, `${node.name} has ${found} at ${backend.appliedIndex}, the log gives ${due}`);
+    };
+    compare("members list what the log gives", this.#listText(membership.members()), this.#listText(list.members));
+    compare("removed ids are remembered", this.#names(membership.removedIds()), this.#names(list.removed));
+    const learners = list.members.filter((each) => each.isLearner).map(({ id }) => id);
+    const due = this.#configText({ voters: votersOf(list), learners });
+    const rule = "raft's configuration is the list of members";
+    compare(rule, this.#configText(confState), due);
+    // Raft takes a snapshot's configuration before the state is replaced.
+    if (node.raft.pendingSnapshotIndex === 0) compare(rule, this.#configText(node.raft.status().config), due);
+  }
+
+  #listText(members: readonly Listed[]): string {
+    const textOf = ({ id, isLearner, peerUrls }: Listed): string =>
+      `${isLearner ? "learner" : "voter"} ${this.#cluster.nameOf(id)} at ${peerUrls.join(" ")}`;
+    return members.map(textOf).sort().join(", ");
+  }
+
+  #configText({ voters, learners }: Pick<ConfState, "voters" | "learners">): string {
+    return `voters ${this.#names(voters)} and learners ${this.#names(learners)}`;
+  }
+
+  #names(ids: readonly NodeId[]): string {
+    return `[${ids.map((id) => this.#cluster.nameOf(id)).sort()}]`;
+  }
+
+  #broken(rule: string, detail: string): Violation {
+    return this.#cluster.world.verdict.broken("membership", rule, detail);
+  }
+}
