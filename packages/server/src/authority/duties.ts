@@ -10,14 +10,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { dirname } from "node:path";
 import type { TLSSocket } from "node:tls";
-import {
-  type Bootstrap,
-  BootstrapError,
-  type LogIdentity,
-  type Member,
-  Reconfiguration,
-  reshape,
-} from "@quorate/member";
+import { type Bootstrap, BootstrapError, type LogIdentity, type Member } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import { Wal } from "@quorate/wal";
 import { type Clock, type Disk, type Intervals, type Log, type Timers, throwIfBroken } from "@quorate/world";
@@ -33,7 +26,7 @@ import { Authority, isFor, randomId } from "./authority.ts";
 import { callerAt } from "./callers.ts";
 import { codeIn, decodeInvitation } from "./invitation.ts";
 import { Newcomer } from "./newcomer.ts";
-import { type Host, Reception } from "./reception.ts";
+import { hostOf, Reception } from "./reception.ts";
 
 /** A machine that has slept for months, or whose clock was set, has a good certificate again within this time. */
 const RENEW_EVERY_MS = 5_000;
@@ -284,21 +277,4 @@ export class AuthorityDuties {
       if (!member.isStopping) log.warn("this member stays without a vote", { error });
     }
   }
-}
-
-function hostOf(member: Member): Host {
-  const reconfiguration = new Reconfiguration(member);
-  return {
-    clusterId: member.state.membership.clusterId,
-    clusterVersion: () => member.state.membership.clusterVersion ?? "not_decided",
-    members: () => member.state.membership.members(),
-    isRemoved: (id) => member.state.membership.isRemoved(id),
-    leader: () => member.consensus.leader,
-    isConnected: (id) => id === member.id || member.network.activeSinceMs(id) !== null,
-    add: (added, done) => {
-      reconfiguration.add(added, null, (_members, error) => done(error));
-      member.flush();
-    },
-    reshape: (change, done) => reshape(member, change, done),
-  };
 }

@@ -18,7 +18,7 @@ import { isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { Change } from "@quorate/health";
-import type { Reshaped } from "@quorate/member";
+import { Reconfiguration, type Reshaped, type Member as RunningMember, reshape } from "@quorate/member";
 import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
 import { type Clock, type Log, throwIfBroken } from "@quorate/world";
 import { BY_INVITATION } from "../bootstrap/advice.ts";
@@ -67,8 +67,25 @@ export interface Host {
   reshape(change: Change, done: (outcome: Reshaped) => void): void;
 }
 
+export function hostOf(member: RunningMember): Host {
+  const reconfiguration = new Reconfiguration(member);
+  return {
+    clusterId: member.state.membership.clusterId,
+    clusterVersion: () => member.state.membership.clusterVersion ?? "not_decided",
+    members: () => member.state.membership.members(),
+    isRemoved: (id) => member.state.membership.isRemoved(id),
+    leader: () => member.consensus.leader,
+    isConnected: (id) => id === member.id || member.network.activeSinceMs(id) !== null,
+    add: (added, done) => {
+      reconfiguration.add(added, null, (_members, error) => done(error));
+      member.flush();
+    },
+    reshape: (change, done) => reshape(member, change, done),
+  };
+}
+
 interface ReceptionOptions {
-  readonly authority: Authority;
+  readonly authority: Pick<Authority, "hasKey" | "invitationSecret" | "invite" | "certify" | "certificatePem">;
   readonly host: Host;
   readonly client: Pick<PeerClient, "members">;
   readonly clock: Clock;

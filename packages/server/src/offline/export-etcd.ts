@@ -17,9 +17,10 @@ import { type Entry, type Index, index, nextIndex, type Term } from "@quorate/ra
 import { Wal } from "@quorate/wal";
 import { assert, type Disk, type Log } from "@quorate/world";
 import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";
+import { closeDatabase } from "./database-steps.ts";
 import { RefusedError, withSystemErrors } from "./errors.ts";
 import type { ExchangeSummary } from "./import-etcd.ts";
-import { closeDatabase, isInUse, retryWhileBusy } from "./stopped-member.ts";
+import { isInUse, retryWhileBusy } from "./stopped-member.ts";
 import type { UnfinishedMember } from "./unfinished-member.ts";
 import { configOfDirectory, machineWorld, unfinishedMember } from "./unfinished-member.ts";
 

@@ -22,10 +22,12 @@ import type { TableChange } from "@quorate/mvcc";
 import { type ConfState, type Entry, type HardState, type Index, index, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { type Disk, type Log, silentLog } from "@quorate/world";
+import { storageMachine } from "../storage/storage-threads.ts";
 import { lockedFiles } from "../world/lock-table.ts";
+import { closeDatabase, commitRows, databaseFromSnapshot } from "./database-steps.ts";
 import { EtcdRunningError, RefusedError, withSystemErrors } from "./errors.ts";
 import { lastUnknownIndex, withoutLegacy } from "./etcd-entries.ts";
-import { closeDatabase, commitRows, databaseFromSnapshot, retryWhileBusy } from "./stopped-member.ts";
+import { retryWhileBusy } from "./stopped-member.ts";
 import { configOfDirectory, machineWorld, unfinishedMember } from "./unfinished-member.ts";
 
 interface ImportOptions {
@@ -197,7 +199,7 @@ interface ImportedDatabase {
 }
 
 async function importDatabase(source: Source, directory: string, world: World): Promise<ImportedDatabase> {
-  const storage = await databaseFromSnapshot(source.databasePath, directory);
+  const storage = await databaseFromSnapshot(source.databasePath, directory, storageMachine());
   try {
     const { memberId, clusterId } = source.log.identity;
     const options = { ...configOfDirectory(directory), clusterId, clock: world.clock, log: world.log };

@@ -1,17 +1,16 @@
 /**
- * Work on the database of a stopped member, under the lock that a running member holds: `quorate utl defrag` and `migrate`, and the
- * steps that other tools build on.
+ * Work on the database of a stopped member, under the lock that a running member holds: `quorate utl defrag` and `migrate`.
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { compareVersions, parseVersion, VERSIONS, type Version } from "@quorate/membership";
-import { RevisionStorage, type Storage, type TableChange } from "@quorate/mvcc";
+import type { Storage } from "@quorate/mvcc";
 import type { Log } from "@quorate/world";
 import { etcdObstacle } from "../opening/data-directory.ts";
 import { DatabaseDirectories } from "../opening/database-directories.ts";
-import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock, DirectoryLockError } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
+import { closeDatabase, commitRows } from "./database-steps.ts";
 import { RefusedError } from "./errors.ts";
 
 interface StoppedMemberOptions {
@@ -83,35 +82,6 @@ export async function retryWhileBusy<Result>(
 /** For {@link retryWhileBusy}: another process holds the directory's lock. */
 export function isInUse(error: unknown): boolean {
   return error instanceof DirectoryLockError;
-}
-
-/**
- * Single steps on the database of a member that does not run, as promises. Each rejects with the storage's error.
- *
- * Makes a database in `directory`, which must not exist, from the snapshot file at `path`.
- */
-export function databaseFromSnapshot(path: string, directory: string): Promise<Storage> {
-  return new Promise((resolve, reject) => {
-    RevisionStorage.readSnapshot({ machine: storageMachine(), path, directory }, (error, storage) => {
-      if (storage === null) reject(error);
-      else resolve(storage);
-    });
-  });
-}
-
-/** Writes the rows in one durable transaction. */
-export function commitRows(storage: Storage, changes: readonly TableChange[]): Promise<void> {
-  const batch = { regions: [], recordCount: 0, drops: new Float64Array(0), changes };
-  return new Promise((resolve, reject) => {
-    storage.commit(batch, (error) => (error === null ? resolve() : reject(error)));
-  });
-}
-
-/** Resolves when everything committed is durable and the files are closed. */
-export function closeDatabase(storage: Storage): Promise<void> {
-  return new Promise((resolve, reject) => {
-    storage.close((error) => (error === null ? resolve() : reject(error)));
-  });
 }
 
 /**

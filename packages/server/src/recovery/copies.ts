@@ -2,45 +2,27 @@
  * Reads a copy of a cluster's data, to see how far it goes and to begin a new cluster with it: a snapshot file, or the data directory of
  * a member, ours or etcd's. The original is only read.
  *
- *   directory ─▶ copied into a scratch folder ─▶ every entry of its log is applied ─▶ snapshot file
- *
- * Entries that the member did not know to be committed are applied, too: a log learns of a commit only with later entries, so the newest
- * acknowledged writes are among them. With them may come a few whose clients were never answered.
+ *   directory ─▶ copied into a scratch folder ─▶ every entry of its log is applied (whole-log.ts) ─▶ snapshot file
  */
 import { cpSync, existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { NoTokens } from "@quorate/auth";
-import type { LogEnd } from "@quorate/health";
-import { AppliedState, Member, type PeerNetwork, type World } from "@quorate/member";
+import { AppliedState, type World } from "@quorate/member";
 import { BboltStorage } from "@quorate/mvcc";
-import { EMPTY_HARD_STATE } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
-import { assert, throwIfBroken } from "@quorate/world";
+import { throwIfBroken } from "@quorate/world";
 import { sleep } from "../bootstrap/discovery-world.ts";
 import { type Config, memberOptionsOf } from "../config/config.ts";
 import { RefusedError } from "../offline/errors.ts";
 import { importEtcd } from "../offline/import-etcd.ts";
 import { SnapshotSource } from "../offline/snapshot-source.ts";
-import { closeDatabase } from "../offline/stopped-member.ts";
 import { configOfDirectory } from "../offline/unfinished-member.ts";
 import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";
-import { storedLineage } from "./lineage.ts";
-import { type Roster, rosterOf } from "./roster.ts";
+import { applyWholeLog, type CopyContents, knownOf } from "./whole-log.ts";
 
-export interface Copy {
+export interface Copy extends CopyContents {
   /** As it was given. */
   readonly path: string;
-  /** All of its contents. */
-  readonly snapshotPath: string;
-  /** Null for a snapshot, which does not say whose it is. */
-  readonly roster: Roster | null;
-  /** The members that it knows of, those removed included. */
-  readonly memberIds: readonly bigint[];
-  /** The cluster that the last rescue or restore of this data has made, in which terms and indexes began anew; null: none has. */
-  readonly foundedAs: string | null;
-  readonly lastEntry: LogEnd;
-  readonly revision: number;
-  readonly isAuthEnabled: boolean;
   /** The date of its files, which a plain copy does not keep, in milliseconds since 1970. */
   readonly writtenMs: number;
 }
@@ -117,78 +99,12 @@ async function copyAtRest(path: string, walDirectory: string, to: string, { time
   throw new RefusedError("its member keeps writing to it: stop that first");
 }
 
-async function applyAll(config: Config, world: World): Promise<Omit<Copy, "path" | "writtenMs">> {
+function applyAll(config: Config, world: World): Promise<CopyContents> {
   const open = (): Promise<OpenedMember> =>
     openDataDirectory({ ...config, isSynced: false }, world, () => {
       throw new RefusedError("it has no entries: its member had not got the data yet");
     });
-  const lastEntry = await commitAll(await open());
-  const { parts, locks } = await open();
-  const snapshotPath = `${config.dataDirectory}/snapshot.db`;
-  try {
-    const member = await new Promise<Member>((resolve, reject) => {
-      const look = (): void => {
-        if (opened.consensus.appliedIndex === lastEntry.index) opened.state.whenFlushed(() => resolve(opened));
-        else world.timers.after(1, look);
-      };
-      const owner = { failed: reject, flush: nothing, ready: nothing, removed: nothing, resting: nothing };
-      const credentials = { tokens: new NoTokens(), passwords: { hash: nothing, verify: nothing, dropUser: nothing } };
-      const outward = { network: () => NO_NETWORK, askVersions: nothing };
-      const opened = new Member(parts, memberOptionsOf(config, world, credentials), outward, owner);
-      // It is not started: without timers it stands for no election, and lets no lease end.
-      opened.consensus.begin();
-      look();
-    });
-    const { state } = member;
-    const known = { roster: rosterOf(member), ...knownOf(state) };
-    await settled((done) => state.backend.storage.writeSnapshot(snapshotPath, done));
-    await settled((done) => member.stop(done));
-    return { snapshotPath, lastEntry, ...known };
-  } finally {
-    for (const lock of locks) lock.release();
-  }
+  const nothing = (): void => {};
+  const credentials = { tokens: new NoTokens(), passwords: { hash: nothing, verify: nothing, dropUser: nothing } };
+  return applyWholeLog(open, memberOptionsOf(config, world, credentials), `${config.dataDirectory}/snapshot.db`);
 }
-
-/** Has the log say that all of it is committed, closes the member, and resolves with the log's end. */
-async function commitAll({ parts: { raft, wal, logStorage, state }, locks }: OpenedMember): Promise<Copy["lastEntry"]> {
-  try {
-    const last = raft.lastEntryId;
-    const saved = logStorage.initialState().hardState ?? EMPTY_HARD_STATE;
-    assert(last.index >= saved.commit, "a log has what it says is committed");
-    await settled((done) => wal.save([], { ...saved, commit: last.index }, done));
-    return last;
-  } finally {
-    wal.close();
-    await closeDatabase(state.backend.storage);
-    for (const lock of locks) lock.release();
-  }
-}
-
-function knownOf(
-  state: Pick<AppliedState, "auth" | "backend" | "membership" | "store">,
-): Pick<Copy, "memberIds" | "foundedAs" | "revision" | "isAuthEnabled"> {
-  const { membership, store } = state;
-  const memberIds = [...membership.members().map(({ id }) => id), ...membership.removedIds()];
-  return {
-    memberIds,
-    foundedAs: storedLineage(state)?.clusterId ?? null,
-    revision: store.revision,
-    isAuthEnabled: state.auth.isEnabled,
-  };
-}
-
-function settled(begin: (done: (error: Error | null) => void) => void): Promise<void> {
-  return new Promise((resolve, reject) => begin((error) => (error === null ? resolve() : reject(error))));
-}
-
-function nothing(): void {}
-
-const NO_NETWORK: PeerNetwork = {
-  send: nothing,
-  flush: nothing,
-  addPeer: nothing,
-  addRemote: nothing,
-  removePeer: nothing,
-  activeSinceMs: () => null,
-  stop: nothing,
-};

@@ -8,12 +8,11 @@
  * The record is a row of the table "cluster", which nobody else reads. So it travels in snapshots to every later member, and needs no
  * entry in the log. It counts only in the cluster that it names: a backup may be restored with any ids, those of the old cluster too.
  */
-import type { IncomingMessage, ServerResponse } from "node:http";
-import type { MemberView } from "@quorate/member";
+import { compareEnds } from "@quorate/health";
+import type { Member, MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
-import { headerOf } from "../peers/compatibility.ts";
-import { LINEAGE_PATH, type Supersession } from "../peers/peer-client.ts";
+import type { PeerClient, Supersession } from "../peers/peer-client.ts";
 
 /** Ids are hexadecimal. */
 export interface Lineage extends Omit<Supersession, "memberId"> {
@@ -41,26 +40,62 @@ export function storedLineage({ backend }: Pick<MemberView["state"], "backend">)
   return row === undefined ? null : (JSON.parse(Buffer.from(row).toString()) as Lineage);
 }
 
-/** Answers a request to the peer port if it is by a member of a cluster that was replaced. False: it is not, and has no answer yet. */
-export function answerSuperseded(member: MemberView, request: IncomingMessage, response: ServerResponse): boolean {
+/** What this member tells the member `memberId` of the cluster `clusterId`, both hexadecimal; null unless its own has replaced that one. */
+export function newsFor(member: MemberView, clusterId: string, memberId: string): Supersession | null {
   const { state } = member;
-  const theirs = headerOf(request.headers, "x-etcd-cluster-id");
-  if (theirs === "" || theirs === idText(state.membership.clusterId) || member.isStopping) return false;
+  if (clusterId === "" || clusterId === idText(state.membership.clusterId) || member.isStopping) return null;
   const lineage = lineageOf(state);
-  if (lineage === null || !lineage.replaces.includes(theirs)) return false;
-  request.on("error", () => {}).resume();
-  if (request.url !== LINEAGE_PATH) {
-    const status = request.method === "GET" ? 410 : 403;
-    response.writeHead(status, { connection: "close" }).end("another cluster has taken the place of yours\n");
-    return true;
-  }
-  const successor = lineage.successors[headerOf(request.headers, "x-server-from")];
+  if (lineage === null || !lineage.replaces.includes(clusterId)) return null;
+  const successor = lineage.successors[memberId];
   // An id that has run has voted, so it is not given out again to an old copy.
   const awaited = state.membership
     .members()
     .find(({ id, clientUrls }) => idText(id) === successor && clientUrls.length === 0);
-  const { clusterId, by, atMs, upTo } = lineage;
-  const news: Supersession = { clusterId, by, atMs, upTo, memberId: awaited === undefined ? null : idText(awaited.id) };
-  response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(news));
-  return true;
+  const { by, atMs, upTo } = lineage;
+  return { clusterId: lineage.clusterId, by, atMs, upTo, memberId: awaited === undefined ? null : idText(awaited.id) };
+}
+
+export interface Superseded extends Supersession {
+  readonly kind: "superseded";
+  /** The address of the member that has told it. */
+  readonly peerUrl: string;
+}
+
+interface LineageInquiryOptions {
+  readonly member: Member;
+  readonly client: Pick<PeerClient, "supersession">;
+  /** May be called more than once. */
+  readonly replaced: (news: Superseded) => void;
+}
+
+const ANSWER_MS = 1000;
+
+/** Asks the members that this one has no connection with whether another cluster has taken the place of theirs. */
+export class LineageInquiry {
+  readonly #options: LineageInquiryOptions;
+  /** The questions under way, by whom they go to. */
+  readonly #asking = new Map<bigint, Promise<void>>();
+
+  constructor(options: LineageInquiryOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves when each member without a connection has answered or failed to, within a second. */
+  async askOthers(): Promise<void> {
+    const { member, client, replaced } = this.#options;
+    const { membership } = member.state;
+    for (const { id, peerUrls } of membership.members()) {
+      if (id === member.id || member.network.activeSinceMs(id) !== null || this.#asking.has(id)) continue;
+      const asked = client.supersession(peerUrls, membership.clusterId, member.id, ANSWER_MS).then((answer) => {
+        this.#asking.delete(id);
+        if (answer.kind !== "answered") return;
+        const { upTo, memberId } = answer.news;
+        // The old cluster has gone on since the rescue was prepared. Following would bury those writes without anybody being told.
+        const hasMore = upTo !== undefined && compareEnds(member.consensus.lastEntry, upTo) > 0;
+        replaced({ ...answer.news, memberId: hasMore ? null : memberId, kind: "superseded", peerUrl: peerUrls[0]! });
+      });
+      this.#asking.set(id, asked);
+    }
+    await Promise.all(this.#asking.values());
+  }
 }

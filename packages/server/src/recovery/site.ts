@@ -15,7 +15,7 @@
 import { existsSync, lchownSync, readdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Bootstrap, World } from "@quorate/member";
-import { ascending, idText, type Member, parseUrl } from "@quorate/membership";
+import { type Member, parseUrl } from "@quorate/membership";
 import { silentLog } from "@quorate/world";
 import { Authority, randomId } from "../authority/authority.ts";
 import { callerAt } from "../authority/callers.ts";
@@ -25,17 +25,18 @@ import { lookFor, type Sighting } from "../bootstrap/survivors.ts";
 import { type Config, configOf } from "../config/config.ts";
 import type { Settings } from "../config/settings.ts";
 import { RefusedError } from "../offline/errors.ts";
-import { buildMember } from "../offline/restore-snapshot.ts";
+import { buildMember } from "../offline/restored-member.ts";
 import { isInUse } from "../offline/stopped-member.ts";
 import { machineWorld } from "../offline/unfinished-member.ts";
 import { makeDurably, refuseForeign } from "../opening/data-directory.ts";
 import { holdDatabase } from "../opening/database-directories.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
+import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
 import { clientOf } from "./comeback.ts";
 import { type Copy, readCopy } from "./copies.ts";
 import { buildFollower, markPath, offer, successorIn, withdraw } from "./directories.ts";
-import { type Lineage, lineageRow } from "./lineage.ts";
+import { type NewClusterOptions, newCluster, type OldMember } from "./new-cluster.ts";
 import { type Roster, readRoster } from "./roster.ts";
 
 export type { Copy, Roster, Sighting };
@@ -48,23 +49,14 @@ export interface SiteOptions {
   readonly tls: { readonly caFile: string; readonly certFile: string; readonly keyFile: string } | null;
 }
 
-export interface Founding {
-  readonly by: Lineage["by"];
+export interface Founding extends NewClusterOptions {
   readonly copy: Copy;
   /** Other copies that were read, of which one may have the key of the authority. */
   readonly others: readonly Copy[];
-  /** The cluster whose place is taken; null if none is known. */
-  readonly old: Roster | null;
-  /** The member here: one of `old`, or else one by the settings. */
-  readonly own: Pick<Member, "id" | "name" | "peerUrls">;
   /** Other members of `old`. One with a `dataDirectory` is on this machine and does not run, so its directory is made ready here. */
-  readonly along: readonly (Pick<Member, "id" | "name" | "peerUrls"> & { readonly dataDirectory?: string })[];
-  /** The first revision of the new cluster; above the copy's. */
-  readonly revision: number;
+  readonly along: readonly (OldMember & { readonly dataDirectory?: string })[];
 }
 
-/** So many clusters before it does a cluster remember. */
-const REPLACED_MAX = 16;
 /** A member looks for a successor twice a second, and gives its calls a second to end. */
 const TAKEN_WITHIN_MS = 20_000;
 const ANSWER_MS = 2000;
@@ -177,28 +169,13 @@ export class Site {
    * here `isRunning`, the call waits until it has taken its successor, and rejects with RefusedError if it does not.
    */
   async build(founding: Founding): Promise<(isRunning: boolean) => Promise<Bootstrap>> {
-    const { by, copy, old, own, along, revision } = founding;
+    const { by, old, along } = founding;
     const world = this.#world;
-    const successors = new Map([own, ...along].map((member) => [member, randomId()]));
-    const members = [...successors]
-      .map(([{ name, peerUrls }, id]) => ({ id, name, peerUrls, clientUrls: [], isLearner: false }))
-      .sort((a, b) => ascending(a.id, b.id));
-    const clusterId = randomId();
-    const bootstrap: Bootstrap = { kind: "new", clusterId, memberId: successors.get(own)!, members, token: "" };
-    const lineage: Lineage = {
-      clusterId: idText(clusterId),
-      by,
-      atMs: world.clock.wallMs(),
-      upTo: by === "rescue" ? copy.lastEntry : undefined,
-      replaces: old === null ? [] : [idText(old.clusterId), ...old.replaces].slice(0, REPLACED_MAX),
-      successors: Object.fromEntries(along.map((member) => [idText(member.id), idText(successors.get(member)!)])),
-    };
-    // As removed members they keep their invitations from being used again, and their alarms end.
-    const removedIds = [...copy.memberIds, ...(old?.members.map(({ id }) => id) ?? [])];
+    const { bootstrap, contents, successors } = newCluster(founding, randomId, world.clock.wallMs());
+    const { clusterId } = bootstrap;
     const directory = `${this.#scratch}/work/member`;
-    const contents = { snapshotPath: copy.snapshotPath, bumpRevision: revision - copy.revision, removedIds };
     makeDurably(`${directory}/wal`, world);
-    await buildMember(directory, `${directory}/wal`, { ...contents, rows: [lineageRow(lineage)] }, bootstrap, world);
+    await buildMember(directory, `${directory}/wal`, contents, bootstrap, { ...world, storage: storageMachine() });
     world.disk.syncDirectory(directory);
 
     return async (isRunning) => {

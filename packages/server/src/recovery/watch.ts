@@ -3,13 +3,14 @@
  * directory, and asks the members that it has no connection with whether another cluster has taken the place of theirs (lineage.ts).
  * If its database is damaged, it also asks the others whether one of them could give it a whole one (mending.ts).
  */
-import { compareEnds, damageIn } from "@quorate/health";
+import { damageIn } from "@quorate/health";
 import type { Member } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/world";
-import type { PeerClient, Supersession } from "../peers/peer-client.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
 import { successorIn, withdraw } from "./directories.ts";
+import { LineageInquiry, type Superseded } from "./lineage.ts";
 import { encodeRoster, rosterOf, writeRoster } from "./roster.ts";
 
 /** Why a member has to stop, and be opened anew. */
@@ -19,11 +20,9 @@ export type Replacement =
   | { readonly kind: "mendable" }
   /** It cannot go on with its damaged database. */
   | { readonly kind: "halted"; readonly error: Error }
-  /** `peerUrl`: of the member that has told it. */
-  | ({ readonly kind: "superseded"; readonly peerUrl: string } & Supersession);
+  | Superseded;
 
 const LOOK_EVERY_MS = 500;
-const ANSWER_MS = 1000;
 
 interface RecoveryWatchOptions {
   readonly member: Member;
@@ -59,13 +58,13 @@ export class RecoveryWatch {
   /** The member is not stopped for mending before this monotonic time. */
   mendsFromMs = 0;
   readonly #options: RecoveryWatchOptions;
-  /** The questions under way, by whom they go to. */
-  readonly #asking = new Map<bigint, Promise<void>>();
+  readonly #inquiry: LineageInquiry;
   #writtenRoster = "";
   #isSeeking = false;
 
   constructor(options: RecoveryWatchOptions) {
     this.#options = options;
+    this.#inquiry = new LineageInquiry(options);
   }
 
   start(intervals: Intervals): void {
@@ -99,23 +98,9 @@ export class RecoveryWatch {
     this.#isSeeking = false;
   }
 
-  /** Resolves when each member without a connection has answered or failed to, within a second. */
-  async askOthers(): Promise<void> {
-    const { member, client, replaced } = this.#options;
-    const { membership } = member.state;
-    for (const { id, peerUrls } of membership.members()) {
-      if (id === member.id || member.network.activeSinceMs(id) !== null || this.#asking.has(id)) continue;
-      const asked = client.supersession(peerUrls, membership.clusterId, member.id, ANSWER_MS).then((answer) => {
-        this.#asking.delete(id);
-        if (answer.kind !== "answered") return;
-        const { upTo, memberId } = answer.news;
-        // The old cluster has gone on since the rescue was prepared. Following would bury those writes without anybody being told.
-        const hasMore = upTo !== undefined && compareEnds(member.consensus.lastEntry, upTo) > 0;
-        replaced({ ...answer.news, memberId: hasMore ? null : memberId, kind: "superseded", peerUrl: peerUrls[0]! });
-      });
-      this.#asking.set(id, asked);
-    }
-    await Promise.all(this.#asking.values());
+  /** See {@link LineageInquiry.askOthers}. */
+  askOthers(): Promise<void> {
+    return this.#inquiry.askOthers();
   }
 
   keepRoster(): void {

@@ -56,7 +56,7 @@ import { askHashOf, askVersionsOf, leaderLinkOf, PeerClient } from "../peers/pee
 import { FollowedRequests } from "../peers/peer-observer.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import { markPath, removeMark, writeMark } from "../recovery/directories.ts";
-import { answerSuperseded } from "../recovery/lineage.ts";
+import { answerSuperseded } from "../recovery/lineage-requests.ts";
 import { RecoveryWatch, type Replacement } from "../recovery/watch.ts";
 import { Credentials, expiriesOf, logTls } from "../tls/credentials.ts";
 import { ensureSelfSigned } from "../tls/self-signed.ts";

@@ -1,0 +1,21 @@
+/** Answers the members of a replaced cluster on the peer port. lineage.ts says what they are told. */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { MemberView } from "@quorate/member";
+import { headerOf } from "../peers/compatibility.ts";
+import { LINEAGE_PATH } from "../peers/peer-client.ts";
+import { newsFor } from "./lineage.ts";
+
+/** Answers a request to the peer port if it is by a member of a cluster that was replaced. False: it is not, and has no answer yet. */
+export function answerSuperseded(member: MemberView, request: IncomingMessage, response: ServerResponse): boolean {
+  const { headers } = request;
+  const news = newsFor(member, headerOf(headers, "x-etcd-cluster-id"), headerOf(headers, "x-server-from"));
+  if (news === null) return false;
+  request.on("error", () => {}).resume();
+  if (request.url === LINEAGE_PATH) {
+    response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(news));
+  } else {
+    const status = request.method === "GET" ? 410 : 403;
+    response.writeHead(status, { connection: "close" }).end("another cluster has taken the place of yours\n");
+  }
+  return true;
+}

@@ -1,0 +1,61 @@
+/** Decides who the members of a rescued or restored cluster are and what they begin with. site.ts lists the invariants. */
+import type { Bootstrap } from "@quorate/member";
+import { ascending, idText, type Member } from "@quorate/membership";
+import type { Contents } from "../offline/restored-member.ts";
+import { type Lineage, lineageRow } from "./lineage.ts";
+import type { Roster } from "./roster.ts";
+import type { CopyContents } from "./whole-log.ts";
+
+export type OldMember = Pick<Member, "id" | "name" | "peerUrls">;
+
+export interface NewClusterOptions {
+  readonly by: Lineage["by"];
+  readonly copy: CopyContents;
+  /** The cluster whose place is taken; null if none is known. */
+  readonly old: Roster | null;
+  /** The member here: one of `old`, or else one by the settings. */
+  readonly own: OldMember;
+  /** Other members of `old`. */
+  readonly along: readonly OldMember[];
+  /** The first revision of the new cluster; above the copy's. */
+  readonly revision: number;
+}
+
+interface NewCluster {
+  /** The identity of the member here. */
+  readonly bootstrap: Bootstrap;
+  readonly contents: Contents;
+  /** The new ids of `own` and of each of `along`. */
+  readonly successors: ReadonlyMap<OldMember, bigint>;
+}
+
+/** So many clusters before it does a cluster remember. */
+const REPLACED_MAX = 16;
+
+/** `newId` draws an id that nobody has had. */
+export function newCluster(options: NewClusterOptions, newId: () => bigint, wallMs: number): NewCluster {
+  const { by, copy, old, own, along, revision } = options;
+  const successors = new Map([own, ...along].map((member) => [member, newId()]));
+  const members = [...successors]
+    .map(([{ name, peerUrls }, id]) => ({ id, name, peerUrls, clientUrls: [], isLearner: false }))
+    .sort((a, b) => ascending(a.id, b.id));
+  const clusterId = newId();
+  const bootstrap: Bootstrap = { kind: "new", clusterId, memberId: successors.get(own)!, members, token: "" };
+  const lineage: Lineage = {
+    clusterId: idText(clusterId),
+    by,
+    atMs: wallMs,
+    upTo: by === "rescue" ? copy.lastEntry : undefined,
+    replaces: old === null ? [] : [idText(old.clusterId), ...old.replaces].slice(0, REPLACED_MAX),
+    successors: Object.fromEntries(along.map((member) => [idText(member.id), idText(successors.get(member)!)])),
+  };
+  // As removed members they keep their invitations from being used again, and their alarms end.
+  const removedIds = [...copy.memberIds, ...(old?.members.map(({ id }) => id) ?? [])];
+  const contents = {
+    snapshotPath: copy.snapshotPath,
+    bumpRevision: revision - copy.revision,
+    removedIds,
+    rows: [lineageRow(lineage)],
+  };
+  return { bootstrap, contents, successors };
+}
