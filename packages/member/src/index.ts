@@ -27,9 +27,10 @@ export {
   DiscoveryError,
   type LogIdentity,
 } from "./opening/bootstrap.ts";
-export { DatabaseSet, databasesIn } from "./opening/database-set.ts";
+export { DatabaseSet, databasesIn, removeSnapshotFiles } from "./opening/database-set.ts";
 export { type FindSurvivors, ForcedMark, type Survivor } from "./opening/forced-start.ts";
 export { LogOfMember } from "./opening/log-of-member.ts";
+export { type DatabaseOffer, type Giver, isMendingUnfinished, Mending, mayStopToMend } from "./opening/mending.ts";
 export {
   createLog,
   DataDirectoryError,

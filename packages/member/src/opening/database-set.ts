@@ -29,6 +29,28 @@ const NAME = /^db(\.[0-9a-f]{16})?$/;
 /** What every release, earlier or later, writes into `version`. */
 const ANY_FORMAT = /^quorate-storage \d+$/;
 
+/** Snapshots on their way out and in. Other files in their directory are somebody else's, and stay. */
+const OWN_SNAPSHOT = /^(outgoing-\d+\.db|tmp\d+-\d+|[0-9a-f]{16}\.snap\.db)$/;
+
+/** Removes the snapshot files that a crash has left in this directory. */
+export function removeSnapshotFiles(disk: Disk, directory: string): void {
+  for (const name of disk.readDirectory(directory))
+    if (OWN_SNAPSHOT.test(name)) removeTree(disk, `${directory}/${name}`);
+}
+
+/** Removes a file, or a directory with everything in it, if it is there. That is not durable yet. */
+export function removeTree(disk: Disk, path: string): void {
+  if (!disk.exists(path)) return;
+  try {
+    disk.remove(path);
+  } catch (error) {
+    const { code } = error as { code?: unknown };
+    if (code !== "ENOTEMPTY" && code !== "EEXIST") throw error;
+    for (const name of disk.readDirectory(path)) removeTree(disk, `${path}/${name}`);
+    disk.remove(path);
+  }
+}
+
 /** The paths of the databases in a member's directory, oldest first; none if it does not exist. */
 export function databasesIn(disk: Disk, directory: string): string[] {
   if (!disk.exists(directory)) return [];
@@ -87,6 +109,11 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "wat
         this.#options.log.warn("failed to close a database that is not used any more", { directory, error });
       removeDirectory(this.#disk, directory);
     });
+  }
+
+  /** Undefined for a database that is closed, or none of these. */
+  directoryOf(storage: Storage): string | undefined {
+    return this.#directories.get(storage);
   }
 
   watchDamage(found: (storage: Storage, error: StorageDamagedError) => void): void {

@@ -1,6 +1,6 @@
 /**
  * The log of a member that does not run, while another member's database takes the place of its damaged one
- * (server/src/recovery/mending.ts). The log takes that database up as raft takes up a snapshot:
+ * (mending.ts). The log takes that database up as raft takes up a snapshot:
  *
  *   it has the database's last entry   it stays as it is; the entries after that one are applied at the next start
  *   it has not                         it begins anew behind that entry. What it had up to there is in the database or was never

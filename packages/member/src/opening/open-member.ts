@@ -21,7 +21,7 @@ import type { Clock, Disk, Log, Random, Timers } from "@quorate/world";
 import type { MemberSettings, RecordMemory } from "../member-options.ts";
 import { AppliedState } from "../state/applied-state.ts";
 import type { Databases } from "../state/databases.ts";
-import { IndexFile } from "../state/index-file.ts";
+import { IndexFile, type IndexFileOptions } from "../state/index-file.ts";
 import { RequestIds } from "../turn/request-ids.ts";
 import { StoredLog } from "../turn/stored-log.ts";
 import { type Bootstrap, bootstrapEntries, bootstrapHardState, type LogIdentity } from "./bootstrap.ts";
@@ -46,9 +46,13 @@ export interface World {
   readonly segmentBytes?: number;
   /** Replace the sizes of raft's messages and windows. The simulator's are tiny, so that they are reached all the time. */
   readonly raftLimits?: Partial<RaftLimits>;
+  /** Replaces how often and in which slices the checkpoint of the key index is written. */
+  readonly checkpointPace?: CheckpointPace | undefined;
   /** The simulator's is tiny, so that records are read back from the database's files. */
   readonly recordMemory?: RecordMemory | undefined;
 }
+
+export type CheckpointPace = Pick<IndexFileOptions, "dueRevisions" | "slice">;
 
 export type RaftLimits = Pick<
   RaftConfig,
@@ -194,7 +198,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
       "last-index": replay.lastIndex,
     });
   }
-  const indexFile = new IndexFile({ disk, path: `${memberDirectory}/index`, timers, log });
+  const indexFile = new IndexFile({ disk, path: `${memberDirectory}/index`, timers, log, ...world.checkpointPace });
   const stateOptions = { ...settings, clusterId, clock, log, recordMemory: world.recordMemory };
   const state = AppliedState.open(used.storage, stateOptions, indexFile.reader());
   if (!state.storageVersion.isSupported) {

@@ -7,7 +7,7 @@
  *   a compaction                        none is carried out any more (compaction-driver.ts)
  *   an entry that is being applied      the member halts with {@link MemberHalted}, and writes nothing more into the database
  *
- * In each case the owner is told, and gets a whole database from another member if it can (server/src/recovery/mending.ts).
+ * In each case the owner is told, and gets a whole database from another member if it can (opening/mending.ts).
  */
 import { StorageDamagedError, type Store, type WatchSource } from "@quorate/mvcc";
 import type { Log } from "@quorate/world";

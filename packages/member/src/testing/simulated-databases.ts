@@ -12,25 +12,25 @@ import {
 } from "@quorate/mvcc";
 import type { SimDisk } from "@quorate/wal/testing";
 import { assert, silentLog } from "@quorate/world";
-import { DatabaseSet, databasesIn } from "../opening/database-set.ts";
+import { DatabaseSet, databasesIn, removeSnapshotFiles } from "../opening/database-set.ts";
 import type { Databases, OutgoingFile } from "../state/databases.ts";
 
 type Schedule = (run: () => void) => void;
-
-const OUTGOING = /^outgoing-\d+\.db$/;
 
 export class SimulatedDatabases implements Databases {
   /** The free space that the disk reports to the member. */
   roomBytes: number = Number.POSITIVE_INFINITY;
   /** The records of these revisions cannot be read from the databases that were opened at the start; null: all can. */
   rotten: { readonly first: number; readonly last: number } | null = null;
+  /** How often a writer has been asked for a step of giving space back. */
+  tidyingSteps = 0;
   readonly #disk: SimDisk;
   readonly #directory: string;
   readonly #fileBytes: number;
   /** Those of the running process. */
   #set: DatabaseSet | null = null;
-  /** The directories whose writers are asked to give space back. */
-  readonly #tidying = new Set<string>();
+  /** By their directories, what the writers are busy with. */
+  readonly #work = new Map<string, "commit" | "tidying">();
   /** Work that waits for {@link step}. */
   #steps: (() => void)[] = [];
   #schedule: Schedule = () => {};
@@ -54,14 +54,24 @@ export class SimulatedDatabases implements Databases {
     this.crash();
     const steps = this.#steps;
     this.#schedule = schedule ?? ((run) => steps.push(run));
-    for (const name of this.#disk.readDirectory(this.#directory)) {
-      if (OUTGOING.test(name)) this.#disk.remove(`${this.#directory}/${name}`);
+    for (const directory of [this.#directory, `${this.#directory}/snap`]) {
+      if (this.#disk.exists(directory)) removeSnapshotFiles(this.#disk, directory);
     }
-    const sizes = { fileBytes: this.#fileBytes, cacheBytes: this.#fileBytes };
-    this.#set = new DatabaseSet({ machine: this.#machine(), directory: this.#directory, log: silentLog, ...sizes });
+    this.#set = this.setAt(this.#directory, this.#schedule);
     const storages = this.#set.open();
     if (this.rotten !== null) for (const storage of storages) this.#rot(storage);
     return storages;
+  }
+
+  /** Keeps databases in any directory of the disk, as a mending does. */
+  setAt(directory: string, schedule: Schedule): DatabaseSet {
+    const sizes = { fileBytes: this.#fileBytes, cacheBytes: this.#fileBytes };
+    return new DatabaseSet({ machine: this.#machine(schedule), directory, log: silentLog, ...sizes });
+  }
+
+  /** Undefined unless the running process has this database open. */
+  directoryOf(storage: Storage): string | undefined {
+    return this.#set?.directoryOf(storage);
   }
 
   receive(path: string, index: number, done: (error: Error | null, storage: Storage | null) => void): void {
@@ -108,12 +118,13 @@ export class SimulatedDatabases implements Databases {
   }
 
   freeBytes(): number {
-    return this.roomBytes;
+    return Math.min(this.roomBytes, this.#disk.freeBytes);
   }
 
-  /** Whether the path is in a database whose writer is giving space back. */
-  isTidying(path: string): boolean {
-    return [...this.#tidying].some((directory) => `${path}/`.startsWith(`${directory}/`));
+  /** What the writer of the database with this path is busy with; null if with nothing, or if the path is in none. */
+  workAt(path: string): "commit" | "tidying" | null {
+    for (const [directory, work] of this.#work) if (`${path}/`.startsWith(`${directory}/`)) return work;
+    return null;
   }
 
   /** Does the oldest work that waits, or tells its outcome: a commit takes two steps. False if there is none. */
@@ -126,20 +137,21 @@ export class SimulatedDatabases implements Databases {
   /** Called when the process ends: nothing under way is completed. */
   crash(): void {
     this.#set = null;
-    this.#tidying.clear();
+    this.#work.clear();
     this.#steps = [];
     this.#found = () => {};
   }
 
-  #machine(): StorageMachine {
-    const machine = inOneThread({ disk: this.#disk, schedule: this.#schedule });
+  #machine(schedule: Schedule): StorageMachine {
+    const machine = inOneThread({ disk: this.#disk, schedule, freeBytes: () => this.#disk.freeBytes });
     const startWriter = (setup: WriterSetup): WriterThread => {
       const { ask, end } = machine.startWriter(setup);
       return {
         ask: (request, answered) => {
-          if (request.kind !== "commit") this.#tidying.add(setup.directory);
+          this.#work.set(setup.directory, request.kind === "commit" ? "commit" : "tidying");
+          if (request.kind !== "commit") this.tidyingSteps++;
           ask(request, (answer) => {
-            this.#tidying.delete(setup.directory);
+            this.#work.delete(setup.directory);
             answered(answer);
           });
         },

@@ -57,6 +57,8 @@ export interface SimulatedMachineOptions {
   readonly fileBytes?: number;
   /** Default: that of a real member. */
   readonly recordMemory?: RecordMemory;
+  /** Default: that of a real member. */
+  readonly checkpointPace?: World["checkpointPace"];
   /** Gets a function that completes each durable write. Default: `disk.runPending` completes them. */
   readonly defer?: (run: () => void) => void;
 }
@@ -94,7 +96,7 @@ export class SimulatedMachine {
   readonly #random: Random;
   readonly #segmentBytes: number;
   readonly #raftLimits: Partial<RaftLimits>;
-  readonly #recordMemory: RecordMemory | undefined;
+  readonly #sizes: Pick<World, "checkpointPace" | "recordMemory">;
   /** What the latest run of the process has opened; null until the first one. */
   #opened: { readonly member: Member; readonly parts: MemberParts } | null = null;
   /** The error for which the member wants the process to end. */
@@ -111,7 +113,7 @@ export class SimulatedMachine {
     this.#random = options.random;
     this.#segmentBytes = options.segmentBytes ?? 2 * 1024 * 1024;
     this.#raftLimits = options.raftLimits ?? {};
-    this.#recordMemory = options.recordMemory;
+    this.#sizes = { checkpointPace: options.checkpointPace, recordMemory: options.recordMemory };
     this.disk = new SimDisk({
       random: options.random,
       ...(options.defer === undefined ? {} : { defer: options.defer }),
@@ -154,7 +156,7 @@ export class SimulatedMachine {
       raftLog: log,
       segmentBytes: this.#segmentBytes,
       raftLimits: this.#raftLimits,
-      recordMemory: this.#recordMemory,
+      ...this.#sizes,
     };
   }
 

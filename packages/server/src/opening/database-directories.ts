@@ -3,15 +3,12 @@
  * converts those of an earlier release, and removes the snapshot files that a crash has left.
  */
 import { close, mkdirSync, openSync, read, readdirSync, rmSync } from "node:fs";
-import { DatabaseSet, type Databases, databasesIn, type OutgoingFile } from "@quorate/member";
+import { DatabaseSet, type Databases, databasesIn, type OutgoingFile, removeSnapshotFiles } from "@quorate/member";
 import type { Storage, StorageMachine } from "@quorate/mvcc";
 import { assert, type Log } from "@quorate/world";
 import { needsConversion } from "../storage/format-1/files.ts";
 import { storageDisk } from "../storage/storage-disk.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
-
-/** Snapshots on their way out, and in (peers/snapshot-receiver.ts). Other files there are somebody else's, and stay. */
-const OWN_SNAPSHOT = /^(outgoing-\d+\.db|tmp\d+-\d+|[0-9a-f]{16}\.snap\.db)$/;
 
 export class DatabaseDirectories extends DatabaseSet implements Databases {
   readonly #directory: string;
@@ -49,9 +46,7 @@ export class DatabaseDirectories extends DatabaseSet implements Databases {
   }
 
   override open(): Storage[] {
-    for (const name of readdirSync(this.#snapshotDirectory)) {
-      if (OWN_SNAPSHOT.test(name)) rmSync(`${this.#snapshotDirectory}/${name}`, { recursive: true, force: true });
-    }
+    removeSnapshotFiles(this.#machine.disk, this.#snapshotDirectory);
     return super.open();
   }
 

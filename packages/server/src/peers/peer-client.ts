@@ -18,6 +18,7 @@ import type { LogEnd, SelfReport } from "@quorate/health";
 import {
   type AskHash,
   type AskVersions,
+  type DatabaseOffer,
   type DowngradeOutcome,
   type Failed,
   type HashKvOutcome,
@@ -77,8 +78,6 @@ export type VersionOutcome =
 export type KeyOutcome = { readonly kind: "answered"; readonly keyPem: string } | Unreachable;
 
 /** "behind": it may be offered a little later. */
-export type DatabaseOffer = { readonly kind: "offered" } | { readonly kind: "behind" } | Failed | Unreachable;
-
 export type ReportOutcome =
   | { readonly kind: "reported"; readonly report: SelfReport }
   /** The member is no Quorate, or an old one, and makes no reports. */

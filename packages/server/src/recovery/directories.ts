@@ -60,11 +60,6 @@ export function markPath(dataDirectory: string, mark: Mark): string {
   return `${dataDirectory}/member/${mark}`;
 }
 
-/** Where a whole database waits to take the place of a damaged one. */
-export function mendedPath(dataDirectory: string): string {
-  return `${dataDirectory}/member/mended`;
-}
-
 /** The successor that waits in the directory; null if none does. */
 export function successorIn(dataDirectory: string): SuccessorKind | null {
   return SUCCESSOR_KINDS.find((kind) => existsSync(successorPath(dataDirectory, kind))) ?? null;

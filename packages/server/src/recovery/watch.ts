@@ -3,8 +3,7 @@
  * directory, and asks the members that it has no connection with whether another cluster has taken the place of theirs (lineage.ts).
  * If its database is damaged, it also asks the others whether one of them could give it a whole one (mending.ts).
  */
-import { damageIn } from "@quorate/health";
-import type { Member } from "@quorate/member";
+import { type Member, mayStopToMend } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/world";
@@ -37,21 +36,6 @@ interface RecoveryWatchOptions {
 interface Answer {
   readonly id: bigint;
   readonly offer: Awaited<ReturnType<PeerClient["databaseOffer"]>>;
-}
-
-/**
- * Whether a member that can run with its damage should stop for mending: a database is offered, and the voters that stay are a
- * majority. Of several damaged ones the lowest id goes first. Among one or two voters the others never are a majority, so there the
- * cluster has to pause.
- */
-export function mayStopToMend(memberId: bigint, voters: readonly bigint[], answers: readonly Answer[]): boolean {
-  if (!answers.some(({ offer }) => offer.kind === "offered")) return false;
-  if (voters.length <= 2 || !voters.includes(memberId)) return true;
-  const stays = ({ id, offer }: Answer): boolean => {
-    if (offer.kind === "unreachable" || offer.kind === "behind") return false;
-    return offer.kind === "offered" || damageIn(offer.message) === undefined || id > memberId;
-  };
-  return answers.filter((each) => voters.includes(each.id) && stays(each)).length > voters.length / 2;
 }
 
 export class RecoveryWatch {

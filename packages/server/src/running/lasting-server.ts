@@ -8,7 +8,7 @@
  *   └───────────────────────────────────────────────────────────────────────────────────────────────────────────────┘
  */
 import { existsSync, readFileSync, rmSync } from "node:fs";
-import { BootstrapError, isDatabaseDamage, type World } from "@quorate/member";
+import { BootstrapError, isDatabaseDamage, isMendingUnfinished, type World } from "@quorate/member";
 import { Wal } from "@quorate/wal";
 import { throwIfBroken } from "@quorate/world";
 import type { RemovedNewcomer } from "../authority/newcomer.ts";
@@ -16,15 +16,7 @@ import type { Config } from "../config/config.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { isDamage } from "../opening/data-directory.ts";
 import type { Trouble } from "../recovery/comeback.ts";
-import {
-  buildFollower,
-  markPath,
-  mendedPath,
-  offer,
-  successorIn,
-  takeOver,
-  writeMark,
-} from "../recovery/directories.ts";
+import { buildFollower, markPath, offer, successorIn, takeOver, writeMark } from "../recovery/directories.ts";
 import type { Replacement } from "../recovery/watch.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { NodeDisk } from "../world/disk.ts";
@@ -241,7 +233,7 @@ async function openUsable(
   if (halt !== null) return comingBack("damaged", halt);
   const isFirstStart = !existsSync(config.dataDirectory);
   try {
-    if (existsSync(mendedPath(config.dataDirectory))) {
+    if (isMendingUnfinished(world.disk, `${config.dataDirectory}/member`)) {
       const { finishMending } = await import("../recovery/mending.ts");
       await finishMending(config, world);
     }

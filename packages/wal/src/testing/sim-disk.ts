@@ -219,6 +219,11 @@ export class SimDisk implements Disk {
     inode.isDamaged = true;
   }
 
+  /** For tests: the damage to this file has been undone. */
+  forgetDamage(path: string): void {
+    this.#inode(path, "damage").isDamaged = false;
+  }
+
   /** For tests: the paths of all files, or of those that {@link damage} has touched, under whatever name they have by now. */
   paths(which: "all" | "damaged" = "all"): string[] {
     return [...this.#files()].flatMap(([path, { isDamaged }]) => (isDamaged || which === "all" ? [path] : [])).sort();

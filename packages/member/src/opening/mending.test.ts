@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { mayStopToMend } from "./watch.ts";
+import { mayStopToMend } from "./mending.ts";
 
 const WHOLE = { kind: "offered" } as const;
 const DAMAGED = { kind: "failed", message: "this member's database is damaged at revision 4" } as const;
