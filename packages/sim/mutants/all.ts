@@ -1,5 +1,6 @@
 /** Joins the groups of known faults, in the order in which they are tried and listed. */
 import { APPLYING } from "./applying.ts";
+import { FILES } from "./files.ts";
 import { LEASES } from "./leases.ts";
 import { LOG } from "./log.ts";
 import { MEMBERS } from "./members.ts";
@@ -15,6 +16,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
   ...APPLYING,
   ...LOG,
   ...SNAPSHOTS,
+  ...FILES,
   ...STORAGE,
   ...RAFT,
   ...REPORTS,

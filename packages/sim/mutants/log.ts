@@ -1,4 +1,222 @@
 /** Puts back the known faults of the log and the disk. */
 import type { KnownFault } from "./mutant.ts";
 
-export const LOG: readonly KnownFault[] = [];
+const WAL = "wal/src/wal.ts";
+const OPEN = "wal/src/open.ts";
+const READER = "wal/src/segment-reader.ts";
+const MANIFEST = "mvcc/src/storage/manifest.ts";
+const CONSENSUS = "member/src/turn/consensus.ts";
+
+const CHECKSUM_MISMATCH = 'throw this.corrupt(start, "checksum mismatch in a batch that was written completely");';
+
+export const LOG: readonly KnownFault[] = [
+  {
+    id: "WA-01",
+    fault: "A last save that a power failure has torn keeps the member from starting.",
+    losesData: false,
+    edits: [
+      {
+        file: OPEN,
+        find: "this.#noteTorn(reader, position, tornSectors);",
+        put: 'throw reader.corrupt(position, "torn");',
+      },
+    ],
+  },
+  {
+    id: "WA-02",
+    fault: "Damage in the middle of the last segment is taken for the end of the log, and what follows is cut off.",
+    losesData: true,
+    edits: [
+      { file: READER, find: CHECKSUM_MISMATCH, put: "return null;" },
+      { file: READER, find: "if (owner !== start)\n", put: "if (false)\n" },
+    ],
+  },
+  {
+    id: "WA-03",
+    outside:
+      "The length is one in etcd's log or in a bbolt file, which no simulated disk damages. etcd-wal/src/read-log.test.ts and bbolt/src/damage.test.ts cover it.",
+  },
+  {
+    id: "WA-04",
+    outside: "Only the import of etcd's data reads etcd's log. etcd-wal/src/read-log.test.ts covers it.",
+  },
+  {
+    id: "WA-05",
+    fault:
+      "The log's reader takes no batch of more than an eighth of a segment, although one large entry makes such a batch.",
+    losesData: false,
+    edits: [
+      {
+        file: READER,
+        find: "if (byteLength < BATCH_HEADER_BYTES ||",
+        put: "if (byteLength < BATCH_HEADER_BYTES || byteLength > this.#sizeBytes / 8 ||",
+      },
+    ],
+  },
+  {
+    id: "WA-06",
+    fault: "The log goes on in a segment whose name is not durable.",
+    losesData: true,
+    edits: [
+      {
+        file: "wal/src/spare-segments.ts",
+        find: "syncDirectoryInBackground(this.#directory,",
+        put: 'syncDirectoryInBackground("/",',
+      },
+    ],
+  },
+  {
+    id: "WA-07",
+    fault: "The first segment is built under its final name, so a member that ends meanwhile never starts again.",
+    losesData: false,
+    edits: [
+      { file: "wal/src/create.ts", find: "const creating = path + CREATING_SUFFIX;", put: "const creating = path;" },
+    ],
+  },
+  {
+    id: "WA-08",
+    fault: "After a failed write the log syncs once more, and believes that.",
+    losesData: true,
+    edits: [
+      {
+        file: WAL,
+        find: "#batchDone(error: Error | null): void {",
+        put: "#batchDone(error: Error | null): void {\n    if (error !== null) try { this.#file.sync(); error = null; } catch {}",
+      },
+    ],
+  },
+  {
+    id: "WA-08b",
+    fault: "After a failed sync of the manifest a commit syncs once more, and believes that.",
+    losesData: true,
+    edits: [
+      {
+        file: MANIFEST,
+        find: "  file.sync();\n  confirm(file, newEnd);",
+        put: "  try { file.sync(); } catch { file.sync(); }\n  confirm(file, newEnd);",
+      },
+    ],
+  },
+  {
+    id: "WA-09",
+    fault: "A start does not write the log's last save again, which after a failed write only the system's memory has.",
+    losesData: true,
+    edits: [{ file: OPEN, find: "reader.file.write(bytes, 0, bytes.length, at);", put: "" }],
+  },
+  {
+    id: "WA-10",
+    fault: "A start leaves the half-written file of a commit that met a full disk, and the next commit fails on it.",
+    losesData: false,
+    edits: [
+      { file: "mvcc/src/storage/directory.ts", find: " || (isRevisionFileName(name) && !used.has(name))", put: "" },
+    ],
+  },
+  {
+    id: "WA-11",
+    fault: "A leader whose disk hangs goes on ticking and sending heartbeats.",
+    losesData: false,
+    edits: [
+      { file: CONSENSUS, find: "if (!this.#appends.isStalled()) {", put: "if (true) {" },
+      { file: CONSENSUS, find: "!keepsFollowers(message) || !this.#appends.isStalled()", put: "true" },
+    ],
+  },
+  {
+    id: "WA-13",
+    fault: "The log writes without a sync, which outlives a killed process and no power failure.",
+    losesData: true,
+    edits: [
+      {
+        file: WAL,
+        find: "this.#file.writeDurably(buffer, 0, endByte,",
+        put: "this.#file.write(buffer, 0, endByte, sector * SECTOR_BYTES);\n    this.#file.writeDurably(buffer, 0, 0,",
+      },
+    ],
+  },
+  {
+    id: "WA-14",
+    fault: "The log's reader believes a batch whose checksum is wrong.",
+    losesData: true,
+    edits: [
+      { file: READER, find: CHECKSUM_MISMATCH, put: ";" },
+      { file: READER, find: "chain: actual };", put: "chain: checksum };" },
+    ],
+  },
+  {
+    id: "WA-14b",
+    fault: "The database believes a block whose checksum is wrong, and serves its rotten records.",
+    losesData: true,
+    edits: [
+      {
+        file: "mvcc/src/storage/record-reader.ts",
+        find: "if (isIntact(bytes, file.id, file.offsetOf(block))) return bytes;",
+        put: "return bytes;",
+      },
+    ],
+  },
+  {
+    id: "WA-15",
+    outside: "The flag changes only the real disk, server/src/world/disk.ts. tests/kill.test.ts covers it.",
+  },
+  {
+    id: "WA-17",
+    fault: "A file in the log's directory that is not the log's keeps the member from starting.",
+    losesData: false,
+    edits: [
+      {
+        file: OPEN,
+        find: "else if (!isKnown(name)) {",
+        put: "else if (!isKnown(name)) {\n        throw new Error(name);",
+      },
+    ],
+  },
+  {
+    id: "WA-18",
+    fault: "A mark releases all full segments, also those with entries that the database does not have yet.",
+    losesData: true,
+    edits: [{ file: WAL, find: " && this.#closed[0]!.lastIndex < index) {", put: ") {" }],
+  },
+  {
+    id: "log-never-released",
+    fault: "The log keeps its segments although the database has their entries.",
+    losesData: false,
+    edits: [
+      { file: "member/src/turn/log-writer.ts", find: "this.#attempt(() => this.#wal.release(mark.index));", put: "" },
+    ],
+  },
+  {
+    id: "X-01",
+    fault: "A member with a damaged database is emptied, log and all, and begins again as the same member.",
+    losesData: true,
+    edits: [
+      {
+        file: "member/src/opening/mending.ts",
+        find: "const open = new Set(givers);",
+        put: "for (const path of [...databasesIn(this.#disk, this.#member), this.#member + '/wal']) removeTree(this.#disk, path);\n    return false;\n    const open = new Set(givers);",
+      },
+    ],
+  },
+  {
+    id: "X-01b",
+    fault: "A log that takes up another member's database drops the entries behind it, which it has confirmed.",
+    losesData: true,
+    edits: [
+      {
+        file: "member/src/opening/log-of-member.ts",
+        find: "if (this.#termAt(last.index) === last.term) return;",
+        put: "if (last.index <= (this.#replay.hardState?.commit ?? 0)) return;",
+      },
+    ],
+  },
+  {
+    id: "X-08",
+    fault: "A new manifest gets its name before its contents are synced, as if a disk wrote in the order asked.",
+    losesData: true,
+    edits: [{ file: MANIFEST, find: "confirm(file, end);\n    file.sync();", put: "confirm(file, end);" }],
+  },
+  {
+    id: "X-10",
+    fault: "A commit of the database is not synced.",
+    losesData: true,
+    edits: [{ file: MANIFEST, find: "  file.sync();\n  confirm(file, newEnd);", put: "  confirm(file, newEnd);" }],
+  },
+];

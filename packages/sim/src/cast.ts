@@ -2,13 +2,18 @@
 import type { Actor } from "./actor.ts";
 import { Workload } from "./clients/workload.ts";
 import type { Cluster } from "./cluster/cluster.ts";
+import { DiskMoments } from "./cluster/disk-moments.ts";
+import { Mender } from "./cluster/mender.ts";
+import { Cuts } from "./faults/cuts.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { Machines } from "./operator/machines.ts";
 import { MemberChanges } from "./operator/member-changes.ts";
+import { DiskAtRest } from "./oracles/disk-at-rest.ts";
 import { EqualState } from "./oracles/equal-state.ts";
 import { LeaderRules } from "./oracles/leader-rules.ts";
 import { Liveness } from "./oracles/liveness.ts";
 import { MembershipRules } from "./oracles/membership.ts";
+import { UpkeepRules } from "./oracles/upkeep-rules.ts";
 import { RaftSituations } from "./search/raft-situations.ts";
 
 export function castOf(cluster: Cluster): Actor[] {
@@ -16,11 +21,16 @@ export function castOf(cluster: Cluster): Actor[] {
     // Oracles
     new EqualState(cluster, cluster.ledger),
     new Liveness(cluster),
+    new DiskAtRest(cluster),
+    new UpkeepRules(cluster),
     new LeaderRules(cluster),
     new RaftSituations(cluster),
 
     // Faults
     new Nemesis(cluster),
+    new Cuts(cluster),
+    new DiskMoments(cluster),
+    new Mender(cluster),
 
     // Keys and watches
     new Workload(cluster),

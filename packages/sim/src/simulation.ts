@@ -117,7 +117,7 @@ class Simulation {
       try {
         time.step();
       } catch (error) {
-        if (!(error instanceof ProcessEnded)) throw error;
+        if (!(error instanceof ProcessEnded)) this.#cluster.supervisor.uncaught(error);
       }
       if (time.takeMicrotasks()) for (let i = 0; i < OPENING_MICROTASKS; i++) await null;
       if (verdict.violation !== null) throw verdict.violation;

@@ -1,46 +1,70 @@
 /**
- * Stands between a machine and its disk. It lets a fault answer the calls, and counts by them what the storage does, so that a
- * test can tell that its worlds get as far as rewritten files and torn manifests.
+ * Stands between a member's process and its disk. Faults answer the calls that change something in the member's directory, and
+ * watchers see them. Both last as long as the process.
  */
 import { MEMBER_DIRECTORY, type SimulatedMachine } from "@quorate/member/testing";
-import type { SimDisk, SimDiskCall } from "@quorate/wal/testing";
+import type { SimDiskCall } from "@quorate/wal/testing";
 import type { World } from "../world/world.ts";
+import { ProcessEnded } from "./process.ts";
 
-/** Whether the call changes a database, or makes a change durable. */
-export function changesDatabase(call: SimDiskCall, path: string): boolean {
-  return call !== "open" && call !== "read" && call !== "readDirectory" && path.startsWith(`${MEMBER_DIRECTORY}/db`);
-}
+/** Sees a call before it happens, and may return an error for it to fail with. An "open" creates its file. */
+export type CallFault = (call: SimDiskCall, path: string) => Error | null;
+/** `error` is what the call is about to fail with. */
+export type CallWatcher = (call: SimDiskCall, path: string, error: Error | null) => void;
 
 export class DatabaseCalls {
-  /** Sees each call before it happens, and may return an error for it to fail with. */
-  fault: SimDisk["onCall"] = null;
   readonly #world: World;
-  readonly #machine: SimulatedMachine;
-  /** The size of the manifest that a start has just cut at its last whole edit; 0 if there is none. */
-  #uncutBytes = 0;
+  readonly #faults = new Set<CallFault>();
+  #watchers: CallWatcher[] = [];
+  #isCutOff = false;
+  #isUnwatched = false;
 
-  constructor(machine: SimulatedMachine, world: World) {
+  constructor({ disk }: SimulatedMachine, world: World) {
     this.#world = world;
-    this.#machine = machine;
-    machine.disk.onCall = (call, path) => {
-      const error = this.fault?.(call, path) ?? null;
-      if (error === null) this.#count(call, path);
-      else this.#uncutBytes = 0;
+    disk.onCall = (call, path) => {
+      if (this.#isUnwatched) return null;
+      if (this.#isCutOff) return new ProcessEnded();
+      const isRead = call === "read" || call === "readDirectory" || (call === "open" && disk.exists(path));
+      if (isRead || !`${path}/`.startsWith(`${MEMBER_DIRECTORY}/`)) return null;
+      let error: Error | null = null;
+      for (const fault of this.#faults) error ??= fault(call, path);
+      for (const watcher of this.#watchers) watcher(call, path, error);
       return error;
     };
   }
 
-  #count(call: SimDiskCall, path: string): void {
-    const { disk, databases } = this.#machine;
-    if (call === "open" && path.endsWith(".rev") && !disk.exists(path)) {
-      this.#world.count(databases.isTidying(path) ? "rewrites" : "revisionFiles");
-    } else if (call === "rename" && path.endsWith("/manifest.new")) {
-      if (databases.isTidying(path)) this.#world.count("manifestsReplaced");
-    } else if (call === "truncate" && path.endsWith("/manifest")) {
-      this.#uncutBytes = disk.contents(path).length;
-    } else if (call === "sync" && this.#uncutBytes > 0) {
-      if (disk.contents(path).length < this.#uncutBytes) this.#world.count("manifestsTorn");
-      this.#uncutBytes = 0;
+  /** Returns the function that takes the fault away. */
+  intercept(fault: CallFault): () => void {
+    this.#faults.add(fault);
+    return () => this.#faults.delete(fault);
+  }
+
+  watch(watcher: CallWatcher): void {
+    this.#watchers.push(watcher);
+  }
+
+  /** Lets somebody other than the member use the disk. No fault strikes these calls. */
+  unwatched<Result>(work: () => Result): Result {
+    this.#isUnwatched = true;
+    try {
+      return work();
+    } finally {
+      this.#isUnwatched = false;
     }
+  }
+
+  /** Called when the process has ended. */
+  ended(): void {
+    this.#faults.clear();
+    this.#watchers = [];
+  }
+
+  /** The process ends in the midst of its work. Whatever its code still asks of the disk in this event fails with the returned error. */
+  cutOff(): ProcessEnded {
+    this.#isCutOff = true;
+    this.#world.time.after(0, () => {
+      this.#isCutOff = false;
+    });
+    return new ProcessEnded();
   }
 }

@@ -18,6 +18,7 @@ import type { World } from "../world/world.ts";
 import { type Carrier, SimEndpoint } from "./endpoint.ts";
 import { type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
 import type { ClusterView } from "./observers.ts";
+import { ProcessEnded } from "./process.ts";
 
 /** The state of the way from one member to another. */
 interface Link {
@@ -175,7 +176,7 @@ export class SimNetwork implements Carrier {
       const target = this.#listening(to);
       if (from.process.isEnded) return;
       const file = from.node.disk.contents(snapshot.path);
-      const path = `${SNAPSHOT_DIRECTORY}/received-${++this.#snapshotCount}.snap.db`;
+      const path = `${SNAPSHOT_DIRECTORY}/tmp1-${++this.#snapshotCount}`;
       const isWhole = !isBroken && !this.isCut(from.id, to) && file.length === snapshot.sizeBytes;
       if (target === null || !isWhole || !store(target.node.disk, path, file)) {
         trace.line(from.node.name, () => "loses the snapshot on its way");
@@ -192,6 +193,8 @@ export class SimNetwork implements Carrier {
         trace.line(target.node.name, () => `takes the snapshot: ${error?.message ?? "done"}`);
         answer(error === null ? "finished" : "failed");
       });
+      // The connection may also break while the receiver is at work, and the leader then sends another snapshot.
+      if (this.#dice.oneIn(this.pace.snapshotBrokenOneIn)) answer("failed");
       // If either process ends meanwhile, the connection breaks.
       const watch = (): void => {
         if (isAnswered) return;
@@ -279,7 +282,9 @@ function store(disk: SimDisk, path: string, bytes: Uint8Array): boolean {
     disk.syncDirectory(path.slice(0, path.lastIndexOf("/")));
     return true;
   } catch (error) {
+    if (error instanceof ProcessEnded) return false;
     if ((error as { code?: unknown }).code === undefined) throw error;
+    if (disk.exists(path)) disk.remove(path);
     return false;
   }
 }

@@ -51,6 +51,8 @@ export class SimNode {
   process: SimProcess;
   /** Finds out who the member is while its log has no entries; null: the machine knows that by itself. */
   discover: NonNullable<ProcessWorld["discover"]> | null = null;
+  /** An observer of `opening` sets this to have the process do something before it opens the member. */
+  prepare: (() => Promise<void>) | null = null;
   readonly #owner: SimNodeOwner;
   readonly #identity: Bootstrap;
 
@@ -71,6 +73,7 @@ export class SimNode {
       raftLimits,
       segmentBytes,
       fileBytes,
+      checkpointPace: { dueRevisions: chance.trait("checkpoint every", [20, 200]), slice: 10 },
       recordMemory: { chunkBytes: fileBytes / 4, cacheBytes: fileBytes },
       defer: (run) => this.process.diskDone(run),
     });
@@ -142,6 +145,10 @@ export class SimNode {
 
   async #open(process: SimProcess): Promise<void> {
     const owner = this.#owner;
+    const { prepare } = this;
+    this.prepare = null;
+    if (prepare !== null) await prepare();
+    if (process.isEnded) return;
     const member = await this.machine.openOver({
       clock: process,
       timers: process,
@@ -162,7 +169,7 @@ export class SimNode {
   #end(): void {
     this.process.end();
     this.state = "down";
-    this.calls.fault = null;
+    this.calls.ended();
     this.#owner.ended(this);
   }
 
@@ -179,4 +186,9 @@ export class SimNode {
 
 export function peerUrlOf(name: string): string {
   return `http://${name}:2380`;
+}
+
+/** Whether rot has touched a file that one of the node's databases still has. */
+export function hasRottenDatabase(node: SimNode): boolean {
+  return node.disk.paths("damaged").some((path) => path.startsWith(`${MEMBER_DIRECTORY}/db`));
 }

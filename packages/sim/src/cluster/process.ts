@@ -38,6 +38,7 @@ export class SimProcess implements Clock, Timers, Suspendable {
   #isSuspended = false;
   #held: SimEvent[] = [];
   #hungWrites: (() => void)[] | null = null;
+  #hungSteps: (() => void)[] | null = null;
   /** The world's time at which the monotonic clock was stopped; null while it runs. */
   #clockStoppedMs: number | null = null;
   /** The world's time that the monotonic clock has missed. */
@@ -107,7 +108,18 @@ export class SimProcess implements Clock, Timers, Suspendable {
 
   /** Calls `run` when a step of the storage that begins now would end. Its threads may overtake each other. */
   storageDone(run: () => void): void {
-    this.#time.after(this.#takes(this.#pace.storageMs), run, this);
+    if (this.#hungSteps !== null) this.#hungSteps.push(run);
+    else this.#time.after(this.#takes(this.#pace.storageMs), run, this);
+  }
+
+  /** As {@link hangDisk}, for the steps of the storage. */
+  hangStorage(): () => void {
+    const steps = this.#hungSteps ?? [];
+    this.#hungSteps = steps;
+    return () => {
+      this.#hungSteps = null;
+      for (const run of steps.splice(0)) this.storageDone(run);
+    };
   }
 
   /** Lets something from outside reach the process: a message, a call, or its start. */

@@ -77,6 +77,13 @@ export class Supervisor implements Actor {
     this.startLater(node, chance.dice("supervisor").between(0.1, 3) * scenario.electionMs);
   }
 
+  /** An event has thrown, which ends the process that it belongs to. Throws the error on unless that is excused. */
+  uncaught(error: unknown): void {
+    const node = this.#cluster.nodes.find(({ process }) => process === this.#cluster.world.time.process);
+    if (node === undefined || this.#excused.get(node.process)?.(error) !== true) throw error;
+    this.failed(node, "nothing is thrown", error);
+  }
+
   #judge(node: SimNode, process: SimProcess, rule: string, error: unknown): void {
     if (this.#excused.get(process)?.(error) === true) return;
     throw this.#cluster.world.verdict.broken("no-failure", rule, `${node.name}: ${error}`, { cause: error });

@@ -1,33 +1,24 @@
-/** Faults of disks: they are slow, their syncs fail, and processes end between two calls of them. */
+/** Faults of disks: they are slow, hang, fail to write or sync, and fill up. cuts.ts and rot.ts have the others. */
 import { systemError } from "@quorate/wal/testing";
-import { changesDatabase } from "../cluster/database-calls.ts";
-import { ProcessEnded } from "../cluster/process.ts";
-import type { Fault } from "./fault.ts";
+import { AWAITS_CALL_MS, CUT_FAULTS, describeCall, failPowerAfterNextStart } from "./cuts.ts";
+import type { Fault, Strike } from "./fault.ts";
+import { ROT_FAULTS } from "./rot.ts";
+
+/** The call with which a disk begins to fail. The log is written far more often than the rest, and would nearly always be first. */
+const FIRST_FAILURES: readonly RegExp[] = [
+  /./,
+  /^writeDurably /,
+  /^sync .*manifest/,
+  /^sync .*manifest$/,
+  /^sync .*\.rev/,
+  /^syncDirectory .*\/wal/,
+  /^syncDirectory /,
+  /^write /,
+];
 
 export const DISK_FAULTS: readonly Fault[] = [
-  {
-    name: "cutShort",
-    themes: ["storage"],
-    strike({ cluster, victim, dice, lastsMs, undoLater }) {
-      const { world, supervisor } = cluster;
-      let left = dice.below(20);
-      // Most can be lost just before a sync, and a commit is decided by that of the manifest.
-      const awaited = dice.pick([/./, /^sync /, /^sync .*manifest$/]);
-      victim.calls.fault = (call, path) => {
-        if (!changesDatabase(call, path) || left-- > 0 || !awaited.test(`${call} ${path}`)) return null;
-        world.trace.line(victim.name, () => `does not get to ${call} ${path}`);
-        supervisor.end(victim, dice.oneIn(3) ? "kill" : "crash", lastsMs);
-        victim.calls.fault = () => new ProcessEnded();
-        world.time.after(0, () => {
-          victim.calls.fault = null;
-        });
-        return new ProcessEnded();
-      };
-      undoLater(() => {
-        victim.calls.fault = null;
-      }, 10_000);
-    },
-  },
+  ...CUT_FAULTS,
+  ...ROT_FAULTS,
   {
     name: "slowDisk",
     themes: ["elections", "members", "storage"],
@@ -40,21 +31,81 @@ export const DISK_FAULTS: readonly Fault[] = [
     },
   },
   {
+    // Log and database may lie on different disks.
+    name: "hungDisk",
+    themes: ["storage"],
+    strike({ cluster, victim, dice, lastsMs, undoLater }) {
+      const what = dice.pick(["LOG", "DATABASE", "DISK"]);
+      cluster.world.trace.line(victim.name, () => `${what} HANGS for ${lastsMs.toFixed(0)} ms`);
+      if (what !== "DATABASE") undoLater(victim.process.hangDisk());
+      if (what !== "LOG") undoLater(victim.process.hangStorage());
+    },
+  },
+  {
     name: "failedSync",
     themes: ["storage"],
-    strike({ cluster, victim, dice, undoLater }) {
-      cluster.world.trace.line(victim.name, () => "DISK FAILS");
-      cluster.supervisor.excuse(victim, () => true);
-      // The log is written far more often, and would nearly always be first.
-      let databaseSyncsLeft = dice.oneIn(2) ? 0 : 1 + dice.below(4);
-      victim.calls.fault = (call, path) => {
-        if (call === "sync" && changesDatabase(call, path)) databaseSyncsLeft--;
-        const fails = databaseSyncsLeft <= 0 && (call === "writeDurably" || call === "sync");
-        return fails ? systemError("EIO", call, path) : null;
-      };
+    strike(strike) {
+      const { cluster, victim, dice, lastsMs } = strike;
+      const { world, supervisor } = cluster;
+      const first = dice.pick(FIRST_FAILURES);
+      const failsForMs = dice.oneIn(4) ? lastsMs : 0;
+      let untilMs: number | null = null;
+      inEveryProcess(strike, AWAITS_CALL_MS, () =>
+        victim.calls.intercept((call, path) => {
+          if (!/^(write|sync)/.test(call)) return null;
+          if (untilMs === null ? !first.test(describeCall(victim, call, path)) : world.time.nowMs >= untilMs)
+            return null;
+          untilMs ??= world.time.nowMs + failsForMs;
+          const error = systemError("EIO", call, path);
+          world.trace.line(victim.name, () => `DISK FAILS: ${call} ${path}`);
+          world.count("callsFailed");
+          world.coverage.reach(`failed ${call} ${path.replace(/[0-9a-f]{6,}|\d+/g, "")}`);
+          supervisor.excuse(victim, (thrown) => tells(thrown, error.message));
+          return error;
+        }),
+      );
+      // The bytes of a failed sync are read from memory, until the power fails.
+      if (!dice.oneIn(3)) failPowerAfterNextStart(strike);
+    },
+  },
+  {
+    name: "fullDisk",
+    themes: ["storage"],
+    strike(strike) {
+      const { cluster, victim, dice, lastsMs, undoLater } = strike;
+      const { world, supervisor } = cluster;
+      const { disk } = victim;
+      if (Number.isFinite(disk.capacityBytes)) return false;
+      // A revision file begins with a hole of 128 kB, which this disk counts.
+      const leftBytes = dice.below(dice.pick([1, 2000, 200_000, 1_000_000]));
+      world.trace.line(victim.name, () => `DISK IS FULL but for ${leftBytes} bytes`);
+      disk.capacityBytes = disk.usedBytes + leftBytes;
+      const isFull = (error: unknown): boolean => tells(error, "ENOSPC: simulated");
+      inEveryProcess(strike, lastsMs, () => supervisor.excuse(victim, isFull));
       undoLater(() => {
-        victim.calls.fault = null;
-      }, 10_000);
+        world.trace.line(victim.name, () => "DISK HAS ROOM AGAIN");
+        disk.capacityBytes = Number.POSITIVE_INFINITY;
+      });
+      return true;
     },
   },
 ];
+
+/** Calls `arm` for the victim's present process and for each that starts within this time. What it returns is called afterwards. */
+function inEveryProcess({ cluster, victim, undoLater }: Strike, forMs: number, arm: () => unknown): void {
+  let disarm = arm();
+  const end = cluster.observe({
+    opening: (node) => {
+      if (node === victim) disarm = arm();
+    },
+  });
+  undoLater(() => {
+    end();
+    if (typeof disarm === "function") disarm();
+  }, forMs);
+}
+
+/** Whether the error or one of its causes has this text. An error that comes from another thread keeps nothing else. */
+function tells(error: unknown, text: string): boolean {
+  return error instanceof Error && (error.message.includes(text) || tells(error.cause, text));
+}

@@ -1,13 +1,14 @@
 /**
  * The oracle that nothing is lost on one machine: whatever its log or its database has called durable is there after any crash.
- * raft-invariants.ts asks it what each member's disk holds.
+ * Nothing is called durable after a failed write or sync of its file. raft-invariants.ts asks it what each member's disk holds.
  *
  *   log says durable ──────▶ DurableLog of the machine ──┐
  *   database says durable ─▶ its flushed index ──────────┴─▶ compared with what each start finds
  */
 import type { MemberParts } from "@quorate/member/testing";
+import type { Backend } from "@quorate/mvcc";
 import { type Entry, type HardState, index, type NodeId } from "@quorate/raft";
-import type { SimNode } from "../cluster/node.ts";
+import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
 import type { ClusterView } from "../cluster/observers.ts";
 import { DurableLog } from "./durable-log.ts";
 import type { Violation } from "./verdict.ts";
@@ -19,6 +20,8 @@ interface Promised {
   pending: { readonly firstIndex: number; readonly hardState: HardState | null } | null;
   /** The highest index that the database has called durable, or has shown at a start. */
   flushedIndex: number;
+  /** Since the last start, another member's database may have taken the place of this one's. */
+  isMended: boolean;
 }
 
 export class Durability {
@@ -26,6 +29,8 @@ export class Durability {
   onDurable: (id: NodeId, log: DurableLog, entries: readonly Entry[]) => void = () => {};
   readonly #cluster: ClusterView;
   readonly #promised = new Map<NodeId, Promised>();
+  /** The flushed index of each database when a write or sync of it failed. */
+  readonly #failedAt = new WeakMap<Backend, number>();
 
   constructor(cluster: ClusterView) {
     this.#cluster = cluster;
@@ -42,10 +47,40 @@ export class Durability {
     this.#promised.delete(id);
   }
 
+  /** The member's log is about to take up the database of another member. */
+  mends(id: NodeId): void {
+    const promised = this.#promised.get(id);
+    if (promised !== undefined) promised.isMended = true;
+  }
+
+  /** The system reports a failed write or sync once and then forgets the bytes, so a second try that succeeds proves nothing. */
+  started(node: SimNode): void {
+    const failedSegments = new Set<string>();
+    node.calls.watch((call, path, error) => {
+      if (call === "writeDurably" && failedSegments.has(path)) {
+        throw this.#lost(node.id, "a log is not written after a failed write", `writes ${path} again`);
+      }
+      if ((error as { code?: string } | null)?.code !== "EIO") return;
+      if (path.endsWith(".wal")) failedSegments.add(path);
+      const { backend } = node.member.state;
+      const { databases } = node.machine;
+      const isInUse = `${path}/`.startsWith(`${databases.directoryOf(backend.storage)}/`);
+      // A writer that is being closed syncs nothing that a commit relies on.
+      if (isInUse && databases.workAt(path) !== null && !this.#failedAt.has(backend)) {
+        this.#failedAt.set(backend, backend.flushedIndex);
+      }
+    });
+  }
+
   /** Called when a member has opened its parts and done nothing with them yet. */
   opened(parts: MemberParts): void {
     const { id, logStorage, wal } = parts;
-    const promised = this.#promised.get(id) ?? { log: new DurableLog(), pending: null, flushedIndex: 0 };
+    const promised = this.#promised.get(id) ?? {
+      log: new DurableLog(),
+      pending: null,
+      flushedIndex: 0,
+      isMended: false,
+    };
     this.#promised.set(id, promised);
     this.#checkLog(parts, promised);
     this.#checkDatabase(parts, promised);
@@ -53,6 +88,7 @@ export class Durability {
     const base = index(logStorage.firstIndex() - 1);
     const entries = logStorage.entries(index(base + 1), index(logStorage.lastIndex() + 1), Number.POSITIVE_INFINITY);
     promised.pending = null;
+    promised.isMended = false;
     log.restartAt(base, logStorage.term(base) ?? 0);
     log.append(entries ?? []);
     log.setHardState(logStorage.initialState().hardState);
@@ -62,20 +98,30 @@ export class Durability {
 
   ran(node: SimNode): void {
     const promised = this.#promised.get(node.id);
-    if (promised !== undefined) promised.flushedIndex = node.member.state.backend.flushedIndex;
+    const { backend } = node.member.state;
+    if (promised === undefined || promised.flushedIndex === backend.flushedIndex) return;
+    promised.flushedIndex = backend.flushedIndex;
+    if (backend.flushedIndex > (this.#failedAt.get(backend) ?? Number.POSITIVE_INFINITY)) {
+      throw this.#lost(node.id, "a database commits nothing after a failed sync", `flushes ${backend.flushedIndex}`);
+    }
   }
 
   /** The log has everything that it ever reported as durable, except what an unfinished write replaced. */
-  #checkLog({ id, logStorage }: MemberParts, { log, pending }: Promised): void {
+  #checkLog({ id, logStorage }: MemberParts, { log, pending, isMended }: Promised): void {
     if (pending !== null) log.truncate(pending.firstIndex);
     const { hardState } = logStorage.initialState();
     // Term 0: nothing was ever reported as durable, and the log has only what opening it wrote.
     const isOld = log.term === 0 || (hardState.term === log.term && hardState.vote === log.vote);
     const isNew = pending?.hardState?.term === hardState.term && pending.hardState.vote === hardState.vote;
-    if (!isOld && !isNew) {
+    // A database from a later term brings the log into that term.
+    const isRaised = isMended && hardState.term > log.term;
+    if (!isOld && !isNew && !isRaised) {
       throw this.#lost(id, "the hard state survives a crash", `had term ${log.term}, has ${hardState.term}`);
     }
     if (pending?.firstIndex === 0) return;
+    // What follows an entry that differs from the committed one can never be committed.
+    const base = index(logStorage.firstIndex() - 1);
+    if (isMended && base > log.base && log.termAt(base) !== logStorage.term(base)) return;
     for (let at = Math.max(log.base + 1, logStorage.firstIndex()); at <= log.lastIndex; at++) {
       const found = logStorage.term(index(at));
       if (found === log.termAt(at)) continue;
@@ -87,7 +133,9 @@ export class Durability {
   #checkDatabase({ id, state }: MemberParts, promised: Promised): void {
     const { flushedIndex, storage } = state.backend;
     const rule = "the database survives a crash";
-    if (flushedIndex < promised.flushedIndex) {
+    // Rot in the last commit of a manifest looks like a commit that a crash has torn. The log has its entries.
+    if (this.#cluster.nodes.some((node) => node.id === id && hasRottenDatabase(node))) return;
+    if (flushedIndex < promised.flushedIndex && !promised.isMended) {
       throw this.#lost(id, rule, `had index ${promised.flushedIndex}, has ${flushedIndex}`);
     }
     try {

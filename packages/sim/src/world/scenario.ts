@@ -85,7 +85,7 @@ export function scenarioOf(chance: Chance): Scenario {
       { maxSizePerMessageBytes: 1, maxInflightMessages: 1 },
       { maxSizePerMessageBytes: 100, maxInflightMessages: 4, maxInflightBytes: 100, maxUncommittedSizeBytes: 500 },
     ]),
-    segmentBytes: trait("segment", [64, 128, 512]) * 1024,
+    segmentBytes: trait("segment", [16, 16, 64, 256]) * 1024,
     fileBytes: trait("file", [512, 2048, 16_384]),
     applyPace: trait("apply pace", [1, 1, 2, 5, 4096]),
     network: {

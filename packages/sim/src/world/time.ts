@@ -28,6 +28,8 @@ export interface Suspendable {
 }
 
 export class SimTime {
+  /** The process whose event is happening, or happened last; null if that event concerns none. */
+  process: Suspendable | null = null;
   #nowMs = 0;
   #count = 0;
   #wantsMicrotasks = false;
@@ -58,6 +60,7 @@ export class SimTime {
         event.process.hold(event);
         continue;
       }
+      this.process = event.process;
       event.run();
       event.process?.ran();
       return true;

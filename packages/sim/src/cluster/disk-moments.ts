@@ -1,0 +1,68 @@
+/**
+ * Tells from a member's calls of its disk what log and storage are doing. That gives faults their moments and the search its
+ * situations, and a test can tell by the counts that its worlds get as far as rewritten files and torn manifests.
+ */
+import type { SimDiskCall } from "@quorate/wal/testing";
+import type { Actor } from "../actor.ts";
+import type { SimNode } from "./node.ts";
+import type { ClusterView } from "./observers.ts";
+
+export class DiskMoments implements Actor {
+  readonly #cluster: ClusterView;
+
+  constructor(cluster: ClusterView) {
+    this.#cluster = cluster;
+    cluster.observe(this);
+  }
+
+  opening(node: SimNode): void {
+    const { world } = this.#cluster;
+    /** The size of the manifest that the start has just cut at its last whole edit; 0 if there is none. */
+    let uncutBytes = 0;
+    node.calls.watch((call, path, error) => {
+      if (error !== null) return;
+      if (call === "truncate" && path.endsWith("/manifest")) uncutBytes = node.disk.contents(path).length;
+      else if (call === "sync" && uncutBytes > 0) {
+        if (node.disk.contents(path).length < uncutBytes) world.count("manifestsTorn");
+        uncutBytes = 0;
+      } else if (call === "open" || call === "rename") this.#named(node, call, path);
+    });
+  }
+
+  started(node: SimNode): void {
+    const { wal } = node.machine.parts;
+    const mark = wal.saveSnapshotMark.bind(wal);
+    wal.saveSnapshotMark = (...all) => {
+      this.#tell(node, "marks", "mark is written");
+      mark(...all);
+    };
+    const replace = wal.replaceWithSnapshot.bind(wal);
+    wal.replaceWithSnapshot = (...all) => {
+      this.#tell(node, "installations", "snapshot is installed");
+      replace(...all);
+    };
+    node.calls.watch((call, path) => {
+      if (call === "sync" && path.endsWith("/manifest")) this.#cluster.moment(node, "database commits");
+    });
+  }
+
+  /** A file is created or renamed. */
+  #named(node: SimNode, call: SimDiskCall, path: string): void {
+    const isTidying = node.machine.databases.workAt(path) === "tidying";
+    if (path.endsWith(".rev")) {
+      if (isTidying) this.#tell(node, "rewrites", "file is rewritten");
+      else this.#cluster.world.count("revisionFiles");
+    } else if (path.endsWith(".broken")) this.#tell(node, "logsTorn", "torn log is cut");
+    else if (call !== "rename") return;
+    else if (path.endsWith("/manifest.new") && isTidying) this.#tell(node, "manifestsReplaced", "manifest is replaced");
+    else if (path.endsWith(".wal")) this.#tell(node, "segmentsRecycled", "segment is recycled");
+    else if (path.endsWith("/index.tmp")) this.#tell(node, "checkpoints", "checkpoint is written");
+    else if (path.endsWith("/mending")) this.#cluster.moment(node, "whole database is fetched");
+  }
+
+  #tell(node: SimNode, count: string, moment: string): void {
+    this.#cluster.world.count(count);
+    this.#cluster.world.coverage.reach(moment);
+    this.#cluster.moment(node, moment);
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * The oracle that a disk comes to rest: all that is applied reaches the database, and whatever transfers, crashes and compactions have
+ * left is given back.
+ */
+import { MEMBER_DIRECTORY } from "@quorate/member/testing";
+import type { Backend } from "@quorate/mvcc";
+import type { Actor, Awaited } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
+
+/** Snapshots on their way, a mending's directories, and a second database are the large things that may be left. */
+const TEMPORARY = /\/member\/(outgoing-|snap\/|mending\/|mended\/)/;
+/** The log keeps so many released segments to write them again. */
+const SPARE_SEGMENTS = 4;
+/** Storage rewrites files while more than this share of the database is compacted away. */
+const DROPPED_SHARE = 1 / 7;
+
+/** What one process has written to its log. */
+interface Written {
+  /** The newest mark before the process wrote any. */
+  readonly firstMark: number;
+  /** By segment, the highest index that the log had reached when it was last written to, or at the start. */
+  readonly reached: Map<string, number>;
+}
+
+export class DiskAtRest implements Actor {
+  readonly #cluster: Cluster;
+  readonly #written = new Map<SimNode, Written>();
+  /** The flushed index of each database when it was first seen after the faults. Space comes back only after a commit. */
+  readonly #healedAt = new WeakMap<Backend, number>();
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    cluster.observe(this);
+  }
+
+  started(node: SimNode): void {
+    const { wal, markedIndex, raft } = node.machine.parts;
+    let highest: number = wal.lastIndex;
+    const reached = new Map(segmentsOf(node).map((path) => [path, highest]));
+    this.#written.set(node, { firstMark: markedIndex, reached });
+    node.calls.watch((call, path) => {
+      if (call !== "writeDurably") return;
+      highest = Math.max(highest, raft.lastIndex);
+      reached.set(path, highest);
+    });
+  }
+
+  awaitedToServe(): null {
+    for (const node of this.#cluster.served()) {
+      const { backend } = node.member.state;
+      if (!this.#healedAt.has(backend)) this.#healedAt.set(backend, backend.flushedIndex);
+    }
+    return null;
+  }
+
+  awaitedToRest(): Awaited | null {
+    for (const node of this.#cluster.served()) {
+      const [rule, detail] = this.#unflushed(node) ?? this.#leftOver(node) ?? this.#notGivenBack(node) ?? [];
+      if (rule !== undefined) return { oracle: "bounds", rule, detail: `${node.name} ${detail}` };
+    }
+    return null;
+  }
+
+  #unflushed(node: SimNode): [string, string] | null {
+    const { appliedIndex, flushedIndex, unflushedCount } = node.member.state.backend;
+    if (flushedIndex === appliedIndex && unflushedCount === 0) return null;
+    return ["what is applied reaches the database", `has applied ${appliedIndex} and flushed ${flushedIndex}`];
+  }
+
+  #leftOver({ disk, machine }: SimNode): [string, string] | null {
+    const inUse = machine.databases.directoryOf(machine.storage);
+    const left = [
+      ...disk.paths().filter((path) => path.startsWith(`${MEMBER_DIRECTORY}/`) && TEMPORARY.test(path)),
+      ...machine.databases.directories.filter((directory) => directory !== inUse),
+    ];
+    return left.length === 0 ? null : ["no snapshot and no second database is left over", `has ${left.join(", ")}`];
+  }
+
+  #notGivenBack(node: SimNode): [string, string] | null {
+    const { state, logWriter } = node.member;
+    const { backend } = state;
+    const { firstMark, reached } = this.#written.get(node)!;
+    const { markedIndex } = logWriter;
+    const segments = segmentsOf(node);
+    const needless = segments.filter((path) => (reached.get(path) ?? 0) < markedIndex);
+    // One more is the segment that the log has begun to write behind a snapshot.
+    if (markedIndex > firstMark && needless.length > SPARE_SEGMENTS + 1) {
+      return ["the log gives up what the database has", `has ${segments.length} segments, marked at ${markedIndex}`];
+    }
+    const hasCommitted = backend.flushedIndex > (this.#healedAt.get(backend) ?? backend.flushedIndex);
+    const sizeBytes = backend.storage.sizeBytes();
+    const droppedBytes = sizeBytes - backend.storage.sizeInUseBytes();
+    if (!hasCommitted || droppedBytes <= sizeBytes * DROPPED_SHARE || hasRottenDatabase(node)) return null;
+    return ["the space of compacted revisions comes back", `keeps ${droppedBytes} of ${sizeBytes} bytes for nothing`];
+  }
+}
+
+function segmentsOf({ disk }: SimNode): string[] {
+  return disk.paths().filter((path) => path.startsWith(`${MEMBER_DIRECTORY}/`) && path.endsWith(".wal"));
+}
