@@ -4,7 +4,7 @@
  */
 export { FairQueue } from "./answers/fair-queue.ts";
 export { CorruptionMonitor, checkBeforeServing } from "./corruption/corruption-monitor.ts";
-export type { AskHash } from "./corruption/hashes.ts";
+export type { AskHash, HashAnswer } from "./corruption/hashes.ts";
 export {
   Counter,
   exponentialBounds,

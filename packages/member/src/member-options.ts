@@ -63,6 +63,17 @@ export interface RecordMemory {
   readonly cacheBytes: number;
 }
 
+/** Each replaces a default that is made for megabytes of events and thousands of watchers. */
+export interface WatchLimits {
+  /** Events that may wait for the clients of all streams together. */
+  readonly backlogBytes?: number;
+  /** Larger responses are cut into fragments for watchers that ask for that. */
+  readonly fragmentBytes?: number;
+  /** As in the hub's options. */
+  readonly turnWork?: number;
+  readonly replayRevisionCount?: number;
+}
+
 export interface MemberOptions extends MemberSettings {
   /** The version of etcd that this member is like: "major.minor.patch". */
   readonly serverVersion: string;
@@ -70,6 +81,7 @@ export interface MemberOptions extends MemberSettings {
   readonly applyPace?: number;
   /** The memory for the newest records, and its pieces. Default: those of the backend. */
   readonly recordMemory?: RecordMemory | undefined;
+  readonly watchLimits?: WatchLimits;
   readonly tokens: Tokens;
   /** What a log-in is told that gets no token. */
   readonly refusalToIssue: ErrorKind;

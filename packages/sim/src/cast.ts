@@ -8,6 +8,8 @@ import { Cuts } from "./faults/cuts.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { Machines } from "./operator/machines.ts";
 import { MemberChanges } from "./operator/member-changes.ts";
+import { Bounds } from "./oracles/bounds.ts";
+import { CorruptionAlarms } from "./oracles/corruption-alarms.ts";
 import { DiskAtRest } from "./oracles/disk-at-rest.ts";
 import { EqualState } from "./oracles/equal-state.ts";
 import { LeaderRules } from "./oracles/leader-rules.ts";
@@ -34,6 +36,8 @@ export function castOf(cluster: Cluster): Actor[] {
 
     // Keys and watches
     new Workload(cluster),
+    new Bounds(cluster),
+    new CorruptionAlarms(cluster),
 
     // Leases, locks and users
 

@@ -18,6 +18,11 @@ import {
   periodicFindings,
 } from "./hashes.ts";
 
+/** The parts of a member that the monitor uses. */
+type CheckedMember = Pick<MemberView, "consensus" | "counters" | "flush" | "id" | "longReads" | "options" | "state"> & {
+  readonly proposals: Pick<MemberView["proposals"], "propose">;
+};
+
 export interface CorruptionMonitorOptions {
   /** The interval of the checks over all keys; 0 turns them off. */
   readonly corruptCheckMs: number;
@@ -41,7 +46,7 @@ export interface CorruptionMonitorOptions {
  * kind is due, that one is left out.
  */
 export class CorruptionMonitor {
-  readonly #member: MemberView;
+  readonly #member: CheckedMember;
   readonly #options: CorruptionMonitorOptions;
   readonly #intervals: Intervals;
   #isStopped = false;
@@ -50,7 +55,7 @@ export class CorruptionMonitor {
   /** The newest revision whose compaction hash is the same on all members. */
   #verifiedRevision = 0;
 
-  constructor(member: MemberView, options: CorruptionMonitorOptions) {
+  constructor(member: CheckedMember, options: CorruptionMonitorOptions) {
     this.#member = member;
     this.#options = options;
     this.#intervals = new Intervals(member.options.timers);

@@ -44,14 +44,14 @@ export interface SnapshotInstallationParts {
   readonly counters: MemberCounters;
 }
 
-export type SnapshotInstallationOptions = Pick<MemberOptions, "timers"> & AppliedStateOptions;
+export type SnapshotInstallationOptions = Pick<MemberOptions, "applyPace" | "timers"> & AppliedStateOptions;
 
 export interface SnapshotInstallationOwner {
   /** The new state is in force. `old`: the members as they were before. */
   stateReplaced(old: Membership): void;
 }
 
-/** Records read in one turn while the state over a new database is built: about a millisecond. */
+/** Records read in one turn while the state over a new database is built: about a millisecond. A lower `applyPace` lowers it. */
 const RESTORE_SLICE_RECORDS = 2000;
 
 export class SnapshotInstallation {
@@ -169,10 +169,11 @@ export class SnapshotInstallation {
   /** Reads the keys, a slice each turn, and then shows raft the snapshot. */
   #restore(state: AppliedState, message: Message, done: (error: Error | null) => void): void {
     const { consensus } = this.#parts;
+    const records = Math.min(RESTORE_SLICE_RECORDS, this.#options.applyPace ?? RESTORE_SLICE_RECORDS);
     const step = (): void => {
       if (this.#isStopped) return;
       try {
-        if (state.opening.step(RESTORE_SLICE_RECORDS)) return this.#options.timers.nextTurn(step);
+        if (state.opening.step(records)) return this.#options.timers.nextTurn(step);
       } catch (cause) {
         throwIfBroken(cause);
         this.#discard(state);

@@ -49,7 +49,7 @@ export interface StateMachineParts {
 
 export type StateMachineOptions = Pick<
   MemberOptions,
-  "applyPace" | "compactionBatchLimit" | "compactionSleepMs" | "log" | "maxLearners" | "slowApplyMs"
+  "applyPace" | "compactionBatchLimit" | "compactionSleepMs" | "log" | "maxLearners" | "slowApplyMs" | "watchLimits"
 > &
   WriteBehindOptions;
 
@@ -116,7 +116,7 @@ export class StateMachine {
     parts.databases.watchDamage((storage, error) => {
       if (storage === this.backend.storage) this.damage.found(error);
     });
-    this.hub = new WatchHub({ source: this.damage.guard(state.store) });
+    this.hub = new WatchHub({ ...options.watchLimits, source: this.damage.guard(state.store) });
     this.#state = state;
     this.#writeBehind = this.#writeBehindOf(state);
     this.#compaction = this.#compactionOf(state);

@@ -1,6 +1,7 @@
 /** For tests of other rooms and the simulator: a simulated machine with a member, and calls without a connection. */
 
 export type { Member } from "../member.ts";
+export type { WatchLimits } from "../member-options.ts";
 export type { Bootstrap } from "../opening/bootstrap.ts";
 export type { MemberParts, RaftLimits } from "../opening/open-member.ts";
 export type { LeaderLink, PeerRequests } from "../peers/peer-requests.ts";

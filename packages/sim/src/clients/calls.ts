@@ -8,9 +8,9 @@ import type { SimNode } from "../cluster/node.ts";
 import type { ClusterView } from "../cluster/observers.ts";
 import type { SimProcess } from "../cluster/process.ts";
 
-/** An answer's bytes, or an error. If both are null, the client gave up or the member's process ended. */
+/** An answer's bytes (with all messages, if it is a stream), or an error. If both are null, the client gave up or the member's process ended. */
 export type CallResult =
-  | { readonly bytes: Buffer; readonly error: null }
+  | { readonly bytes: Buffer; readonly messages: readonly Buffer[]; readonly error: null }
   | { readonly bytes: null; readonly error: { readonly code: number; readonly message: string } | null };
 
 const NO_ANSWER: CallResult = { bytes: null, error: null };
@@ -19,6 +19,7 @@ export class Calls {
   readonly #cluster: ClusterView;
   /** For each process, the functions that end its calls, with the calls' paths. */
   readonly #waiting: Map<SimProcess, Map<(result: CallResult) => void, string>> = new Map();
+  readonly #made = new WeakMap<SimProcess, FakeCall[]>();
 
   constructor(cluster: ClusterView) {
     this.#cluster = cluster;
@@ -26,8 +27,15 @@ export class Calls {
   }
 
   /** Makes a call to this member without sending it. Every call of every client, streams included, is made here. */
-  newCall(_at: SimNode, path: string): FakeCall {
-    return new FakeCall(path);
+  newCall(at: SimNode, path: string): FakeCall {
+    const call = new FakeCall(path);
+    this.#made.set(at.process, [...this.openAt(at), call]);
+    return call;
+  }
+
+  /** The calls to this member, streams included, that neither side has ended. */
+  openAt(node: SimNode): FakeCall[] {
+    return this.#made.get(node.process)?.filter((call) => call.isOpen) ?? [];
   }
 
   /** Calls a member. `done` is called once, never synchronously. */
@@ -60,7 +68,8 @@ export class Calls {
     });
     call.onEnd = () => {
       const { code, message } = call.status!;
-      end(code === 0 ? { bytes: call.messages[0]!, error: null } : { bytes: null, error: { code, message } });
+      const { messages } = call;
+      end(code === 0 ? { bytes: messages[0]!, messages, error: null } : { bytes: null, error: { code, message } });
     };
     process.deliver(() => {
       if (at.state === "up") at.machine.send(path, type, request, call);

@@ -1,182 +1,124 @@
-/** A client that reads and writes a few keys, one call at a time, each to a random member, and records the answers. */
-import { CompareResult, CompareTarget } from "@quorate/api";
-import {
-  DeleteRangeRequest,
-  DeleteRangeResponse,
-  type KeyValue,
-  PutRequest,
-  PutResponse,
-  RangeRequest,
-  RangeResponse,
-  TxnRequest,
-  TxnResponse,
-} from "@quorate/api/messages";
+/**
+ * A client that reads and writes keys, with several calls in flight, and has the history judge every outcome. It gives some calls up
+ * early. For the others it is the oracle that a member ends each call in time.
+ */
+import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import { describeOperation, type Found, type KvInput, type KvOutput } from "../linearizability/index.ts";
-import type { History } from "../oracles/history.ts";
+import type { History, Question } from "../oracles/history.ts";
+import type { KvOperation, ModelRefusal } from "../oracles/kv-model.ts";
+import { describeAnswer, describeOperation } from "../oracles/kv-words.ts";
 import type { Dice } from "../world/chance.ts";
 import type { CallResult } from "./calls.ts";
+import { callOf } from "./kv-wire.ts";
 
-export interface KvClientOptions {
-  /** The number in the client's name: c1 has 1. */
-  readonly number: number;
-  readonly keyCount: number;
-  /** Values are filled up to this length. */
-  readonly valueBytes: number;
-  /** The mean time between an answer and the next call. */
-  readonly thinkMs: number;
-}
+const MODEL_REFUSALS: readonly ModelRefusal[] = ["Compacted", "FutureRevision", "KeyNotFound"];
+/** These errors promise that the call has had no effect. After any other, it may still take effect. */
+const OTHER_REFUSALS: readonly ErrorKind[] = [
+  "AuthOldRevision",
+  "Corrupt",
+  "InvalidAuthToken",
+  "NoLeader",
+  "NoSpace",
+  "NotSupportedForLearner",
+  "PermissionDenied",
+  "ProposalDropped",
+  "TooManyRequests",
+  "UserEmpty",
+];
 
-/** Longer than a member takes to say that it cannot answer. */
-const PATIENCE_MS = 8000;
+/** Members look for calls that are overdue twice a second. */
+const MARGIN_MS = 1500;
+/** A patient client waits longer than any world lasts. */
+const PATIENT_MS = 3_600_000;
 
 export class KvClient {
+  readonly name: string;
+  /** The number of calls that have not ended. */
+  inFlight = 0;
   readonly #cluster: Cluster;
   readonly #history: History;
-  readonly #options: KvClientOptions;
-  readonly #name: string;
-  #isWaiting = false;
-  #count = 0;
-  /** What the client last saw of each key, for the compares of its txns. */
-  readonly #seen: Map<string, Found | null> = new Map();
 
-  constructor(cluster: Cluster, history: History, options: KvClientOptions) {
+  constructor(name: string, cluster: Cluster, history: History) {
+    this.name = name;
     this.#cluster = cluster;
     this.#history = history;
-    this.#options = options;
-    this.#name = `c${options.number}`;
-    cluster.world.every(this.#name, options.thinkMs, (dice) => this.#next(dice));
   }
 
-  /** Whether the client waits for an answer. */
-  get isWaiting(): boolean {
-    return this.#isWaiting;
+  /** Gives up at once, after some election timeouts, or never. */
+  patienceMs(dice: Dice): number {
+    if (dice.oneIn(4)) return PATIENT_MS;
+    return this.#cluster.world.scenario.electionMs * (dice.oneIn(8) ? dice.between(0, 0.1) : dice.between(0.5, 4));
   }
 
-  #next(random: Dice): void {
-    const { time, trace } = this.#cluster.world;
-    const at = random.pickIfAny(this.#cluster.served());
-    if (at === null || this.#isWaiting) return;
-    const input = this.#choose(random);
-    const isSerializable = input.kind === "get" && random.below(5) === 0;
-    const question = this.#history.ask(this.#options.number, time.nowMs, input, isSerializable);
-    trace.line(this.#name, () => `asks ${at.name}: ${isSerializable ? "serializable " : ""}${JSON.stringify(input)}`);
-    const patienceMs = random.below(10) === 0 ? 20 + random.below(500) : PATIENCE_MS;
-    this.#isWaiting = true;
-    this.#ask(at, input, isSerializable, patienceMs, (output, error) => {
-      this.#isWaiting = false;
-      const operation = { client: this.#options.number, call: question.callMs, return: time.nowMs, input, output };
-      trace.line(this.#name, () => `told by ${at.name}: ${output === null ? error : describeOperation(operation)}`);
-      this.#history.answered(question, time.nowMs, output);
-      this.#learn(input, output);
+  /** `done` learns whether there was an answer. */
+  ask(at: SimNode, operation: KvOperation, patienceMs: number, done?: (isAnswered: boolean) => void): void {
+    const { world, ledger, calls } = this.#cluster;
+    const { revision, compactRevision } = isSerializable(operation) ? at.member.state.store : ledger;
+    const question = { client: this.name, operation, era: ledger.era, floor: { revision, compactRevision } };
+    const { path, type, request, read } = callOf(operation);
+    this.#history.asked(question);
+    world.trace.line(this.name, () => `asks ${at.name}: ${describeOperation(operation)}`);
+    const ended = this.#demandEnd(at, operation);
+    this.inFlight++;
+    calls.call(at, path, type, request, patienceMs, (result) => {
+      this.inFlight--;
+      ended();
+      if (result.bytes === null) this.#failed(at, question, result.error);
+      else {
+        const answer = read(result.messages);
+        world.trace.line(this.name, () => `told by ${at.name}: ${describeAnswer(operation, answer)}`);
+        world.count(isRead(operation) ? "readsAnswered" : "writesAnswered");
+        this.#history.answered(question, answer);
+      }
+      done?.(result.bytes !== null);
     });
   }
 
-  #choose(random: Dice): KvInput {
-    const key = `k${random.below(this.#options.keyCount)}`;
-    const value = `${this.#name}.${++this.#count}`.padEnd(this.#options.valueBytes, "_");
-    const dice = random.below(100);
-    if (dice < 35) return { kind: "put", key, value };
-    if (dice < 70) return { kind: "get", key };
-    if (dice < 80) return { kind: "delete", key };
-    const seen = this.#seen.get(key) ?? null;
-    const write = random.below(5) === 0 ? null : value;
-    if (seen !== null && random.below(3) === 0) {
-      return { kind: "txn", key, compare: { target: "value", value: seen.value }, write };
-    }
-    return { kind: "txn", key, compare: { target: "mod", modRevision: seen?.modRevision ?? 0 }, write };
-  }
-
-  #learn(input: KvInput, output: KvOutput | null): void {
-    if (output === null) return;
-    if (output.kind === "put" && input.kind === "put") {
-      this.#seen.set(input.key, { value: input.value, modRevision: output.revision });
-    } else if (output.kind === "get" || output.kind === "txn") {
-      this.#seen.set(input.key, output.found);
-    } else {
-      this.#seen.set(input.key, null);
+  #failed(at: SimNode, question: Question, error: CallResult["error"]): void {
+    const { world } = this.#cluster;
+    const isIt = (kind: ErrorKind): boolean => ERRORS[kind].message === error?.message;
+    const outcome = error === null ? `has no answer from ${at.name}` : `told by ${at.name}: ${error.message}`;
+    world.trace.line(this.name, () => `${outcome}, to ${describeOperation(question.operation)}`);
+    const reason = MODEL_REFUSALS.find(isIt) ?? null;
+    const isRefused = reason !== null || OTHER_REFUSALS.some(isIt);
+    world.count(isRefused ? "callsRefused" : "callsUndecided");
+    if (isRefused) this.#history.refused(question, reason);
+    else if (error?.code === ERRORS.EmptyKey.code) {
+      throw world.verdict.broken("strict-serializability", "valid requests are not called invalid", error.message);
     }
   }
 
-  #ask(
-    at: SimNode,
-    input: KvInput,
-    isSerializable: boolean,
-    patienceMs: number,
-    done: (output: KvOutput | null, error: string) => void,
-  ): void {
-    const key = Buffer.from(input.key);
-    const told = (read: (bytes: Buffer) => KvOutput) => (result: CallResult) => {
-      if (result.bytes !== null) done(read(result.bytes), "");
-      else done(null, result.error?.message ?? "no answer");
+  /**
+   * Times the call by its member's own timers, so that pauses do not count, and returns the function that stops them. A read may wait
+   * for the round before its own, and so for two request timeouts.
+   */
+  #demandEnd(at: SimNode, operation: KvOperation): () => void {
+    const { process, member } = at;
+    const limitMs = member.requestTimeoutMs * (isRead(operation) ? 2 : 1);
+    const overdue = (): void => {
+      const detail = `${this.name} has waited ${limitMs + MARGIN_MS} ms for ${at.name} to ${describeOperation(operation)}`;
+      throw this.#cluster.world.verdict.broken("liveness", "a member ends each call in time", detail);
     };
-    const { calls } = this.#cluster;
-    switch (input.kind) {
-      case "put": {
-        const request = { key, value: Buffer.from(input.value) };
-        calls.call(at, "/etcdserverpb.KV/Put", PutRequest, request, patienceMs, told(readPut));
-        return;
-      }
-      case "get": {
-        const request = { key, serializable: isSerializable };
-        calls.call(at, "/etcdserverpb.KV/Range", RangeRequest, request, patienceMs, told(readRange));
-        return;
-      }
-      case "delete":
-        calls.call(at, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, { key }, patienceMs, told(readDelete));
-        return;
-      case "txn":
-        calls.call(at, "/etcdserverpb.KV/Txn", TxnRequest, txnRequest(key, input), patienceMs, told(readTxn));
-        return;
-      default:
-        input satisfies never;
-    }
+    let timer = process.after(0, () => {
+      timer = process.after(limitMs, () => {
+        timer = process.after(MARGIN_MS, overdue);
+      });
+    });
+    return () => timer.cancel();
   }
 }
 
-const NO_KEYS = { key: Buffer.from("nothing"), rangeEnd: Buffer.from("nothing\0") };
-
-function txnRequest(
-  key: Buffer,
-  { compare, write }: Extract<KvInput, { kind: "txn" }>,
-): Parameters<typeof TxnRequest.encode>[0] {
-  const condition =
-    compare.target === "mod"
-      ? { target: CompareTarget.MOD, modRevision: compare.modRevision }
-      : { target: CompareTarget.VALUE, value: Buffer.from(compare.value) };
-  return {
-    compare: [{ result: CompareResult.EQUAL, key, ...condition }],
-    success: [
-      write === null ? { requestDeleteRange: { key } } : { requestPut: { key, value: Buffer.from(write) } },
-      // Deletes nothing, but because of it members apply the txn in slices.
-      { requestDeleteRange: NO_KEYS },
-    ],
-    failure: [{ requestRange: { key } }],
-  };
+/** The ranges of a read; null if the operation goes through the log. */
+function rangesOf(operation: KvOperation): readonly KvOperation[] | null {
+  const parts = operation.kind === "txn" ? [...operation.success, ...operation.failure] : [operation];
+  return parts.every(({ kind }) => kind === "range") ? parts : null;
 }
 
-function readPut(bytes: Buffer): KvOutput {
-  return { kind: "put", revision: PutResponse.decode(bytes, 0, bytes.length).header!.revision };
+function isRead(operation: KvOperation): boolean {
+  return rangesOf(operation) !== null;
 }
 
-function readRange(bytes: Buffer): KvOutput {
-  const { header, kvs } = RangeResponse.decode(bytes, 0, bytes.length);
-  return { kind: "get", revision: header!.revision, found: foundIn(kvs) };
-}
-
-function readDelete(bytes: Buffer): KvOutput {
-  const { header, deleted } = DeleteRangeResponse.decode(bytes, 0, bytes.length);
-  return { kind: "delete", revision: header!.revision, deleted };
-}
-
-function readTxn(bytes: Buffer): KvOutput {
-  const { header, succeeded, responses } = TxnResponse.decode(bytes, 0, bytes.length);
-  const found = foundIn(responses[0]?.responseRange?.kvs ?? []);
-  return { kind: "txn", revision: header!.revision, succeeded, found };
-}
-
-function foundIn(kvs: readonly KeyValue[]): Found | null {
-  const kv = kvs[0];
-  return kv === undefined ? null : { value: Buffer.from(kv.value).toString(), modRevision: kv.modRevision };
+function isSerializable(operation: KvOperation): boolean {
+  return rangesOf(operation)?.every((each) => each.kind === "range" && each.serializable === true) === true;
 }

@@ -1,46 +1,75 @@
-/** A client that compacts the history that all watchers have seen, and sometimes defragments a member. */
-import { CompactionRequest, DefragmentRequest } from "@quorate/api/messages";
+/** A client that compacts without regard for readers and watchers, defragments, and compares the members' hashes. It judges the answers. */
+import { ERRORS } from "@quorate/api";
+import { CompactionRequest, DefragmentRequest, HashKVRequest, HashKVResponse } from "@quorate/api/messages";
 import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
 import type { Dice } from "../world/chance.ts";
-import type { CallResult } from "./calls.ts";
+import type { KvChoices } from "./kv-choices.ts";
 
-export interface UpkeepClientOptions {
-  /** The mean time between two calls. */
-  readonly everyMs: number;
-  /** The highest revision that exists and before which no watcher needs any. */
-  compactable(): number;
-}
-
-const PATIENCE_MS = 2000;
+const NAME = "upkeep";
+const PATIENCE_MS = 4000;
 
 export class UpkeepClient {
   readonly #cluster: Cluster;
-  readonly #options: UpkeepClientOptions;
-  #compacted = 1;
+  /** The first hash that was told, by era, hashed revision and compacted revision. */
+  readonly #hashes = new Map<string, { hash: number; name: string }>();
 
-  constructor(cluster: Cluster, options: UpkeepClientOptions) {
+  constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    this.#options = options;
-    cluster.world.every("upkeep", options.everyMs, (dice) => this.#call(dice));
   }
 
-  #call(random: Dice): void {
-    const { trace } = this.#cluster.world;
-    const at = random.pickIfAny(this.#cluster.served());
+  step(dice: Dice, choices: KvChoices): void {
+    const served = this.#cluster.served();
+    const at = dice.pickIfAny(served);
     if (at === null) return;
-    const count = (name: string) => (result: CallResult) => {
-      if (result.bytes !== null) this.#cluster.world.count(name);
-    };
-    const revision = this.#options.compactable() - random.below(3);
-    if (random.below(8) === 0) {
-      trace.line("upkeep", () => `defragments ${at.name}`);
-      const path = "/etcdserverpb.Maintenance/Defragment";
-      this.#cluster.calls.call(at, path, DefragmentRequest, {}, PATIENCE_MS, count("defragmentations"));
-    } else if (revision > this.#compacted) {
-      this.#compacted = revision;
-      trace.line("upkeep", () => `compacts revision ${revision} through ${at.name}`);
-      const path = "/etcdserverpb.KV/Compact";
-      this.#cluster.calls.call(at, path, CompactionRequest, { revision }, PATIENCE_MS, count("compactions"));
-    }
+    const revision = dice.oneIn(2) ? choices.revision() : this.#cluster.ledger.revision;
+    if (dice.oneIn(8)) this.#defragment(at);
+    else if (dice.oneIn(6)) for (const node of served) this.#hash(node, revision);
+    else this.#compact(at, revision, dice.oneIn(3));
+  }
+
+  #defragment(at: SimNode): void {
+    const { world, calls } = this.#cluster;
+    world.trace.line(NAME, () => `defragments ${at.name}`);
+    calls.call(at, "/etcdserverpb.Maintenance/Defragment", DefragmentRequest, {}, PATIENCE_MS, ({ bytes }) => {
+      if (bytes !== null) world.count("defragmentations");
+    });
+  }
+
+  #compact(at: SimNode, revision: number, physical: boolean): void {
+    const { world, calls, ledger } = this.#cluster;
+    const { era, revision: newest, compactRevision: compacted } = ledger;
+    world.trace.line(NAME, () => `compacts revision ${revision} through ${at.name}${physical ? ", physically" : ""}`);
+    const request = { revision, physical };
+    calls.call(at, "/etcdserverpb.KV/Compact", CompactionRequest, request, PATIENCE_MS, ({ bytes, error }) => {
+      if (era !== ledger.era) return;
+      const isCompacted = revision <= ledger.compactRevision;
+      const isWrong =
+        (bytes !== null && (revision <= compacted || !isCompacted)) ||
+        (error?.message === ERRORS.Compacted.message && !isCompacted) ||
+        (error?.message === ERRORS.FutureRevision.message && revision <= newest);
+      if (bytes !== null) world.count("compactions");
+      if (!isWrong) return;
+      const detail = `${at.name} says ${error?.message ?? "done"} to ${revision}, asked with ${compacted} of ${newest} compacted`;
+      throw world.verdict.broken("strict-serializability", "compactions are answered as the history stands", detail);
+    });
+  }
+
+  #hash(at: SimNode, revision: number): void {
+    const { world, calls, ledger } = this.#cluster;
+    const { era } = ledger;
+    calls.call(at, "/etcdserverpb.Maintenance/HashKV", HashKVRequest, { revision }, PATIENCE_MS, ({ bytes }) => {
+      if (bytes === null) return;
+      const { hash, hashRevision, compactRevision } = HashKVResponse.decode(bytes, 0, bytes.length);
+      const point = `revision ${hashRevision}, compacted at ${compactRevision}`;
+      world.trace.line(NAME, () => `told by ${at.name}: hash ${hash} of ${point}`);
+      const first = this.#hashes.get(`${era} ${point}`);
+      if (first === undefined) this.#hashes.set(`${era} ${point}`, { hash, name: at.name });
+      else if (first.hash === hash) world.count("hashesCompared");
+      else {
+        const detail = `${at.name} has ${hash} for ${point}, and ${first.name} had ${first.hash}`;
+        throw world.verdict.broken("equal-state", "hashes of the same revisions are equal", detail);
+      }
+    });
   }
 }

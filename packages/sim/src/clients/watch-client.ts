@@ -1,116 +1,240 @@
 /**
- * A client that watches all keys. Whenever its stream breaks, it goes on from the next revision at a random member.
- * Every revision has at least one event, so it must see all revisions in order, none lost and none twice.
+ * A client with a few watchers on one stream. It adds and cancels them, asks for progress, stops reading for a while, and moves to
+ * other members. When its stream breaks, or a compaction cancels a watcher, it resumes where it was. watch-history.ts judges each watcher.
  */
-import { type Event, WatchRequest, WatchResponse } from "@quorate/api/messages";
-import type { FakeStream } from "@quorate/member/testing";
+import { EventType, FilterType } from "@quorate/api";
+import { type Event, type Init, WatchRequest, WatchResponse } from "@quorate/api/messages";
+import type { FakeCall, FakeStream } from "@quorate/member/testing";
+import type { Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import { describeEvents, type History } from "../oracles/history.ts";
-import type { Verdict } from "../oracles/verdict.ts";
+import type { SimProcess } from "../cluster/process.ts";
+import { describeEvents, keyStateOf } from "../oracles/ledger.ts";
+import { type WatchedEvent, WatchHistory } from "../oracles/watch-history.ts";
+import type { Dice } from "../world/chance.ts";
+import type { KvChoices } from "./kv-choices.ts";
+import { bytesOfRange } from "./kv-wire.ts";
 
-const EVERYTHING = Buffer.from([0]);
+const WATCHERS_MAX = 4;
+/** The id in a refusal, and in progress that concerns the whole stream. */
+const NO_WATCH_ID = -1n;
+
+interface Connection {
+  readonly at: SimNode;
+  readonly process: SimProcess;
+  readonly call: FakeCall;
+  /** Null until the call has reached the member. */
+  stream: FakeStream | null;
+  /** The watchers whose creation is not answered yet, in the order of the requests. */
+  readonly creating: WatchHistory[];
+  /** The watchers that the member has created, by their ids. */
+  readonly created: Map<bigint, WatchHistory>;
+}
 
 export class WatchClient {
-  readonly name: string;
+  readonly #name: string;
   readonly #cluster: Cluster;
-  readonly #history: History;
-  readonly #verdict: Verdict;
-  #next = 2;
-  #at: SimNode | null = null;
-  #stream: FakeStream | null = null;
-  /** The events so far of a revision that comes in several fragments. */
-  #parts: Event[] = [];
+  #watchers: WatchHistory[] = [];
+  #connection: Connection | null = null;
+  #era: number;
 
-  /** `wandersMs` is the longest time that the client stays with one member. */
-  constructor(name: string, cluster: Cluster, history: History, wandersMs: number) {
-    this.name = name;
-    this.#verdict = cluster.world.verdict;
+  constructor(name: string, cluster: Cluster) {
+    this.#name = name;
     this.#cluster = cluster;
+    this.#era = cluster.ledger.era;
     cluster.observe(this);
-    this.#history = history;
-    this.#later(0, wandersMs);
   }
 
-  /** The revision that the client waits for. */
-  get nextRevision(): number {
-    return this.#next;
+  step(dice: Dice, choices: KvChoices): void {
+    const connection = this.#connection;
+    if (this.#watchers.length === 0 || dice.oneIn(3)) this.#addWatcher(dice, choices);
+    else if (connection === null) return;
+    else if (dice.oneIn(8)) this.#connect(dice);
+    else if (dice.oneIn(5) && connection.call.isReading) this.#stall(connection, dice);
+    else this.#send(connection, { progressRequest: {} });
+  }
+
+  /** Waits until each watcher has all its events, and then hangs up. */
+  awaitedToRest(): Awaited | null {
+    const { revision } = this.#cluster.ledger;
+    const behind = this.#watchers.find((each) => each.next > 0 && each.dueUpTo(revision).length > 0);
+    if (behind === undefined) {
+      this.#forgetAll();
+      return null;
+    }
+    const detail = `${this.#name}, watching ${behind.describe()} at ${this.#connection?.at.name}, lacks ${describeEvents(behind.dueUpTo(revision))}`;
+    return { oracle: "watches", rule: "watchers catch up once all is well", detail };
+  }
+
+  started(): void {
+    this.#noticeRestore();
   }
 
   ended(node: SimNode): void {
-    if (this.#at === node) this.#stream = this.#at = null;
+    if (this.#connection?.at === node) this.#lose(this.#connection);
   }
 
-  #later(delayMs: number, wandersMs: number): void {
-    const { time, chance } = this.#cluster.world;
-    const random = chance.dice(this.name);
-    time.after(delayMs, () => {
-      if (this.#stream === null || random.oneIn(2)) this.#connect(random.pickIfAny(this.#cluster.served()));
-      this.#later(1 + random.below(wandersMs), wandersMs);
-    });
+  /** A restored cluster has another history, in which no watcher can resume. */
+  #noticeRestore(): void {
+    if (this.#era !== this.#cluster.ledger.era) this.#forgetAll();
+    this.#era = this.#cluster.ledger.era;
   }
 
-  #connect(at: SimNode | null): void {
-    this.#leave();
-    if (at === null) return;
-    this.#at = at;
-    at.process.deliver(() => {
-      if (this.#at !== at || at.state !== "up") return;
-      const call = this.#cluster.calls.newCall(at, "/etcdserverpb.Watch/Watch");
-      const stream = at.machine.openStream(call.path, call);
-      this.#stream = stream;
-      call.onMessage = () => this.#take(stream);
-      call.onEnd = () => {
-        if (this.#stream === stream) this.#stream = this.#at = null;
-      };
-      this.#cluster.world.trace.line(this.name, () => `watches ${at.name} from revision ${this.#next}`);
-      stream.send(WatchRequest, {
-        createRequest: { key: EVERYTHING, rangeEnd: EVERYTHING, startRevision: this.#next, fragment: true },
-      });
-    });
+  #addWatcher(dice: Dice, choices: KvChoices): void {
+    const { ledger, world } = this.#cluster;
+    if (this.#watchers.length === WATCHERS_MAX) this.#cancel(dice.pick(this.#watchers));
+    const wish = {
+      ...choices.keys(),
+      prevKv: dice.oneIn(2),
+      noPut: dice.oneIn(8),
+      noDelete: dice.oneIn(8),
+      fragment: dice.oneIn(2),
+      progressNotify: dice.oneIn(3),
+    };
+    if ((wish.end ?? "").length > 1 && wish.end! <= wish.key) return;
+    const start = dice.pick([0, 0, choices.revision(), choices.revision(), ledger.revision + 1 + dice.below(30)]);
+    const watcher = new WatchHistory(this.#name, wish, dice.oneIn(20) ? -1 : start, { ledger, verdict: world.verdict });
+    this.#watchers.push(watcher);
+    if (this.#connection === null) this.#connect(dice);
+    else this.#create(this.#connection, watcher);
   }
 
-  #leave(): void {
-    const stream = this.#stream;
-    const at = this.#at;
-    this.#stream = this.#at = null;
-    this.#parts = [];
-    if (stream !== null && at !== null) at.process.deliver(() => stream.call.cancel());
+  #create(connection: Connection, watcher: WatchHistory): void {
+    const { wish } = watcher;
+    const filters = [...(wish.noPut ? [FilterType.NOPUT] : []), ...(wish.noDelete ? [FilterType.NODELETE] : [])];
+    this.#cluster.world.trace.line(this.#name, () => `watches ${watcher.describe()} at ${connection.at.name}`);
+    connection.creating.push(watcher);
+    this.#send(connection, { createRequest: { ...wish, ...bytesOfRange(wish), filters, startRevision: watcher.next } });
   }
 
-  #take(stream: FakeStream): void {
-    if (this.#stream !== stream) return;
-    for (const response of stream.received(WatchResponse)) {
-      if (response.canceled) {
-        if (response.compactRevision > 0) {
-          const told = `${this.name} waits for ${this.#next} and is told that ${response.compactRevision} is compacted`;
-          throw this.#verdict.broken("watches", "what is not compacted can be watched", told);
-        }
-        this.#leave();
-        return;
-      }
-      this.#parts.push(...response.events);
-      if (!response.fragment) this.#takeEvents(this.#at!.name);
+  /** The watcher is judged until the member has confirmed its end. */
+  #cancel(watcher: WatchHistory): void {
+    this.#watchers = this.#watchers.filter((each) => each !== watcher);
+    for (const [watchId, each] of this.#connection?.created ?? []) {
+      if (each === watcher) this.#send(this.#connection!, { cancelRequest: { watchId } });
     }
   }
 
-  #takeEvents(from: string): void {
-    const events = this.#parts;
-    this.#parts = [];
-    for (let start = 0; start < events.length; ) {
-      const revision = events[start]!.kv!.modRevision;
-      let end = start;
-      while (end < events.length && events[end]!.kv!.modRevision === revision) end++;
-      if (revision !== this.#next) {
-        throw this.#verdict.broken(
-          "watches",
-          "watchers see every revision once and in order",
-          `${this.name} is told of revision ${revision} by ${from}, due is ${this.#next}: ${describeEvents(events)}`,
-        );
-      }
-      this.#next = revision + 1;
-      this.#history.watchedAll(this.name, revision, events.slice(start, end));
-      start = end;
+  #stall({ call, process, at }: Connection, dice: Dice): void {
+    const { trace, scenario } = this.#cluster.world;
+    const forMs = scenario.electionMs * dice.between(0.2, 5);
+    trace.line(this.#name, () => `reads nothing from ${at.name} for ${forMs.toFixed(0)} ms`);
+    call.isReading = false;
+    process.after(forMs, () => {
+      call.isReading = true;
+      call.take();
+    });
+  }
+
+  #connect(dice: Dice): void {
+    this.#hangUp();
+    if (this.#watchers.length === 0) return;
+    const at = dice.pickIfAny(this.#cluster.served());
+    if (at === null) return this.#connectLater();
+    const { process } = at;
+    const call = this.#cluster.calls.newCall(at, "/etcdserverpb.Watch/Watch");
+    const connection: Connection = { at, process, call, stream: null, creating: [], created: new Map() };
+    this.#connection = connection;
+    call.onEnd = () => this.#lose(connection);
+    call.onMessage = () => {
+      const bytes = call.messages.pop()!;
+      this.#noticeRestore();
+      if (this.#connection === connection) this.#take(connection, WatchResponse.decode(bytes, 0, bytes.length));
+    };
+    process.deliver(() => {
+      if (at.state === "up" && call.isOpen) connection.stream = at.machine.openStream(call.path, call);
+    });
+    for (const watcher of this.#watchers) this.#create(connection, watcher);
+  }
+
+  #connectLater(): void {
+    const { time, chance, scenario } = this.#cluster.world;
+    const dice = chance.dice(this.#name);
+    time.after(dice.between(0, scenario.electionMs), () => {
+      if (this.#connection === null) this.#connect(dice);
+    });
+  }
+
+  #lose(connection: Connection): void {
+    if (this.#connection !== connection) return;
+    this.#hangUp();
+    this.#connectLater();
+  }
+
+  #forgetAll(): void {
+    this.#watchers = [];
+    this.#hangUp();
+  }
+
+  #hangUp(): void {
+    const connection = this.#connection;
+    this.#connection = null;
+    connection?.process.deliver(() => connection.call.cancel());
+  }
+
+  #send(connection: Connection, request: Init<WatchRequest>): void {
+    connection.process.deliver(() => {
+      if (connection.at.state === "up") connection.stream?.send(WatchRequest, request);
+    });
+  }
+
+  #take(connection: Connection, response: WatchResponse): void {
+    const { trace, verdict } = this.#cluster.world;
+    const { watchId, events } = response;
+    const revision = response.header?.revision ?? 0;
+    if (response.created) return this.#created(connection, response);
+    const watcher = connection.created.get(watchId);
+    if (watchId === NO_WATCH_ID) {
+      for (const each of connection.created.values()) this.#progressed(each, revision);
+    } else if (watcher === undefined) {
+      if (response.canceled) return;
+      throw verdict.broken("watches", "a watcher that has ended gets nothing", `${this.#name} hears of ${watchId}`);
+    } else if (response.canceled) {
+      this.#cancelled(connection, watcher, response);
+    } else if (events.length === 0) {
+      this.#progressed(watcher, revision);
+    } else {
+      const told = events.map(watchedEventOf);
+      trace.detail(this.#name, () => `told by ${connection.at.name}: ${describeEvents(told)}`);
+      this.#cluster.world.count(response.fragment ? "watchFragments" : "watchResponses");
+      watcher.told(told, response.fragment);
     }
   }
+
+  #created(connection: Connection, { watchId, canceled, header }: WatchResponse): void {
+    const watcher = connection.creating.shift()!;
+    if (!canceled) {
+      watcher.created(header!.revision);
+      connection.created.set(watchId, watcher);
+      if (!this.#watchers.includes(watcher)) this.#cancel(watcher);
+    } else if (watcher.next < 0) this.#cancel(watcher);
+    // Authentication was switched on, or the stream's token has ended. A new stream has a new one.
+    else this.#lose(connection);
+  }
+
+  #progressed(watcher: WatchHistory, revision: number): void {
+    this.#cluster.world.trace.detail(this.#name, () => `told of progress to ${revision}, watching ${watcher.describe()}`);
+    this.#cluster.world.count("watchProgress");
+    watcher.progressed(revision);
+  }
+
+  #cancelled(connection: Connection, watcher: WatchHistory, response: WatchResponse): void {
+    const { watchId, compactRevision, cancelReason } = response;
+    const { world } = this.#cluster;
+    connection.created.delete(watchId);
+    if (!this.#watchers.includes(watcher)) return;
+    // Only authentication gives a reason.
+    if (cancelReason !== "") return this.#lose(connection);
+    world.trace.line(this.#name, () => `told by ${connection.at.name} that ${compactRevision} is compacted`);
+    world.count("watchersCompacted");
+    watcher.compacted(compactRevision);
+    this.#send(connection, { cancelRequest: { watchId } });
+    this.#create(connection, watcher);
+  }
+}
+
+function watchedEventOf({ type, kv, prevKv }: Event): WatchedEvent {
+  const state = keyStateOf(kv!);
+  const previous = prevKv === undefined ? null : keyStateOf(prevKv);
+  return { key: state.key, state: type === EventType.DELETE ? null : state, revision: state.modRevision, previous };
 }

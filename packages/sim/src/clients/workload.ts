@@ -1,41 +1,141 @@
-/** The clients that read, write, watch and compact keys, and the history of their calls and answers. */
+/** Decides which clients read, write, watch and compact keys in a world, when they act and whom they ask. */
+import { Role } from "@quorate/raft";
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
-import { History } from "../oracles/history.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { History, KEY_PREFIX } from "../oracles/history.ts";
+import type { Range } from "../oracles/kv-model.ts";
+import type { Dice } from "../world/chance.ts";
+import { type KeySpace, KvChoices } from "./kv-choices.ts";
 import { KvClient } from "./kv-client.ts";
 import { UpkeepClient } from "./upkeep-client.ts";
 import { WatchClient } from "./watch-client.ts";
 
+/** A linearizable read that needs no record, and so works on a rotten disk too. */
+const COUNT: Range = { kind: "range", key: KEY_PREFIX, end: "\0", countOnly: true };
+const PROBE_PATIENCE_MS = 1000;
+const PROBES_IN_FLIGHT_MAX = 12;
+
 export class Workload implements Actor {
+  readonly #cluster: Cluster;
   readonly #history: History;
-  readonly #clients: KvClient[] = [];
-  readonly #watchers: WatchClient[] = [];
+  readonly #space: KeySpace;
+  /** Reads where and when a stale answer is most likely. */
+  readonly #prober: KvClient;
+  readonly #clients: KvClient[];
+  readonly #watchClients: WatchClient[] = [];
+  /** The members that were asked for a read since the faults have ended, and whether they have answered. */
+  readonly #probed = new Map<SimNode, boolean>();
 
   constructor(cluster: Cluster) {
     const { chance, scenario, verdict } = cluster.world;
-    this.#history = new History(verdict);
-    const keyCount = chance.trait("keys", [1, 3, 10]);
-    const valueBytes = chance.trait("value bytes", [0, 30, 60]);
-    const thinkMs = scenario.heartbeatMs * chance.trait("think", [0.5, 1, 3]);
-    for (let number = chance.trait("kv clients", [2, 3, 5]); number > 0; number--) {
-      this.#clients.push(new KvClient(cluster, this.#history, { number, keyCount, valueBytes, thinkMs }));
+    const { theme } = scenario;
+    const isAboutKeys = theme === "storage" || theme === "everything";
+    this.#cluster = cluster;
+    this.#history = new History(cluster.ledger, verdict);
+    const bulkOneIn = isAboutKeys ? chance.trait("bulk", [0, 0, 0, 0, 25]) : 0;
+    this.#space = {
+      groups: [...(bulkOneIn > 0 ? "abcd" : chance.trait("key groups", ["a", "ab", "abcd"]))],
+      keysPerGroup: chance.trait("keys per group", [1, 2, 5]),
+      valueBytes: chance.trait("value bytes", [0, 30, 60]),
+      bulkOneIn,
+    };
+    this.#prober = new KvClient("probe", cluster, this.#history);
+    this.#clients = [this.#prober];
+    for (let number = chance.trait("kv clients", [2, 3, 4]); number > 0; number--) this.#addKvClient(`c${number}`);
+    const watchClients = chance.trait("watch clients", isAboutKeys ? [1, 2, 3] : [0, 1, 1]);
+    for (let number = watchClients; number > 0; number--) this.#addWatchClient(`w${number}`);
+    const upkeepMs = scenario.electionMs * chance.trait("upkeep every", isAboutKeys ? [0, 0.3, 1, 3] : [0, 1, 3]);
+    const upkeep = new UpkeepClient(cluster);
+    if (upkeepMs > 0) cluster.world.every("upkeep", upkeepMs, (dice) => upkeep.step(dice, this.#choices(dice)));
+    if (theme === "reads" || chance.trait("probes", [true, false, false, false])) this.#lookForStaleReads();
+  }
+
+  awaitedToServe(): Awaited | null {
+    const probed = this.#probed;
+    const silent = this.#cluster.served().filter((node) => !node.member.isLearner && probed.get(node) !== true);
+    for (const node of silent.filter((each) => !probed.has(each))) {
+      probed.set(node, false);
+      this.#prober.ask(node, COUNT, PROBE_PATIENCE_MS, (isAnswered) => {
+        if (isAnswered) probed.set(node, true);
+        else probed.delete(node);
+      });
     }
-    for (let number = chance.trait("watchers", [1, 2]); number > 0; number--) {
-      this.#watchers.push(new WatchClient(`w${number}`, cluster, this.#history, scenario.electionMs * 10));
-    }
-    const compactable = (): number => Math.min(this.#history.floor, ...this.#watchers.map((each) => each.nextRevision));
-    const everyMs = scenario.electionMs * chance.trait("compact every", [0, 0.5, 2]);
-    if (everyMs > 0) new UpkeepClient(cluster, { everyMs, compactable });
+    if (silent.length === 0) return null;
+    const rule = "every voter answers linearizable reads once all is well";
+    return { oracle: "liveness", rule, detail: this.#cluster.describe() };
   }
 
   awaitedToRest(): Awaited | null {
-    if (this.#clients.some((each) => each.isWaiting)) return { oracle: "liveness", rule: "calls end", detail: "" };
-    const behind = this.#watchers.find((each) => each.nextRevision <= this.#history.floor);
-    if (behind === undefined) return null;
-    return { oracle: "watches", rule: "watchers catch up once all is well", detail: behind.name };
+    const waiting = this.#clients.find((each) => each.inFlight > 0);
+    if (waiting !== undefined) return { oracle: "liveness", rule: "calls end", detail: waiting.name };
+    return this.#watchClients.flatMap((each) => each.awaitedToRest() ?? [])[0] ?? null;
   }
 
   verify(): void {
     this.#history.verify();
   }
+
+  #choices(dice: Dice): KvChoices {
+    return new KvChoices(dice, this.#space, this.#cluster.ledger);
+  }
+
+  #addKvClient(name: string): void {
+    const cluster = this.#cluster;
+    const { chance, scenario } = cluster.world;
+    const client = new KvClient(name, cluster, this.#history);
+    const inFlightMax = chance.trait(`calls of ${name}`, [1, 3, 8]);
+    const habit = chance.trait(`habit of ${name}`, ["wanders", "wanders", "stays", "follows leaders"] as const);
+    const readsInTen = scenario.theme === "reads" ? 6 : 4;
+    let at: SimNode | null = null;
+    let writes = 0;
+    this.#clients.push(client);
+    cluster.world.every(name, scenario.heartbeatMs * chance.trait("think", [0.5, 1, 3]), (dice) => {
+      if (client.inFlight >= inFlightMax) return;
+      // A client that follows leaders stays with one for as long as that believes that it leads.
+      const stays = at?.state === "up" && (habit === "stays" || (habit === "follows leaders" && believesToLead(at)));
+      if (!stays) at = (habit === "follows leaders" ? cluster.leader() : null) ?? dice.pickIfAny(cluster.served());
+      if (at === null) return;
+      const choices = this.#choices(dice);
+      const operation = dice.below(10) < readsInTen ? choices.read() : choices.write(`${name}.${++writes}`);
+      client.ask(at, operation, client.patienceMs(dice));
+    });
+  }
+
+  #addWatchClient(name: string): void {
+    const { world } = this.#cluster;
+    const client = new WatchClient(name, this.#cluster);
+    const everyMs = world.scenario.electionMs * world.chance.trait(`pace of ${name}`, [0.2, 0.5, 2]);
+    this.#watchClients.push(client);
+    world.every(name, everyMs, (dice) => client.step(dice, this.#choices(dice)));
+  }
+
+  /** Reads at members that are in an older term when a write is applied elsewhere, and at those that were just elected or started. */
+  #lookForStaleReads(): void {
+    const cluster = this.#cluster;
+    const { world } = cluster;
+    const probe = (node: SimNode, situation: string): void => {
+      if (world.phase !== "faults" || this.#prober.inFlight >= PROBES_IN_FLIGHT_MAX) return;
+      const dice = world.step(this.#prober.name);
+      if (dice === null) return;
+      world.coverage.reach(`read at ${situation}`);
+      this.#prober.ask(node, COUNT, world.scenario.electionMs * dice.between(0.5, 3));
+    };
+    cluster.ledger.onChange((_change, first) => {
+      for (const node of cluster.served()) {
+        if (node.raft.term >= first.raft.term) continue;
+        if (believesToLead(node)) world.count("readsAtDeposedLeaders");
+        probe(node, believesToLead(node) ? "a deposed leader" : "a member of an older term");
+      }
+    });
+    cluster.observe({
+      moment: (node, name) => {
+        if (node.state === "up" && (name === "elected" || name === "started")) probe(node, `a member just ${name}`);
+      },
+    });
+  }
+}
+
+function believesToLead(node: SimNode): boolean {
+  return node.raft.role === Role.Leader;
 }

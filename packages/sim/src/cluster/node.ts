@@ -156,7 +156,7 @@ export class SimNode {
       ...owner.linksOf(this),
       identity: this.#identity,
       ...(this.discover === null ? {} : { discover: this.discover }),
-      memberOptions: { applyPace: owner.world.scenario.applyPace },
+      memberOptions: { applyPace: owner.world.scenario.applyPace, watchLimits: owner.world.scenario.watchLimits },
       opened: (parts) => owner.opened(this, parts),
     });
     if (member === null || process.isEnded) return;

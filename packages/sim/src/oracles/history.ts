@@ -1,134 +1,130 @@
 /**
- * The calls and answers of all clients of a simulation. Each answer is compared at once with what any client had been
- * told before the call; at the end the checkers in linearizability/ judge the whole history.
+ * The oracle that the KV service is strictly serializable. It needs no search, because each answer names its own place in the order:
+ * its revision.
  *
- *   calls, answers ──▶ never older than what was known when asked     at once, with the step at which it happened
- *   watched events ──▶ the same for every watcher
- *   both ────────────▶ linearizable? revisions in order? every answer what the events say?     at the end
+ *   an answer ────▶ is exactly the model's at that revision, which is not older than any that was applied when the call was made
+ *   a write ──────▶ made the events that the ledger has for its revision, and no other call claims them
+ *   a refusal ────▶ is the model's at some revision between call and answer
+ *   in the end ───▶ each other revision of the clients' keys is explained by a call of its own, whose outcome stayed unknown
+ *
+ * The first bound is stricter than linearizability asks, and is fair: a watcher may have been told of any revision that is applied.
  */
-import { EventType } from "@quorate/api";
-import type { Event } from "@quorate/api/messages";
-import {
-  changedStore,
-  checkAgainstEvents,
-  checkKv,
-  checkRevisions,
-  describeOperation,
-  type KvInput,
-  type KvOutput,
-  type Operation,
-  type WatchEvent,
-} from "../linearizability/index.ts";
+import { type Answer, Execution, isSameAnswer, type KvOperation, type ModelRefusal } from "./kv-model.ts";
+import { describeAnswer, describeOperation } from "./kv-words.ts";
+import { type Change, describeEvents, isSameEvent, isSameList, type Ledger, NEVER_COMPACTED } from "./ledger.ts";
 import type { Verdict } from "./verdict.ts";
 
-/** A call without an answer yet. */
+/** All keys that the judged clients write, and no others, begin with this. */
+export const KEY_PREFIX = "k";
+
 export interface Question {
-  readonly client: number;
-  readonly callMs: number;
-  readonly input: KvInput;
-  /** A get that may be answered from any member's own state. */
-  readonly isSerializable: boolean;
-  /** The highest revision that any client had been told when the call was made. */
-  readonly floor: number;
+  readonly client: string;
+  readonly operation: KvOperation;
+  /** The ledger's era when the call was made. A restore has cut the history of earlier ones, so their calls are not judged. */
+  readonly era: number;
+  /** The oldest state from which the call may be answered: the ledger's when it was made, or for a serializable read its member's. */
+  readonly floor: { readonly revision: number; readonly compactRevision: number };
 }
 
 export class History {
+  readonly #ledger: Ledger;
   readonly #verdict: Verdict;
-  readonly #operations: Operation[] = [];
-  readonly #serializable: Operation[] = [];
-  /** The events of each revision, as the watchers saw them. */
-  readonly #events: (readonly WatchEvent[])[] = [];
-  readonly #texts: string[] = [];
-  #floor = 1;
-  readonly counts = { answered: 0, unknown: 0, watched: 0, undecided: 0 };
+  /** The changes of the clients' keys that no answer has claimed yet, by revision. */
+  readonly #unclaimed = new Map<number, { change: Change; era: number }>();
+  /** The calls that were neither answered nor refused. */
+  readonly #undecided = new Set<Question>();
 
-  constructor(verdict: Verdict) {
+  constructor(ledger: Ledger, verdict: Verdict) {
+    this.#ledger = ledger;
     this.#verdict = verdict;
+    ledger.onChange((change) => {
+      if (change.events.some(({ key }) => key.startsWith(KEY_PREFIX))) this.#unclaimed.set(change.revision, { change, era: ledger.era });
+    });
   }
 
-  /** The highest revision that any client has been told. */
-  get floor(): number {
-    return this.#floor;
+  /** Until the call is answered or refused, it may take effect at any time. */
+  asked(question: Question): void {
+    if (question.operation.kind !== "range") this.#undecided.add(question);
   }
 
-  ask(client: number, callMs: number, input: KvInput, isSerializable: boolean): Question {
-    return { client, callMs, input, isSerializable, floor: this.#floor };
-  }
-
-  /** Reports the answer to a call, or null if the client has stopped waiting for it. */
-  answered(question: Question, returnMs: number, output: KvOutput | null): Operation {
-    const { client, callMs, input, isSerializable, floor } = question;
-    const operation = { client, call: callMs, return: output === null ? null : returnMs, input, output };
-    if (isSerializable) {
-      if (output !== null) this.#serializable.push(operation);
-    } else if (output !== null || input.kind !== "get") {
-      this.#operations.push(operation);
+  answered(question: Question, answer: Answer): void {
+    this.#undecided.delete(question);
+    if (question.era !== this.#ledger.era) return;
+    const { operation, floor } = question;
+    const { revision } = answer;
+    const isWrite = hasWritten(operation, answer);
+    const before = isWrite ? revision - 1 : revision;
+    const told = (): string => `${describeQuestion(question)} and is told ${describeAnswer(operation, answer)}`;
+    if (before < floor.revision) {
+      const detail = `${told()}, but revision ${floor.revision} was applied before it asked`;
+      throw this.#broken("answers are never older than their calls", detail);
     }
-    if (output === null) {
-      this.counts.unknown++;
-      return operation;
+    if (revision > this.#ledger.revision) throw this.#broken("answers come from revisions that were applied", told());
+    const model = new Execution(this.#ledger, operation, { revision: before, compactRevision: floor.compactRevision });
+    if (model.refusals.length > 0 || !isSameAnswer(answer, model.answer)) {
+      const due = model.refusals[0] ?? describeAnswer(operation, model.answer);
+      throw this.#broken("answers are those of the model at their revision", `${told()}, due is ${due}`);
     }
-    this.counts.answered++;
-    if (!isSerializable && output.revision < floor + (changedStore(operation) ? 1 : 0)) {
-      throw this.#verdict.broken(
-        "strict-serializability",
-        "answers are never older than what was known",
-        `${describeOperation(operation)}, but revision ${floor} had been shown before it was asked`,
-      );
+    if (!isWrite) return;
+    const events = this.#ledger.change(revision)?.events ?? [];
+    if (!isSameList(events, model.events, isSameEvent)) {
+      const detail = `${told()}, but that revision is ${describeEvents(events)}`;
+      throw this.#verdict.broken("nothing-lost", "an acknowledged write is in the history", detail);
     }
-    this.#floor = Math.max(this.#floor, output.revision);
-    return operation;
+    if (!this.#unclaimed.delete(revision)) throw this.#broken("no two writes share a revision", told());
   }
 
-  /** Reports all events of one revision, as a watcher of all keys saw them. */
-  watchedAll(watcher: string, revision: number, events: readonly Event[]): void {
-    const text = describeEvents(events);
-    const known = this.#texts[revision];
-    if (known !== undefined && known !== text) {
-      throw this.#verdict.broken(
-        "watches",
-        "watchers agree",
-        `${watcher} is told ${text} at revision ${revision}, another ${known}`,
-      );
+  /** The call has certainly had no effect. `reason` is null if it lies outside the model, as a full disk does. */
+  refused(question: Question, reason: ModelRefusal | null): void {
+    this.#undecided.delete(question);
+    if (reason === null || question.era !== this.#ledger.era) return;
+    const { revision: newest, compactRevision } = this.#ledger;
+    for (let revision = question.floor.revision; revision <= newest; revision++) {
+      if (new Execution(this.#ledger, question.operation, { revision, compactRevision }).refusals.includes(reason)) return;
     }
-    this.#floor = Math.max(this.#floor, revision);
-    if (known !== undefined) return;
-    this.counts.watched++;
-    this.#texts[revision] = text;
-    this.#events[revision] = events.map((event) => ({
-      revision,
-      key: textOf(event.kv!.key),
-      value: event.type === EventType.DELETE ? null : textOf(event.kv!.value),
-    }));
+    const detail = `${describeQuestion(question)} and is told ${reason}, between revisions ${question.floor.revision} and ${newest}`;
+    throw this.#broken("refusals are those of the model", detail);
   }
 
-  /** Checks the whole history; call it when the watchers have seen everything. Throws a Violation. */
+  /** Gives each unclaimed revision an undecided call of its own. Equal deletes could explain each other's, so this is a matching. */
   verify(): void {
-    const events: WatchEvent[] = [];
-    for (let revision = 2; revision <= this.#floor; revision++) events.push(...(this.#events[revision] ?? []));
-    const revisions = checkRevisions(this.#operations);
-    if (revisions.kind === "illegal")
-      throw this.#verdict.broken("strict-serializability", "revisions are in order", revisions.explanation);
-    const against = checkAgainstEvents([...this.#operations, ...this.#serializable], events);
-    if (against.kind === "illegal")
-      throw this.#verdict.broken("strict-serializability", "answers are what events say", against.explanation);
-    const kv = checkKv(this.#operations);
-    if (kv.kind === "illegal")
-      throw this.#verdict.broken("strict-serializability", "answers are linearizable", kv.explanation);
-    if (kv.kind !== "ok") this.counts.undecided++;
+    const explained = new Map<Question, Change>();
+    const explain = (change: Change, tried: Set<Question>): boolean => {
+      for (const question of this.#undecided) {
+        if (tried.has(question) || !this.#couldHaveMade(question, change)) continue;
+        tried.add(question);
+        const other = explained.get(question);
+        if (other !== undefined && !explain(other, tried)) continue;
+        explained.set(question, change);
+        return true;
+      }
+      return false;
+    };
+    for (const { change, era } of this.#unclaimed.values()) {
+      if (era !== this.#ledger.era || explain(change, new Set())) continue;
+      const detail = `no call is left to explain revision ${change.revision}: ${describeEvents(change.events)}`;
+      throw this.#broken("every change is made by one call, and a refused call makes none", detail);
+    }
+  }
+
+  #couldHaveMade({ operation, floor, era }: Question, { revision, events }: Change): boolean {
+    if (era === this.#ledger.era && floor.revision >= revision) return false;
+    const model = new Execution(this.#ledger, operation, { revision: revision - 1, compactRevision: NEVER_COMPACTED });
+    return model.refusals.length === 0 && isSameList(model.events, events, isSameEvent);
+  }
+
+  #broken(rule: string, detail: string): Error {
+    return this.#verdict.broken("strict-serializability", rule, detail);
   }
 }
 
-export function describeEvents(events: readonly Event[]): string {
-  return events
-    .map(({ type, kv }) =>
-      type === EventType.DELETE
-        ? `delete ${textOf(kv!.key)}`
-        : `put ${textOf(kv!.key)}=${textOf(kv!.value)} created ${kv!.createRevision} version ${kv!.version} lease ${kv!.lease}`,
-    )
-    .join(", ");
+/** Whether the answer says that something was changed. */
+function hasWritten(operation: KvOperation, answer: Answer): boolean {
+  if (operation.kind !== "txn") return operation.kind === "put" || (operation.kind === "delete" && answer.count > 0);
+  const branch = answer.succeeded ? operation.success : operation.failure;
+  return branch.some((each, at) => at < answer.answers.length && hasWritten(each, answer.answers[at]!));
 }
 
-function textOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString();
+function describeQuestion({ client, operation }: Question): string {
+  return `${client} asks ${describeOperation(operation)}`;
 }

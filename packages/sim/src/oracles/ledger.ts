@@ -75,9 +75,14 @@ export class Ledger {
 
   /** The keys with this prefix that exist at the revision, in ascending order. */
   keysAt(revision: number, prefix = ""): KeyState[] {
+    return this.keysWhere((key) => key.startsWith(prefix), revision);
+  }
+
+  /** The wanted keys that exist at the revision, in ascending order. */
+  keysWhere(isWanted: (key: string) => boolean, revision: number): KeyState[] {
     const found: KeyState[] = [];
     for (const key of this.#keys) {
-      const state = key.startsWith(prefix) ? this.keyAt(key, revision) : null;
+      const state = isWanted(key) ? this.keyAt(key, revision) : null;
       if (state !== null) found.push(state);
     }
     return found;
@@ -154,6 +159,12 @@ export function describeKey({ key, value, lease, createRevision, modRevision, ve
 }
 
 export function describeEvents(events: readonly KeyEvent[]): string {
-  const texts = events.map(({ key, state }) => (state === null ? `delete ${key}` : `put ${describeKey(state)}`));
-  return texts.join(", ") || "nothing";
+  const describe = ({ key, state }: KeyEvent): string => (state === null ? `delete ${key}` : `put ${describeKey(state)}`);
+  return describeList(events, describe) || "nothing";
+}
+
+/** Leaves out the end of a long list. */
+export function describeList<T>(list: readonly T[], describe: (each: T, at: number) => string): string {
+  const shown = list.slice(0, 8).map(describe).join(", ");
+  return list.length <= 8 ? shown : `${shown} and ${list.length - 8} more`;
 }

@@ -5,7 +5,7 @@
  * Clients and faults choose their own traits, and look at the theme: a cluster in which everything goes wrong at once never gets
  * far, so each world has some troubles often and others not at all.
  */
-import type { MachineSettings, RaftLimits } from "@quorate/member/testing";
+import type { MachineSettings, RaftLimits, WatchLimits } from "@quorate/member/testing";
 import type { Chance } from "./chance.ts";
 
 export const THEMES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
@@ -49,6 +49,7 @@ export interface Scenario {
   readonly fileBytes: number;
   /** What members apply in one turn, in entries and keys. */
   readonly applyPace: number;
+  readonly watchLimits: WatchLimits;
   readonly network: Readonly<NetworkPace>;
   readonly machine: Readonly<MachinePace>;
   /** How far the machines' clocks run apart: 0.02 is 2 % faster or slower. */
@@ -76,6 +77,7 @@ export function scenarioOf(chance: Chance): Scenario {
       strictReconfigCheck: trait("strict", [true, false, false]),
       snapshotCount: trait("snapshot count", [5, 20, 100, 1000]),
       snapshotCatchupEntries: trait("catch-up entries", [1, 1, 10, 100]),
+      progressNotifyMs: 2 * electionMs,
       flushIntervalMs: trait("flush interval", [100, 1000]),
       compactionBatchLimit: trait("compaction batch", [3, 1000]),
     },
@@ -88,6 +90,11 @@ export function scenarioOf(chance: Chance): Scenario {
     segmentBytes: trait("segment", [16, 16, 64, 256]) * 1024,
     fileBytes: trait("file", [512, 2048, 16_384]),
     applyPace: trait("apply pace", [1, 1, 2, 5, 4096]),
+    watchLimits: trait<WatchLimits>("watch limits", [
+      {},
+      { backlogBytes: 2048, fragmentBytes: 150 },
+      { backlogBytes: 2048, fragmentBytes: 150, turnWork: 20, replayRevisionCount: 5 },
+    ]),
     network: {
       delayMs: trait("delay", [0.5, 5, heartbeatMs / 4]),
       lostOneIn: oneIn("lost", [0, 20, 100]),

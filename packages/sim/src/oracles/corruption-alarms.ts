@@ -1,0 +1,107 @@
+/**
+ * Runs the members' own checks for corruption in some worlds, as the server does if it is told to, and judges them: they accuse no
+ * member whose keys are right, and they do not pass while one differs.
+ *
+ * Members never differ here, as equal-state.ts sees to. So in some worlds one member only seems to: the link that carries hashes changes
+ * each one that passes between it and another. An alarm is judged instead of being proposed, because it would end all writes.
+ */
+import { AlarmRequest } from "@quorate/api/messages";
+import { type AskHash, CorruptionMonitor, type HashAnswer } from "@quorate/member";
+import { type Log, silentLog } from "@quorate/world";
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+
+const TIMEOUT_MS = 1000;
+/** An alarm has this id if no majority says who is corrupt. */
+const NOBODY_KNOWS = 0n;
+
+export class CorruptionAlarms implements Actor {
+  readonly #cluster: Cluster;
+  readonly #check: "none" | "all keys" | "compactions";
+  /** The name of the member that seems to differ; empty if none does. */
+  readonly #differing: string;
+
+  constructor(cluster: Cluster) {
+    const { chance, scenario } = cluster.world;
+    const isAboutKeys = scenario.theme === "storage" || scenario.theme === "everything";
+    this.#cluster = cluster;
+    this.#check = isAboutKeys ? chance.trait("corruption check", ["none", "all keys", "compactions", "compactions"]) : "none";
+    this.#differing = chance.trait("differing member", ["", "", "m1"]);
+    if (this.#check !== "none") cluster.observe(this);
+  }
+
+  started(node: SimNode): void {
+    const { member } = node;
+    const { id, options, state, consensus, counters, longReads } = member;
+    const everyMs = this.#cluster.world.scenario.electionMs / 2;
+    /** The revisions whose hashes the differing member has given or been asked for. */
+    const differingAt = new Set<number>();
+    const askHash: AskHash = (other, _clusterId, revision, done) => {
+      const isDiffering = [node.name, this.#cluster.nameOf(other.id)].includes(this.#differing);
+      if (isDiffering) differingAt.add(revision);
+      this.#ask(node, other.id, revision, (answer) => {
+        if (!isDiffering || answer.kind !== "hashed") return done(answer);
+        done({ kind: "hashed", hashed: { ...answer.hashed, hash: (answer.hashed.hash ^ 1) >>> 0 } });
+      });
+    };
+    const log: Log = { ...silentLog };
+    log.info = (message, fields) => {
+      if (message !== "successfully checked hash on whole cluster") return;
+      this.#passed(node, differingAt.delete(Number(fields?.revision)));
+    };
+    const propose = (_op: unknown, bytes: Uint8Array, start: number, end: number): void =>
+      this.#accused(node, AlarmRequest.decode(bytes, start, end).memberID);
+    const monitor = new CorruptionMonitor(
+      { id, options, state, consensus, counters, longReads, flush: () => member.flush(), proposals: { propose } },
+      {
+        corruptCheckMs: this.#check === "all keys" ? everyMs : 0,
+        compactHashCheckMs: this.#check === "compactions" ? everyMs : 0,
+        askHash,
+        log,
+      },
+    );
+    monitor.start();
+    const stop = member.stop.bind(member);
+    member.stop = (done) => {
+      monitor.stop();
+      stop(done);
+    };
+  }
+
+  #ask(from: SimNode, id: bigint, revision: number, done: (answer: HashAnswer) => void): void {
+    const { network, world } = this.#cluster;
+    const { process } = from;
+    let isDone = false;
+    const end = (answer: HashAnswer): void => {
+      if (!isDone) done(answer);
+      isDone = true;
+    };
+    process.after(TIMEOUT_MS, () => end({ kind: "unreachable", message: "timed out" }));
+    const asked = this.#cluster.served().find((node) => node.id === id);
+    if (asked === undefined || !network.isConnected(from.id, id)) return;
+    const delayMs = (): number => network.pace.delayMs * world.chance.dice("hashes").between(0, 4);
+    asked.process.after(delayMs(), () => {
+      if (asked.state === "up") asked.requests?.hashKv(revision, (answer) => process.after(delayMs(), () => end(answer)));
+    });
+  }
+
+  #passed(leader: SimNode, hasDiffering: boolean): void {
+    const { world } = this.#cluster;
+    world.count("hashChecksPassed");
+    if (!hasDiffering) return;
+    const detail = `${leader.name} finds all members equal, but ${this.#differing} differs`;
+    throw world.verdict.broken("equal-state", "the corruption check does not pass while a member differs", detail);
+  }
+
+  #accused(leader: SimNode, id: bigint): void {
+    const { world } = this.#cluster;
+    const name = this.#cluster.nameOf(id);
+    // Without a majority the check of all keys trusts the leader, as etcd's does.
+    const mayErr = id === NOBODY_KNOWS || (this.#check === "all keys" && leader.name === this.#differing);
+    world.count("corruptionsFound");
+    if (name === this.#differing || (mayErr && this.#differing !== "")) return;
+    const detail = `${leader.name}, checking ${this.#check}, accuses ${id === NOBODY_KNOWS ? "somebody" : name}`;
+    throw world.verdict.broken("equal-state", "the corruption check accuses no member whose keys are right", detail);
+  }
+}

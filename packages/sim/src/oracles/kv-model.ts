@@ -1,0 +1,185 @@
+/**
+ * What the KV service should do, written the naive way over the ledger. An operation is carried out at a given revision and yields an
+ * answer and events, or the reasons to refuse it. The model shares no code with the store.
+ */
+import { isSameKey, isSameList, type KeyEvent, type KeyState, type Ledger } from "./ledger.ts";
+
+export interface KeyRange {
+  readonly key: string;
+  /** Empty or missing: the key alone. "\0": all keys from it on. Otherwise the first key beyond the range. */
+  readonly end?: string;
+}
+
+export type KeyField = "key" | "value" | "version" | "createRevision" | "modRevision" | "lease";
+
+export interface Range extends KeyRange {
+  readonly kind: "range";
+  /** 0 or less means now. */
+  readonly revision?: number;
+  readonly limit?: number;
+  readonly sortBy?: Exclude<KeyField, "lease">;
+  readonly descending?: boolean;
+  readonly keysOnly?: boolean;
+  readonly countOnly?: boolean;
+  readonly minModRevision?: number;
+  readonly maxModRevision?: number;
+  readonly minCreateRevision?: number;
+  readonly maxCreateRevision?: number;
+  readonly serializable?: boolean;
+  /** The client calls RangeStream, which answers the same in chunks. */
+  readonly streamed?: boolean;
+}
+
+export interface Put {
+  readonly kind: "put";
+  readonly key: string;
+  /** Null keeps the value (ignore_value). */
+  readonly value: string | null;
+  readonly prevKv?: boolean;
+}
+
+export interface Delete extends KeyRange {
+  readonly kind: "delete";
+  readonly prevKv?: boolean;
+}
+
+export interface Compare extends KeyRange {
+  readonly field: Exclude<KeyField, "key">;
+  readonly is: "=" | "!=" | "<" | ">";
+  readonly operand: string | number | bigint;
+}
+
+export interface Txn {
+  readonly kind: "txn";
+  readonly compares: readonly Compare[];
+  readonly success: readonly KvOperation[];
+  readonly failure: readonly KvOperation[];
+}
+
+export type KvOperation = Range | Put | Delete | Txn;
+
+/** The answers to all kinds of operations have this one shape; what a kind lacks is as in {@link EMPTY_ANSWER}. */
+export interface Answer {
+  /** That of the header. A nested transaction has none, and so 0. */
+  readonly revision: number;
+  /** The keys that a range has found, or the previous ones of a put or delete. */
+  readonly keys: readonly KeyState[];
+  /** The keys in the range, or the deleted ones. */
+  readonly count: number;
+  readonly more: boolean;
+  readonly succeeded: boolean;
+  readonly answers: readonly Answer[];
+}
+
+export const EMPTY_ANSWER: Answer = { revision: 0, keys: [], count: 0, more: false, succeeded: false, answers: [] };
+
+export type ModelRefusal = "Compacted" | "FutureRevision" | "KeyNotFound";
+
+/** One operation, carried out on the keys of one revision. The ledger is not changed. */
+export class Execution {
+  /** If there are any, the operation has to be refused for one of them, and answer and events mean nothing. */
+  readonly refusals: ModelRefusal[] = [];
+  readonly events: KeyEvent[] = [];
+  readonly answer: Answer;
+  readonly #ledger: Ledger;
+  readonly #before: number;
+  readonly #compacted: number;
+
+  constructor(ledger: Ledger, operation: KvOperation, at: { revision: number; compactRevision: number }) {
+    this.#ledger = ledger;
+    this.#before = at.revision;
+    this.#compacted = at.compactRevision;
+    this.answer = { ...this.#carryOut(operation), revision: this.#revision };
+  }
+
+  /** All changes of an operation share the next revision. */
+  get #revision(): number {
+    return this.#before + (this.events.length > 0 ? 1 : 0);
+  }
+
+  #carryOut(operation: KvOperation): Answer {
+    if (operation.kind === "txn") {
+      const succeeded = operation.compares.every((compare) => this.#holds(compare));
+      const answers = (succeeded ? operation.success : operation.failure).map((each) => this.#carryOut(each));
+      return { ...EMPTY_ANSWER, succeeded, answers };
+    }
+    const fields = operation.kind === "range" ? this.#range(operation) : this.#write(operation);
+    return { ...EMPTY_ANSWER, ...fields, revision: this.#revision };
+  }
+
+  #write(write: Put | Delete): Partial<Answer> {
+    const old = this.#present(write);
+    const keys = write.prevKv === true ? old : [];
+    if (write.kind === "delete") {
+      for (const { key } of old) this.events.push({ key, state: null });
+      return { keys, count: old.length };
+    }
+    const [previous] = old;
+    if (write.value === null && previous === undefined) this.refusals.push("KeyNotFound");
+    const { key } = write;
+    const value = write.value ?? previous?.value ?? "";
+    const modRevision = this.#before + 1;
+    const createRevision = previous?.createRevision ?? modRevision;
+    const version = (previous?.version ?? 0) + 1;
+    this.events.push({ key, state: { key, value, lease: 0n, createRevision, modRevision, version } });
+    return { keys };
+  }
+
+  #range(range: Range): Partial<Answer> {
+    const { revision = 0, limit = Number.POSITIVE_INFINITY, sortBy = "key" } = range;
+    if (revision > this.#before) this.refusals.push("FutureRevision");
+    if (revision > 0 && revision < this.#compacted) this.refusals.push("Compacted");
+    const all = revision > 0 ? this.#stored(range, revision) : this.#present(range);
+    if (range.countOnly === true) return { count: all.length };
+    const passed = all
+      .filter(({ modRevision }) => isWithin(modRevision, range.minModRevision, range.maxModRevision))
+      .filter(({ createRevision }) => isWithin(createRevision, range.minCreateRevision, range.maxCreateRevision))
+      .sort((a, b) => order(a[sortBy], b[sortBy]) * (range.descending === true ? -1 : 1));
+    // As in etcd, keys without values show their leases only if they are sorted by value.
+    const bare = (key: KeyState): KeyState => ({ ...key, value: "", lease: sortBy === "value" ? key.lease : 0n });
+    const keys = passed.slice(0, limit);
+    return { keys: range.keysOnly === true ? keys.map(bare) : keys, count: all.length, more: passed.length > limit };
+  }
+
+  /** Compares, nested ones too, see none of the transaction's own changes. */
+  #holds(compare: Compare): boolean {
+    const keys = this.#stored(compare, this.#before);
+    if (keys.length === 0 && compare.field === "value") return false;
+    const values = keys.length === 0 ? [0] : keys.map((key) => key[compare.field]);
+    return values.every((value) => {
+      const sign = order(value, compare.operand);
+      return { "=": sign === 0, "!=": sign !== 0, "<": sign < 0, ">": sign > 0 }[compare.is];
+    });
+  }
+
+  #stored(range: KeyRange, revision: number): KeyState[] {
+    return this.#ledger.keysWhere((key) => covers(range, key), revision);
+  }
+
+  /** The keys of the range with the changes so far. */
+  #present(range: KeyRange): KeyState[] {
+    let keys = this.#stored(range, this.#before);
+    for (const { key, state } of this.events) {
+      if (covers(range, key)) keys = [...keys.filter((each) => each.key !== key), ...(state === null ? [] : [state])];
+    }
+    return keys.sort((a, b) => order(a.key, b.key));
+  }
+}
+
+export function covers({ key: first, end = "" }: KeyRange, key: string): boolean {
+  return end === "" ? key === first : key >= first && (end === "\0" || key < end);
+}
+
+export function isSameAnswer(a: Answer, b: Answer): boolean {
+  const isSameHead = a.revision === b.revision && a.count === b.count && a.more === b.more;
+  const isSameTxn = a.succeeded === b.succeeded && isSameList(a.answers, b.answers, isSameAnswer);
+  return isSameHead && isSameTxn && isSameList(a.keys, b.keys, isSameKey);
+}
+
+function isWithin(value: number, min = 0, max: number = Number.POSITIVE_INFINITY): boolean {
+  return value >= min && value <= max;
+}
+
+function order<T extends string | number | bigint>(a: T, b: T): number {
+  return a < b ? -1 : a > b ? 1 : 0;
+}
