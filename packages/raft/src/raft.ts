@@ -305,7 +305,8 @@ export class Raft {
 
   #hasUnappliedConfChange(): boolean {
     const end = (this.raftLog.committed + 1) as Index;
-    let at = (this.raftLog.applied + 1) as Index;
+    // The owner reports a batch as applied only at its end, and may have compacted the part that it has applied so far.
+    let at = Math.max(this.raftLog.applied + 1, this.raftLog.firstIndex()) as Index;
     // Read in pages, because the unapplied tail may be long.
     while (at < end) {
       const page = this.raftLog.slice(at, end, this.#maxApplyingBytes);

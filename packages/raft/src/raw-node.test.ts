@@ -396,6 +396,17 @@ test("a change handed out before a snapshot came is not applied on top of it", (
   assert.deepEqual(node.applyConfChange(older), confState);
 });
 
+test("a member campaigns although it has compacted the applied part of a batch that it is still applying", () => {
+  const storage = stored([1n, 2n]);
+  storage.append([3, 4, 5].map((at) => new Entry(EntryType.Normal, 1 as Term, at as Index, NO_BYTES)));
+  storage.setHardState({ term: 1 as Term, vote: 0n, commit: 5 as Index });
+  const node = new RawNode({ ...DEFAULTS, storage, asyncStorageWrites: true });
+  assert.equal(node.ready().committedEntries.length, 3);
+  storage.compact(4 as Index);
+  node.campaign();
+  assert.equal(node.role, Role.Candidate);
+});
+
 test("a voter accepts the snapshot that makes it a learner", () => {
   const storage = stored([1n, 2n]);
   const node = new RawNode({ ...DEFAULTS, storage });
