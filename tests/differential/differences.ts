@@ -60,6 +60,14 @@ export const knownDifferences: readonly KnownDifference[] = [
     },
   },
   {
+    reason: "etcd keeps the hash of a compaction that leaves no key, although it differs from the hash just before",
+    before: "3.8",
+    covers: (_operation, theirs, ours) => {
+      const [kept, now] = [hashOf(theirs), hashOf(ours)];
+      return kept !== null && now?.hash === HASH_OF_NOTHING && now.compactRevision === kept.hashRevision;
+    },
+  },
+  {
     reason: "a transaction wrong in several ways is refused for the first of them since 3.7; puts were looked at first",
     before: "3.7",
     covers: ({ path }, theirs, ours) =>
@@ -131,6 +139,7 @@ const APPLY_REFUSALS: readonly string[] = [
 const RANGE = "/etcdserverpb.KV/Range";
 const ALARM = "/etcdserverpb.Maintenance/Alarm";
 const HASH_KV = "/etcdserverpb.Maintenance/HashKV";
+const HASH_OF_NOTHING = 1084519789;
 const STATUS = "/etcdserverpb.Maintenance/Status";
 const TXN = "/etcdserverpb.KV/Txn";
 const RANGE_STREAM = "/etcdserverpb.KV/RangeStream";

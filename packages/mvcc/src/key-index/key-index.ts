@@ -279,17 +279,9 @@ export class KeyIndex {
    * nothing: the caller must ask for the same key again. Hot: bench/range-large.ts.
    */
   visibleAt(slot: number, revision: number, walk: ChainWalk): number {
-    const node = this.keptAtOrBefore(slot, revision, walk);
-    return node === NONE || this.#nodes.isTombstone(node) ? NONE : node;
-  }
-
-  /**
-   * {@link visibleAt} for the newest node, a put's or a tombstone's. A tombstone from before the revision may be left
-   * out.
-   */
-  keptAtOrBefore(slot: number, revision: number, walk: ChainWalk): number {
     const newest = this.#slab.newest(slot);
-    return this.#nodes.main(newest) <= revision ? newest : this.#past.find(slot, newest, revision, walk);
+    const node = this.#nodes.main(newest) <= revision ? newest : this.#past.find(slot, newest, revision, walk);
+    return node === NONE || this.#nodes.isTombstone(node) ? NONE : node;
   }
 
   main(node: number): number {

@@ -157,7 +157,7 @@ export class Compactor {
   #sweepOf({ revision, previous }: Job): RecordSweep {
     const state = this.#state;
     if (previous === null) return new RecordSweep(state, revision, null);
-    const hashing = new KvHashing(state, { revision, compactRevision: previous, keepsTombstone: true });
+    const hashing = new KvHashing(state, { revision, compactRevision: previous });
     return new RecordSweep(state, revision, hashing);
   }
 
@@ -168,7 +168,7 @@ export class Compactor {
     bumps.compact(job.revision, (main) => backend.drop(main, 0, false));
     backend.put("meta", FINISHED, encodeRevision(job.revision));
     const { hashing } = job.sweep!;
-    if (hashing !== null) this.#hashes.add(hashing);
+    if (hashing?.isComparable === true) this.#hashes.add(hashing);
   }
 }
 

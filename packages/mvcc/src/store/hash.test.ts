@@ -94,6 +94,20 @@ test("HashKV is the same before, during and after the removal", () => {
   }
 });
 
+test("where no key is left, the same revision and compacted revision have one hash throughout", () => {
+  const it = new TestStore();
+  for (let i = 0; i < 9; i++) it.put("a", String(i));
+  it.delete("a");
+  const { revision } = it.store;
+  it.store.compact(6);
+  const expected = it.hashKv(revision);
+  while (it.store.compactionStep(1)) assert.deepEqual(it.hashKv(revision), expected);
+  assert.deepEqual(it.hashKv(revision), expected);
+  it.store.compact(revision);
+  it.compactAll();
+  assert.notEqual(it.hashKv(revision).compactRevision, expected.compactRevision);
+});
+
 test("a hash taken in slices sees neither later writes nor later compactions", () => {
   const it = new TestStore();
   for (let i = 0; i < 100; i++) it.put(keyOf(i), String(i));

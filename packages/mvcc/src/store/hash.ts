@@ -10,7 +10,8 @@
  * C is the compacted revision and R the requested one. Up to C only those records count that a compaction at R would
  * keep. So the number is the same before, during and after the removal of what a compaction at C gave up. A tombstone
  * exactly at C does not count, because older etcd versions remove it. QUIRK, as etcd: when a compaction at R would keep
- * nothing at all, every record up to C that is still stored counts.
+ * no key at all, the records count that the compaction at C keeps. (etcd counts those that are still stored, which are the
+ * same once that compaction has finished.)
  *
  * While records are scanned, the index says whether each is kept. Newer writes and removals up to R do not change its
  * answer, so a hash can be taken in slices while the store goes on. Only compactions beyond C must wait (Store pins C).
@@ -42,8 +43,6 @@ interface HashRange {
   readonly revision: number;
   /** C: the compacted revision. */
   readonly compactRevision: number;
-  /** Whether a tombstone at R itself counts as kept, as it does in the hash that a compaction takes. */
-  readonly keepsTombstone: boolean;
 }
 
 /** A hash being taken: call `step` until it returns false, then read `hash`. */
@@ -69,7 +68,7 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
     this.#state = state;
     this.revision = range.revision;
     this.compactRevision = range.compactRevision;
-    this.#search = range.compactRevision >= 0 ? new KeptSearch(state.index, range) : null;
+    this.#search = range.compactRevision >= 0 ? new KeptSearch(state.index, range.revision) : null;
     this.#hash = crc32c(BUCKET);
   }
 
@@ -79,6 +78,14 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
 
   get hash(): number {
     return this.#hash;
+  }
+
+  /**
+   * Whether the hash may be kept as that of the compaction at R. If no key is left at R, etcd's compaction arrives at another
+   * number than its HashKV just before, so that a member which is a little behind looks corrupt.
+   */
+  get isComparable(): boolean {
+    return this.#isFiltering || this.compactRevision < 0;
   }
 
   /** Hashes about `budget` records; false when all are hashed. */
@@ -141,16 +148,14 @@ export class KvHashing implements RecordVisitor, KvHash, ChainWalk {
 
   #counts(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     if (main > this.compactRevision) return true;
-    if (isTombstone && main === this.compactRevision) return false;
-    if (!this.#isFiltering) return true;
     if (isTombstone) return false;
     if (start === end) return this.#state.bumps.keptAt(this.revision) === main;
     const { index } = this.#state;
     const view = this.#view;
     view.parse(bytes, start, end, main, sub);
     const slot = index.find(view.buffer, view.keyStart, view.keyEnd);
-    if (slot === NONE) return false;
-    const kept = index.visibleAt(slot, this.revision, this);
+    if (slot === NONE) return !this.#isFiltering;
+    const kept = index.visibleAt(slot, this.#isFiltering ? this.revision : this.compactRevision, this);
     return kept !== NONE && index.main(kept) === main && index.sub(kept) === sub;
   }
 }
@@ -166,14 +171,14 @@ function hashingCost(sizeBytes: number): number {
 /** So many keys of the index are looked at in the time in which one record is hashed. */
 const KEYS_PER_RECORD = 8;
 
-/** Looks for a key of which a compaction at R would keep something. */
+/** Looks for a key that exists at R. */
 class KeptSearch extends RangeWalk {
-  readonly #range: HashRange;
+  readonly #revision: number;
   found = false;
 
-  constructor(index: KeyIndex, range: HashRange) {
+  constructor(index: KeyIndex, revision: number) {
     super(index);
-    this.#range = range;
+    this.#revision = revision;
   }
 
   /** Looks at `budget` keys; false when the answer is in `found`. */
@@ -186,10 +191,9 @@ class KeptSearch extends RangeWalk {
     const { index } = this;
     if (this.left <= 0) return this.pause(slot);
     this.left--;
-    const { revision, keepsTombstone } = this.#range;
-    const node = index.keptAtOrBefore(slot, revision, this);
+    const node = index.visibleAt(slot, this.#revision, this);
     if (this.reached !== NONE) return this.pause(slot);
-    this.found = node !== NONE && (!index.isTombstone(node) || (keepsTombstone && index.main(node) === revision));
+    this.found = node !== NONE;
     return !this.found;
   }
 }

@@ -391,7 +391,7 @@ export class Store {
     if (revision > 0 && revision < state.compactRevision) throw new CompactedError(revision, state.compactRevision);
     if (revision > state.revision) throw new FutureRevisionError(revision, state.revision);
     const { compactRevision } = state;
-    const range = { revision: revision === 0 ? state.revision : revision, compactRevision, keepsTombstone: false };
+    const range = { revision: revision === 0 ? state.revision : revision, compactRevision };
     const hashing = new KvHashing(state, range);
     return new HashTask(hashing, hashing, this.#compactor);
   }

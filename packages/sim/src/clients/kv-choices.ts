@@ -84,7 +84,11 @@ export class KvChoices {
   #bulk(mark: string): Txn {
     const group = this.#dice.pick(this.#space.groups);
     const first = 100 + this.#dice.below(BULK_KEYS);
-    const put = (_each: unknown, at: number): Put => ({ kind: "put", key: `${KEY_PREFIX}${group}${first + at}`, value: mark });
+    const put = (_each: unknown, at: number): Put => ({
+      kind: "put",
+      key: `${KEY_PREFIX}${group}${first + at}`,
+      value: mark,
+    });
     return { kind: "txn", compares: [], success: Array.from({ length: BULK_KEYS }, put), failure: [] };
   }
 
@@ -107,7 +111,12 @@ export class KvChoices {
     const field = dice.pick(["value", "version", "createRevision", "modRevision", "lease"] as const);
     const absent = field === "value" ? "" : field === "lease" ? 0n : 0;
     const operand = this.#ledger.keyAt(key, this.#ledger.revision - dice.below(3))?.[field] ?? absent;
-    return { ...(dice.oneIn(4) ? this.keys() : { key }), field, is: dice.pick(["=", "=", "=", "!=", "<", ">"]), operand };
+    return {
+      ...(dice.oneIn(4) ? this.keys() : { key }),
+      field,
+      is: dice.pick(["=", "=", "=", "!=", "<", ">"]),
+      operand,
+    };
   }
 
   /** A range with the options that RangeStream takes. */

@@ -45,7 +45,8 @@ export function callOf(operation: KvOperation): KvCall {
     case "txn":
       return call("Txn", TxnRequest, txnRequest(operation), TxnResponse, txnAnswer);
     default:
-      if (operation.streamed !== true) return call("Range", RangeRequest, rangeRequest(operation), RangeResponse, rangeAnswer);
+      if (operation.streamed !== true)
+        return call("Range", RangeRequest, rangeRequest(operation), RangeResponse, rangeAnswer);
       return { path: `${SERVICE}/RangeStream`, type: RangeRequest, request: rangeRequest(operation), read: readChunks };
   }
 }

@@ -213,7 +213,10 @@ export class WatchClient {
   }
 
   #progressed(watcher: WatchHistory, revision: number): void {
-    this.#cluster.world.trace.detail(this.#name, () => `told of progress to ${revision}, watching ${watcher.describe()}`);
+    this.#cluster.world.trace.detail(
+      this.#name,
+      () => `told of progress to ${revision}, watching ${watcher.describe()}`,
+    );
     this.#cluster.world.count("watchProgress");
     watcher.progressed(revision);
   }

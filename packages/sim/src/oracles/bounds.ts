@@ -27,7 +27,11 @@ export class Bounds implements Actor {
       };
       const [what, count] = Object.entries(kept).find(([, each]) => each > 0) ?? [];
       if (what === undefined) continue;
-      return { oracle: "bounds", rule: "nothing is left behind at rest", detail: `${node.name} keeps ${count} ${what}` };
+      return {
+        oracle: "bounds",
+        rule: "nothing is left behind at rest",
+        detail: `${node.name} keeps ${count} ${what}`,
+      };
     }
     return null;
   }

@@ -26,7 +26,9 @@ export class CorruptionAlarms implements Actor {
     const { chance, scenario } = cluster.world;
     const isAboutKeys = scenario.theme === "storage" || scenario.theme === "everything";
     this.#cluster = cluster;
-    this.#check = isAboutKeys ? chance.trait("corruption check", ["none", "all keys", "compactions", "compactions"]) : "none";
+    this.#check = isAboutKeys
+      ? chance.trait("corruption check", ["none", "all keys", "compactions", "compactions"])
+      : "none";
     this.#differing = chance.trait("differing member", ["", "", "m1"]);
     if (this.#check !== "none") cluster.observe(this);
   }
@@ -48,7 +50,7 @@ export class CorruptionAlarms implements Actor {
     const log: Log = { ...silentLog };
     log.info = (message, fields) => {
       if (message !== "successfully checked hash on whole cluster") return;
-      this.#passed(node, differingAt.delete(Number(fields?.revision)));
+      this.#passed(node, differingAt.delete((fields as { revision: number }).revision));
     };
     const propose = (_op: unknown, bytes: Uint8Array, start: number, end: number): void =>
       this.#accused(node, AlarmRequest.decode(bytes, start, end).memberID);
@@ -82,7 +84,8 @@ export class CorruptionAlarms implements Actor {
     if (asked === undefined || !network.isConnected(from.id, id)) return;
     const delayMs = (): number => network.pace.delayMs * world.chance.dice("hashes").between(0, 4);
     asked.process.after(delayMs(), () => {
-      if (asked.state === "up") asked.requests?.hashKv(revision, (answer) => process.after(delayMs(), () => end(answer)));
+      if (asked.state === "up")
+        asked.requests?.hashKv(revision, (answer) => process.after(delayMs(), () => end(answer)));
     });
   }
 

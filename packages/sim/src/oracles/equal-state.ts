@@ -203,7 +203,10 @@ export class EqualState implements Actor {
     const due = this.#ledger.keysAt(revision);
     if (isSameList(own, due, isSameKey)) return;
     const without = (keys: KeyState[], others: KeyState[]): string =>
-      describeList(keys.filter((key) => !others.some((other) => isSameKey(key, other))), describeKey);
+      describeList(
+        keys.filter((key) => !others.some((other) => isSameKey(key, other))),
+        describeKey,
+      );
     const detail = `has [${without(own, due)}] at revision ${revision}, due is [${without(due, own)}]`;
     throw this.#broken("a database holds the keys that were applied", node, detail);
   }

@@ -38,7 +38,8 @@ export class History {
     this.#ledger = ledger;
     this.#verdict = verdict;
     ledger.onChange((change) => {
-      if (change.events.some(({ key }) => key.startsWith(KEY_PREFIX))) this.#unclaimed.set(change.revision, { change, era: ledger.era });
+      if (change.events.some(({ key }) => key.startsWith(KEY_PREFIX)))
+        this.#unclaimed.set(change.revision, { change, era: ledger.era });
     });
   }
 
@@ -80,7 +81,8 @@ export class History {
     if (reason === null || question.era !== this.#ledger.era) return;
     const { revision: newest, compactRevision } = this.#ledger;
     for (let revision = question.floor.revision; revision <= newest; revision++) {
-      if (new Execution(this.#ledger, question.operation, { revision, compactRevision }).refusals.includes(reason)) return;
+      if (new Execution(this.#ledger, question.operation, { revision, compactRevision }).refusals.includes(reason))
+        return;
     }
     const detail = `${describeQuestion(question)} and is told ${reason}, between revisions ${question.floor.revision} and ${newest}`;
     throw this.#broken("refusals are those of the model", detail);

@@ -159,7 +159,8 @@ export function describeKey({ key, value, lease, createRevision, modRevision, ve
 }
 
 export function describeEvents(events: readonly KeyEvent[]): string {
-  const describe = ({ key, state }: KeyEvent): string => (state === null ? `delete ${key}` : `put ${describeKey(state)}`);
+  const describe = ({ key, state }: KeyEvent): string =>
+    state === null ? `delete ${key}` : `put ${describeKey(state)}`;
   return describeList(events, describe) || "nothing";
 }
 

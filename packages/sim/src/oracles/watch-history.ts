@@ -77,7 +77,10 @@ export class WatchHistory {
   progressed(revision: number): void {
     const missing = this.dueUpTo(revision);
     if (missing.length > 0 || revision < this.next - 1 || revision > this.#ledger.revision) {
-      throw this.#broken("progress is honest", `is told of progress to ${revision}, and lacks ${describeEvents(missing)}`);
+      throw this.#broken(
+        "progress is honest",
+        `is told of progress to ${revision}, and lacks ${describeEvents(missing)}`,
+      );
     }
     this.next = revision + 1;
   }

@@ -68,7 +68,10 @@ const FILTER_NOPUT = 0;
 const FILTER_NODELETE = 1;
 
 /** `backlog` limits the events that wait for the clients of all streams. */
-export function watchMethods(member: ServedMember, backlog: WatchBacklog = new WatchBacklog(member.options.watchLimits?.backlogBytes)): [string, Method][] {
+export function watchMethods(
+  member: ServedMember,
+  backlog: WatchBacklog = new WatchBacklog(member.options.watchLimits?.backlogBytes),
+): [string, Method][] {
   const answers = new WatchBacklog();
   return [
     [
@@ -320,7 +323,11 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     const { appliedTerm } = this.#member.state;
     const { maxRequestBytes, watchLimits } = this.#member.options;
     const headBytes = header.sizeBytes(revision, appliedTerm) + watcher.idField.length;
-    const ends = fragmentEnds(headBytes, events, watchLimits?.fragmentBytes ?? maxRequestBytes + FRAGMENT_OVERHEAD_SIZE_BYTES);
+    const ends = fragmentEnds(
+      headBytes,
+      events,
+      watchLimits?.fragmentBytes ?? maxRequestBytes + FRAGMENT_OVERHEAD_SIZE_BYTES,
+    );
     if (ends.length === 1) return false;
     let from = 0;
     for (const [i, to] of ends.entries()) {
