@@ -19,7 +19,7 @@
  *  - after a failed write of log or storage the owner ends the process; nothing is answered in between.
  */
 import { HeaderEncoder } from "@quorate/api";
-import { type Member as ClusterMember, idText, isOlderThanCluster, type Membership } from "@quorate/membership";
+import { type Member as ClusterMember, idText, type Membership, tooOldComplaint } from "@quorate/membership";
 import { StorageDamagedError } from "@quorate/mvcc";
 import { type Entry, NO_NODE, type NodeId, Role } from "@quorate/raft";
 import { Intervals, Slices } from "@quorate/world";
@@ -472,10 +472,9 @@ export class Member implements MemberView {
   }
 
   #clusterVersionSet(version: string): void {
-    const { serverVersion } = this.options;
-    if (isOlderThanCluster(serverVersion, version)) {
-      const text = "invalid downgrade; server version is lower than determined cluster version";
-      this.#owner.failed(new Error(`${text}: ${serverVersion}, the cluster runs at ${version}`));
+    const tooOld = tooOldComplaint(this.options.serverVersion, version);
+    if (tooOld !== null) {
+      this.#owner.failed(new Error(tooOld));
       return;
     }
     // Not now: an entry is being applied.

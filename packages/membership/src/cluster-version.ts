@@ -86,6 +86,12 @@ export function isOlderThanCluster(server: string, cluster: string): boolean {
   return own !== null && decided !== null && compareVersions(own, decided) < 0;
 }
 
+/** Why a server must not run in a cluster of this version, in etcd's words; null if it may, or the version is not decided. */
+export function tooOldComplaint(server: string, cluster: string | null): string | null {
+  if (cluster === null || !isOlderThanCluster(server, cluster)) return null;
+  return `invalid downgrade; server version is lower than determined cluster version: ${server}, the cluster runs at ${cluster}`;
+}
+
 /**
  * Whether a server of version `server` may join a running cluster. `clusterVersions` is what the members say the cluster's
  * version is; null or an invalid text stands for an unknown one. At least one must be known, and none may be above the

@@ -19,11 +19,11 @@ export {
   decideClusterVersion,
   isDowngradeDone,
   isDowngradeOf,
-  isOlderThanCluster,
   MalformedDowngrade,
   mayJoin,
   parseDowngradeTarget,
   parseVersion,
+  tooOldComplaint,
   type Version,
 } from "./cluster-version.ts";
 export { addedMemberIdOf, ascending, clusterIdOf, idText, memberIdOf } from "./identity.ts";

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { index, Message, MessageType, type NodeId, term } from "@quorate/raft";
+import { EntriesForgotten, Entry, EntryType, index, Message, MessageType, type NodeId, term } from "@quorate/raft";
 import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import { SimulatedMachine } from "../testing/simulated-machine.ts";
+import { SimulatedMember } from "../testing/simulated-member.ts";
 import type { PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
 import type { Bootstrap } from "./bootstrap.ts";
 
@@ -87,4 +88,42 @@ test("a member that has joined and got nothing yet remembers its vote", async ()
   await joining.boot();
   assert.equal(joining.machine.member.consensus.term, 5);
   assert.deepEqual(joining.answersTo(candidacy(2n)), ["vote false"]);
+});
+
+/** A member with the entries 1 and 2 of term 2, which are not committed. A heartbeat of term 3 says that index 2 is. */
+async function withOldCopy(): Promise<{ member: JoiningMember; heartbeat: Message }> {
+  const member = new JoiningMember();
+  await member.boot();
+  const append = new Message(MessageType.App, 3n, 1n);
+  append.term = term(2);
+  append.entries = [1, 2].map((at) => new Entry(EntryType.Normal, term(2), index(at), new Uint8Array(0)));
+  member.answersTo(append);
+  const heartbeat = new Message(MessageType.Heartbeat, 3n, 2n);
+  heartbeat.term = term(3);
+  heartbeat.commit = index(2);
+  return { member, heartbeat };
+}
+
+test("a member finds out that it is an old copy if a leader whose term it does not know counts on its entries", async () => {
+  const { member, heartbeat } = await withOldCopy();
+  assert.throws(() => member.answersTo(heartbeat), EntriesForgotten);
+  assert.equal(member.machine.member.consensus.commitIndex, 0);
+});
+
+test("a heartbeat commits no entry of an earlier term, which in an old copy need not be the leader's", async () => {
+  const { member, heartbeat } = await withOldCopy();
+  const first = new Message(MessageType.Heartbeat, 3n, 2n);
+  first.term = term(3);
+  member.answersTo(first);
+  member.answersTo(heartbeat);
+  assert.equal(member.machine.member.consensus.commitIndex, 0);
+});
+
+test("a server does not open the database of a cluster that runs at a higher version", async () => {
+  const member = await SimulatedMember.serving();
+  member.stop();
+  await assert.rejects(member.open({ serverVersion: "3.6.5" }), {
+    kind: "DataDirectory",
+    message: /^invalid downgrade; .*: 3\.6\.5, the cluster runs at 3\.7\.0$/,
+  });
 });

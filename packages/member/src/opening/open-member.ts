@@ -13,7 +13,7 @@
  *  - a log of another member than the database's is refused, and nothing has changed on disk then;
  *  - the checkpoint of the key index is a cache: whatever is wrong with it, the member opens.
  */
-import { type Member as ClusterMember, idText } from "@quorate/membership";
+import { type Member as ClusterMember, idText, tooOldComplaint, VERSIONS } from "@quorate/membership";
 import { Backend, type Storage } from "@quorate/mvcc";
 import { type Entry, type HardState, index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
@@ -99,6 +99,8 @@ export interface OpenOptions {
   readonly created: Bootstrap | null;
   /** Finds out who the others are if an earlier start created the log, and ended before there was any entry in it. */
   readonly identify: (stored: LogIdentity) => Promise<Bootstrap>;
+  /** As in MemberOptions. Default: that of this server. */
+  readonly serverVersion?: string | undefined;
   /** Called before `forceNewCluster` removes other members. */
   readonly findSurvivors: FindSurvivors;
 }
@@ -205,6 +207,8 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     // A newer server wrote it, with contents that this one may not understand, or the version is damaged.
     throw new DataDirectoryError(state.storageVersion.complaint);
   }
+  const tooOld = tooOldComplaint(options.serverVersion ?? VERSIONS.etcd, state.membership.clusterVersion);
+  if (tooOld !== null) throw new DataDirectoryError(tooOld);
   const { flushedIndex, flushedTerm } = state.backend;
   const logStorage = new StoredLog({
     index: index(flushedIndex),

@@ -181,6 +181,7 @@ export class SimulatedMachine {
       memberDirectory: MEMBER_DIRECTORY,
       world,
       created,
+      serverVersion: process.memberOptions?.serverVersion,
       identify,
       findSurvivors: () => Promise.resolve(process.survivors ?? []),
     });

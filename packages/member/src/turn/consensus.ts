@@ -29,6 +29,7 @@
 import {
   type ConfChange,
   type ConfState,
+  EntriesForgotten,
   type Entry,
   type HardState,
   index,
@@ -131,6 +132,7 @@ const FORWARDED_BYTES_MAX = 64 * 1024 * 1024;
 
 export class Consensus {
   readonly #raft: RawNode;
+  readonly #storage: MemoryLogStorage;
   readonly #owner: ConsensusOwner;
   readonly #clock: Clock;
   readonly #timers: Timers;
@@ -173,6 +175,7 @@ export class Consensus {
 
   constructor(options: ConsensusOptions, appliedIndex: number) {
     this.#raft = options.raft;
+    this.#storage = options.storage;
     this.#owner = options.owner;
     this.#clock = options.clock;
     this.#timers = options.timers;
@@ -340,12 +343,25 @@ export class Consensus {
   step(message: Message): void {
     if (this.#isStopped) return;
     this.#commitNews.received(message);
+    if (message.type === MessageType.Heartbeat) this.#checkMemory(message);
     if (message.type === MessageType.Prop && this.mustWait) {
       this.#hold(message);
       return;
     }
     this.#stepPeer(message);
     this.#schedule();
+  }
+
+  /**
+   * A heartbeat's commit index is no higher than what this member has confirmed to that leader, so raft takes it unchecked. But a disk
+   * that was put back from an old copy may have other entries there. Throws EntriesForgotten if it has not even the leader's term.
+   */
+  #checkMemory(heartbeat: Message): void {
+    const { term, commit } = heartbeat;
+    if (commit <= this.#raft.committed || commit > this.#raft.lastIndex) return;
+    if (term > this.#raft.term) throw new EntriesForgotten();
+    // Entries of earlier terms are committed by the next append, which is compared with the log.
+    if (this.#storage.term(commit) !== term) heartbeat.commit = this.#raft.committed;
   }
 
   #hold(message: Message): void {

@@ -55,8 +55,22 @@ export function refuseIfRunning(
   });
 }
 
+/**
+ * Refuses the start if another member knows this one as running. Silence counts as no: a member that does not answer must not keep
+ * a new cluster from beginning.
+ */
+export async function refuseKnown(
+  memberId: bigint,
+  own: ClusterMember,
+  urls: readonly string[],
+  world: DiscoveryWorld,
+): Promise<void> {
+  const knowing = (await listsOfMembers(urls, world)).find(({ members }) => isRunning(members, memberId));
+  if (knowing !== undefined) refuseIfRunning(knowing.members, memberId, own);
+}
+
 /** Whether the cluster knows `memberId` as a member that has run. */
-export function isRunning(members: readonly Member[], memberId: bigint): boolean {
+function isRunning(members: readonly Member[], memberId: bigint): boolean {
   return members.some((each) => each.id === memberId && each.clientUrls.length > 0);
 }
 

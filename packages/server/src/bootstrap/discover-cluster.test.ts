@@ -201,7 +201,14 @@ test("a member that joins takes its ids from the running cluster", async () => {
     found.members.map((each) => each.id),
     [11n, 12n, 13n],
   );
-  assert.deepEqual(world.asked, [`members ${A} 10000`, `members ${B} 10000`, `version ${A} 7000`, `version ${B} 7000`]);
+  assert.deepEqual(world.asked, [
+    `members ${A} 10000`,
+    `members ${B} 10000`,
+    `members ${A} 1000`,
+    `members ${B} 1000`,
+    `version ${A} 7000`,
+    `version ${B} 7000`,
+  ]);
   assert.deepEqual(world.warnings, ["failed to get cluster response", "failed to get version"]);
 });
 
@@ -245,7 +252,7 @@ test("a cluster that is not the one configured is refused in etcd's words", asyn
     new FakeDiscoveryWorld(),
   );
   const empty = running();
-  empty.fakePeers.set(A, { clusterId: 1n, members: [] });
+  for (const url of [A, B]) empty.fakePeers.set(url, { clusterId: 1n, members: [] });
   await refuses(
     joining,
     "cannot fetch cluster info from peer urls: failed to get raft cluster member(s) from the given URLs",
@@ -322,6 +329,21 @@ test("a member that has been running does not join again on an empty disk", asyn
   const [old] = world.fakePeers.values();
   const members = old!.members!.map((each) => ({ ...each, clientUrls: ["http://x:1"] }));
   for (const url of [A, B]) world.fakePeers.set(url, { ...old, members });
+  await refuses(joining, "member d has already been bootstrapped", world);
+});
+
+test("a member joins although another newcomer, which lists nobody yet, answers first", async () => {
+  const world = running();
+  world.fakePeers.set(A, { clusterId: 0xcafen, members: [] });
+  assert.equal((await discover(joining, world)).memberId, 13n);
+});
+
+// covers: MB-07
+test("a member that has been running is refused although the first that answers has not heard of that", async () => {
+  const world = running();
+  const lagging = world.fakePeers.get(A)!;
+  const members = lagging.members!.map((each) => ({ ...each, clientUrls: ["http://x:1"] }));
+  world.fakePeers.set(B, { ...lagging, members });
   await refuses(joining, "member d has already been bootstrapped", world);
 });
 

@@ -25,11 +25,11 @@ import type { PeerClient } from "../peers/peer-client.ts";
 import {
   type ClusterConfig,
   checkDuplicates,
-  isRunning,
   listsOfMembers,
   otherUrls,
   ownMember,
   refuseIfRunning,
+  refuseKnown,
   UrlComparison,
   type UrlComparisonOptions,
 } from "./configured-cluster.ts";
@@ -198,20 +198,6 @@ async function beginCluster(
     );
   }
   return { kind: "new", memberId, token, ...found };
-}
-
-/**
- * Refuses the start if another member knows this one as running. Silence counts as no: a member that does not answer must not keep
- * a new cluster from beginning.
- */
-async function refuseKnown(
-  memberId: bigint,
-  own: ClusterMember,
-  urls: readonly string[],
-  world: DiscoveryWorld,
-): Promise<void> {
-  const knowing = (await listsOfMembers(urls, world)).find(({ members }) => isRunning(members, memberId));
-  if (knowing !== undefined) refuseIfRunning(knowing.members, memberId, own);
 }
 
 /** Rejects with {@link BootstrapError} unless the URLs that this member advertises are those that the list has for it. */

@@ -14,6 +14,7 @@ import {
   otherUrls,
   ownMember,
   refuseIfRunning,
+  refuseKnown,
   UrlComparison,
 } from "./configured-cluster.ts";
 import type { DiscoveryWorld } from "./discovery-world.ts";
@@ -42,6 +43,8 @@ export async function joinCluster(
   const memberId = matched.get(own)!;
   // etcd continues here, and the member may vote a second time in a term. It has to be removed and added again instead.
   refuseIfRunning(members, memberId, own);
+  // The member that answered may lag behind the entry which says that this one has run.
+  await refuseKnown(memberId, own, otherUrls(cluster, own), world);
   await checkVersions(
     config,
     [...matched].filter(([each]) => each !== own),
@@ -58,25 +61,23 @@ function checkLearnerCount(members: readonly Member[], maxLearners: number): voi
   }
 }
 
-/** The cluster as the first member that answers describes it. Rejects with {@link BootstrapError} if none does. */
+/** The cluster as the first member that knows any members describes it. Rejects with {@link BootstrapError} if none does. */
 async function runningCluster(
   urls: readonly string[],
   { peers, log }: DiscoveryWorld,
 ): Promise<{ clusterId: bigint; members: readonly Member[] }> {
-  const refuse = (problem: string): never => {
-    throw new BootstrapError(`cannot fetch cluster info from peer urls: ${problem}`);
-  };
+  let problem = "could not retrieve cluster information from the given URLs";
   for (const url of urls) {
     try {
       const { clusterId, members } = await peers.members(url, MEMBERS_TIMEOUT_MS);
       if (members.length > 0) return { clusterId, members: [...members].sort((a, b) => (a.id < b.id ? -1 : 1)) };
+      // Another newcomer lists nobody until a leader has sent it the log, and a leader may need this member's vote first.
+      problem = "failed to get raft cluster member(s) from the given URLs";
     } catch (error) {
       log.warn("failed to get cluster response", { address: `${url}/members`, error });
-      continue;
     }
-    return refuse("failed to get raft cluster member(s) from the given URLs");
   }
-  return refuse("could not retrieve cluster information from the given URLs");
+  throw new BootstrapError(`cannot fetch cluster info from peer urls: ${problem}`);
 }
 
 /** The running members' ids by configured member; or the reason, in etcd's words, why the two lists do not match. */

@@ -1,0 +1,51 @@
+/** One of two voters is removed. The other needs its vote until it knows for good that the removal is committed. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MemberRemoveRequest, PutRequest, PutResponse } from "@quorate/api/messages";
+import { MessageType } from "@quorate/raft";
+import { SimulatedCluster } from "./testing/simulated-cluster.ts";
+
+const PUT = "/etcdserverpb.KV/Put";
+const REMOVE = "/etcdserverpb.Cluster/MemberRemove";
+const WRITE = { key: Buffer.from("key"), value: Buffer.from("value") };
+
+// covers: MB-05
+test("a leader that has removed itself stays until the other knows, and votes for it although its own log is longer", async () => {
+  const cluster = await SimulatedCluster.serving(2, { strictReconfigCheck: false });
+  const [leaving, staying] = [cluster.leader, cluster.followers[0]!];
+  const removalIndex = leaving.member.consensus.lastEntry.index + 1;
+  // The removal and its acknowledgement arrive. The write behind it and the news of the commit do not.
+  cluster.isLost = ({ type, from, index, entries }) =>
+    from === leaving.id && (type !== MessageType.App || index >= removalIndex || entries.length !== 1);
+  const call = leaving.send(REMOVE, MemberRemoveRequest, { ID: leaving.id });
+  leaving.send(PUT, PutRequest, WRITE);
+  cluster.advance(5000);
+  assert.equal(call.status?.code, 0);
+  assert.equal(staying.member.state.membership.voters().length, 2);
+  assert.ok(leaving.member.consensus.lastEntry.index > staying.member.consensus.lastEntry.index);
+  assert.equal(leaving.isRemoved, false);
+
+  cluster.isLost = () => false;
+  cluster.advance(5000);
+  cluster.call(staying, PUT, PutRequest, WRITE, PutResponse);
+  assert.equal(staying.owner!.isRemoved(leaving.id), true);
+  leaving.owner!.removedFromCluster(staying.id);
+  cluster.advance(1100);
+  assert.equal(leaving.isRemoved, true);
+});
+
+test("the last voter tells the other of its removal only when its database has that", async () => {
+  const cluster = await SimulatedCluster.serving(2, { strictReconfigCheck: false });
+  const [staying, leaving] = [cluster.leader, cluster.followers[0]!];
+  const { databases } = staying;
+  const step = databases.step;
+  databases.step = () => false;
+  staying.send(REMOVE, MemberRemoveRequest, { ID: leaving.id });
+  cluster.advance(2000);
+  assert.equal(staying.member.state.membership.isRemoved(leaving.id), true);
+  assert.deepEqual([staying.owner!.isRemoved(leaving.id), leaving.isRemoved], [false, false]);
+
+  databases.step = step;
+  cluster.settle();
+  assert.equal(staying.owner!.isRemoved(leaving.id), true);
+});
