@@ -1,4 +1,232 @@
 /** Puts back the known faults of changing the members. */
 import type { KnownFault } from "./mutant.ts";
 
-export const MEMBERS: readonly KnownFault[] = [];
+const CORE = "raft/src/raft.ts";
+const OTHERS = "member/src/other-members.ts";
+const CHANGE = "membership/src/change.ts";
+const MEMBERSHIP = "membership/src/membership.ts";
+const SERVICE = "member/src/services/members/cluster.ts";
+
+export const MEMBERS: readonly KnownFault[] = [
+  {
+    id: "X-04",
+    fault:
+      "A leader that is cut off puts a removal in force without a majority, and goes on with the members that it reaches.",
+    losesData: true,
+    edits: [
+      {
+        file: CORE,
+        find: "    this.#pendingConfIndex = index;\n",
+        put: `    this.#pendingConfIndex = index;
+    const [{ type, nodeId }] = change.changes;
+    if (type === 1 && nodeId !== this.id) this.applyConfChange(change);
+`,
+      },
+    ],
+  },
+  // Members change one at a time and never enter a joint configuration, so the half of the fault that can show is put back.
+  {
+    id: "MB-03",
+    fault: "Raft is told of a change that the members have refused.",
+    losesData: true,
+    edits: [
+      {
+        file: "member/src/state/applier.ts",
+        find: "refusal === null ? wire : { ...wire, nodeId: NO_NODE }",
+        put: "wire",
+      },
+    ],
+  },
+  {
+    id: "MB-04",
+    outside:
+      "Members never enter a joint configuration. raft/src/changer.test.ts and random-schedules.test.ts restart in one.",
+  },
+  {
+    id: "MB-04b",
+    fault: "A restart loses the part of the configuration that names the learners.",
+    losesData: false,
+    edits: [{ file: "member/src/state/applied-state.ts", find: 'learners: ids("learners"),', put: "learners: []," }],
+  },
+  {
+    id: "MB-05",
+    fault: "The removed one of two voters ends after a second, although the other may still need its vote.",
+    losesData: false,
+    edits: [{ file: OTHERS, find: "last === undefined || more.length > 0", put: "true" }],
+  },
+  {
+    id: "removed-refuses-vote",
+    fault:
+      "The removed one of two voters has the longer log and refuses its vote to the other, which cannot learn of the commit.",
+    losesData: false,
+    edits: [{ file: OTHERS, find: "consensus.trustLogOf(last.id);", put: "" }],
+  },
+  {
+    id: "removal-told-early",
+    fault: "The last voter lets the removed one go before the removal is durable, and needs its vote after a crash.",
+    losesData: false,
+    edits: [{ file: OTHERS, find: " && !this.#leaving.has(id)", put: "" }],
+  },
+  {
+    id: "MB-06",
+    fault: "A removed member that comes back is listened to, and is never told that it was removed.",
+    losesData: false,
+    edits: [{ file: MEMBERSHIP, find: "return this.#removed.has(id);", put: "return false;" }],
+  },
+  {
+    id: "MB-07",
+    fault: "A member that has lost its disk starts again under its old id.",
+    losesData: true,
+    edits: [
+      {
+        file: "server/src/bootstrap/configured-cluster.ts",
+        find: "if (!isRunning(members, memberId)) return;",
+        put: "return;",
+      },
+    ],
+  },
+  {
+    id: "join-asks-one",
+    fault:
+      "A member that has lost its disk joins under its old id if the first member that answers has not heard that it ran.",
+    losesData: true,
+    edits: [
+      {
+        file: "server/src/bootstrap/running-cluster.ts",
+        find: "await refuseKnown(memberId, own, otherUrls(cluster, own), world);",
+        put: "",
+      },
+    ],
+  },
+  {
+    id: "join-stops-at-newcomer",
+    fault:
+      "A new voter gives up joining when another newcomer answers first, although no leader can be elected without it.",
+    losesData: false,
+    edits: [
+      {
+        file: "server/src/bootstrap/running-cluster.ts",
+        find: 'problem = "failed to get raft cluster member(s) from the given URLs";',
+        put: "break;",
+      },
+    ],
+  },
+  {
+    id: "MB-08",
+    fault: "A member takes messages from the members of another cluster.",
+    losesData: true,
+    edits: [{ file: "server/src/peers/compatibility.ts", find: "clusterId !== idText(local.clusterId)", put: "false" }],
+  },
+  {
+    id: "MB-09",
+    fault: "The strict check counts on a new voter that has not started, and lets it be added while another is down.",
+    losesData: false,
+    edits: [{ file: CHANGE, find: "isLearner ? voters.length : voters.length + 1", put: "voters.length" }],
+  },
+  {
+    id: "MB-09b",
+    fault: "The strict check counts a learner as a voter, and refuses the successor of a member that is down.",
+    losesData: false,
+    edits: [{ file: CHANGE, find: "isLearner ? voters.length : voters.length + 1", put: "voters.length + 1" }],
+  },
+  {
+    id: "MB-10",
+    fault: "A learner is promoted in memory and not in the database, and is a learner again after a restart.",
+    losesData: false,
+    edits: [
+      {
+        file: MEMBERSHIP,
+        find: "this.#store({ ...member, isLearner: false });",
+        put: "this.#members.set(id, { ...member, isLearner: false });",
+      },
+    ],
+  },
+  {
+    id: "MB-12",
+    fault: "A learner is promoted although it has never started.",
+    losesData: false,
+    edits: [
+      { file: CHANGE, find: "match / leaderMatch < READY_RATIO", put: "false" },
+      { file: CHANGE, find: "isLearner && !isConnected", put: "false" },
+    ],
+  },
+  {
+    id: "MB-13",
+    fault: "A change of its URLs makes a learner a voter.",
+    losesData: false,
+    edits: [{ file: MEMBERSHIP, find: "{ ...member, peerUrls }", put: "{ ...member, peerUrls, isLearner: false }" }],
+  },
+  {
+    id: "MB-14",
+    fault:
+      "A follower passes a promotion on without its caller's identity, and the leader refuses it while authentication is on.",
+    losesData: false,
+    edits: [{ file: SERVICE, find: "presentedToken(call), done)", put: "null, done)" }],
+  },
+  {
+    id: "MB-15",
+    fault: "A learner that has not heard of its promotion refuses to vote.",
+    losesData: false,
+    edits: [
+      {
+        file: CORE,
+        find: "  #handleVoteRequest(m: Message): void {",
+        put: "  #handleVoteRequest(m: Message): void {\n    if (this.tracker.progress(this.id)?.isLearner) return;",
+      },
+    ],
+  },
+  {
+    id: "MB-16",
+    fault: "A member that is no learner yet refuses the snapshot that makes it one.",
+    losesData: false,
+    edits: [
+      {
+        file: CORE,
+        find: "confState.learners.includes(this.id) ||",
+        put: "(confState.learners.includes(this.id) && this.tracker.progress(this.id)?.isLearner) ||",
+      },
+    ],
+  },
+  {
+    id: "MB-17",
+    fault: "The promotion of an unknown member is proposed and applied, and ends the members.",
+    losesData: false,
+    edits: [
+      { file: CHANGE, find: 'if (match === null) return "MemberNotFound";', put: "if (match === null) return null;" },
+      {
+        file: MEMBERSHIP,
+        find: 'if (present === undefined) return "MemberNotFound";\n        return present.isLearner',
+        put: "if (present === undefined) return null;\n        return present.isLearner",
+      },
+    ],
+  },
+  {
+    id: "MB-17b",
+    fault: "A member is given a URL with a wrong scheme.",
+    losesData: false,
+    edits: [{ file: SERVICE, find: "if (peerUrlsOf(peerURLs) === null) return", put: "if (false) return" }],
+  },
+  {
+    id: "MB-18",
+    outside: "Redirects belong to HTTP on sockets, which server/src/peers/peer-handler.test.ts covers.",
+  },
+  {
+    id: "X-06",
+    fault:
+      "The strict check refuses to remove a member that is down, so that one that has lost its disk cannot be replaced.",
+    losesData: false,
+    edits: [{ file: CHANGE, find: " || (!target.isSelf && target.activeMs === null)", put: "" }],
+  },
+  {
+    id: "LI-06",
+    fault: "The leader raises the cluster's version as soon as one member is new enough.",
+    losesData: false,
+    edits: [
+      {
+        file: "membership/src/cluster-version.ts",
+        find: "compareVersions(version, lowest) < 0",
+        put: "compareVersions(version, lowest) > 0",
+      },
+    ],
+  },
+];

@@ -8,6 +8,7 @@ import { Cuts } from "./faults/cuts.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { Machines } from "./operator/machines.ts";
 import { MemberChanges } from "./operator/member-changes.ts";
+import { Versions } from "./operator/versions.ts";
 import { Bounds } from "./oracles/bounds.ts";
 import { CorruptionAlarms } from "./oracles/corruption-alarms.ts";
 import { DiskAtRest } from "./oracles/disk-at-rest.ts";
@@ -45,6 +46,7 @@ export function castOf(cluster: Cluster): Actor[] {
     new MembershipRules(cluster),
     new Machines(cluster),
     new MemberChanges(cluster),
+    new Versions(cluster),
     cluster.operator,
 
     // Backups and rescues

@@ -23,9 +23,6 @@ import { peerUrlOf, SimNode, type SimNodeOwner } from "./node.ts";
 import type { ClusterObserver, ClusterView, Listeners } from "./observers.ts";
 import { Supervisor } from "./supervisor.ts";
 
-/** The version that every member reports. */
-const VERSION = "3.7.1";
-
 export class Cluster implements ClusterView, SimNodeOwner {
   readonly world: World;
   readonly nodes: SimNode[] = [];
@@ -157,11 +154,11 @@ export class Cluster implements ClusterView, SimNodeOwner {
 
   /** Asks members for their versions. Never calls `done` synchronously. */
   #askVersions(from: SimNode, ids: readonly NodeId[], done: (versions: readonly (string | null)[]) => void): void {
-    this.world.time.after(
-      2 * this.network.pace.delayMs,
-      () => done(ids.map((id) => (this.network.isConnected(from.id, id) ? VERSION : null))),
-      from.process,
-    );
+    const versionOf = (id: NodeId): string | null => {
+      const asked = this.served().find((node) => node.id === id);
+      return asked !== undefined && this.network.isConnected(from.id, id) ? asked.member.options.serverVersion : null;
+    };
+    this.world.time.after(2 * this.network.pace.delayMs, () => done(ids.map(versionOf)), from.process);
   }
 
   /** The link to the leader for the node's present process. */

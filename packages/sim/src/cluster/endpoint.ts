@@ -3,7 +3,9 @@
  * told that it was removed, and messages for an unknown member are dropped.
  */
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "@quorate/member/testing";
+import { VERSIONS } from "@quorate/membership";
 import {
+  EntriesForgotten,
   LocalMessageFromPeer,
   MalformedMessage,
   type Message,
@@ -12,6 +14,8 @@ import {
   ProposalDropped,
   UnknownPeer,
 } from "@quorate/raft";
+import { incompatibilityOf, type LocalIdentity, requestHeaders } from "@quorate/server/compatibility";
+import { silentLog } from "@quorate/world";
 import type { SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
@@ -82,6 +86,22 @@ export class SimEndpoint implements PeerNetwork {
     this.#outbox = [];
   }
 
+  /** Whether the server's check of a request's headers lets the other member in. It is spared within one cluster. */
+  accepts(from: SimEndpoint): boolean {
+    if (from.#clusterId === this.#clusterId) return true;
+    return incompatibilityOf(this.#identity(), lowerCased(requestHeaders(from.#identity())), silentLog) === null;
+  }
+
+  get #clusterId(): bigint {
+    return this.node.machine.parts.state.membership.clusterId;
+  }
+
+  #identity(): LocalIdentity {
+    const { serverVersion } = this.node;
+    const minClusterVersion = VERSIONS.minCluster;
+    return { memberId: this.id, clusterId: this.#clusterId, serverVersion, minClusterVersion, peerUrls: [] };
+  }
+
   /** Called when the connection to a peer has broken. */
   connectionBroke(id: NodeId): void {
     if (this.#peers.has(id)) this.#peers.set(id, null);
@@ -100,7 +120,8 @@ export class SimEndpoint implements PeerNetwork {
       try {
         this.#owner.step(message);
       } catch (error) {
-        if (!isRefusal(error)) throw error;
+        if (error instanceof EntriesForgotten) this.node.machine.failure ??= error;
+        else if (!isRefusal(error)) throw error;
       }
     }, from.id);
   }
@@ -114,7 +135,7 @@ export class SimEndpoint implements PeerNetwork {
 
   /** The transport dials each peer again and again, and so hears of its own removal without having sent a message. */
   dial(target: SimEndpoint): void {
-    if (!this.#peers.has(target.id)) return;
+    if (!this.#peers.has(target.id) || !target.accepts(this)) return;
     target.#tell(() => {
       if (target.#owner.isRemoved(this.id)) this.#tell(() => this.#owner.removedFromCluster(target.id));
     });
@@ -152,6 +173,11 @@ export class SimEndpoint implements PeerNetwork {
       if (!this.isStopped) what();
     }, source);
   }
+}
+
+/** The headers as their receiver reads them. */
+function lowerCased(headers: Record<string, string>): Record<string, string> {
+  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
 }
 
 /** Whether the error is one with which a PeerNetworkOwner may refuse a message. */

@@ -178,7 +178,7 @@ export class SimNetwork implements Carrier {
       const file = from.node.disk.contents(snapshot.path);
       const path = `${SNAPSHOT_DIRECTORY}/tmp1-${++this.#snapshotCount}`;
       const isWhole = !isBroken && !this.isCut(from.id, to) && file.length === snapshot.sizeBytes;
-      if (target === null || !isWhole || !store(target.node.disk, path, file)) {
+      if (target === null || !target.accepts(from) || !isWhole || !store(target.node.disk, path, file)) {
         trace.line(from.node.name, () => "loses the snapshot on its way");
         from.snapshotEnded(to, snapshot, "failed");
         return;
@@ -223,7 +223,7 @@ export class SimNetwork implements Carrier {
     const arrive = (): void => {
       const target = this.#listening(to);
       if (link.stalls > 0) link.held.push(arrive);
-      else if (target === null || (link.cuts > 0 && !isPastCuts)) from.unreachable(to);
+      else if (target === null || !target.accepts(from) || (link.cuts > 0 && !isPastCuts)) from.unreachable(to);
       else target.receive(from, decodeMessage(Buffer.from(bytes)));
     };
     time.at(arrivalMs, arrive);

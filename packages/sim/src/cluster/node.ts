@@ -14,6 +14,7 @@ import {
   peerRequestsOf,
   SimulatedMachine,
 } from "@quorate/member/testing";
+import { VERSIONS } from "@quorate/membership";
 import type { NodeId, RawNode } from "@quorate/raft";
 import type { MachinePace } from "../world/scenario.ts";
 import type { World } from "../world/world.ts";
@@ -49,6 +50,8 @@ export class SimNode {
   /** Answers what other members ask the running member; null until it is up for the first time. */
   requests: PeerRequests | null = null;
   process: SimProcess;
+  /** The version of the server that the next start runs. */
+  serverVersion: string = VERSIONS.etcd;
   /** Finds out who the member is while its log has no entries; null: the machine knows that by itself. */
   discover: NonNullable<ProcessWorld["discover"]> | null = null;
   /** An observer of `opening` sets this to have the process do something before it opens the member. */
@@ -156,7 +159,11 @@ export class SimNode {
       ...owner.linksOf(this),
       identity: this.#identity,
       ...(this.discover === null ? {} : { discover: this.discover }),
-      memberOptions: { applyPace: owner.world.scenario.applyPace, watchLimits: owner.world.scenario.watchLimits },
+      memberOptions: {
+        serverVersion: this.serverVersion,
+        applyPace: owner.world.scenario.applyPace,
+        watchLimits: owner.world.scenario.watchLimits,
+      },
       opened: (parts) => owner.opened(this, parts),
     });
     if (member === null || process.isEnded) return;

@@ -25,13 +25,14 @@ export class Supervisor implements Actor {
     this.startLater(node, downMs);
   }
 
-  /** Stops the member cleanly, and starts it again `downMs` after it has ended. */
-  stop(node: SimNode, downMs: number): void {
+  /** Stops the member cleanly, and starts it again `downMs` after it has ended. `stopped` is called if all went well. */
+  stop(node: SimNode, downMs: number, stopped?: () => void): void {
     if (node.state !== "up") return;
     this.#cluster.world.trace.line(node.name, () => "IS STOPPED");
     const { process } = node;
     node.stop((error) => {
       if (error !== null) this.#judge(node, process, "members stop cleanly", error);
+      else stopped?.();
       this.startLater(node, downMs);
     });
   }

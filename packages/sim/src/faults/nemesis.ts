@@ -8,13 +8,22 @@ import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Dice } from "../world/chance.ts";
+import { CHANGE_FAULTS } from "./changes.ts";
 import { DISK_FAULTS } from "./disks.ts";
 import type { Fault } from "./fault.ts";
 import { NETWORK_FAULTS } from "./links.ts";
 import { PROCESS_FAULTS } from "./processes.ts";
 import { SIEGE } from "./siege.ts";
+import { WRONG_DISK_FAULTS } from "./wrong-disks.ts";
 
-export const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS, ...DISK_FAULTS, SIEGE];
+export const FAULTS: readonly Fault[] = [
+  ...PROCESS_FAULTS,
+  ...NETWORK_FAULTS,
+  ...DISK_FAULTS,
+  ...WRONG_DISK_FAULTS,
+  ...CHANGE_FAULTS,
+  SIEGE,
+];
 
 /** Faults that wait for a moment. */
 interface Ambush {

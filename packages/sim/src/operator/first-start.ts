@@ -42,19 +42,17 @@ export async function discover(
     discoverySrvName: "",
     discovery: null,
   };
-  const witnesses = new Set(
-    cluster.served().filter(({ id, member }) => {
-      const clientUrls = member.state.membership.member(node.id)?.clientUrls ?? [];
-      return id !== node.id && clientUrls.length > 0 && flags.members.some((each) => each.id === id);
-    }),
-  );
-  const world = discoveryWorldOf(cluster, node, (url) => {
-    for (const witness of witnesses) if (url === peerUrlOf(witness.name)) witnesses.delete(witness);
+  const knowing = cluster.served().filter(({ id, member }) => {
+    const clientUrls = member.state.membership.member(node.id)?.clientUrls ?? [];
+    return id !== node.id && clientUrls.length > 0 && flags.members.some((each) => each.id === id);
   });
+  const witnesses = new Map(knowing.map(({ name, process }) => [peerUrlOf(name), process]));
+  const world = discoveryWorldOf(cluster, node, (url) => witnesses.delete(url));
   const found = await (stored === null ? discoverCluster(config, world) : discoverAgain(stored, config, world));
-  for (const { name } of witnesses) {
+  for (const [url, { isEnded }] of witnesses) {
+    if (isEnded) continue;
     const rule = "a member does not start without its data while another that it can ask knows that it has run";
-    throw cluster.world.verdict.broken("membership", rule, `${node.name} starts, and ${name} knows`);
+    throw cluster.world.verdict.broken("membership", rule, `${node.name} starts, and ${url} knows`);
   }
   if (found.memberId !== node.id) throw new StartCalledOff("the member that answered had an old list");
   return found;

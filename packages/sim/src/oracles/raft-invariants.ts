@@ -120,6 +120,11 @@ export class RaftInvariants implements Actor {
     };
   }
 
+  /** The member's disk was exchanged for an old copy, so it may vote again in terms that are decided. */
+  forgetVotesOf(id: NodeId): void {
+    for (const key of this.#votes.keys()) if (key.startsWith(`${id} `)) this.#votes.delete(key);
+  }
+
   ended({ id }: SimNode): void {
     this.#running.delete(id);
   }

@@ -1,0 +1,187 @@
+/**
+ * Machines that start with the wrong data: with none, with an old copy of their own, or with that of another cluster. Each strikes
+ * only where the cluster's promises hold without the member.
+ */
+import type { Bootstrap } from "@quorate/member/testing";
+import { EntriesForgotten, NO_NODE } from "@quorate/raft";
+import type { Cluster } from "../cluster/cluster.ts";
+import { type DiskImage, imageOf, putBack } from "../cluster/disk-image.ts";
+import { peerUrlOf, SimNode } from "../cluster/node.ts";
+import { discover, StartCalledOff } from "../operator/first-start.ts";
+import { votersOf } from "../oracles/member-history.ts";
+import type { Fault, Strike } from "./fault.ts";
+
+/** An old copy is put back, and is found out or catches up, each within so many election timeouts, or the fault gives up. */
+const OLD_COPY_TIMEOUTS = 10;
+
+export const WRONG_DISK_FAULTS: readonly Fault[] = [
+  {
+    name: "lostDisk",
+    themes: ["members"],
+    strike({ cluster, victim, dice, lastsMs, undoLater }) {
+      const { world, operator, supervisor } = cluster;
+      if (!operator.isFree || !operator.writeOff(victim)) return false;
+      supervisor.end(victim, "crash", lastsMs * dice.between(0, 0.5));
+      world.trace.line(victim.name, () => "LOSES ITS DISK");
+      putBack(victim.disk, new Map());
+      const founders = operator.history.lists[0]!.members;
+      const isFounder = founders.some(({ id }) => id === victim.id) && dice.oneIn(2);
+      victim.discover = async (stored) => {
+        const members = isFounder ? founders : operator.history.latest.members;
+        world.count("startsWithoutDisk");
+        await discover(cluster, victim, { state: isFounder ? "new" : "existing", members }, stored);
+        world.count("lostDisksUnnoticed");
+        throw new StartCalledOff("nobody answered who knows that this member has run");
+      };
+      undoLater(() => operator.replace(victim));
+      return true;
+    },
+  },
+  {
+    name: "oldCopy",
+    themes: ["members"],
+    strike(strike) {
+      const { cluster, victim, lastsMs, later } = strike;
+      const list = cluster.operator.history.latest;
+      // A copy with an earlier list of members might find a majority of that list.
+      if (victim.state !== "up" || victim.member.state.backend.flushedIndex < list.index) return false;
+      if (victim.disk.paths("damaged").length > 0) return false;
+      cluster.world.trace.line(victim.name, () => "HAS ITS DISK COPIED");
+      const image = imageOf(victim.disk);
+      later(lastsMs, () => {
+        const { operator } = cluster;
+        if (victim.state !== "up" || operator.history.latest !== list || !operator.isFree) return;
+        if (operator.writeOff(victim)) new OldCopy(cluster, victim, image).begin();
+      });
+      return true;
+    },
+  },
+  { name: "otherCluster", themes: ["members"], strike: startStranger },
+];
+
+/**
+ * Puts an old copy in the place of a member's disk. Nothing in the copy says that it is old, so the member takes part with forgotten
+ * entries and votes until a leader that remembers them sends it a heartbeat. That is harmless only if all other voters have those
+ * entries and are past those terms, and the fault waits for that.
+ *
+ *   down ── the others are past it ──▶ runs with the copy ──┬─ finds out, and ends ──▶ replaced
+ *                                                           └─ a new leader brings it up to date ──▶ sound again
+ */
+class OldCopy {
+  readonly #cluster: Cluster;
+  readonly #node: SimNode;
+  readonly #image: DiskImage;
+  /** What the member had when it ended. */
+  readonly #lastIndex: number;
+  readonly #term: number;
+  #isFoundOut = false;
+
+  constructor(cluster: Cluster, node: SimNode, image: DiskImage) {
+    this.#cluster = cluster;
+    this.#node = node;
+    this.#image = image;
+    this.#lastIndex = node.raft.lastIndex;
+    this.#term = node.raft.term;
+  }
+
+  begin(): void {
+    const { world, operator, supervisor, nodes } = this.#cluster;
+    const node = this.#node;
+    const list = operator.history.latest;
+    const others = nodes.filter((each) => each !== node && votersOf(list).includes(each.id));
+    supervisor.end(node, "kill", (OLD_COPY_TIMEOUTS + 1) * world.scenario.electionMs);
+    const { process } = node;
+    const isMissed = (): boolean =>
+      node.process !== process || node.state !== "down" || operator.history.latest !== list;
+    this.#when(
+      () => isMissed() || others.every((each) => this.#isPast(each)),
+      (isSo) => (isSo && !isMissed() ? this.#putBack() : operator.keep(node)),
+    );
+  }
+
+  opening(node: SimNode): void {
+    if (node !== this.#node) return;
+    this.#cluster.supervisor.excuse(node, (error) => {
+      this.#isFoundOut ||= error instanceof EntriesForgotten;
+      // The server leaves a mark then, with which it does not start again.
+      if (this.#isFoundOut) this.#cluster.world.time.after(0, () => this.#cluster.operator.replace(node));
+      return error instanceof EntriesForgotten;
+    });
+  }
+
+  #putBack(): void {
+    const { world, operator, supervisor, durability, invariants } = this.#cluster;
+    const node = this.#node;
+    world.trace.line(node.name, () => "GETS THE OLD COPY OF ITS DISK");
+    putBack(node.disk, this.#image);
+    durability.forget(node.id);
+    invariants.forgetVotesOf(node.id);
+    const stopObserving = this.#cluster.observe(this);
+    supervisor.startLater(node, 0);
+    this.#when(
+      () => node.state === "retired" || this.#isPast(node),
+      () => {
+        stopObserving();
+        const isSound = this.#isPast(node);
+        world.count(isSound ? "oldCopiesCaughtUp" : this.#isFoundOut ? "oldCopiesFoundOut" : "oldCopiesGivenUp");
+        if (isSound) operator.keep(node);
+        else operator.replace(node);
+      },
+    );
+  }
+
+  /** Whether this member has applied the log as far as the victim had it, and an entry of its term or a later one. */
+  #isPast(node: SimNode): boolean {
+    if (node.state !== "up") return false;
+    const { appliedIndex, appliedTerm } = node.member.state.backend;
+    return appliedIndex >= this.#lastIndex && appliedTerm >= this.#term;
+  }
+
+  /** Calls back with true as soon as the condition holds, or with false when the time is up. */
+  #when(condition: () => boolean, done: (isSo: boolean) => void): void {
+    const { time, scenario } = this.#cluster.world;
+    const untilMs = time.nowMs + OLD_COPY_TIMEOUTS * scenario.electionMs;
+    const look = (): void => {
+      const isSo = condition();
+      if (isSo || time.nowMs >= untilMs) done(isSo);
+      else time.after(scenario.heartbeatMs, look);
+    };
+    time.after(scenario.heartbeatMs, look);
+  }
+}
+
+/**
+ * For a while the victim's address and id belong to a member of another cluster, as when its machine is started with an empty disk
+ * and an --initial-cluster that names it alone. The stranger is none of the cluster's nodes, and must hear nothing from them.
+ */
+function startStranger({ cluster, victim, lastsMs, undoLater }: Strike): void {
+  const { world, supervisor } = cluster;
+  supervisor.end(victim, "crash", lastsMs + 1);
+  world.trace.line(victim.name, () => "RUNS WITH THE DATA OF ANOTHER CLUSTER");
+  const own = { id: victim.id, peerUrls: [peerUrlOf(victim.name)], isLearner: false, name: "", clientUrls: [] };
+  const identity: Bootstrap = { kind: "new", memberId: victim.id, clusterId: 1n, members: [own], token: "" };
+  const judge = (problem: unknown): void => {
+    if (problem === null) return;
+    const rule = "a member of another cluster takes no message from this one";
+    throw world.verdict.broken("one-cluster", rule, `the stranger at ${victim.name}: ${problem}`);
+  };
+  const ignore = (): void => {};
+  const owner = {
+    world,
+    linksOf: (node: SimNode) => cluster.linksOf(node),
+    opening: ignore,
+    opened: ignore,
+    openFailed: (_node: SimNode, error: unknown) => judge(error),
+    started: ignore,
+    ran: ({ machine, raft }: SimNode) =>
+      judge(machine.failure ?? ([NO_NODE, victim.id].includes(raft.lead) ? null : "it follows")),
+    ended: ignore,
+  };
+  const stranger = new SimNode(owner, `${victim.name}x`, identity);
+  stranger.start();
+  const stopObserving = cluster.observe({ opening: (node) => node === victim && stranger.retire() });
+  undoLater(() => {
+    stopObserving();
+    stranger.retire();
+  });
+}
