@@ -27,6 +27,8 @@ export interface Carrier {
   isConnected(from: NodeId, to: NodeId): boolean;
 }
 
+const CONNECT_EVERY_MS = 500;
+
 /** The side of one member, for one of its processes. */
 export class SimEndpoint implements PeerNetwork {
   readonly id: NodeId;
@@ -39,6 +41,7 @@ export class SimEndpoint implements PeerNetwork {
   readonly #peers: Map<NodeId, number | null> = new Map();
   readonly #remotes: Set<NodeId> = new Set();
   #outbox: Message[] = [];
+  #connectsAtMs = 0;
 
   constructor(network: Carrier, node: SimNode, owner: PeerNetworkOwner) {
     this.#network = network;
@@ -116,6 +119,7 @@ export class SimEndpoint implements PeerNetwork {
       }
       // A request carries its sender's address, so a member can answer a new one before it has applied that it joined.
       if (!this.#peers.has(from.id)) this.#remotes.add(from.id);
+      this.#connectAll();
       if (this.#peers.get(from.id) === null) this.#peers.set(from.id, this.process.monotonicMs());
       try {
         this.#owner.step(message);
@@ -157,6 +161,16 @@ export class SimEndpoint implements PeerNetwork {
       snapshot.release();
       this.#owner.reportSnapshot(id, status);
     });
+  }
+
+  /** The transport keeps a connection with every peer, also with one that it has nothing to say to, as two followers have not. */
+  #connectAll(): void {
+    const nowMs = this.process.monotonicMs();
+    if (nowMs < this.#connectsAtMs) return;
+    this.#connectsAtMs = nowMs + CONNECT_EVERY_MS;
+    for (const [id, sinceMs] of this.#peers) {
+      this.#peers.set(id, this.#network.isConnected(this.id, id) ? (sinceMs ?? nowMs) : null);
+    }
   }
 
   #sendSnapshot(message: Message): void {
