@@ -92,7 +92,8 @@ export class CorruptionAlarms implements Actor {
   #passed(leader: SimNode, hasDiffering: boolean): void {
     const { world } = this.#cluster;
     world.count("hashChecksPassed");
-    if (!hasDiffering) return;
+    const isMember = leader.member.state.membership.members().some(({ name }) => name === this.#differing);
+    if (!hasDiffering || !isMember) return;
     const detail = `${leader.name} finds all members equal, but ${this.#differing} differs`;
     throw world.verdict.broken("equal-state", "the corruption check does not pass while a member differs", detail);
   }
