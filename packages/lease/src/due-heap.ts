@@ -20,6 +20,10 @@ export interface DueEntry {
 export class DueHeap<Entry extends DueEntry> {
   #entries: Entry[] = [];
 
+  get size(): number {
+    return this.#entries.length;
+  }
+
   /** The entry that is due first; null if the heap is empty. */
   peek(): Entry | null {
     return this.#entries[0] ?? null;

@@ -98,6 +98,8 @@ export class Lease {
   readonly expiry: LeaseEntry = new LeaseEntry(this);
   /** Null until it is scheduled: most leases are too short to be checkpointed. */
   checkpoint: LeaseEntry | null = null;
+  /** Whether this leader has proposed a checkpoint, which may not be applied yet, and whether a renewal is about to clear it. */
+  ownCheckpoint: "none" | "proposed" | "clearing" = "none";
   waiters: RevokeWaiter[] | null = null;
 
   constructor(id: bigint, ttlSeconds: number, remainingTtlSeconds: number) {

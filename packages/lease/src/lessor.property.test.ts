@@ -38,7 +38,7 @@ class NaiveLessor {
     if (!this.isPrimary) return Renewal.NotPrimary;
     if (lease === undefined) return 0;
     if (lease.expiryMs <= this.nowMs) return Renewal.Overdue;
-    lease.expiryMs = this.nowMs + lease.ttl * 1000;
+    lease.expiryMs = Math.max(lease.expiryMs, this.nowMs + lease.ttl * 1000);
     return lease.ttl;
   }
 

@@ -316,12 +316,14 @@ test("promotion gives every lease its full TTL plus the extension", () => {
   assert.deepEqual(lessor.expired(), [1n]);
 });
 
-test("a renewal right after a promotion takes the extension back", () => {
+test("a renewal right after a promotion leaves the extension, for the last leader may still be renewing", () => {
   const { clock, lessor } = setUp();
   lessor.grant(1n, 10);
   lessor.promote(60_000);
   assert.equal(lessor.renew(1n), 10);
-  clock.nowMs += 10_000;
+  clock.nowMs += 69_999;
+  assert.deepEqual(lessor.expired(), []);
+  clock.nowMs += 1;
   assert.deepEqual(lessor.expired(), [1n]);
 });
 
@@ -362,7 +364,7 @@ test("the clocks of very many leases are started in slices, spread, and none is 
   lessor.revoke(last - 1n);
   lessor.grant(BigInt(count + 1), 60);
   while (lessor.startClocks());
-  assert.equal(lessor.timeToLive(last)?.remainingSeconds, 60);
+  assert.equal(lessor.timeToLive(last)?.remainingSeconds, 61);
   let total = 0;
   for (let tick = 1; tick <= 200; tick++) {
     clock.nowMs = startMs + tick * 500;
@@ -515,6 +517,8 @@ test("checkpoints go on after a change of leader, a lost proposal and a renewal,
   clock.nowMs += 300_000;
   assert.equal(lessor.dueCheckpoints().length, 1); // the proposal is lost
   clock.nowMs += 300_000;
+  assert.equal(lessor.renew(1n), Renewal.CheckpointFirst);
+  lessor.checkpoint(1n, 0, true);
   assert.equal(lessor.renew(1n), 1000);
   assert.deepEqual(lessor.dueCheckpoints(), []); // just renewed
   clock.nowMs += 300_000;
@@ -532,4 +536,16 @@ test("at most a thousand checkpoints are returned at a time", () => {
   for (let id = 1; id <= 1500; id++) lessor.grant(BigInt(id), 1000);
   clock.nowMs += 300_000;
   assert.deepEqual([lessor.dueCheckpoints().length, lessor.dueCheckpoints().length], [1000, 500]);
+});
+
+test("a renewal clears a checkpoint that is proposed and not applied yet", () => {
+  const { clock, lessor } = setUp({ checkpointIntervalMs: 5000 });
+  lessor.promote(0);
+  lessor.grant(1n, 10);
+  clock.nowMs += 5000;
+  assert.deepEqual(lessor.dueCheckpoints(), [{ id: 1n, remainingTtlSeconds: 5 }]);
+  assert.equal(lessor.renew(1n), Renewal.CheckpointFirst);
+  lessor.checkpoint(1n, 5, true);
+  lessor.checkpoint(1n, 0, true);
+  assert.equal(lessor.renew(1n), 10);
 });

@@ -182,6 +182,7 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     lease.remainingTtlSeconds = remainingTtlSeconds;
+    if (remainingTtlSeconds === 0 && lease.ownCheckpoint === "clearing") lease.ownCheckpoint = "none";
     if (persist) this.#persist(lease);
     if (this.#isPrimary) this.#scheduleCheckpoint(lease, this.#clock.monotonicMs());
   }
@@ -206,6 +207,11 @@ export class Lessor {
 
   get count(): number {
     return this.#leases.size;
+  }
+
+  /** How many expiries and checkpoints are scheduled; none on a member that does not lead. */
+  get scheduledCount(): number {
+    return this.#expiries.size + this.#checkpoints.size;
   }
 
   /** How many keys are attached to a lease; 0 for an unknown one. */
@@ -243,9 +249,7 @@ export class Lessor {
   timeToLive(id: bigint): LeaseTimeToLive | null {
     const lease = this.#leases.get(id);
     if (lease === undefined) return null;
-    const isStarted = this.#promotion === null || lease.expiryMs < Number.POSITIVE_INFINITY;
-    const expiryMs = isStarted ? lease.expiryMs : this.#promotion!.earliestMs(lease);
-    const remainingMs = expiryMs - this.#clock.monotonicMs();
+    const remainingMs = this.#expiryMsOf(lease) - this.#clock.monotonicMs();
     return {
       id,
       grantedTtlSeconds: lease.ttlSeconds,
@@ -313,6 +317,7 @@ export class Lessor {
     for (const lease of this.#leases.values()) {
       lease.expiryMs = Number.POSITIVE_INFINITY;
       lease.checkpoint = null;
+      lease.ownCheckpoint = "none";
       const waiters = lease.waiters;
       lease.waiters = null;
       if (waiters !== null) for (const waiter of waiters) waiter.demoted();
@@ -335,9 +340,12 @@ export class Lessor {
     // The answer promises the granted TTL, so the lease gets it even if an earlier leader has left a checkpoint; etcd grants
     // only the checkpointed rest then. It gets it before the checkpoint is cleared, because that may have to wait behind an
     // entry which takes longer to apply than the lease has left.
-    this.#expireAt(lease, nowMs + lease.ttlSeconds * 1000);
-    const hasCheckpoint = lease.remainingTtlSeconds > 0 && this.#checkpointIntervalMs !== null;
-    return hasCheckpoint ? Renewal.CheckpointFirst : lease.ttlSeconds;
+    // It keeps the extension that the promotion gave it, which stands for renewals that the last leader may still be answering.
+    this.#expireAt(lease, Math.max(nowMs + lease.ttlSeconds * 1000, this.#expiryMsOf(lease)));
+    if (this.#checkpointIntervalMs === null) return lease.ttlSeconds;
+    if (lease.remainingTtlSeconds === 0 && lease.ownCheckpoint === "none") return lease.ttlSeconds;
+    lease.ownCheckpoint = "clearing";
+    return Renewal.CheckpointFirst;
   }
 
   /**
@@ -403,6 +411,7 @@ export class Lessor {
       this.#scheduleCheckpoint(lease, nowMs);
       // An overdue lease is about to be revoked, and one that was just renewed has its full TTL.
       if (lease.expiryMs <= nowMs || remainingTtlSeconds >= lease.ttlSeconds) continue;
+      lease.ownCheckpoint = "proposed";
       due.push({ id: lease.id, remainingTtlSeconds });
     }
     return due;
@@ -412,13 +421,16 @@ export class Lessor {
     this.#table.put(encodeLeaseKey(lease.id), encodeLeaseRecord(lease));
   }
 
-  /**
-   * Moves the heap's entry only to an earlier time, as after a promotion's extension. `expired` finds out about a later one.
-   */
+  /** For a lease whose clock a promotion has yet to start, the earliest expiry that it can get. */
+  #expiryMsOf(lease: Lease): number {
+    const isStarted = this.#promotion === null || lease.expiryMs < Number.POSITIVE_INFINITY;
+    return isStarted ? lease.expiryMs : this.#promotion!.earliestMs(lease);
+  }
+
+  /** Expiries only move to later times. The heap's entry stays where it is, and `expired` finds that out. */
   #expireAt(lease: Lease, expiryMs: number): void {
     lease.expiryMs = expiryMs;
-    const entry = lease.expiry;
-    if (entry.place < 0 || expiryMs < entry.dueMs) this.#expiries.schedule(entry, expiryMs);
+    if (lease.expiry.place < 0) this.#expiries.schedule(lease.expiry, expiryMs);
   }
 
   /** Leases whose TTL is longer than the interval are scheduled for as long as this member leads. */

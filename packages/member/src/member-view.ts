@@ -79,7 +79,7 @@ export interface MemberView {
   /** Lets a caller wait until what is committed is applied here. */
   readonly appliedWaits: Pick<AppliedWaits, "whenApplied" | "whenAppliedOrHeldUp">;
   /** Says whether a leader still leads for certain. */
-  readonly certainty: Pick<LeaderCertainty, "confirm" | "leadsBeyondDoubt">;
+  readonly certainty: Pick<LeaderCertainty, "confirm" | "mayRenew" | "prove">;
   /** Hands leadership over. */
   readonly leadership: Pick<Leadership, "transfer">;
   /** Runs reads that take more than one turn of the loop. */

@@ -9,6 +9,7 @@ const HEARTBEAT_MS = 100;
 
 class Leader {
   nowMs = 1000;
+  wallAheadMs = 0;
   lastTickMs = 1000;
   role: Role = Role.Leader;
   /** Under way. */
@@ -16,8 +17,8 @@ class Leader {
   readonly certainty: LeaderCertainty;
 
   constructor() {
-    const clock = { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs };
-    this.certainty = new LeaderCertainty(this, { clock, heartbeatMs: HEARTBEAT_MS });
+    const clock = { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs + this.wallAheadMs };
+    this.certainty = new LeaderCertainty(this, { clock, electionTicks: 10, heartbeatMs: HEARTBEAT_MS });
   }
 
   proveLeader(waiter: ReadWaiter): void {
@@ -85,4 +86,29 @@ test("the doubt ends with the leadership, and a pause in the next one raises it 
   assert.equal(leader.certainty.leadsBeyondDoubt, false);
   leader.rounds.shift()!.readFailed("LeaderChanged");
   assert.equal(leader.certainty.leadsBeyondDoubt, false);
+});
+
+test("a leader that ticks in time renews only for half an election timeout from the start of a round that confirmed it", () => {
+  const leader = new Leader();
+  assert.equal(leader.certainty.mayRenew(), false);
+  leader.certainty.prove(() => {});
+  leader.tickAfter(HEARTBEAT_MS);
+  leader.rounds.shift()!.readReady();
+  const answers = Array.from({ length: 5 }, () => {
+    leader.tickAfter(HEARTBEAT_MS);
+    return leader.certainty.mayRenew();
+  });
+  assert.deepEqual(answers, [true, true, true, true, false]);
+  assert.equal(leader.rounds.length, 1, "the next round was begun in time, and nobody has answered it");
+});
+
+test("a pause that only the wall clock shows ends the renewals, as does a wall clock that is set back", () => {
+  for (const wallAheadMs of [501, -501]) {
+    const leader = new Leader();
+    leader.certainty.prove(() => {});
+    leader.rounds.shift()!.readReady();
+    assert.equal(leader.certainty.mayRenew(), true);
+    leader.wallAheadMs = wallAheadMs;
+    assert.equal(leader.certainty.mayRenew(), false);
+  }
 });

@@ -110,9 +110,9 @@ export class LeaderDuties {
   expireLeases(): void {
     const { state, certainty, consensus, counters } = this.#parts;
     if (consensus.mustWait) return;
+    this.#checkpointLeases();
     const expired = state.lessor.expired();
-    const checkpoints = state.lessor.dueCheckpoints();
-    if (expired.length === 0 && checkpoints.length === 0) return;
+    if (expired.length === 0) return;
     certainty.confirm((isLeader) => {
       if (!isLeader || consensus.mustWait) return;
       for (const id of expired) {
@@ -120,10 +120,15 @@ export class LeaderDuties {
         counters.leasesExpired++;
         this.#propose(RaftOp.LeaseRevoke, LeaseRevokeRequest.encode({ ID: id }), IGNORED);
       }
-      if (checkpoints.length === 0) return;
-      const entries = checkpoints.map(({ id, remainingTtlSeconds }) => ({ ID: id, remainingTTL: remainingTtlSeconds }));
-      this.#propose(RaftOp.LeaseCheckpoint, LeaseCheckpointRequest.encode({ checkpoints: entries }), IGNORED);
     });
+  }
+
+  /** Waits for no round, so that the entry by which a later renewal clears a checkpoint comes after it in the log. */
+  #checkpointLeases(): void {
+    const checkpoints = this.#parts.state.lessor.dueCheckpoints();
+    if (checkpoints.length === 0) return;
+    const entries = checkpoints.map(({ id, remainingTtlSeconds }) => ({ ID: id, remainingTTL: remainingTtlSeconds }));
+    this.#propose(RaftOp.LeaseCheckpoint, LeaseCheckpointRequest.encode({ checkpoints: entries }), IGNORED);
   }
 
   #propose(op: RaftOp, bytes: Uint8Array, handler: ProposalHandler): void {

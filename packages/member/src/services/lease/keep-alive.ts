@@ -228,7 +228,7 @@ type ServedMember = Pick<MemberView, "appliedWaits" | "certainty" | "consensus" 
  * a {@link LeaseRenewal}. See there for `waitsForApplied`.
  */
 function renewNow(member: ServedMember, id: bigint, waitsForApplied: boolean): number | null {
-  if (!member.certainty.leadsBeyondDoubt) return null;
+  if (!member.certainty.mayRenew()) return null;
   const isApplied = member.consensus.appliedIndex >= member.consensus.commitIndex;
   if (waitsForApplied && !isApplied) return null;
   const ttlSeconds = member.state.lessor.renew(id);
@@ -236,7 +236,7 @@ function renewNow(member: ServedMember, id: bigint, waitsForApplied: boolean): n
     member.counters.leasesRenewed++;
     return ttlSeconds;
   }
-  return ttlSeconds === Renewal.NotFound && isApplied ? 0 : null;
+  return ttlSeconds === Renewal.NotFound && member.consensus.mayReadNow ? 0 : null;
 }
 
 /** Decides who may renew, and is told once how the renewal ended. */
@@ -253,14 +253,15 @@ interface RenewalOwner {
 /**
  * Renews a lease on the leader, for a keep-alive of a client or of another member.
  *
- *   leads beyond doubt? ─▶ lease known, or everything committed applied ─▶ renew ─┬─ granted TTL, or 0: not there
+ *   confirmed just now? ─▶ lease known, or everything committed applied ─▶ renew ─┬─ granted TTL, or 0: not there
  *        │ no: a round                                                ▲           ├─ past its time: wait for its revoke
  *        └─▶ "not a primary lessor"                                   └ checkpoint ┘
  *
  * Invariants:
  *  - a leader that may have been replaced tells no client that its lease lives: the new leader may have ended it;
  *  - after every wait the lease is looked up again, because it may have been revoked meanwhile;
- *  - a lease is called unknown only when everything committed so far is applied, because its grant may be among that;
+ *  - a lease is called unknown only after a round, and when everything committed is applied: its grant may be among that, or a
+ *    successor may have made it;
  *  - a known lease never waits for an entry that takes many turns to apply, which may take longer than the lease lasts;
  *  - the caller's permission is checked again after every wait.
  *
@@ -287,12 +288,16 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   begin(): void {
     const member = this.#member;
     if (!member.consensus.isLeader) return this.#end(() => this.#owner.notPrimary());
-    member.certainty.confirm((isLeader) => {
-      if (this.#isOver) return;
-      if (!isLeader) return this.#fail("NotPrimaryLessor");
-      if (this.#waitsForApplied) member.appliedWaits.whenAppliedOrHeldUp((error) => this.#lookUp(error));
-      else this.#lookUp(null);
-    });
+    if (member.state.lessor.exists(this.#id) && member.certainty.mayRenew()) this.#confirmed(true);
+    else member.certainty.prove((isLeader) => this.#confirmed(isLeader));
+  }
+
+  #confirmed(isLeader: boolean): void {
+    if (this.#isOver) return;
+    const member = this.#member;
+    if (!isLeader) return member.consensus.isLeader ? this.#fail("NotPrimaryLessor") : this.demoted();
+    if (this.#waitsForApplied) member.appliedWaits.whenAppliedOrHeldUp((error) => this.#lookUp(error));
+    else this.#lookUp(null);
   }
 
   #lookUp(error: ErrorKind | null): void {

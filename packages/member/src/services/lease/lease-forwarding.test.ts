@@ -178,14 +178,32 @@ test("a leader whose clock stood still renews nothing before it knows that it st
     keepAlive(stream, 7);
     assert.deepEqual(answers(stream), []);
     if (isReplaced) {
-      cluster.advance(7500);
+      cluster.advance(10_000);
       assert.deepEqual(answers(stream), []);
-      assert.deepEqual(stream.call.status, { code: 2, message: "not a primary lessor" });
+      assert.deepEqual(stream.call.status, { code: 14, message: "etcdserver: no leader" });
     } else {
       cluster.settle();
       assert.deepEqual(answers(stream), ["7:60"]);
     }
   }
+});
+
+test("a leader that is cut off, and ticks on, soon renews no lease and never denies one", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const stale = cluster.leader;
+  grant(cluster, stale, 7, 60);
+  const [known, unknown] = [stale.openStream(KEEP_ALIVE), stale.openStream(KEEP_ALIVE)];
+  keepAlive(known, 7);
+  cluster.settle();
+  assert.deepEqual(answers(known), ["7:60"]);
+  cluster.cutOff(stale);
+  keepAlive(unknown, 99);
+  const timeOfUnknown = stale.send(TIME_TO_LIVE, LeaseTimeToLiveRequest, { ID: 99n });
+  cluster.advance(600);
+  assert.ok(stale.member.consensus.isLeader);
+  keepAlive(known, 7);
+  cluster.settle();
+  assert.deepEqual([answers(known), answers(unknown), timeOfUnknown.status], [[], [], null]);
 });
 
 // covers: LE-02
@@ -296,6 +314,9 @@ test("a known lease is renewed at once while the leader's disk is behind the quo
     const cluster = await SimulatedCluster.serving(3, { fastLeaseKeepAlive: fast });
     const { leader } = cluster;
     grant(cluster, leader, 7, 60);
+    // A first renewal waits for a round.
+    keepAlive(leader.openStream(KEEP_ALIVE), 7);
+    cluster.settle();
     leader.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("a"), value: Buffer.from("1") });
     settleOthers(cluster, leader);
     assert.ok(leader.member.consensus.commitIndex > leader.member.consensus.appliedIndex, "committed by the others");

@@ -172,8 +172,11 @@ export function leaseTimeOf(
     if (!member.state.lessor.isPrimary) return done(null, "LeaderChanged");
     done(time === null ? null : { ...time, remainingSeconds: time.remainingSeconds! }, null);
   };
-  member.certainty.confirm((isLeader) => {
+  const confirmed = (isLeader: boolean): void => {
     if (isLeader) member.appliedWaits.whenApplied(applied);
     else done(null, "LeaderChanged");
-  });
+  };
+  // A lease that is unknown here may have been granted by a successor of which this member has not heard.
+  if (member.state.lessor.exists(id)) member.certainty.confirm(confirmed);
+  else member.certainty.prove(confirmed);
 }
