@@ -1,4 +1,309 @@
-/** Puts back the known faults of leases, locks and elections. */
-import type { KnownFault } from "./mutant.ts";
+/** Puts back the known faults of leases, locks, elections and users. */
+import type { Edit, KnownFault } from "./mutant.ts";
 
-export const LEASES: readonly KnownFault[] = [];
+const LESSOR = "lease/src/lessor.ts";
+const DUTIES = "member/src/leading/leader-duties.ts";
+const CERTAINTY = "member/src/leading/leader-certainty.ts";
+const KEEP_ALIVE = "member/src/services/lease/keep-alive.ts";
+const LEASE_SERVICE = "member/src/services/lease/lease.ts";
+const QUEUE_WAIT = "member/src/services/locks/queue-wait.ts";
+const APPLIER = "member/src/state/applier.ts";
+const PROPOSALS = "member/src/proposals/proposals.ts";
+const MEMBER = "member/src/member.ts";
+const AUTH_STORE = "auth/src/auth-store.ts";
+
+const ROUND_BEFORE_RENEWAL = "member.state.lessor.exists(this.#id) && member.certainty.mayRenew()";
+const ROUND_AGE = "Math.max(nowMs - this.#provenMs, Math.abs(clock.wallMs() - this.#provenWallMs))";
+const DENIES_WITHOUT_ROUND: Edit = { file: KEEP_ALIVE, find: ROUND_BEFORE_RENEWAL, put: "member.certainty.mayRenew()" };
+const FORWARDS_DUTIES: Edit = {
+  file: DUTIES,
+  find: "proposals.proposeOwn(op, bytes, handler, consensus.term);",
+  put: "proposals.proposeOwn(op, bytes, handler);",
+};
+
+const EXPIRY: readonly KnownFault[] = [
+  {
+    id: "LE-01",
+    fault: "A leader that was replaced while it stood still revokes leases by its own clock, through its successor.",
+    losesData: true,
+    edits: [
+      { file: DUTIES, find: "certainty.confirm((isLeader) => {", put: "((revoke) => revoke(true))((isLeader) => {" },
+      FORWARDS_DUTIES,
+    ],
+  },
+  {
+    id: "LE-05",
+    fault: "A new leader gives every lease its full time again, although checkpoints are on.",
+    losesData: false,
+    edits: [
+      {
+        file: "lease/src/lease.ts",
+        find: "return this.remainingTtlSeconds > 0 ? this.remainingTtlSeconds : this.ttlSeconds;",
+        put: "return this.ttlSeconds;",
+      },
+    ],
+  },
+  {
+    id: "LE-06",
+    fault: "A member that has led goes on recording remaining times as a follower.",
+    losesData: true,
+    edits: [
+      { file: LESSOR, find: "    this.#checkpoints.clear();\n", put: "" },
+      { file: LESSOR, find: "      lease.expiryMs = Number.POSITIVE_INFINITY;\n      lease.checkpoint = null;\n", put: "" },
+      FORWARDS_DUTIES,
+    ],
+  },
+  {
+    id: "LE-07",
+    fault: "A revocation that is lost is never proposed again.",
+    losesData: false,
+    edits: [
+      {
+        file: LESSOR,
+        find: "this.#expiries.schedule(entry, nowMs + this.#expiryRetryMs);",
+        put: "this.#expiries.remove(entry);",
+      },
+    ],
+  },
+  {
+    id: "LE-08",
+    fault: "With authentication on, the leader's own revocations name no user and are refused.",
+    losesData: false,
+    edits: [{ file: PROPOSALS, find: "call === null ? MEMBER_ITSELF :", put: "call === null ? null :" }],
+  },
+  {
+    id: "LE-09",
+    fault: "A member that starts again loses the leases with negative ids.",
+    losesData: true,
+    edits: [
+      {
+        file: LESSOR,
+        find: "const record = decodeLeaseRecord(key, value);",
+        put: "const record = decodeLeaseRecord(key, value); if (record.id < 0n) return;",
+      },
+    ],
+  },
+  {
+    id: "LE-10",
+    fault: "A very large TTL overflows, and the lease expires at once.",
+    losesData: true,
+    edits: [
+      {
+        file: LESSOR,
+        find: "this.#expireAt(lease, nowMs + lease.ttlSeconds * 1000);",
+        put: "this.#expireAt(lease, nowMs + ((lease.ttlSeconds * 1000) | 0));",
+      },
+    ],
+  },
+  {
+    id: "LE-11",
+    fault: "Leases go by the wall clock.",
+    losesData: true,
+    edits: [
+      {
+        file: LESSOR,
+        find: "this.#clock = options.clock;",
+        put: "this.#clock = { monotonicMs: () => options.clock.wallMs() };",
+      },
+    ],
+  },
+  {
+    id: "LE-12",
+    fault: "Expiries are neither spread nor revoked at a limited rate.",
+    losesData: false,
+    edits: [
+      { file: LESSOR, find: "const LEASE_COUNT_PER_EXPIRY = 500;", put: "const LEASE_COUNT_PER_EXPIRY = Infinity;" },
+      { file: LESSOR, find: "if (this.#leases.size >= SPREAD_LEASE_COUNT_MIN) this.#spread();", put: "" },
+    ],
+  },
+  {
+    id: "LE-14",
+    fault: "A put whose lease is revoked before the put is applied attaches its key all the same.",
+    losesData: false,
+    edits: [
+      { file: APPLIER, find: "if (put.lease !== 0n && !lessor.exists(put.lease)) {", put: "if (false) {" },
+    ],
+  },
+  {
+    id: "LE-15",
+    fault: "Followers schedule the checkpoints that only a leader takes.",
+    losesData: false,
+    edits: [
+      {
+        file: LESSOR,
+        find: "if (this.#isPrimary) this.#scheduleCheckpoint(lease, this.#clock.monotonicMs());",
+        put: "this.#scheduleCheckpoint(lease, this.#clock.monotonicMs());",
+      },
+    ],
+  },
+  {
+    id: "SN-13",
+    fault: "A member that came by a snapshot cannot act as root, so its revocations are refused.",
+    losesData: false,
+    edits: [
+      { file: PROPOSALS, find: "  stateReplaced(): void {", put: "  stateReplaced(): void { this.isReplaced = true;" },
+      { file: PROPOSALS, find: "call === null ? MEMBER_ITSELF :", put: "call === null ? (this.isReplaced ? null : MEMBER_ITSELF) :" },
+      { file: MEMBER, find: "this.#dropCredentials(null);", put: "this.#dropCredentials(null); this.options.tokens.loggedIn = () => {};" },
+    ],
+  },
+];
+
+const RENEWALS: readonly KnownFault[] = [
+  {
+    id: "LE-02",
+    fault: "A leader renews leases without asking whether it was replaced while it stood still.",
+    losesData: true,
+    edits: [{ file: CERTAINTY, find: "  mayRenew(): boolean {", put: "  mayRenew(): boolean { return this.#isLeader;" }],
+  },
+  {
+    id: "LE-03",
+    fault: "A renewal that has waited succeeds although its lease was revoked meanwhile.",
+    losesData: true,
+    edits: [
+      { file: KEEP_ALIVE, find: "this.#awaiting = lessor;", put: "this.#awaiting = lessor; this.ttl = lessor.timeToLive(this.#id).grantedTtlSeconds;" },
+      { file: KEEP_ALIVE, find: "this.#owner.renewed(0));", put: "this.#owner.renewed(this.ttl));" },
+    ],
+  },
+  {
+    id: "LE-04",
+    fault: "A leader calls a lease unknown whose grant is committed and not applied yet.",
+    losesData: false,
+    edits: [
+      DENIES_WITHOUT_ROUND,
+      { file: KEEP_ALIVE, find: "if (this.#waitsForApplied) member", put: "if (false) member" },
+      { file: KEEP_ALIVE, find: "if (member.state.lessor.exists(this.#id)) return this.#renew();", put: "return this.#renew();" },
+    ],
+  },
+  {
+    id: "LE-13",
+    fault: "A follower fails a time to live when the leader that it asks does not answer as the leader.",
+    losesData: false,
+    edits: [
+      { file: LEASE_SERVICE, find: 'isAnswer: ({ kind }) => kind === "found" || kind === "not found",', put: "isAnswer: () => true," },
+      {
+        file: LEASE_SERVICE,
+        find: 'if (outcome.kind !== "found") return tell(-1, 0, []);',
+        put: 'if (outcome.kind !== "found") return outcome.kind === "not found" ? tell(-1, 0, []) : failWith(call, "LeaderChanged");',
+      },
+    ],
+  },
+  {
+    id: "denied-by-old-leader",
+    fault: "A leader that was replaced without knowing says that a lease which its successor granted does not exist.",
+    losesData: false,
+    edits: [
+      { file: KEEP_ALIVE, find: ROUND_BEFORE_RENEWAL, put: "member.state.lessor.exists(this.#id) ? member.certainty.mayRenew() : member.certainty.leadsBeyondDoubt" },
+      { file: LEASE_SERVICE, find: "else member.certainty.prove(confirmed);", put: "else member.certainty.confirm(confirmed);" },
+    ],
+  },
+  {
+    id: "renewed-by-old-leader",
+    fault: "A leader that is cut off renews leases for as long as it ticks, and promises more than its successor gives.",
+    losesData: true,
+    edits: [{ file: CERTAINTY, find: ROUND_AGE, put: "0" }],
+  },
+  {
+    id: "renewed-after-suspend",
+    fault: "A leader whose monotonic clock stood still with it takes the round before the pause for a recent one.",
+    losesData: true,
+    edits: [{ file: CERTAINTY, find: ROUND_AGE, put: "nowMs - this.#provenMs" }],
+  },
+  {
+    id: "checkpoint-under-way",
+    fault: "A renewal does not clear a checkpoint that is proposed and not applied, so the next leader ends the lease early.",
+    losesData: true,
+    edits: [{ file: LESSOR, find: '      lease.ownCheckpoint = "proposed";\n', put: "" }],
+  },
+];
+
+const LOCKS: readonly KnownFault[] = [
+  {
+    id: "LO-01",
+    fault: "A waiter gets the lock although its lease has expired in the queue.",
+    losesData: false,
+    edits: [
+      { file: QUEUE_WAIT, find: "if (own?.createRevision !== this.#place!.createRevision) {", put: "if (false) {" },
+      { file: QUEUE_WAIT, find: "[before.key, own.key]", put: "[before.key]" },
+    ],
+  },
+  {
+    id: "LO-03",
+    fault: "A waiter learns that its session has ended only when the holder leaves.",
+    losesData: false,
+    edits: [{ file: QUEUE_WAIT, find: "[before.key, own.key]", put: "[before.key]" }],
+  },
+  {
+    id: "LO-04",
+    fault: "A resignation that comes again takes away a newer place of the same session.",
+    losesData: true,
+    edits: [
+      {
+        file: "member/src/services/locks/election.ts",
+        find: "{ compare: [isCreatedAt(key, rev)], success:",
+        put: "{ success:",
+      },
+    ],
+  },
+  {
+    id: "LO-05",
+    fault: "A call that is cancelled leaves its key in the queue.",
+    losesData: false,
+    edits: [{ file: QUEUE_WAIT, find: "if (this.#place === null || !this.#isOurs) {", put: "if (true) {" }],
+  },
+];
+
+const USERS: readonly KnownFault[] = [
+  {
+    id: "AP-10",
+    fault: "Changes of users are saved without the applied index, and are applied again after a start.",
+    losesData: true,
+    edits: [
+      {
+        file: APPLIER,
+        find: "    backend.applied(index, term);\n",
+        put: "    backend.applied(index, term);\n",
+      },
+    ],
+  },
+  {
+    id: "AP-11",
+    fault: "The permissions that a member keeps in memory are not read again after a start or a snapshot.",
+    losesData: false,
+    edits: [
+      {
+        file: AUTH_STORE,
+        find: "      this.#users.set(user.name, user);\n    });",
+        put: "      user.merged = { generation: 0, roles: [], isAdmin: isAdministrator(user), ...allowedBy([]) };\n      this.#users.set(user.name, user);\n    });",
+      },
+    ],
+  },
+  {
+    id: "AU-01",
+    fault: "A write is applied although users have changed since its caller was checked.",
+    losesData: false,
+    edits: [
+      {
+        file: AUTH_STORE,
+        find: 'if (caller.revision !== null && caller.revision < this.#revision) return "AuthOldRevision";',
+        put: "",
+      },
+    ],
+  },
+  {
+    id: "AU-02",
+    fault: "A token is good only on the member that issued it.",
+    losesData: false,
+    edits: [
+      { file: MEMBER, find: "loggedIn: (login) => this.options.tokens.loggedIn(login),", put: "loggedIn: () => {}," },
+      { file: "member/src/services/users/auth.ts", find: "tokens.issue(login,", put: "tokens.loggedIn(login); tokens.issue(login," },
+    ],
+  },
+  {
+    id: "AU-02b",
+    fault: "A token outlives its user and its password.",
+    losesData: false,
+    edits: [{ file: MEMBER, find: "tokens.dropUser(user);", put: "" }],
+  },
+];
+
+export const LEASES: readonly KnownFault[] = [...EXPIRY, ...RENEWALS, ...LOCKS, ...USERS];

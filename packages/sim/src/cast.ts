@@ -1,6 +1,8 @@
 /** Everybody who acts on a cluster or judges it. Each decides from the world's theme and its own traits whether and how much. */
 import type { Actor } from "./actor.ts";
 import { Workload } from "./clients/workload.ts";
+import { leaseActorsOf } from "./clients/lease-workload.ts";
+import { Users } from "./clients/users.ts";
 import type { Cluster } from "./cluster/cluster.ts";
 import { DiskMoments } from "./cluster/disk-moments.ts";
 import { Mender } from "./cluster/mender.ts";
@@ -41,6 +43,8 @@ export function castOf(cluster: Cluster): Actor[] {
     new CorruptionAlarms(cluster),
 
     // Leases, locks and users
+    ...leaseActorsOf(cluster),
+    new Users(cluster),
 
     // The operator
     new MembershipRules(cluster),

@@ -16,6 +16,8 @@ export type CallResult =
 const NO_ANSWER: CallResult = { bytes: null, error: null };
 
 export class Calls {
+  /** The token that calls carry to each member unless they name another. users.ts keeps it fresh while authentication is on. */
+  readonly rootTokens: Map<SimNode, string> = new Map();
   readonly #cluster: ClusterView;
   /** For each process, the functions that end its calls, with the calls' paths. */
   readonly #waiting: Map<SimProcess, Map<(result: CallResult) => void, string>> = new Map();
@@ -27,8 +29,8 @@ export class Calls {
   }
 
   /** Makes a call to this member without sending it. Every call of every client, streams included, is made here. */
-  newCall(at: SimNode, path: string): FakeCall {
-    const call = new FakeCall(path);
+  newCall(at: SimNode, path: string, token: string | null = this.rootTokens.get(at) ?? null): FakeCall {
+    const call = new FakeCall(path, token === null ? {} : { token });
     this.#made.set(at.process, [...this.openAt(at), call]);
     return call;
   }
@@ -46,6 +48,7 @@ export class Calls {
     request: Init<Request>,
     patienceMs: number,
     done: (result: CallResult) => void,
+    token?: string | null,
   ): void {
     const { time } = this.#cluster.world;
     const { process } = at;
@@ -53,7 +56,7 @@ export class Calls {
       time.after(0, () => done(NO_ANSWER));
       return;
     }
-    const call = this.newCall(at, path);
+    const call = this.newCall(at, path, token);
     const calls = this.#waiting.get(process) ?? new Map();
     this.#waiting.set(process, calls);
     const end = (result: CallResult): void => {

@@ -5,9 +5,7 @@
 import {
   type Bootstrap,
   identityOf,
-  type LeaderLink,
   type MemberParts,
-  type PeerRequests,
   type ProcessWorld,
 } from "@quorate/member/testing";
 import { type NodeId, Role, roleName } from "@quorate/raft";
@@ -109,7 +107,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
 
   linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward"> {
     return {
-      leaderLink: this.#leaderLink(node),
+      leaderLink: simLeaderLink(node, this, this.network),
       outward: {
         network: (owner) => this.network.endpoint(node, owner),
         askVersions: (members, done) =>
@@ -159,17 +157,5 @@ export class Cluster implements ClusterView, SimNodeOwner {
       return asked !== undefined && this.network.isConnected(from.id, id) ? asked.member.options.serverVersion : null;
     };
     this.world.time.after(2 * this.network.pace.delayMs, () => done(ids.map(versionOf)), from.process);
-  }
-
-  /** The link to the leader for the node's present process. */
-  #leaderLink(from: SimNode): LeaderLink {
-    const reach = (urls: readonly string[]): (SimNode & { readonly requests: PeerRequests }) | null => {
-      const asked = this.served().find((node) => urls.includes(peerUrlOf(node.name)));
-      if (asked === undefined || asked.requests === null) return null;
-      const isReached = asked === from || this.network.isConnected(from.id, asked.id);
-      return isReached ? (asked as SimNode & { readonly requests: PeerRequests }) : null;
-    };
-    const { time, scenario } = this.world;
-    return simLeaderLink({ process: from.process }, { time, delayMs: scenario.network.delayMs, reach });
   }
 }

@@ -1,57 +1,43 @@
 /**
- * Carries the requests that members send to the leader besides raft messages (lease renewals, promotions) over the
- * simulated network. Request and answer take time and may be lost; a request without an answer fails after a second.
+ * Carries the requests that members send to the leader besides raft's messages: renewals of leases, times to live, promotions. Request
+ * and answer each suffer what the network does to messages, except that neither is doubled. A request without an answer fails when a
+ * client's would.
  */
 import type { LeaderLink, PeerRequests } from "@quorate/member/testing";
-import type { SimTime } from "../world/time.ts";
-import type { SimProcess } from "./process.ts";
+import type { SimNetwork } from "./network.ts";
+import { peerUrlOf, type SimNode } from "./node.ts";
+import type { ClusterView } from "./observers.ts";
 
-/** A member that asks, or is asked. */
-export interface Party {
-  readonly process: SimProcess;
-}
-
-export interface LeaderLinkWorld {
-  readonly time: SimTime;
-  readonly delayMs: number;
-  /** The member that listens at one of these URLs and that the asking one can reach now, or null. */
-  reach(urls: readonly string[]): (Party & { readonly requests: PeerRequests }) | null;
-}
-
-interface FailedOutcome {
+interface Failed {
   readonly kind: "failed";
   readonly message: string;
 }
 
-const TIMEOUT_MS = 1000;
-
-/** The link to the leader for one process of a member. */
-export function simLeaderLink(asker: Party, world: LeaderLinkWorld): LeaderLink {
+/** The link to the leader for the node's present process. */
+export function simLeaderLink(asker: SimNode, cluster: ClusterView, network: SimNetwork): LeaderLink {
+  const { process } = asker;
   const ask = <Outcome>(
     urls: readonly string[],
-    done: (outcome: Outcome | FailedOutcome) => void,
-    question: (requests: PeerRequests, answer: (outcome: Outcome | FailedOutcome) => void) => void,
+    done: (outcome: Outcome | Failed) => void,
+    question: (requests: PeerRequests, answer: (outcome: Outcome) => void) => void,
   ): void => {
-    const { time, delayMs } = world;
     let isDone = false;
-    const end = (outcome: Outcome | FailedOutcome): void => {
-      if (isDone) return;
-      isDone = true;
-      done(outcome);
-    };
-    time.after(TIMEOUT_MS, () => end({ kind: "failed", message: "timed out" }), asker.process);
-    time.after(delayMs, () => {
-      const asked = world.reach(urls);
-      if (asked === null) {
-        time.after(delayMs, () => end({ kind: "failed", message: "unreachable" }), asker.process);
-        return;
-      }
-      asked.process.deliver(() =>
-        question(asked.requests, (outcome) => {
-          if (world.reach(urls) !== null) time.after(delayMs, () => end(outcome), asker.process);
-        }),
-      );
-    });
+    const end = (outcome: Outcome | Failed): void =>
+      process.deliver(() => {
+        if (isDone) return;
+        isDone = true;
+        timeout.cancel();
+        done(outcome);
+      });
+    const broken = (): void => end({ kind: "failed", message: "the connection broke" });
+    const timeout = process.after(asker.member.requestTimeoutMs, () => end({ kind: "failed", message: "timed out" }));
+    const asked = cluster.nodes.find((node) => node.state === "up" && urls.includes(peerUrlOf(node.name)));
+    if (asked === undefined) return broken();
+    const { process: askedProcess, requests } = asked;
+    const answer = (outcome: Outcome): void => network.convey(asked.id, asker.id, () => end(outcome), broken);
+    const arrive = (): void =>
+      askedProcess.deliver(() => (asked.state === "up" ? question(requests!, answer) : broken()));
+    network.convey(asker.id, asked.id, arrive, broken);
   };
   return {
     leaseKeepAlive: (urls, id, done) => ask(urls, done, (leader, answer) => leader.leaseKeepAlive(id, answer)),

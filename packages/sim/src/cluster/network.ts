@@ -155,6 +155,20 @@ export class SimNetwork implements Carrier {
     if (link.dice.oneIn(pace.doubledOneIn)) travel();
   }
 
+  /** Carries a request or an answer that is no message of raft. If it is lost, `broken` is sometimes called instead of `arrive`. */
+  convey(from: NodeId, to: NodeId, arrive: () => void, broken: () => void): void {
+    const { pace } = this;
+    const link = this.#link(from, to);
+    const dice = this.#world.chance.dice("requests between members");
+    const lateMs = dice.oneIn(pace.lateOneIn) ? dice.between(0, pace.lateMs) : 0;
+    const end = (): void => {
+      if (link.stalls > 0) link.held.push(end);
+      else if (link.cuts + link.swallowsAll === 0 && !dice.oneIn(pace.lostOneIn)) arrive();
+      else if (dice.oneIn(2)) broken();
+    };
+    this.#world.time.after(pace.delayMs * dice.between(0.5, 1.5) + lateMs, end);
+  }
+
   /** Draws the form of the next snapshot: etcd takes only bbolt, and our members ask for the files. */
   snapshotForm(): "bbolt" | "files" {
     const form = this.#dice.oneIn(2) ? "bbolt" : "files";

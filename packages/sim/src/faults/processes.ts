@@ -48,9 +48,12 @@ export const PROCESS_FAULTS: readonly Fault[] = [
     name: "clockJump",
     themes: ["leases"],
     strike({ cluster, victim, dice }) {
+      // A member cannot notice a pause if one of its clocks stands still and the other is set back by as much.
+      if (victim.process.isSuspended) return false;
       const byMs = dice.between(-1, 1) * dice.pick([1000, 60_000, 400 * DAY_MS]);
       cluster.world.trace.line(victim.name, () => `WALL CLOCK JUMPS by ${(byMs / 1000).toFixed(1)} s`);
       victim.clock.wallAheadMs += byMs;
+      return true;
     },
   },
 ];

@@ -79,6 +79,8 @@ export function scenarioOf(chance: Chance): Scenario {
       snapshotCatchupEntries: trait("catch-up entries", [1, 1, 10, 100]),
       progressNotifyMs: 2 * electionMs,
       flushIntervalMs: trait("flush interval", [100, 1000]),
+      leaseCheckpointMs: trait("lease checkpoints", [null, 1000]),
+      fastLeaseKeepAlive: trait("fast keep-alive", [true, true, false]),
       compactionBatchLimit: trait("compaction batch", [3, 1000]),
     },
     raftLimits: trait<Partial<RaftLimits>>("raft limits", [
@@ -112,6 +114,12 @@ export function scenarioOf(chance: Chance): Scenario {
     },
     clockDrift: trait("drift", [0, 0.02, 0.1]),
   };
+}
+
+/** How far apart the writes of each of several clients may be without the log falling ever further behind. */
+export function paceMsOf({ heartbeatMs, raftLimits, network, machine }: Scenario): number {
+  const roundTripMs = 2 * network.delayMs + machine.diskMs;
+  return Math.max(heartbeatMs, raftLimits.maxInflightMessages === 1 ? 10 * roundTripMs : 0);
 }
 
 /** Describes the scenario in a few lines. */

@@ -1,0 +1,182 @@
+/** One client's calls of the Lease service. Each answer is told in the story and handed to the oracles before the client gets it. */
+import { ERRORS } from "@quorate/api";
+import {
+  type Init,
+  LeaseGrantRequest,
+  LeaseGrantResponse,
+  LeaseKeepAliveRequest,
+  LeaseKeepAliveResponse,
+  LeaseLeasesRequest,
+  LeaseLeasesResponse,
+  LeaseRevokeRequest,
+  LeaseTimeToLiveRequest,
+  LeaseTimeToLiveResponse,
+  type MessageType,
+  PutRequest,
+} from "@quorate/api/messages";
+import type { FakeStream } from "@quorate/member/testing";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { SimProcess } from "../cluster/process.ts";
+import type { AbleLeader } from "../oracles/able-leader.ts";
+import type { LeaseDeadlines } from "../oracles/lease-deadlines.ts";
+import type { LeaseLives } from "../oracles/lease-lives.ts";
+import { textOf } from "../oracles/ledger.ts";
+import type { CallResult } from "./calls.ts";
+
+export interface LeaseOracles {
+  readonly lives: LeaseLives;
+  readonly deadlines: LeaseDeadlines;
+  readonly leader: AbleLeader;
+}
+
+/** A keep-alive stream. */
+interface Line {
+  readonly at: SimNode;
+  readonly process: SimProcess;
+  /** Null until the member has been reached. */
+  stream: FakeStream | null;
+  /** The renewals that have not been answered, in order. */
+  readonly waiting: { readonly id: bigint; readonly sentMs: number; readonly ended: () => void }[];
+}
+
+const PATIENCE_MS = 8000;
+const LEASE = "/etcdserverpb.Lease/";
+
+export class LeaseCalls {
+  /** Is called when a member says that a lease does not exist. */
+  onGone: (id: bigint) => void = () => {};
+  readonly #name: string;
+  readonly #cluster: Cluster;
+  readonly #oracles: LeaseOracles;
+  #line: Line | null = null;
+
+  constructor(name: string, cluster: Cluster, oracles: LeaseOracles) {
+    this.#name = name;
+    this.#cluster = cluster;
+    this.#oracles = oracles;
+  }
+
+  /** With the id 0 the member chooses one. `done` gets the id, or null if the grant was not acknowledged. */
+  grant(at: SimNode, ID: bigint, TTL: number, done: (id: bigint | null) => void): void {
+    const what = `grant ${ID === 0n ? "a lease" : `lease ${ID}`} of ${TTL} s`;
+    this.#call(at, what, `${LEASE}LeaseGrant`, LeaseGrantRequest, { ID, TTL }, ({ bytes }, sentMs) => {
+      if (bytes === null) return done(null);
+      const granted = LeaseGrantResponse.decode(bytes);
+      if (ID === 0n) this.#cluster.world.trace.line(this.#name, () => `has lease ${granted.ID}`);
+      this.#oracles.lives.promised(granted.ID, sentMs, granted.TTL);
+      this.#cluster.world.count("leasesGranted");
+      done(granted.ID);
+    });
+  }
+
+  revoke(at: SimNode, ID: bigint): void {
+    this.#oracles.lives.revoking(ID);
+    this.#call(at, `revoke lease ${ID}`, `${LEASE}LeaseRevoke`, LeaseRevokeRequest, { ID }, (result, sentMs) => {
+      if (result.bytes !== null || result.error?.message === ERRORS.LeaseNotFound.message) this.#gone(ID, sentMs);
+    });
+  }
+
+  /** Puts a key, which leaves the lease that it had. With the id 0 it gets no other. */
+  attach(at: SimNode, key: string, lease: bigint): void {
+    const request = { key: Buffer.from(key), lease };
+    this.#call(at, `put ${key} on lease ${lease}`, "/etcdserverpb.KV/Put", PutRequest, request, (result, sentMs) => {
+      if (result.bytes !== null) this.#cluster.world.count("keysAttached");
+      else if (result.error?.message === ERRORS.LeaseNotFound.message) this.#gone(lease, sentMs);
+    });
+  }
+
+  timeToLive(at: SimNode, ID: bigint): void {
+    const { world, ledger } = this.#cluster;
+    const what = `tell the time of lease ${ID}`;
+    this.#call(at, what, `${LEASE}LeaseTimeToLive`, LeaseTimeToLiveRequest, { ID, keys: true }, (result, sentMs) => {
+      if (result.error?.message === ERRORS.LeaderChanged.message && !this.#oracles.leader.hasLed(at, sentMs)) {
+        throw world.verdict.broken("liveness", "a follower asks the next leader for a time to live", at.name);
+      }
+      if (result.bytes === null) return;
+      const { TTL, grantedTTL, keys } = LeaseTimeToLiveResponse.decode(result.bytes);
+      if (grantedTTL === 0) return this.#gone(ID, sentMs);
+      world.trace.line(this.#name, () => `lease ${ID} has ${TTL} s, and the keys [${keys.map(textOf)}]`);
+      if (ledger.era === 0 && this.#oracles.deadlines.toldRemaining(ID, sentMs, TTL)) world.count("timesToLive");
+    });
+  }
+
+  list(at: SimNode): void {
+    this.#call(at, "list the leases", `${LEASE}LeaseLeases`, LeaseLeasesRequest, {}, ({ bytes }) => {
+      if (bytes !== null) this.#oracles.lives.listed(LeaseLeasesResponse.decode(bytes).leases.map(({ ID }) => ID));
+    });
+  }
+
+  /** Renews a lease on the client's stream. If it has none that is open, it opens one at `otherwiseAt`. */
+  renew(id: bigint, otherwiseAt: SimNode): void {
+    const { world } = this.#cluster;
+    if (this.#line === null || this.#line.process.isEnded || this.#line.stream?.call.isOpen === false) {
+      this.#line = { at: otherwiseAt, process: otherwiseAt.process, stream: null, waiting: [] };
+    }
+    const line = this.#line;
+    const sentMs = world.time.nowMs;
+    world.trace.line(this.#name, () => `asks ${line.at.name} to renew lease ${id}`);
+    line.process.deliver(() => {
+      if (line.at.state !== "up" || line.stream?.call.isOpen === false) return;
+      line.stream ??= this.#open(line);
+      line.waiting.push({ id, sentMs, ended: this.#oracles.deadlines.renewing(id, line.process) });
+      line.stream.send(LeaseKeepAliveRequest, { ID: id });
+    });
+  }
+
+  /** Closes the keep-alive stream. */
+  hangUp(): void {
+    const line = this.#line;
+    this.#line = null;
+    line?.process.deliver(() => {
+      line.stream?.call.cancel();
+      for (const { ended } of line.waiting.splice(0)) ended();
+    });
+  }
+
+  #open({ at, waiting }: Line): FakeStream {
+    const { world, calls } = this.#cluster;
+    const call = calls.newCall(at, `${LEASE}LeaseKeepAlive`);
+    const stream = at.machine.openStream(call.path, call);
+    call.onMessage = () => {
+      const { TTL } = stream.received(LeaseKeepAliveResponse)[0]!;
+      const { id, sentMs, ended } = waiting.shift()!;
+      ended();
+      // The member may be in the midst of applying an entry, and sends its answers after that.
+      world.time.after(0, () => {
+      world.trace.line(this.#name, () => `told by ${at.name}: lease ${id} is ${TTL > 0 ? "renewed" : "not found"}`);
+      if (TTL === 0) return this.#gone(id, sentMs);
+      world.count("leasesRenewed");
+      this.#oracles.lives.promised(id, sentMs, TTL);
+      });
+    };
+    call.onEnd = () => {
+      world.trace.line(this.#name, () => `loses its keep-alive stream to ${at.name}: ${call.status?.message}`);
+      for (const { ended } of waiting.splice(0)) ended();
+    };
+    return stream;
+  }
+
+  #gone(id: bigint, sentMs: number): void {
+    this.#oracles.lives.notFound(id, sentMs);
+    this.onGone(id);
+  }
+
+  #call<Request extends object>(
+    at: SimNode,
+    what: string,
+    path: string,
+    type: MessageType<Request>,
+    request: Init<Request>,
+    done: (result: CallResult, sentMs: number) => void,
+  ): void {
+    const { world, calls } = this.#cluster;
+    const sentMs = world.time.nowMs;
+    world.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
+    calls.call(at, path, type, request, PATIENCE_MS, (result) => {
+      const told = result.bytes === null ? (result.error?.message ?? "no answer") : "done";
+      world.trace.line(this.#name, () => `told by ${at.name}, asked to ${what}: ${told}`);
+      done(result, sentMs);
+    });
+  }
+}

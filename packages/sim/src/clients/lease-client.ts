@@ -1,0 +1,68 @@
+/** A client that holds a few leases. It renews some and neglects others, hangs keys on them, moves those, and asks what time they have. */
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { AWAITED_TTL_SECONDS } from "../oracles/lease-deadlines.ts";
+import type { Dice } from "../world/chance.ts";
+import { LeaseCalls, type LeaseOracles } from "./lease-calls.ts";
+
+interface Held {
+  readonly id: bigint;
+  /** The client renews it no more from this time on, but still asks about it. */
+  readonly neglectedMs: number;
+}
+
+const LEASES_MAX = 4;
+/** All lease clients share these, so that keys move from lease to lease. */
+const KEYS = ["leased/a", "leased/b", "leased/c", "leased/d"];
+/** TTLs below the least one are raised to it. The last three are beyond a 32-bit timer, at etcd's limit, and above it. */
+const TTLS_SECONDS = [-1, 0, 1, 1, 2, 2, 2, 3, 3, 5, 5, AWAITED_TTL_SECONDS, 30, 30, 2_200_000, 9e9, 9e9 + 1];
+const LARGEST_ID = 2n ** 63n - 1n;
+
+export class LeaseClient {
+  readonly #number: number;
+  readonly #cluster: Cluster;
+  readonly #calls: LeaseCalls;
+  #held: Held[] = [];
+  /** An id that was said to be gone, and may be granted again. */
+  #goneId = 0n;
+  #grantCount = 0;
+
+  constructor(number: number, cluster: Cluster, oracles: LeaseOracles, everyMs: number) {
+    this.#number = number;
+    this.#cluster = cluster;
+    this.#calls = new LeaseCalls(`l${number}`, cluster, oracles);
+    this.#calls.onGone = (id) => {
+      this.#held = this.#held.filter((each) => each.id !== id);
+      this.#goneId = id;
+    };
+    cluster.world.every(`l${number}`, everyMs, (dice) => this.#step(dice));
+  }
+
+  #step(dice: Dice): void {
+    const at = dice.pickIfAny(this.#cluster.served());
+    if (at === null) return;
+    const calls = this.#calls;
+    const held = dice.pickIfAny(this.#held);
+    if (held === null || dice.oneIn(this.#held.length < LEASES_MAX ? 5 : 40)) return this.#grant(at, dice);
+    const choice = dice.below(100);
+    if (choice < 10) calls.hangUp();
+    if (choice < 55 && this.#cluster.world.time.nowMs < held.neglectedMs) calls.renew(held.id, at);
+    else if (choice < 75) calls.timeToLive(at, held.id);
+    else if (choice < 94) calls.attach(at, dice.pick(KEYS), dice.oneIn(8) ? 0n : held.id);
+    else if (choice < 97) calls.revoke(at, held.id);
+    else calls.list(at);
+  }
+
+  #grant(at: SimNode, dice: Dice): void {
+    const { time } = this.#cluster.world;
+    const own = BigInt(10 * ++this.#grantCount + this.#number);
+    const id = dice.pick([0n, own, own, own, -own, -own, LARGEST_ID - own, own - LARGEST_ID, this.#goneId]);
+    const neglectedMs = time.nowMs + dice.pick([0, 2000, 10_000, 60_000]);
+    const next = dice.oneIn(2) ? dice.pick(this.#cluster.served()) : null;
+    this.#calls.grant(at, id, dice.pick(TTLS_SECONDS), (granted) => {
+      if (granted === null) return;
+      this.#held = [...this.#held.slice(1 - LEASES_MAX), { id: granted, neglectedMs }];
+      if (next !== null && next.state === "up") this.#calls.renew(granted, next);
+    });
+  }
+}

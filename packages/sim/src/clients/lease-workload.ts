@@ -1,0 +1,51 @@
+/** The clients of leases, locks and elections with their oracles: many in worlds about leases, and a few in some others. */
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import { AbleLeader } from "../oracles/able-leader.ts";
+import { AppliedRequests } from "../oracles/applied-requests.ts";
+import { LeaseDeadlines } from "../oracles/lease-deadlines.ts";
+import { LeaseLives } from "../oracles/lease-lives.ts";
+import { ELECTION, LOCK, LockQueues } from "../oracles/lock-queues.ts";
+import { paceMsOf } from "../world/scenario.ts";
+import { LeaseCalls, type LeaseOracles } from "./lease-calls.ts";
+import { LeaseClient } from "./lease-client.ts";
+import { LockClient } from "./lock-client.ts";
+
+export function leaseActorsOf(cluster: Cluster): Actor[] {
+  const { chance, scenario } = cluster.world;
+  const isAboutLeases = scenario.theme === "leases";
+  const hasLeases = scenario.theme === "everything" || chance.trait("leases", [true, false, false, false, false]);
+  if (!isAboutLeases && !hasLeases) return [];
+  const requests = new AppliedRequests(cluster);
+  const leader = new AbleLeader(cluster);
+  const lives = new LeaseLives(cluster, requests);
+  const deadlines = new LeaseDeadlines(cluster, requests, lives, leader);
+  const queues = new LockQueues(cluster, lives, leader);
+  const oracles = { lives, deadlines, leader };
+  const everyMs = paceMsOf(scenario) * (isAboutLeases ? 1 : 2);
+  for (let number = isAboutLeases ? 3 : 1; number > 0; number--) new LeaseClient(number, cluster, oracles, everyMs);
+  addCrowd(cluster, oracles);
+  const queue = chance.trait("queue", [LOCK, ELECTION] as const);
+  const lockClients = (isAboutLeases ? ["s1", "s2", "s3"] : ["s1", "s2"]).map(
+    (name) => new LockClient(cluster, oracles, queues, { name, queue, everyMs: 2 * everyMs }),
+  );
+  return [lives, deadlines, queues, ...lockClients];
+}
+
+/** Once in some worlds, many leases are granted together and never renewed. */
+function addCrowd(cluster: Cluster, oracles: LeaseOracles): void {
+  const { world } = cluster;
+  const { chance, scenario } = world;
+  // Members that send or apply one entry at a time would be busy with a thousand for the rest of the world.
+  const isRoomy = scenario.applyPace > 100 && Object.keys(scenario.raftLimits).length === 0;
+  const size = chance.trait("crowd", isRoomy ? [600, 600, 1100] : [0, 0, 20]);
+  const calls = new LeaseCalls("crowd", cluster, oracles);
+  if (size === 0) return;
+  world.every("crowd", 2 * scenario.electionMs, () => {
+    const at = cluster.leader();
+    if (at === null) return true;
+    for (let i = 0; i < size; i++) calls.grant(at, 0n, 2, () => {});
+    world.count("leaseCrowds");
+    return false;
+  });
+}

@@ -1,0 +1,230 @@
+/**
+ * A client that takes a lock or campaigns in an election, through the members' services and with a lease of its own. It gives up
+ * waiting now and then. As a holder it makes fenced writes, also after a pause in which it has neither renewed nor noticed anything.
+ *
+ *   no lease ─▶ idle ── Lock, Campaign ──▶ waiting ──▶ holding ── Unlock, Resign ──▶ idle
+ */
+import { CompareResult, CompareTarget, ERRORS } from "@quorate/api";
+import {
+  CampaignRequest,
+  CampaignResponse,
+  type Init,
+  LeaderRequest,
+  LeaderResponse,
+  LockRequest,
+  LockResponse,
+  type MessageType,
+  ProclaimRequest,
+  ResignRequest,
+  TxnRequest,
+  TxnResponse,
+  UnlockRequest,
+} from "@quorate/api/messages";
+import type { Actor, Awaited } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { AWAITED_TTL_SECONDS } from "../oracles/lease-deadlines.ts";
+import { keyStateOf, textOf } from "../oracles/ledger.ts";
+import { ELECTION, FENCED, LOCK, type LockQueues } from "../oracles/lock-queues.ts";
+import type { Dice } from "../world/chance.ts";
+import type { CallResult } from "./calls.ts";
+import { LeaseCalls, type LeaseOracles } from "./lease-calls.ts";
+
+export interface LockClientOptions {
+  readonly name: string;
+  readonly queue: typeof LOCK | typeof ELECTION;
+  readonly everyMs: number;
+}
+
+interface Holding {
+  readonly key: string;
+  readonly token: number;
+  readonly lease: bigint;
+}
+
+const PATIENCE_MS = 8000;
+/** Longer than any world lasts. */
+const FOR_EVER_MS = 1e9;
+const ELECTIONS = "/v3electionpb.Election/";
+
+export class LockClient implements Actor {
+  readonly #cluster: Cluster;
+  readonly #queues: LockQueues;
+  readonly #name: string;
+  readonly #queue: string;
+  readonly #leases: LeaseCalls;
+  #lease: bigint | null = null;
+  #isGranting = false;
+  #isWaiting = false;
+  /** What the client believes that it holds, and what it held before. */
+  #holding: Holding | null = null;
+  #former: Holding | null = null;
+  #pausedUntilMs = 0;
+  #stopObserving: () => void = () => {};
+
+  constructor(cluster: Cluster, oracles: LeaseOracles, queues: LockQueues, options: LockClientOptions) {
+    this.#cluster = cluster;
+    this.#queues = queues;
+    this.#name = options.name;
+    this.#queue = options.queue;
+    this.#leases = new LeaseCalls(options.name, cluster, oracles);
+    this.#leases.onGone = (id) => {
+      if (this.#lease === id) this.#lease = null;
+    };
+    cluster.world.every(options.name, options.everyMs, (dice) => this.#step(dice));
+  }
+
+  awaitedToRest(): Awaited | null {
+    if (!this.#isWaiting || this.#cluster.ledger.era > 0) return null;
+    return { oracle: "one-holder", rule: "waiters get the lock or an error in the end", detail: this.#name };
+  }
+
+  #step(dice: Dice): void {
+    const { world, ledger } = this.#cluster;
+    const at = dice.pickIfAny(this.#cluster.served());
+    if (at === null || world.time.nowMs < this.#pausedUntilMs || ledger.era > 0) return;
+    const lease = this.#lease;
+    if (dice.oneIn(10)) this.#leases.hangUp();
+    if (lease !== null && dice.oneIn(2)) this.#leases.renew(lease, at);
+    if (this.#queue === ELECTION && dice.oneIn(6)) this.#lookOn(at, dice);
+    else if (this.#holding !== null) this.#hold(at, this.#holding, dice);
+    else if (this.#isWaiting) {
+      if (lease !== null && dice.oneIn(8)) this.#leases.revoke(at, lease);
+    } else if (lease === null) this.#grant(at, dice);
+    else this.#acquire(dice.oneIn(2) ? (this.#cluster.leader() ?? at) : at, lease, dice);
+  }
+
+  #grant(at: SimNode, dice: Dice): void {
+    if (this.#isGranting) return;
+    this.#isGranting = true;
+    this.#leases.grant(at, 0n, dice.pick([2, 3, AWAITED_TTL_SECONDS]), (id) => {
+      this.#isGranting = false;
+      this.#lease = id;
+    });
+  }
+
+  #acquire(at: SimNode, lease: bigint, dice: Dice): void {
+    const { time, scenario } = this.#cluster.world;
+    const { process } = at;
+    const name = Buffer.from(this.#queue);
+    const wait = this.#queues.waiting(`${this.#queue}/${lease.toString(16)}`, at);
+    const patienceMs = dice.oneIn(3) ? dice.between(0, 2 * scenario.electionMs) : FOR_EVER_MS;
+    const pauseMs = dice.pick([0, 6000]);
+    const ended = ({ bytes, error }: CallResult): void => {
+      this.#isWaiting = false;
+      wait.endedMs = time.nowMs;
+      if (bytes === null) {
+        // A paused member may have answered before it learns that the client is gone.
+        wait.outcome = error === null && !process.isEnded && !process.isSuspended ? "gave up" : "failed";
+        if (wait.outcome === "gave up") this.#cluster.world.count("waitersGaveUp");
+        if (error?.message === ERRORS.LeaseNotFound.message) this.#leases.onGone(lease);
+        if (error === null) this.#pausedUntilMs = time.nowMs + pauseMs;
+        return;
+      }
+      wait.outcome = "holds";
+      const { key, rev } = this.#queue === LOCK ? { ...LockResponse.decode(bytes), rev: null } : CampaignResponse.decode(bytes).leader!;
+      // The answer of Lock has no token. A program would read the key for it.
+      const token = this.#queues.toldHolder(textOf(key), rev, wait.sentMs);
+      this.#holding = { key: wait.key, token, lease };
+      this.#cluster.world.count("locksHeld");
+    };
+    this.#isWaiting = true;
+    const what = `wait with ${wait.key}`;
+    if (this.#queue === LOCK) this.#call(at, what, "/v3lockpb.Lock/Lock", LockRequest, { name, lease }, ended, patienceMs);
+    else this.#call(at, what, `${ELECTIONS}Campaign`, CampaignRequest, { name, lease }, ended, patienceMs);
+  }
+
+  #hold(at: SimNode, holding: Holding, dice: Dice): void {
+    const { time, trace } = this.#cluster.world;
+    const choice = dice.below(10);
+    if (choice < 3) this.#write(at, holding);
+    else if (choice < 4) {
+      const forMs = dice.between(2000, 8000);
+      trace.line(this.#name, () => `pauses for ${forMs.toFixed(0)} ms with token ${holding.token}`);
+      this.#pausedUntilMs = time.nowMs + forMs;
+    } else if (choice < 6 && this.#former !== null) {
+      if (this.#queue === ELECTION && dice.oneIn(2)) this.#release(at, this.#former);
+      else this.#write(at, this.#former);
+    } else if (choice < 7 && this.#queue === ELECTION) {
+      const request = { leader: leaderKeyOf(holding), value: Buffer.from(`v${dice.below(1000)}`) };
+      const sentMs = time.nowMs;
+      this.#call(at, `proclaim ${request.value}`, `${ELECTIONS}Proclaim`, ProclaimRequest, request, ({ bytes }) => {
+        if (bytes !== null) this.#queues.toldHolder(holding.key, holding.token, sentMs);
+      });
+    } else {
+      this.#former = holding;
+      this.#holding = null;
+      this.#release(at, holding);
+    }
+  }
+
+  #write(at: SimNode, { key, token }: Holding): void {
+    const request = {
+      compare: [{ result: CompareResult.EQUAL, target: CompareTarget.CREATE, key: Buffer.from(key), createRevision: token }],
+      success: [{ requestPut: { key: Buffer.from(FENCED + this.#queue), value: Buffer.from(`${token}`) } }],
+    };
+    this.#call(at, `write with token ${token}`, "/etcdserverpb.KV/Txn", TxnRequest, request, ({ bytes }) => {
+      if (bytes !== null) this.#cluster.world.count(TxnResponse.decode(bytes).succeeded ? "fencedWrites" : "fencedOff");
+    });
+  }
+
+  #release(at: SimNode, holding: Holding): void {
+    const { key, token } = holding;
+    const what = `release ${key} with token ${token}`;
+    this.#queues.releasing(this.#queue === LOCK ? key : token);
+    if (this.#queue === LOCK) this.#call(at, what, "/v3lockpb.Lock/Unlock", UnlockRequest, { key: Buffer.from(key) });
+    else this.#call(at, what, `${ELECTIONS}Resign`, ResignRequest, { leader: leaderKeyOf(holding) });
+  }
+
+  /** Asks who leads the election, or observes it from here on. */
+  #lookOn(at: SimNode, dice: Dice): void {
+    const { world, calls, ledger } = this.#cluster;
+    const request = { name: Buffer.from(ELECTION) };
+    const sentMs = world.time.nowMs;
+    if (dice.oneIn(2)) {
+      this.#call(at, "name the leader", `${ELECTIONS}Leader`, LeaderRequest, request, ({ bytes, error }) => {
+        const kv = bytes === null ? undefined : LeaderResponse.decode(bytes).kv;
+        if (kv !== undefined) this.#queues.toldHolder(textOf(kv.key), kv.createRevision, sentMs);
+        else if (error?.message === ERRORS.ElectionNoLeader.message) this.#queues.toldNoHolder(ELECTION, sentMs);
+      });
+      return;
+    }
+    const { process } = at;
+    const call = calls.newCall(at, `${ELECTIONS}Observe`);
+    let token = 0;
+    call.onMessage = () => {
+      const leader = keyStateOf(LeaderResponse.decode(call.messages.pop()!).kv!);
+      world.trace.line(this.#name, () => `observes at ${at.name}: ${leader.key} leads with token ${leader.createRevision}`);
+      if (ledger.era === 0) this.#queues.observed(leader, token);
+      token = leader.createRevision;
+      world.count("leadersObserved");
+    };
+    this.#stopObserving();
+    this.#stopObserving = () => process.deliver(() => call.cancel());
+    process.deliver(() => {
+      if (at.state === "up") at.machine.send(call.path, LeaderRequest, request, call);
+    });
+  }
+
+  #call<Request extends object>(
+    at: SimNode,
+    what: string,
+    path: string,
+    type: MessageType<Request>,
+    request: Init<Request>,
+    done: (result: CallResult) => void = () => {},
+    patienceMs: number = PATIENCE_MS,
+  ): void {
+    const { world, calls, ledger } = this.#cluster;
+    world.trace.line(this.#name, () => `asks ${at.name} to ${what}`);
+    calls.call(at, path, type, request, patienceMs, (result) => {
+      const told = result.bytes === null ? (result.error?.message ?? "no answer") : "done";
+      world.trace.line(this.#name, () => `told by ${at.name}, asked to ${what}: ${told}`);
+      if (ledger.era === 0) done(result);
+    });
+  }
+}
+
+function leaderKeyOf({ key, token, lease }: Holding): Init<ResignRequest>["leader"] & object {
+  return { name: Buffer.from(ELECTION), key: Buffer.from(key), rev: token, lease };
+}

@@ -1,0 +1,237 @@
+/**
+ * Authentication, in some worlds of every theme. An administrator switches it on while everything runs, and keeps changing two limited
+ * users and their roles. Those log in, and read and write the keys under `user/`. All other actors call as root.
+ */
+import { ERRORS, PermissionType } from "@quorate/api";
+import {
+  AuthEnableRequest,
+  AuthenticateRequest,
+  AuthenticateResponse,
+  AuthRoleAddRequest,
+  AuthRoleDeleteRequest,
+  AuthRoleGrantPermissionRequest,
+  AuthRoleRevokePermissionRequest,
+  AuthUserAddRequest,
+  AuthUserChangePasswordRequest,
+  AuthUserDeleteRequest,
+  AuthUserGrantRoleRequest,
+  AuthUserListRequest,
+  AuthUserRevokeRoleRequest,
+  type Init,
+  type MessageType,
+  PutRequest,
+  RangeRequest,
+} from "@quorate/api/messages";
+import type { Actor, Awaited } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { AppliedRequests } from "../oracles/applied-requests.ts";
+import { type Attempt, type Login, Permissions } from "../oracles/permissions.ts";
+import type { Dice } from "../world/chance.ts";
+import { paceMsOf } from "../world/scenario.ts";
+import type { CallResult } from "./calls.ts";
+
+const ROOT = "root";
+const USERS = ["ann", "bob"];
+const ROLES = ["red", "blue"];
+const KEYS = ["user/a", "user/b", "user/c"];
+const RANGES = [
+  { key: "user/a", rangeEnd: "" },
+  { key: "user/", rangeEnd: "user/c" },
+  { key: "user/b", rangeEnd: "user0" },
+];
+const PATIENCE_MS = 8000;
+const AUTH = "/etcdserverpb.Auth/";
+
+export class Users implements Actor {
+  readonly #cluster: Cluster;
+
+  constructor(cluster: Cluster) {
+    const { chance, scenario } = cluster.world;
+    this.#cluster = cluster;
+    const isAboutUsers = scenario.theme === "leases" || scenario.theme === "everything";
+    if (!chance.trait("auth", isAboutUsers ? [true, false] : [true, false, false, false, false, false])) return;
+    const permissions = new Permissions(cluster, new AppliedRequests(cluster));
+    new RootLogins(cluster);
+    new Administrator(cluster, permissions);
+    for (const name of USERS) new LimitedUser(name, cluster, permissions);
+  }
+
+  awaitedToServe(): Awaited | null {
+    const cluster = this.#cluster;
+    const refusing = cluster.served().find((node) => refusesRoot(cluster, node));
+    if (refusing === undefined) return null;
+    return { oracle: "permissions", rule: "every member takes root's token once all is well", detail: refusing.name };
+  }
+}
+
+function refusesRoot({ calls }: Cluster, node: SimNode): boolean {
+  const { state, options } = node.member;
+  return state.auth.isEnabled && options.tokens.known(calls.rootTokens.get(node) ?? "") === undefined;
+}
+
+/** Logs root in at every member that does not know root's token, as after a start or a snapshot. Until then calls are refused there. */
+class RootLogins {
+  readonly #cluster: Cluster;
+  readonly #waitingAt = new Set<SimNode>();
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    this.#look();
+  }
+
+  #look(): void {
+    const { world, calls } = this.#cluster;
+    world.time.after(world.scenario.heartbeatMs, () => this.#look());
+    for (const at of this.#cluster.served()) {
+      if (!refusesRoot(this.#cluster, at) || this.#waitingAt.has(at)) continue;
+      const { options } = at.member;
+      // A learner takes no log-ins, but learns of those at other members from the log.
+      const known = [...calls.rootTokens.values()].find((token) => options.tokens.known(token) !== undefined);
+      if (known !== undefined) calls.rootTokens.set(at, known);
+      else this.#logIn(at, at.member.isLearner ? (this.#cluster.leader() ?? at) : at);
+    }
+  }
+
+  #logIn(node: SimNode, at: SimNode): void {
+    const { world, calls } = this.#cluster;
+    const request = { name: ROOT, password: ROOT };
+    this.#waitingAt.add(node);
+    calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, request, 4 * world.scenario.electionMs, ({ bytes }) => {
+      this.#waitingAt.delete(node);
+      if (bytes === null) return;
+      world.trace.line(ROOT, () => `has logged in at ${at.name}`);
+      calls.rootTokens.set(at, AuthenticateResponse.decode(bytes).token);
+    });
+  }
+}
+
+/** Looks at the oracle's model to choose a change that can succeed, and does not wait for one before it begins the next. */
+class Administrator {
+  readonly #cluster: Cluster;
+  readonly #permissions: Permissions;
+
+  constructor(cluster: Cluster, permissions: Permissions) {
+    const { world } = cluster;
+    this.#cluster = cluster;
+    this.#permissions = permissions;
+    const everyMs = paceMsOf(world.scenario) * world.chance.trait("users change every", [2, 4]);
+    world.every("admin", everyMs, (dice) => this.#step(dice));
+  }
+
+  #step(dice: Dice): void {
+    const at = dice.pickIfAny(this.#cluster.served());
+    if (at === null) return;
+    const { isEnabled, users, roles } = this.#permissions.latest;
+    const call = <Request extends object>(method: string, type: MessageType<Request>, request: Init<Request>): void =>
+      this.#call(at, method, type, request);
+    const [name, role, password] = [dice.pick(USERS), dice.pick(ROLES), `p${dice.below(1000)}`];
+    const range = dice.pick(RANGES);
+    const keys = { key: Buffer.from(range.key), rangeEnd: Buffer.from(range.rangeEnd) };
+    const permType = dice.pick([PermissionType.READ, PermissionType.WRITE, PermissionType.READWRITE]);
+    const grant = (): void =>
+      call("RoleGrantPermission", AuthRoleGrantPermissionRequest, { name: role, perm: { ...keys, permType } });
+    if (!isEnabled) {
+      // Each needs the one before it, which as a rule has been proposed first.
+      call("UserAdd", AuthUserAddRequest, { name: ROOT, password: ROOT });
+      call("UserGrantRole", AuthUserGrantRoleRequest, { user: ROOT, role: ROOT });
+      call("AuthEnable", AuthEnableRequest, {});
+    } else if (!users.get(name)?.roles.includes(role)) {
+      if (!users.has(name)) call("UserAdd", AuthUserAddRequest, { name, password });
+      if (!roles.has(role)) call("RoleAdd", AuthRoleAddRequest, { name: role });
+      call("UserGrantRole", AuthUserGrantRoleRequest, { user: name, role });
+      grant();
+    } else {
+      const changePassword = (): void => call("UserChangePassword", AuthUserChangePasswordRequest, { name, password });
+      dice.pick([
+        grant,
+        grant,
+        changePassword,
+        changePassword,
+        () => call("RoleRevokePermission", AuthRoleRevokePermissionRequest, { role, ...keys }),
+        () => call("UserRevokeRole", AuthUserRevokeRoleRequest, { name, role }),
+        () => call("UserDelete", AuthUserDeleteRequest, { name }),
+        () => call("RoleDelete", AuthRoleDeleteRequest, { role }),
+      ])();
+    }
+  }
+
+  #call<Request extends object>(at: SimNode, method: string, type: MessageType<Request>, request: Init<Request>): void {
+    const { world, calls } = this.#cluster;
+    world.trace.line("admin", () => `asks ${at.name}: ${method} ${JSON.stringify(request, keysAsText)}`);
+    calls.call(at, AUTH + method, type, request, PATIENCE_MS, (result) => {
+      world.trace.line("admin", () => `told by ${at.name} of ${method}: ${errorOf(result) ?? "done"}`);
+    });
+  }
+}
+
+class LimitedUser {
+  readonly #name: string;
+  readonly #cluster: Cluster;
+  readonly #permissions: Permissions;
+  #login: Login | null = null;
+  #password = "";
+  #isRefused = true;
+
+  constructor(name: string, cluster: Cluster, permissions: Permissions) {
+    this.#name = name;
+    this.#cluster = cluster;
+    this.#permissions = permissions;
+    cluster.world.every(name, 2 * paceMsOf(cluster.world.scenario), (dice) => this.#step(dice));
+  }
+
+  /** Returns false once the cluster has been restored, which may have brought back any earlier users. */
+  #step(dice: Dice): boolean {
+    const at = dice.pickIfAny(this.#cluster.served());
+    if (at !== null && this.#isRefused && dice.oneIn(2)) this.#logIn(at, dice);
+    else if (at !== null) this.#attempt(at, dice);
+    return this.#cluster.ledger.era === 0;
+  }
+
+  #logIn(at: SimNode, dice: Dice): void {
+    const { world, calls, ledger } = this.#cluster;
+    const name = this.#name;
+    const sentMs = world.time.nowMs;
+    if (!dice.oneIn(5)) this.#password = this.#permissions.latest.users.get(name)?.password ?? "none";
+    const password = this.#password;
+    const done = (result: CallResult): void => {
+      world.trace.line(name, () => `logs in at ${at.name} with ${password}: ${errorOf(result) ?? "done"}`);
+      if (ledger.era === 0) this.#permissions.loginAnswered(name, password, sentMs, errorOf(result));
+      if (result.bytes === null) return;
+      world.count("logins");
+      this.#login = { user: name, token: AuthenticateResponse.decode(result.bytes).token };
+      this.#isRefused = false;
+    };
+    calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, { name, password }, PATIENCE_MS, done, null);
+  }
+
+  #attempt(at: SimNode, dice: Dice): void {
+    const { world, calls, ledger } = this.#cluster;
+    const access = dice.oneIn(20) ? "administer" : dice.pick(["read", "write", "write"] as const);
+    const login = dice.oneIn(20) ? null : this.#login;
+    const attempt: Attempt = { login, access, key: dice.pick(KEYS), at, sentMs: world.time.nowMs };
+    const done = (result: CallResult): void => {
+      const error = errorOf(result);
+      world.trace.line(this.#name, () => `told by ${at.name} of the ${access} of ${attempt.key}: ${error ?? "done"}`);
+      if (ledger.era === 0) this.#permissions.answered(attempt, error);
+      if (error === null && login !== null) world.count("usersAllowed");
+      if (error === ERRORS.PermissionDenied.message) world.count("usersDenied");
+      if (error === ERRORS.InvalidAuthToken.message && login === this.#login) this.#isRefused = true;
+    };
+    const key = Buffer.from(attempt.key);
+    const token = login?.token ?? null;
+    world.trace.line(this.#name, () => `asks ${at.name} to ${access} ${attempt.key}, with token ${token}`);
+    if (access === "read") calls.call(at, "/etcdserverpb.KV/Range", RangeRequest, { key }, PATIENCE_MS, done, token);
+    else if (access === "write") calls.call(at, "/etcdserverpb.KV/Put", PutRequest, { key }, PATIENCE_MS, done, token);
+    else calls.call(at, `${AUTH}UserList`, AuthUserListRequest, {}, PATIENCE_MS, done, token);
+  }
+}
+
+/** Null if the call succeeded. */
+function errorOf({ bytes, error }: CallResult): string | null {
+  return bytes === null ? (error?.message ?? "no answer") : null;
+}
+
+function keysAsText(this: Record<string, unknown>, name: string, value: unknown): unknown {
+  return Buffer.isBuffer(this[name]) ? String(this[name]) : value;
+}

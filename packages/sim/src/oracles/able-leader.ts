@@ -1,0 +1,78 @@
+/**
+ * Looks four times a second at who leads, and whether that member is able to act. Nothing can be demanded in time of a cluster whose
+ * leader is paused, cut off or stuck, so the oracles that set deadlines count only the time for which it was none of these.
+ */
+import { AlarmType } from "@quorate/api";
+import { NO_NODE } from "@quorate/raft";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+
+/** One member's time as the leader, from when it has applied the first entry of its term. */
+export interface Reign {
+  readonly node: SimNode;
+  readonly term: number;
+  /** The world's time since which the leader has been able to act at every look; that of the last look if it was not. */
+  ableSinceMs: number;
+  /** The end of its log at the last look. An able leader has applied that by the next. */
+  lastIndex: number;
+}
+
+const LOOK_EVERY_MS = 250;
+const LEADS = Number.POSITIVE_INFINITY;
+
+export class AbleLeader {
+  readonly #cluster: Cluster;
+  readonly #listeners: ((reign: Reign) => void)[] = [];
+  /** The world's time at which each member last stopped leading; infinite while it leads. */
+  readonly #ledMs = new Map<SimNode, number>();
+  #reign: Reign | null = null;
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    cluster.observe(this);
+    this.#look();
+  }
+
+  /** Whether the member has led at any time since then, ably or not. */
+  hasLed(node: SimNode, sinceMs: number): boolean {
+    return (this.#ledMs.get(node) ?? -1) >= sinceMs;
+  }
+
+  ran(node: SimNode): void {
+    if (node.member.consensus.isLeader) this.#ledMs.set(node, LEADS);
+    else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.#cluster.world.time.nowMs);
+  }
+
+  /** The listener is called at each look that finds a leader. */
+  onLook(listener: (reign: Reign) => void): void {
+    this.#listeners.push(listener);
+  }
+
+  #look(): void {
+    const { world, ledger } = this.#cluster;
+    if (ledger.era > 0) return;
+    world.time.after(LOOK_EVERY_MS, () => this.#look());
+    const node = this.#cluster.leader();
+    const term = node?.raft.term ?? 0;
+    if (node !== null && term > (this.#reign?.term ?? 0) && node.member.state.appliedTerm === term) {
+      this.#reign = { node, term, ableSinceMs: world.time.nowMs, lastIndex: 0 };
+    }
+    const reign = this.#reign;
+    if (reign === null || reign.node !== node || reign.term !== term) return;
+    if (!isAble(reign)) reign.ableSinceMs = world.time.nowMs;
+    reign.lastIndex = node.raft.lastIndex;
+    for (const listener of this.#listeners) listener(reign);
+  }
+}
+
+function isAble({ node, lastIndex }: Reign): boolean {
+  const { consensus, certainty, state } = node.member;
+  return (
+    !node.process.isSuspended &&
+    consensus.appliedIndex >= lastIndex &&
+    !consensus.mustWait &&
+    certainty.leadsBeyondDoubt &&
+    node.raft.leadTransferee === NO_NODE &&
+    !state.alarms.isRaised(AlarmType.CORRUPT)
+  );
+}

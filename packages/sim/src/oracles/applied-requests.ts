@@ -1,0 +1,62 @@
+/**
+ * Tells the oracles of leases and users of every request in the log that took effect, when the first member has applied it and before
+ * any client can learn of it. equal-state.ts sees to it that all other members come to the same.
+ */
+import { type RaftOp, RaftRequestView } from "@quorate/api";
+import type { MessageType } from "@quorate/api/messages";
+import { type Entry, EntryType } from "@quorate/raft";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+
+/** Borrowed until the listener returns. */
+export interface AppliedRequest {
+  readonly op: RaftOp;
+  readonly index: number;
+  /** The member that applied it first. */
+  readonly node: SimNode;
+  decode<Request extends object>(type: MessageType<Request>): Request;
+}
+
+export class AppliedRequests {
+  readonly #cluster: Cluster;
+  readonly #listeners: ((request: AppliedRequest) => void)[] = [];
+  /** By index, the entries that a member was handed and that none has applied yet. */
+  readonly #entries = new Map<number, Entry>();
+  readonly #view = new RaftRequestView();
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    cluster.observe(this);
+  }
+
+  /** False once the cluster has been restored from a backup, which takes back what it has promised about leases and users. */
+  get isFirstEra(): boolean {
+    return this.#cluster.ledger.era === 0;
+  }
+
+  onApplied(listener: (request: AppliedRequest) => void): void {
+    this.#listeners.push(listener);
+  }
+
+  applying(_node: SimNode, entry: Entry, isFirst: boolean): void {
+    if (isFirst && entry.type === EntryType.Normal && entry.data.length > 0) this.#entries.set(entry.index, entry);
+  }
+
+  started(node: SimNode): void {
+    const { proposals, state } = node.member;
+    const entryApplied = proposals.entryApplied.bind(proposals);
+    proposals.entryApplied = (idHigh, idLow, outcome) => {
+      const entry = this.#entries.get(state.backend.appliedIndex);
+      if (entry !== undefined) this.#entries.delete(entry.index);
+      if (entry !== undefined && outcome.error === null && this.isFirstEra) this.#tell(node, entry);
+      entryApplied(idHigh, idLow, outcome);
+    };
+  }
+
+  #tell(node: SimNode, { index, data }: Entry): void {
+    const view = this.#view;
+    view.decode(data, 0, data.length);
+    const request: AppliedRequest = { op: view.op, index, node, decode: (type) => type.decode(data, view.start, view.end) };
+    for (const listener of this.#listeners) listener(request);
+  }
+}

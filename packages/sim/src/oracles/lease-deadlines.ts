@@ -1,0 +1,167 @@
+/**
+ * The oracle that no lease ends late. It keeps for each lease the latest time, on the leader's clock, at which the lease may be due:
+ *
+ *   a grant or a renewal    the TTL from now, or from one election timeout after the leader began
+ *   a new leader            one election timeout and the TTL from now; with checkpoints, what its predecessor must have recorded instead
+ *                           of the TTL: the time that was left, the interval of checkpoints and 3 s
+ *
+ * No time to live may reach beyond that. From then on the lease has to be gone once the leader has been able to act for two request
+ * timeouts and 2 s without a break, because a revocation that is lost is proposed again after one request timeout.
+ */
+import { RaftOp } from "@quorate/api";
+import { LeaseCheckpointRequest } from "@quorate/api/messages";
+import type { Actor, Awaited } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { SimProcess } from "../cluster/process.ts";
+import type { AbleLeader, Reign } from "./able-leader.ts";
+import type { AppliedRequests } from "./applied-requests.ts";
+import type { LeaseLives, Life } from "./lease-lives.ts";
+
+interface Deadline {
+  readonly reign: Reign;
+  /** On the leader's clock. */
+  readonly dueMs: number;
+  /** The world's time at which it was set. */
+  readonly setMs: number;
+  /** The most that the next leader may find recorded. */
+  recordedMs: number;
+}
+
+/** The world waits at its end for the leases whose TTL is at most this. Longer ones are judged by their deadlines alone. */
+export const AWAITED_TTL_SECONDS = 12;
+/** The time for a leader to notice that something is due, and to get an entry about it applied. */
+const SLACK_MS = 2000;
+/** Checkpoints are rounded up to seconds. */
+const ROUNDING_MS = 1000;
+/** A new leader of 1,000 leases or more moves their expiries this far apart. */
+const SPREAD_MS = 1000 / 750;
+
+export class LeaseDeadlines implements Actor {
+  readonly #cluster: Cluster;
+  readonly #requests: AppliedRequests;
+  readonly #lives: LeaseLives;
+  /** A lease has none from its grant or renewal to the next look at the leader. */
+  readonly #deadlines = new WeakMap<Life, Deadline>();
+  readonly #renewals = new Set<{ readonly id: bigint; readonly process: SimProcess }>();
+  #reign: Reign | null = null;
+  /** No lease is due before this time on the leader's clock, plus its TTL or what is recorded instead. */
+  #graceEndsMs = 0;
+
+  constructor(cluster: Cluster, requests: AppliedRequests, lives: LeaseLives, leader: AbleLeader) {
+    this.#cluster = cluster;
+    this.#requests = requests;
+    this.#lives = lives;
+    cluster.observe(this);
+    leader.onLook((reign) => this.#look(reign));
+    requests.onApplied(({ op, decode }) => {
+      if (op !== RaftOp.LeaseCheckpoint) return;
+      for (const { ID, remainingTTL } of decode(LeaseCheckpointRequest).checkpoints) {
+        // A renewal clears the checkpoint, and that entry may come after the renewal has failed.
+        if (remainingTTL === 0) this.#forget(ID);
+        else cluster.world.count("leaseCheckpoints");
+      }
+    });
+  }
+
+  /** Call when a renewal reaches a process. It may take effect until the returned function is called or the process ends. */
+  renewing(id: bigint, process: SimProcess): () => void {
+    const renewal = { id, process };
+    this.#renewals.add(renewal);
+    this.#forget(id);
+    return () => {
+      this.#renewals.delete(renewal);
+      this.#forget(id);
+    };
+  }
+
+  /** A request that was sent at `sentMs` has just been told how long the lease has. Returns false if there is no deadline to hold it to. */
+  toldRemaining(id: bigint, sentMs: number, seconds: number): boolean {
+    const { time, scenario, verdict } = this.#cluster.world;
+    const life = this.#lives.living.get(id);
+    const deadline = life === undefined ? undefined : this.#deadlines.get(life);
+    // The answer may be that of an earlier or a later leader than the one whose clock the deadline is on.
+    if (deadline === undefined || deadline.setMs > sentMs - scenario.electionMs) return false;
+    const { node, term } = deadline.reign;
+    if (node !== this.#cluster.leader() || node.raft.term !== term || !this.#requests.isFirstEra) return false;
+    const leftMs = deadline.dueMs - node.process.monotonicMs() + (time.nowMs - sentMs) * (1 + scenario.clockDrift);
+    if (seconds <= 0 || seconds * 1000 <= leftMs) return true;
+    const detail = `lease ${id} is said to have ${seconds} s, and may have ${(leftMs / 1000).toFixed(1)} s`;
+    throw verdict.broken("no-lease-late", "a lease has no more time left than its bound", detail);
+  }
+
+  /** Renewals that another member passes on may arrive long after their client has gone. */
+  started({ requests, process }: SimNode): void {
+    const leaseKeepAlive = requests!.leaseKeepAlive;
+    requests!.leaseKeepAlive = (id, done) => {
+      const ended = this.renewing(id, process);
+      leaseKeepAlive(id, (outcome) => {
+        ended();
+        done(outcome);
+      });
+    };
+  }
+
+  ended(_node: SimNode, process: SimProcess): void {
+    for (const renewal of this.#renewals) if (renewal.process === process) this.#renewals.delete(renewal);
+  }
+
+  awaitedToRest(): Awaited | null {
+    const left = [...this.#lives.living.values()].find((life) => life.ttlMs <= AWAITED_TTL_SECONDS * 1000);
+    if (left === undefined || !this.#requests.isFirstEra) return null;
+    return { oracle: "no-lease-late", rule: "leases that nobody renews are gone in the end", detail: `lease ${left.id}` };
+  }
+
+  #forget(id: bigint): void {
+    const life = this.#lives.living.get(id);
+    if (life !== undefined) this.#deadlines.delete(life);
+  }
+
+  #look(reign: Reign): void {
+    const { time, scenario } = this.#cluster.world;
+    const { living } = this.#lives;
+    const clockMs = reign.node.process.monotonicMs();
+    if (reign !== this.#reign) {
+      this.#reign = reign;
+      this.#graceEndsMs = clockMs + scenario.electionMs + living.size * SPREAD_MS;
+    }
+    const graceMs = Math.max(0, this.#graceEndsMs - clockMs);
+    const renewing = new Set(Array.from(this.#renewals, ({ id }) => id));
+    for (const life of living.values()) {
+      if (renewing.has(life.id)) continue;
+      const deadline = this.#deadlines.get(life);
+      if (deadline?.reign === reign) {
+        this.#judge(life, deadline, clockMs);
+        continue;
+      }
+      const leftMs = graceMs + (deadline?.recordedMs ?? life.ttlMs);
+      const recordedMs = Math.min(life.ttlMs, leftMs + ROUNDING_MS);
+      this.#deadlines.set(life, { reign, dueMs: clockMs + leftMs, setMs: time.nowMs, recordedMs });
+    }
+    this.#checkFollowers();
+  }
+
+  #judge(life: Life, deadline: Deadline, clockMs: number): void {
+    const { time, verdict } = this.#cluster.world;
+    const { node, ableSinceMs } = deadline.reign;
+    const ableMs = (time.nowMs - Math.max(ableSinceMs, deadline.setMs)) * node.clock.rate;
+    const leftMs = deadline.dueMs - clockMs;
+    const recordsWithinMs = (node.member.options.leaseCheckpointMs ?? Number.POSITIVE_INFINITY) + SLACK_MS;
+    // A leader records nothing about a lease that is due.
+    if (ableMs > recordsWithinMs && time.nowMs < life.promisedUntilMs) {
+      deadline.recordedMs = Math.min(deadline.recordedMs, leftMs + recordsWithinMs + ROUNDING_MS);
+    }
+    if (Math.min(ableMs, -leftMs) <= 2 * node.member.requestTimeoutMs + SLACK_MS) return;
+    const detail = `lease ${life.id} was due at ${node.name} ${(-leftMs / 1000).toFixed(1)} s ago`;
+    throw verdict.broken("no-lease-late", "a leader that is able to act revokes expired leases", detail);
+  }
+
+  #checkFollowers(): void {
+    for (const { name, member } of this.#cluster.served()) {
+      const { scheduledCount } = member.state.lessor;
+      if (member.consensus.isLeader || member.consensus.leadsInRaft || scheduledCount === 0) continue;
+      const detail = `${name} has scheduled ${scheduledCount} expiries and checkpoints`;
+      throw this.#cluster.world.verdict.broken("bounds", "only a leader keeps times for leases", detail);
+    }
+  }
+}

@@ -1,0 +1,186 @@
+/**
+ * The oracle that no lease ends early. It takes from the log when each lease began and ended, and holds against that what clients were
+ * told. An answer to a grant or a renewal promises the TTL from the moment at which the request was sent, less the clocks' drift.
+ *
+ *   sent ────── answered                        promised until
+ *    ├───────────────── TTL / (1 + drift) ───────────┤     a revocation that no client asked for may come from here on
+ *
+ * It also checks that keys go with their lease and with no other, and that a leader revokes only so many leases at once.
+ */
+import { RaftOp } from "@quorate/api";
+import { LeaseGrantRequest, LeaseRevokeRequest } from "@quorate/api/messages";
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { AppliedRequest, AppliedRequests } from "./applied-requests.ts";
+import type { Change } from "./ledger.ts";
+
+/** A lease from its grant to its revocation. An id may have several lives. Times are the world's. */
+export interface Life {
+  readonly id: bigint;
+  readonly ttlMs: number;
+  readonly grantedMs: number;
+  /** Infinite while it lives. */
+  endedMs: number;
+  /** The entry that revoked it; 0 while it lives. */
+  endIndex: number;
+  /** It was revoked without a client having asked for that. */
+  hasExpired: boolean;
+  promisedUntilMs: number;
+  readonly keys: Set<string>;
+}
+
+/** A leader looks for expired leases this often, and revokes at most so many each time. */
+const SWEEP_MS = 500;
+const EXPIRIES_PER_SWEEP = 500;
+/** A leader that was replaced, or whose disk hangs, may not know for so many election timeouts that a client has revoked a lease. */
+const UNAWARE_TIMEOUTS = 2;
+
+export class LeaseLives implements Actor {
+  readonly living: Map<bigint, Life> = new Map();
+  readonly #cluster: Cluster;
+  readonly #requests: AppliedRequests;
+  readonly #lives = new Map<bigint, Life[]>();
+  readonly #expired: Life[] = [];
+  /** For each id, how many revocations clients have sent that the log has not shown. */
+  readonly #revokesSent = new Map<bigint, number>();
+  readonly #leaseOfKey = new Map<string, Life>();
+  /** The latest entry that deleted keys, and the leases that they had. */
+  #deleted: { index: number; leases: (Life | undefined)[] } = { index: 0, leases: [] };
+
+  constructor(cluster: Cluster, requests: AppliedRequests) {
+    this.#cluster = cluster;
+    this.#requests = requests;
+    requests.onApplied((request) => {
+      if (request.op === RaftOp.LeaseGrant) this.#granted(request);
+      else if (request.op === RaftOp.LeaseRevoke) this.#revoked(request);
+    });
+    cluster.ledger.onChange((change) => this.#changed(change));
+  }
+
+  /** Call before a client sends a revocation. */
+  revoking(id: bigint): void {
+    this.#revokesSent.set(id, (this.#revokesSent.get(id) ?? 0) + 1);
+  }
+
+  /** The lives of an id that had not ended at this time. */
+  since(id: bigint, sinceMs: number): Life[] {
+    return (this.#lives.get(id) ?? []).filter((life) => life.endedMs >= sinceMs);
+  }
+
+  /** A grant or a renewal that was sent at `sentMs` has just been answered with this TTL. */
+  promised(id: bigint, sentMs: number, ttlSeconds: number): void {
+    if (!this.#requests.isFirstEra) return;
+    const { electionMs, clockDrift } = this.#cluster.world.scenario;
+    const untilMs = sentMs + (ttlSeconds * 1000) / (1 + clockDrift);
+    const lives = this.since(id, sentMs - UNAWARE_TIMEOUTS * electionMs);
+    const told = `lease ${id} was given ${ttlSeconds} s on a request of ${sentMs.toFixed(1)}`;
+    if (lives.length === 0) throw this.#broken("only a lease that lives is renewed", told);
+    // If the id had several lives meanwhile, the answer may be about any of them.
+    if (lives.length > 1) return;
+    const life = lives[0]!;
+    if (life.ttlMs !== ttlSeconds * 1000) throw this.#broken("a lease has the TTL that it was granted", told);
+    life.promisedUntilMs = Math.max(life.promisedUntilMs, untilMs);
+    this.#checkEnd(life);
+  }
+
+  /** A request that was sent at `sentMs` has just been told that there is no such lease. */
+  notFound(id: bigint, sentMs: number): void {
+    const life = this.living.get(id);
+    if (life === undefined || life.grantedMs >= sentMs || !this.#requests.isFirstEra) return;
+    const detail = `lease ${id} lives since ${life.grantedMs.toFixed(1)}, the request is of ${sentMs.toFixed(1)}`;
+    throw this.#broken("only a lease that is gone is not found", detail);
+  }
+
+  /** A member has listed these leases. It answers from its own state, which may be old. */
+  listed(ids: readonly bigint[]): void {
+    const unknown = ids.find((id) => !this.#lives.has(id));
+    if (unknown === undefined || !this.#requests.isFirstEra) return;
+    throw this.#broken("only leases that were granted are listed", `lease ${unknown}`);
+  }
+
+  /** More leases than one sweep may take need two sweeps, and none of those comes before the first of the leases is due. */
+  verify(): void {
+    const { scenario, verdict } = this.#cluster.world;
+    const expired = this.#expired;
+    for (let last = EXPIRIES_PER_SWEEP; last < expired.length; last++) {
+      const dueMs = Math.min(...expired.slice(last - EXPIRIES_PER_SWEEP, last + 1).map((it) => it.promisedUntilMs));
+      const tookMs = expired[last]!.endedMs - dueMs;
+      if (tookMs >= SWEEP_MS / (1 + scenario.clockDrift)) continue;
+      const detail = `${EXPIRIES_PER_SWEEP + 1} leases are revoked within ${tookMs.toFixed(0)} ms of their time`;
+      throw verdict.broken("bounds", "expired leases are revoked at a limited rate", detail);
+    }
+  }
+
+  #granted({ decode }: AppliedRequest): void {
+    const { ID: id, TTL } = decode(LeaseGrantRequest);
+    const { time, scenario } = this.#cluster.world;
+    if (this.living.has(id)) throw this.#broken("an id names one lease at a time", `lease ${id} is granted twice`);
+    // As in etcd, no lease is shorter than one and a half election timeouts, counted in whole heartbeats.
+    const { heartbeatMs, electionMs } = scenario;
+    const leastSeconds = Math.ceil((Math.floor((1.5 * electionMs) / heartbeatMs) * heartbeatMs) / 1000);
+    const life: Life = {
+      id,
+      ttlMs: Math.max(TTL, leastSeconds) * 1000,
+      grantedMs: time.nowMs,
+      endedMs: Number.POSITIVE_INFINITY,
+      endIndex: 0,
+      hasExpired: false,
+      promisedUntilMs: 0,
+      keys: new Set(),
+    };
+    this.living.set(id, life);
+    this.#lives.set(id, [...(this.#lives.get(id) ?? []), life]);
+  }
+
+  #revoked({ decode, index, node }: AppliedRequest): void {
+    const { ID: id } = decode(LeaseRevokeRequest);
+    const { world } = this.#cluster;
+    const life = this.living.get(id);
+    if (life === undefined) throw this.#broken("only a lease that lives is revoked", `lease ${id}`);
+    const revokesSent = this.#revokesSent.get(id) ?? 0;
+    this.#revokesSent.set(id, Math.max(0, revokesSent - 1));
+    this.living.delete(id);
+    life.endedMs = world.time.nowMs;
+    life.endIndex = index;
+    life.hasExpired = revokesSent === 0;
+    world.trace.line(node.name, () => `lease ${id} ${life.hasExpired ? "expires" : "is revoked"}`);
+    world.count(life.hasExpired ? "leasesExpired" : "leasesRevoked");
+    if (life.hasExpired) this.#expired.push(life);
+    this.#checkEnd(life);
+    if (life.keys.size > 0) {
+      throw world.verdict.broken("no-lease-late", "keys go with their lease", `lease ${id} leaves ${[...life.keys]}`);
+    }
+    if (this.#deleted.index === index && this.#deleted.leases.some((each) => each !== life)) {
+      throw this.#broken("a lease takes only its own keys with it", `lease ${id}`);
+    }
+  }
+
+  #changed({ index, events }: Change): void {
+    if (!this.#requests.isFirstEra) return;
+    this.#deleted = { index, leases: [] };
+    for (const { key, state } of events) {
+      const before = this.#leaseOfKey.get(key);
+      before?.keys.delete(key);
+      this.#leaseOfKey.delete(key);
+      if (state === null) this.#deleted.leases.push(before);
+      if (state === null || state.lease === 0n) continue;
+      const life = this.living.get(state.lease);
+      if (life === undefined) {
+        const detail = `${key} is attached to lease ${state.lease}`;
+        throw this.#cluster.world.verdict.broken("no-lease-late", "no key hangs on a lease that is gone", detail);
+      }
+      life.keys.add(key);
+      this.#leaseOfKey.set(key, life);
+    }
+  }
+
+  #checkEnd({ id, hasExpired, endedMs, promisedUntilMs }: Life): void {
+    if (!hasExpired || endedMs >= promisedUntilMs) return;
+    const detail = `lease ${id} expired at ${endedMs.toFixed(1)}, and was promised until ${promisedUntilMs.toFixed(1)}`;
+    throw this.#broken("no lease expires before its TTL has run", detail);
+  }
+
+  #broken(rule: string, detail: string): Error {
+    return this.#cluster.world.verdict.broken("no-lease-early", rule, detail);
+  }
+}

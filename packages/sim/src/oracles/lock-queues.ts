@@ -1,0 +1,173 @@
+/**
+ * The oracle that a lock or an election has one holder. It takes the queues from the ledger: the oldest key under a name is the holder's,
+ * and its create revision is the holder's token. Against that it holds what clients are told and what their fenced writes do.
+ *
+ *   lock/7 (created 12) ◀─ holds      lock/9 (created 15) ◀─ waits      fenced/lock = "12" ◀─ written only while 12 holds
+ */
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { AbleLeader, Reign } from "./able-leader.ts";
+import type { LeaseLives, Life } from "./lease-lives.ts";
+import type { Change, KeyState } from "./ledger.ts";
+
+export const LOCK = "lock";
+export const ELECTION = "election";
+/** The key `fenced/<name>` is written by the holders of that name, each time with the writer's token as its value. */
+export const FENCED = "fenced/";
+
+/** A key in a queue. Times are the world's, and infinite until they have come. */
+interface Place {
+  readonly key: string;
+  readonly token: number;
+  readonly life: Life | undefined;
+  readonly enteredMs: number;
+  firstMs: number;
+  endedMs: number;
+  endIndex: number;
+}
+
+/** A call of Lock or Campaign. */
+export interface Wait {
+  readonly key: string;
+  readonly at: SimNode;
+  readonly sentMs: number;
+  /** Infinite until it has ended. */
+  endedMs: number;
+  outcome: "waits" | "holds" | "failed" | "gave up";
+}
+
+/** The time within which an able leader answers a waiter or takes it out of the queue, besides two election timeouts. */
+const REACTS_WITHIN_MS = 2000;
+
+export class LockQueues implements Actor {
+  readonly #cluster: Cluster;
+  readonly #lives: LeaseLives;
+  /** By name, oldest first. */
+  readonly #queues = new Map<string, Place[]>([LOCK, ELECTION].map((name) => [name, []]));
+  /** By name, when the queue last stopped being empty. */
+  readonly #filledMs = new Map<string, number>();
+  /** By key, all that there have been. */
+  readonly #places = new Map<string, Place[]>();
+  readonly #waits = new Map<string, Wait[]>();
+  /** The keys for which Unlock was sent, and the tokens for which Resign was. */
+  readonly #released = new Set<string | number>();
+  #ended: Place[] = [];
+
+  constructor(cluster: Cluster, lives: LeaseLives, leader: AbleLeader) {
+    this.#cluster = cluster;
+    this.#lives = lives;
+    cluster.ledger.onChange((change) => this.#changed(change));
+    leader.onLook((reign) => this.#look(reign));
+  }
+
+  /** Call before Lock or Campaign is sent. The caller fills in how it ends. */
+  waiting(key: string, at: SimNode): Wait {
+    const sentMs = this.#cluster.world.time.nowMs;
+    const wait: Wait = { key, at, sentMs, endedMs: Number.POSITIVE_INFINITY, outcome: "waits" };
+    this.#waits.set(key, [...(this.#waits.get(key) ?? []), wait]);
+    return wait;
+  }
+
+  /** Call before Unlock is sent, with its key, or Resign, with its token. */
+  releasing(keyOrToken: string | number): void {
+    this.#released.add(keyOrToken);
+  }
+
+  /**
+   * A request that was sent at `sentMs` has just been told that this key holds, with this token if the answer has one. Returns the
+   * token.
+   */
+  toldHolder(key: string, token: number | null, sentMs: number): number {
+    const { time } = this.#cluster.world;
+    const held = (place: Place): boolean => place.firstMs <= time.nowMs && place.endedMs >= sentMs;
+    const place = this.#places.get(key)?.findLast((each) => held(each) && (token ?? each.token) === each.token);
+    if (place !== undefined) return place.token;
+    const detail = `${key} was not the first of its queue at any time since ${sentMs.toFixed(1)}`;
+    throw this.#broken("only the first in the queue is said to hold", detail);
+  }
+
+  /** A request that was sent at `sentMs` has just been told that the election has no leader. */
+  toldNoHolder(name: string, sentMs: number): void {
+    const [first] = this.#queues.get(name)!;
+    if (first === undefined || this.#filledMs.get(name)! >= sentMs) return;
+    throw this.#broken("an election with a candidate has a leader", first.key);
+  }
+
+  /** An observer that was last told of `tokenBefore` is told of this leader. */
+  observed({ key, createRevision, modRevision, value }: KeyState, tokenBefore: number): void {
+    this.toldHolder(key, createRevision, 0);
+    if (createRevision < tokenBefore) throw this.#broken("tokens rise", `${createRevision} follows ${tokenBefore}`);
+    if (this.#cluster.ledger.keyAt(key, modRevision)?.value === value) return;
+    throw this.#broken("observers are told what was proclaimed", `${key} never was ${value}`);
+  }
+
+  verify(): void {
+    this.#checkEnded();
+  }
+
+  #changed({ events, index, atMs }: Change): void {
+    if (this.#cluster.ledger.era > 0) return;
+    for (const { key, state } of events) {
+      if (key.startsWith(FENCED) && state !== null) this.#checkFenced(key.slice(FENCED.length), Number(state.value));
+      const name = key.slice(0, key.indexOf("/"));
+      const queue = this.#queues.get(name);
+      if (queue === undefined) continue;
+      if (state === null) {
+        const at = queue.findIndex((each) => each.key === key);
+        const [place] = queue.splice(at, 1);
+        this.#ended.push(Object.assign(place!, { endedMs: atMs, endIndex: index }));
+      } else if (state.version === 1) {
+        const never = Number.POSITIVE_INFINITY;
+        const life = this.#lives.living.get(state.lease);
+        const token = state.createRevision;
+        const place = { key, token, life, enteredMs: atMs, firstMs: never, endedMs: never, endIndex: 0 };
+        if (queue.push(place) === 1) this.#filledMs.set(name, atMs);
+        this.#places.set(key, [...(this.#places.get(key) ?? []), place]);
+      }
+    }
+    for (const [first] of this.#queues.values()) if (first !== undefined) first.firstMs = Math.min(first.firstMs, atMs);
+  }
+
+  #checkFenced(name: string, token: number): void {
+    const holder = this.#queues.get(name)![0]?.token;
+    if (holder === token) return;
+    throw this.#broken("a fenced write of a former holder fails", `token ${token} writes while ${holder} holds`);
+  }
+
+  #look(reign: Reign): void {
+    const { time, scenario } = this.#cluster.world;
+    const longAgoMs = time.nowMs - REACTS_WITHIN_MS - 2 * scenario.electionMs;
+    this.#checkEnded();
+    for (const [key, waits] of this.#waits) {
+      const wait = waits.at(-1)!;
+      if (wait.at !== reign.node || wait.sentMs <= reign.ableSinceMs) continue;
+      const place = this.#places.get(key)?.at(-1);
+      if (place === undefined || place.enteredMs < wait.sentMs) continue;
+      if (wait.outcome === "waits" && Math.min(place.firstMs, place.endedMs) < longAgoMs) {
+        throw this.#broken("a waiter is answered when its key is the first or is gone", `${key} at ${wait.at.name}`);
+      }
+      // The place may be that of an earlier call which failed, and a member may be refused the deletion in the client's name.
+      const isOwn = waits.every((each) => each === wait || each.outcome === "holds");
+      const mayBeRefused = reign.node.member.state.auth.isEnabled;
+      const isLeft = wait.outcome === "gave up" && wait.endedMs < longAgoMs && place.endIndex === 0;
+      if (isLeft && isOwn && !mayBeRefused) {
+        throw this.#broken("a waiter that gives up leaves the queue", `${key} at ${wait.at.name}`);
+      }
+    }
+  }
+
+  /** A member deletes the key of a call that fails or is given up, which may be long after the client has called again. */
+  #checkEnded(): void {
+    for (const { key, token, life, endIndex } of this.#ended) {
+      if (life?.endIndex === endIndex || this.#released.has(key) || this.#released.has(token)) continue;
+      if (this.#waits.get(key)!.some(({ outcome }) => outcome !== "holds")) continue;
+      throw this.#broken("a holder loses its key only with its lease or by its own wish", `${key}, token ${token}`);
+    }
+    this.#ended = [];
+  }
+
+  #broken(rule: string, detail: string): Error {
+    return this.#cluster.world.verdict.broken("one-holder", rule, detail);
+  }
+}
