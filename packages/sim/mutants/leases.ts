@@ -261,7 +261,12 @@ const USERS: readonly KnownFault[] = [
       {
         file: APPLIER,
         find: "    backend.applied(index, term);\n",
-        put: "    backend.applied(index, term);\n",
+        put: "    backend.applied(index, term); if (this.#request.op >= RaftOp.AuthUserAdd) backend.usersIndex = index;\n",
+      },
+      {
+        file: "mvcc/src/backend/backend.ts",
+        find: "CONSISTENT_INDEX, bigEndian64(index));",
+        put: "CONSISTENT_INDEX, bigEndian64(index === this.usersIndex ? index - 1 : index));",
       },
     ],
   },
