@@ -49,7 +49,11 @@ const EXPIRY: readonly KnownFault[] = [
     losesData: true,
     edits: [
       { file: LESSOR, find: "    this.#checkpoints.clear();\n", put: "" },
-      { file: LESSOR, find: "      lease.expiryMs = Number.POSITIVE_INFINITY;\n      lease.checkpoint = null;\n", put: "" },
+      {
+        file: LESSOR,
+        find: "      lease.expiryMs = Number.POSITIVE_INFINITY;\n      lease.checkpoint = null;\n",
+        put: "",
+      },
       FORWARDS_DUTIES,
     ],
   },
@@ -120,9 +124,7 @@ const EXPIRY: readonly KnownFault[] = [
     id: "LE-14",
     fault: "A put whose lease is revoked before the put is applied attaches its key all the same.",
     losesData: false,
-    edits: [
-      { file: APPLIER, find: "if (put.lease !== 0n && !lessor.exists(put.lease)) {", put: "if (false) {" },
-    ],
+    edits: [{ file: APPLIER, find: "if (put.lease !== 0n && !lessor.exists(put.lease)) {", put: "if (false) {" }],
   },
   {
     id: "LE-15",
@@ -142,8 +144,16 @@ const EXPIRY: readonly KnownFault[] = [
     losesData: false,
     edits: [
       { file: PROPOSALS, find: "  stateReplaced(): void {", put: "  stateReplaced(): void { this.isReplaced = true;" },
-      { file: PROPOSALS, find: "call === null ? MEMBER_ITSELF :", put: "call === null ? (this.isReplaced ? null : MEMBER_ITSELF) :" },
-      { file: MEMBER, find: "this.#dropCredentials(null);", put: "this.#dropCredentials(null); this.options.tokens.loggedIn = () => {};" },
+      {
+        file: PROPOSALS,
+        find: "call === null ? MEMBER_ITSELF :",
+        put: "call === null ? (this.isReplaced ? null : MEMBER_ITSELF) :",
+      },
+      {
+        file: MEMBER,
+        find: "this.#dropCredentials(null);",
+        put: "this.#dropCredentials(null); this.options.tokens.loggedIn = () => {};",
+      },
     ],
   },
 ];
@@ -153,14 +163,20 @@ const RENEWALS: readonly KnownFault[] = [
     id: "LE-02",
     fault: "A leader renews leases without asking whether it was replaced while it stood still.",
     losesData: true,
-    edits: [{ file: CERTAINTY, find: "  mayRenew(): boolean {", put: "  mayRenew(): boolean { return this.#isLeader;" }],
+    edits: [
+      { file: CERTAINTY, find: "  mayRenew(): boolean {", put: "  mayRenew(): boolean { return this.#isLeader;" },
+    ],
   },
   {
     id: "LE-03",
     fault: "A renewal that has waited succeeds although its lease was revoked meanwhile.",
     losesData: true,
     edits: [
-      { file: KEEP_ALIVE, find: "this.#awaiting = lessor;", put: "this.#awaiting = lessor; this.ttl = lessor.timeToLive(this.#id).grantedTtlSeconds;" },
+      {
+        file: KEEP_ALIVE,
+        find: "this.#awaiting = lessor;",
+        put: "this.#awaiting = lessor; this.ttl = lessor.timeToLive(this.#id).grantedTtlSeconds;",
+      },
       { file: KEEP_ALIVE, find: "this.#owner.renewed(0));", put: "this.#owner.renewed(this.ttl));" },
     ],
   },
@@ -171,7 +187,11 @@ const RENEWALS: readonly KnownFault[] = [
     edits: [
       DENIES_WITHOUT_ROUND,
       { file: KEEP_ALIVE, find: "if (this.#waitsForApplied) member", put: "if (false) member" },
-      { file: KEEP_ALIVE, find: "if (member.state.lessor.exists(this.#id)) return this.#renew();", put: "return this.#renew();" },
+      {
+        file: KEEP_ALIVE,
+        find: "if (member.state.lessor.exists(this.#id)) return this.#renew();",
+        put: "return this.#renew();",
+      },
     ],
   },
   {
@@ -179,7 +199,11 @@ const RENEWALS: readonly KnownFault[] = [
     fault: "A follower fails a time to live when the leader that it asks does not answer as the leader.",
     losesData: false,
     edits: [
-      { file: LEASE_SERVICE, find: 'isAnswer: ({ kind }) => kind === "found" || kind === "not found",', put: "isAnswer: () => true," },
+      {
+        file: LEASE_SERVICE,
+        find: 'isAnswer: ({ kind }) => kind === "found" || kind === "not found",',
+        put: "isAnswer: () => true,",
+      },
       {
         file: LEASE_SERVICE,
         find: 'if (outcome.kind !== "found") return tell(-1, 0, []);',
@@ -192,13 +216,22 @@ const RENEWALS: readonly KnownFault[] = [
     fault: "A leader that was replaced without knowing says that a lease which its successor granted does not exist.",
     losesData: false,
     edits: [
-      { file: KEEP_ALIVE, find: ROUND_BEFORE_RENEWAL, put: "member.state.lessor.exists(this.#id) ? member.certainty.mayRenew() : member.certainty.leadsBeyondDoubt" },
-      { file: LEASE_SERVICE, find: "else member.certainty.prove(confirmed);", put: "else member.certainty.confirm(confirmed);" },
+      {
+        file: KEEP_ALIVE,
+        find: ROUND_BEFORE_RENEWAL,
+        put: "member.state.lessor.exists(this.#id) ? member.certainty.mayRenew() : member.certainty.leadsBeyondDoubt",
+      },
+      {
+        file: LEASE_SERVICE,
+        find: "else member.certainty.prove(confirmed);",
+        put: "else member.certainty.confirm(confirmed);",
+      },
     ],
   },
   {
     id: "renewed-by-old-leader",
-    fault: "A leader that is cut off renews leases for as long as it ticks, and promises more than its successor gives.",
+    fault:
+      "A leader that is cut off renews leases for as long as it ticks, and promises more than its successor gives.",
     losesData: true,
     edits: [{ file: CERTAINTY, find: ROUND_AGE, put: "0" }],
   },
@@ -210,7 +243,8 @@ const RENEWALS: readonly KnownFault[] = [
   },
   {
     id: "checkpoint-under-way",
-    fault: "A renewal does not clear a checkpoint that is proposed and not applied, so the next leader ends the lease early.",
+    fault:
+      "A renewal does not clear a checkpoint that is proposed and not applied, so the next leader ends the lease early.",
     losesData: true,
     edits: [{ file: LESSOR, find: '      lease.ownCheckpoint = "proposed";\n', put: "" }],
   },
@@ -261,7 +295,7 @@ const USERS: readonly KnownFault[] = [
       {
         file: APPLIER,
         find: "    backend.applied(index, term);\n",
-        put: "    backend.applied(index, term); if (this.#request.op >= RaftOp.AuthUserAdd) backend.usersIndex = index;\n",
+        put: "    backend.applied(index, term); if (this.#request.op >= RaftOp.AuthUserAdd && this.#request.op < 1300) backend.usersIndex = index;\n",
       },
       {
         file: "mvcc/src/backend/backend.ts",
@@ -300,7 +334,11 @@ const USERS: readonly KnownFault[] = [
     losesData: false,
     edits: [
       { file: MEMBER, find: "loggedIn: (login) => this.options.tokens.loggedIn(login),", put: "loggedIn: () => {}," },
-      { file: "member/src/services/users/auth.ts", find: "tokens.issue(login,", put: "tokens.loggedIn(login); tokens.issue(login," },
+      {
+        file: "member/src/services/users/auth.ts",
+        find: "tokens.issue(login,",
+        put: "tokens.loggedIn(login); tokens.issue(login,",
+      },
     ],
   },
   {

@@ -1,8 +1,8 @@
 /** Everybody who acts on a cluster or judges it. Each decides from the world's theme and its own traits whether and how much. */
 import type { Actor } from "./actor.ts";
-import { Workload } from "./clients/workload.ts";
 import { leaseActorsOf } from "./clients/lease-workload.ts";
 import { Users } from "./clients/users.ts";
+import { Workload } from "./clients/workload.ts";
 import type { Cluster } from "./cluster/cluster.ts";
 import { DiskMoments } from "./cluster/disk-moments.ts";
 import { Mender } from "./cluster/mender.ts";

@@ -144,10 +144,10 @@ export class LeaseCalls {
       ended();
       // The member may be in the midst of applying an entry, and sends its answers after that.
       world.time.after(0, () => {
-      world.trace.line(this.#name, () => `told by ${at.name}: lease ${id} is ${TTL > 0 ? "renewed" : "not found"}`);
-      if (TTL === 0) return this.#gone(id, sentMs);
-      world.count("leasesRenewed");
-      this.#oracles.lives.promised(id, sentMs, TTL);
+        world.trace.line(this.#name, () => `told by ${at.name}: lease ${id} is ${TTL > 0 ? "renewed" : "not found"}`);
+        if (TTL === 0) return this.#gone(id, sentMs);
+        world.count("leasesRenewed");
+        this.#oracles.lives.promised(id, sentMs, TTL);
       });
     };
     call.onEnd = () => {

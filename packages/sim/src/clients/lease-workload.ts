@@ -1,9 +1,9 @@
 /** The clients of leases, locks and elections with their oracles: many in worlds about leases, and a few in some others. */
-import type { Actor } from "../actor.ts";
+import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { AbleLeader } from "../oracles/able-leader.ts";
 import { AppliedRequests } from "../oracles/applied-requests.ts";
-import { LeaseDeadlines } from "../oracles/lease-deadlines.ts";
+import { AWAITED_TTL_SECONDS, LeaseDeadlines } from "../oracles/lease-deadlines.ts";
 import { LeaseLives } from "../oracles/lease-lives.ts";
 import { ELECTION, LOCK, LockQueues } from "../oracles/lock-queues.ts";
 import { paceMsOf } from "../world/scenario.ts";
@@ -29,7 +29,33 @@ export function leaseActorsOf(cluster: Cluster): Actor[] {
   const lockClients = (isAboutLeases ? ["s1", "s2", "s3"] : ["s1", "s2"]).map(
     (name) => new LockClient(cluster, oracles, queues, { name, queue, everyMs: 2 * everyMs }),
   );
-  return [lives, deadlines, queues, ...lockClients];
+  return [lives, deadlines, queues, ...lockClients, new Janitor(cluster, oracles)];
+}
+
+/** Revokes the long leases when the world has stopped. Their checkpoints would keep the cluster from coming to rest. */
+class Janitor implements Actor {
+  readonly #cluster: Cluster;
+  readonly #calls: LeaseCalls;
+  #nextMs = 0;
+
+  constructor(cluster: Cluster, oracles: LeaseOracles) {
+    this.#cluster = cluster;
+    this.#calls = new LeaseCalls("tidy", cluster, oracles);
+  }
+
+  awaitedToRest(): Awaited | null {
+    const { time, scenario } = this.#cluster.world;
+    const at = this.#cluster.leader();
+    if (at === null) return null;
+    const { lessor } = at.member.state;
+    const long = lessor.leases().filter((id) => lessor.timeToLive(id)!.grantedTtlSeconds > AWAITED_TTL_SECONDS);
+    if (long.length === 0) return null;
+    if (time.nowMs >= this.#nextMs) {
+      this.#nextMs = time.nowMs + 2 * scenario.electionMs;
+      for (const id of long) this.#calls.revoke(at, id);
+    }
+    return { oracle: "liveness", rule: "leases can be revoked once all is well", detail: `lease ${long[0]}` };
+  }
 }
 
 /** Once in some worlds, many leases are granted together and never renewed. */

@@ -122,7 +122,8 @@ export class LockClient implements Actor {
         return;
       }
       wait.outcome = "holds";
-      const { key, rev } = this.#queue === LOCK ? { ...LockResponse.decode(bytes), rev: null } : CampaignResponse.decode(bytes).leader!;
+      const { key, rev } =
+        this.#queue === LOCK ? { ...LockResponse.decode(bytes), rev: null } : CampaignResponse.decode(bytes).leader!;
       // The answer of Lock has no token. A program would read the key for it.
       const token = this.#queues.toldHolder(textOf(key), rev, wait.sentMs);
       this.#holding = { key: wait.key, token, lease };
@@ -130,7 +131,8 @@ export class LockClient implements Actor {
     };
     this.#isWaiting = true;
     const what = `wait with ${wait.key}`;
-    if (this.#queue === LOCK) this.#call(at, what, "/v3lockpb.Lock/Lock", LockRequest, { name, lease }, ended, patienceMs);
+    if (this.#queue === LOCK)
+      this.#call(at, what, "/v3lockpb.Lock/Lock", LockRequest, { name, lease }, ended, patienceMs);
     else this.#call(at, what, `${ELECTIONS}Campaign`, CampaignRequest, { name, lease }, ended, patienceMs);
   }
 
@@ -160,7 +162,9 @@ export class LockClient implements Actor {
 
   #write(at: SimNode, { key, token }: Holding): void {
     const request = {
-      compare: [{ result: CompareResult.EQUAL, target: CompareTarget.CREATE, key: Buffer.from(key), createRevision: token }],
+      compare: [
+        { result: CompareResult.EQUAL, target: CompareTarget.CREATE, key: Buffer.from(key), createRevision: token },
+      ],
       success: [{ requestPut: { key: Buffer.from(FENCED + this.#queue), value: Buffer.from(`${token}`) } }],
     };
     this.#call(at, `write with token ${token}`, "/etcdserverpb.KV/Txn", TxnRequest, request, ({ bytes }) => {
@@ -194,7 +198,10 @@ export class LockClient implements Actor {
     let token = 0;
     call.onMessage = () => {
       const leader = keyStateOf(LeaderResponse.decode(call.messages.pop()!).kv!);
-      world.trace.line(this.#name, () => `observes at ${at.name}: ${leader.key} leads with token ${leader.createRevision}`);
+      world.trace.line(
+        this.#name,
+        () => `observes at ${at.name}: ${leader.key} leads with token ${leader.createRevision}`,
+      );
       if (ledger.era === 0) this.#queues.observed(leader, token);
       token = leader.createRevision;
       world.count("leadersObserved");

@@ -65,9 +65,14 @@ export class Users implements Actor {
   }
 }
 
-function refusesRoot({ calls }: Cluster, node: SimNode): boolean {
-  const { state, options } = node.member;
-  return state.auth.isEnabled && options.tokens.known(calls.rootTokens.get(node) ?? "") === undefined;
+function refusesRoot(cluster: Cluster, node: SimNode): boolean {
+  return node.member.state.auth.isEnabled && !isGood(cluster, cluster.calls.rootTokens.get(node) ?? "", node);
+}
+
+/** A member passes the token of a promotion on to its leader, which has to know it as well. */
+function isGood(cluster: Cluster, token: string, at: SimNode): boolean {
+  const asked = cluster.served().filter((node) => node === at || node.id === at.member.consensus.leader);
+  return asked.every(({ member }) => member.options.tokens.known(token) !== undefined);
 }
 
 /** Logs root in at every member that does not know root's token, as after a start or a snapshot. Until then calls are refused there. */
@@ -85,9 +90,8 @@ class RootLogins {
     world.time.after(world.scenario.heartbeatMs, () => this.#look());
     for (const at of this.#cluster.served()) {
       if (!refusesRoot(this.#cluster, at) || this.#waitingAt.has(at)) continue;
-      const { options } = at.member;
       // A learner takes no log-ins, but learns of those at other members from the log.
-      const known = [...calls.rootTokens.values()].find((token) => options.tokens.known(token) !== undefined);
+      const known = [...calls.rootTokens.values()].find((token) => isGood(this.#cluster, token, at));
       if (known !== undefined) calls.rootTokens.set(at, known);
       else this.#logIn(at, at.member.isLearner ? (this.#cluster.leader() ?? at) : at);
     }

@@ -2,12 +2,7 @@
  * One simulated cluster: its machines, the network between them, and the way in for clients. Actors and oracles are built from it,
  * and learn what happens in it as observers.
  */
-import {
-  type Bootstrap,
-  identityOf,
-  type MemberParts,
-  type ProcessWorld,
-} from "@quorate/member/testing";
+import { type Bootstrap, identityOf, type MemberParts, type ProcessWorld } from "@quorate/member/testing";
 import { type NodeId, Role, roleName } from "@quorate/raft";
 import { Calls } from "../clients/calls.ts";
 import { Operator } from "../operator/operator.ts";

@@ -56,7 +56,12 @@ export class AppliedRequests {
   #tell(node: SimNode, { index, data }: Entry): void {
     const view = this.#view;
     view.decode(data, 0, data.length);
-    const request: AppliedRequest = { op: view.op, index, node, decode: (type) => type.decode(data, view.start, view.end) };
+    const request: AppliedRequest = {
+      op: view.op,
+      index,
+      node,
+      decode: (type) => type.decode(data, view.start, view.end),
+    };
     for (const listener of this.#listeners) listener(request);
   }
 }

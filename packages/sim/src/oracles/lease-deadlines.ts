@@ -28,7 +28,7 @@ interface Deadline {
   recordedMs: number;
 }
 
-/** The world waits at its end for the leases whose TTL is at most this. Longer ones are judged by their deadlines alone. */
+/** The world waits at its end for the leases whose TTL is at most this. A client revokes the longer ones then. */
 export const AWAITED_TTL_SECONDS = 12;
 /** The time for a leader to notice that something is due, and to get an entry about it applied. */
 const SLACK_MS = 2000;
@@ -109,7 +109,11 @@ export class LeaseDeadlines implements Actor {
   awaitedToRest(): Awaited | null {
     const left = [...this.#lives.living.values()].find((life) => life.ttlMs <= AWAITED_TTL_SECONDS * 1000);
     if (left === undefined || !this.#requests.isFirstEra) return null;
-    return { oracle: "no-lease-late", rule: "leases that nobody renews are gone in the end", detail: `lease ${left.id}` };
+    return {
+      oracle: "no-lease-late",
+      rule: "leases that nobody renews are gone in the end",
+      detail: `lease ${left.id}`,
+    };
   }
 
   #forget(id: bigint): void {

@@ -108,7 +108,12 @@ export class Permissions {
   }
 
   #since(sinceMs: number): AuthState[] {
-    return this.#states.slice(Math.max(0, this.#states.findLastIndex((state) => state.sinceMs < sinceMs)));
+    return this.#states.slice(
+      Math.max(
+        0,
+        this.#states.findLastIndex((state) => state.sinceMs < sinceMs),
+      ),
+    );
   }
 
   #applied(request: AppliedRequest): void {
