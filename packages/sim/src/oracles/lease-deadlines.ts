@@ -132,7 +132,8 @@ export class LeaseDeadlines implements Actor {
     const graceMs = Math.max(0, this.#graceEndsMs - clockMs);
     const renewing = new Set(Array.from(this.#renewals, ({ id }) => id));
     for (const life of living.values()) {
-      if (renewing.has(life.id)) continue;
+      // A leader with a slow disk applies a grant after its followers.
+      if (renewing.has(life.id) || reign.node.member.consensus.appliedIndex < life.grantIndex) continue;
       const deadline = this.#deadlines.get(life);
       if (deadline?.reign === reign) {
         this.#judge(life, deadline, clockMs);

@@ -19,6 +19,7 @@ export interface Life {
   readonly id: bigint;
   readonly ttlMs: number;
   readonly grantedMs: number;
+  readonly grantIndex: number;
   /** Infinite while it lives. */
   endedMs: number;
   /** The entry that revoked it; 0 while it lives. */
@@ -111,7 +112,7 @@ export class LeaseLives implements Actor {
     }
   }
 
-  #granted({ decode }: AppliedRequest): void {
+  #granted({ decode, index }: AppliedRequest): void {
     const { ID: id, TTL } = decode(LeaseGrantRequest);
     const { time, scenario } = this.#cluster.world;
     if (this.living.has(id)) throw this.#broken("an id names one lease at a time", `lease ${id} is granted twice`);
@@ -122,6 +123,7 @@ export class LeaseLives implements Actor {
       id,
       ttlMs: Math.max(TTL, leastSeconds) * 1000,
       grantedMs: time.nowMs,
+      grantIndex: index,
       endedMs: Number.POSITIVE_INFINITY,
       endIndex: 0,
       hasExpired: false,
