@@ -24,7 +24,10 @@ import { join } from "node:path";
 import { type Mutant, patchedFiles } from "./mutant.ts";
 
 const REPOSITORY = join(import.meta.dirname, "../../..");
-const SIMULATOR = "packages/sim/src/run.ts";
+/** The arguments that `npm run sim` gives Node. Its flags make collecting garbage cheaper, which saves a fifth of the time. */
+const SIMULATOR: readonly string[] = JSON.parse(readFileSync(join(REPOSITORY, "package.json"), "utf8"))
+  .scripts.sim.split(" ")
+  .slice(1);
 
 const HEAP_MEBIBYTES_MAX = 1536;
 /** Buffers lie outside of the heap, so the system has to limit them. */
@@ -95,7 +98,7 @@ export class Copy {
     const script = `${limits.map((limit) => `ulimit -S ${limit};`).join(" ")} exec "$@"`;
     const node = [process.execPath, `--max-old-space-size=${HEAP_MEBIBYTES_MAX}`];
     const output = isShown ? "inherit" : "pipe";
-    const child = spawn("sh", ["-c", script, "sh", ...node, SIMULATOR, ...words], {
+    const child = spawn("sh", ["-c", script, "sh", ...node, ...SIMULATOR, ...words], {
       cwd: this.root,
       stdio: ["ignore", output, output],
       env: {

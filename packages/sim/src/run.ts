@@ -1,4 +1,5 @@
 /** The command line of the simulator; `npm run sim -- --help` shows it. */
+import { appendFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { Search } from "./search/search.ts";
 import { shrink } from "./search/shrink.ts";
@@ -21,10 +22,12 @@ const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
     --from SEED       the seed of the search (default 1)
     --blind           tries new worlds only, without steering
   --no-shrink         only names failing worlds; by default the first is shrunk, and its story told
+  --keep              adds the first failing world to packages/sim/kept-worlds.txt, whose worlds the tests replay
   --json              prints one line for programs, with WORLD or --search
 
 The exit code is 1 if a promise was broken.`;
 
+const KEPT_WORLDS = new URL("../kept-worlds.txt", import.meta.url);
 /** The processor time that shrinking may take. */
 const SHRINK_SECONDS = 30;
 /** The story of a shrunk world is cut to its last lines. */
@@ -80,7 +83,7 @@ async function runSeeds(text: string): Promise<void> {
     `${total.worlds} worlds, ${total.failed} failed; ${total.events} events and ${(total.simulatedMs / 1000).toFixed(0)} simulated seconds in ${used.toFixed(1)} s of processor time, ` +
       `${(total.simulatedMs / 1000 / used).toFixed(0)} for each; the slowest cluster served ${(total.servedAfterMs / 1000).toFixed(1)} s after its last fault`,
   );
-  if (first !== null && values["no-shrink"] !== true) await shrinkAndTell(first, STORY_LINES);
+  if (first !== null) await followUp(first);
 }
 
 async function runSearch(seconds: number): Promise<void> {
@@ -94,7 +97,14 @@ async function runSearch(seconds: number): Promise<void> {
   );
   if (outcome.violation === null) return console.log("every promise was kept");
   printFailure(outcome);
-  if (values["no-shrink"] !== true) await shrinkAndTell(outcome, STORY_LINES);
+  await followUp(outcome);
+}
+
+async function followUp(failure: Outcome): Promise<void> {
+  // The whole world is kept: the numbers of single steps mean less after every change of the code.
+  if (values.keep === true)
+    appendFileSync(KEPT_WORLDS, `${formatRecipe(failure.recipe)}  ${failure.violation?.rule}\n`);
+  if (values["no-shrink"] !== true) await shrinkAndTell(failure, STORY_LINES);
 }
 
 async function shrinkAndTell(failure: Outcome, lastLines: number): Promise<void> {
@@ -144,7 +154,16 @@ function parseArguments() {
   const text = { type: "string" } as const;
   const flag = { type: "boolean" } as const;
   const texts = { last: text, seeds: text, seconds: text, theme: text, search: text, from: text };
-  const flags = { details: flag, shrink: flag, "no-shrink": flag, counts: flag, blind: flag, json: flag, help: flag };
+  const flags = {
+    details: flag,
+    shrink: flag,
+    "no-shrink": flag,
+    counts: flag,
+    blind: flag,
+    keep: flag,
+    json: flag,
+    help: flag,
+  };
   try {
     return parseArgs({ allowPositionals: true, options: { ...texts, ...flags } });
   } catch (error) {

@@ -221,11 +221,14 @@ export class SimNetwork implements Carrier {
 
   #travel(from: SimEndpoint, to: NodeId, bytes: Uint8Array, link: Link): void {
     const { pace } = this;
-    const { time } = this.#world;
+    const { time, trace, scenario } = this.#world;
     const { dice } = link;
     let arrivalMs = time.nowMs + pace.delayMs * dice.between(0.5, 1.5);
     if (dice.oneIn(pace.lateOneIn)) {
       arrivalMs += dice.between(0, pace.lateMs);
+      const lateMs = arrivalMs - time.nowMs;
+      if (lateMs > scenario.electionMs)
+        trace.line(from.node.name, () => `a message for ${this.#cluster.nameOf(to)} takes ${lateMs.toFixed(0)} ms`);
       this.lastLateArrivalMs = Math.max(this.lastLateArrivalMs, arrivalMs);
     }
     if (!dice.oneIn(pace.overtakenOneIn)) {

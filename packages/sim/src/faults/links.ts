@@ -2,6 +2,8 @@
 import type { SimNode } from "../cluster/node.ts";
 import type { Fault, Strike } from "./fault.ts";
 
+const LOSSY_ONE_IN_MAX = 6;
+
 export const NETWORK_FAULTS: readonly Fault[] = [
   {
     name: "split",
@@ -49,7 +51,7 @@ export const NETWORK_FAULTS: readonly Fault[] = [
       const { dice, victim, cluster } = strike;
       const others = othersOf(strike).filter(() => !dice.oneIn(4));
       const periodMs = cluster.world.scenario.electionMs * dice.between(0.2, 3);
-      for (let i = 2 + dice.below(5); i >= 0; i--) {
+      for (let i = 2 + dice.below(LOSSY_ONE_IN_MAX - 1); i >= 0; i--) {
         const lastsMs = periodMs * dice.between(0.3, 0.9);
         strike.later(i * periodMs, () => cut({ ...strike, lastsMs }, [victim], others, "both ways"));
       }
@@ -111,12 +113,15 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     themes: ["elections", "reads"],
     strike({ cluster, dice, undoLater }) {
       const { network, world } = cluster;
-      const { lostOneIn, lateOneIn } = world.scenario.network;
+      const { lostOneIn, lateOneIn } = network.pace;
+      if (lostOneIn > 0 && lostOneIn <= LOSSY_ONE_IN_MAX) return false;
       world.trace.line("", () => "MANY MESSAGES ARE LOST OR LATE");
-      Object.assign(network.pace, { lostOneIn: 2 + dice.below(5), lateOneIn: 2 + dice.below(5) });
-      undoLater(() => {
-        if (world.phase === "faults") Object.assign(network.pace, { lostOneIn, lateOneIn });
+      Object.assign(network.pace, {
+        lostOneIn: 2 + dice.below(LOSSY_ONE_IN_MAX - 1),
+        lateOneIn: 2 + dice.below(LOSSY_ONE_IN_MAX - 1),
       });
+      undoLater(() => Object.assign(network.pace, { lostOneIn, lateOneIn }));
+      return true;
     },
   },
 ];

@@ -43,6 +43,8 @@ export class Nemesis implements Actor {
   readonly #weights: ReadonlyMap<Fault, number>;
   readonly #undos = new Set<() => void>();
   #ambushes: Ambush[] = [];
+  /** Whether messages get lost and late, and disks stall, between the faults too. That is one step, which a recipe may leave out. */
+  readonly #isNoisy: boolean;
   #isInTruce = false;
   /** Counts the times that all faults were undone. */
   #healings = 0;
@@ -58,6 +60,8 @@ export class Nemesis implements Actor {
       return chance.trait(`fault ${name}`, themes.includes(scenario.theme) ? [0, 4, 4, 16] : [0, 0, 0, 1]);
     };
     this.#weights = new Map(FAULTS.map((fault) => [fault, weightOf(fault)]));
+    this.#isNoisy = world.step("noise") !== null;
+    if (!this.#isNoisy) this.heal();
     cluster.observe(this);
     const everyMs = scenario.electionMs * chance.trait("faults every", [0.5, 1, 2, 4]);
     world.every("faults", everyMs, (dice) => this.#step(dice));
@@ -153,7 +157,7 @@ export class Nemesis implements Actor {
     this.heal();
     return () => {
       this.#isInTruce = false;
-      if (world.phase !== "faults") return;
+      if (world.phase !== "faults" || !this.#isNoisy) return;
       Object.assign(network.pace, world.scenario.network);
       for (const node of nodes) node.pace.stallOneIn = world.scenario.machine.stallOneIn;
     };

@@ -210,7 +210,10 @@ export class RaftInvariants implements Actor {
     if (role !== watched.role || term !== watched.term) {
       watched.role = role;
       watched.term = term;
-      this.#cluster.world.trace.line(watched.name, () => `is ${roleName(role)} in term ${term}`);
+      this.#cluster.world.trace.line(
+        watched.name,
+        () => `is ${roleName(role).replace("State", "").toLowerCase()} in term ${term}`,
+      );
       if (role === Role.Leader) this.#elected(watched);
     }
     if (watched.unprovenIndex > 0) this.#checkCompleteness(watched);

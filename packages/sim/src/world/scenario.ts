@@ -65,6 +65,7 @@ export function scenarioOf(chance: Chance): Scenario {
   const electionMs = heartbeatMs * electionTicks;
   const isUnreliable = trait("unreliable", [true, true, false]);
   const oneIn = (name: string, choices: readonly number[]): number => (isUnreliable ? trait(name, choices) : 0);
+  const lateTimeouts = trait("late by", [0.5, 2, 6]);
   return {
     theme,
     memberCount: trait("members", isAboutRaft ? [3, 3, 3, 3, 4, 5] : [1, 2, 3, 3, 3, 3, 3, 5]),
@@ -102,8 +103,9 @@ export function scenarioOf(chance: Chance): Scenario {
       lostOneIn: oneIn("lost", [0, 20, 100]),
       doubledOneIn: oneIn("doubled", [0, 20, 100]),
       overtakenOneIn: oneIn("overtaken", [0, 3, 20]),
-      lateOneIn: oneIn("late", [0, 20, 200]),
-      lateMs: electionMs * trait("late by", [0.5, 2, 10]),
+      // A late message holds up those behind it, so very late ones are rare.
+      lateOneIn: oneIn("late", [0, 40 * lateTimeouts, 200 * lateTimeouts]),
+      lateMs: electionMs * lateTimeouts,
       snapshotBrokenOneIn: trait("broken snapshots", [0, 2, 5]),
     },
     machine: {

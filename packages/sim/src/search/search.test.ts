@@ -1,0 +1,40 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { RawNode } from "@quorate/raft";
+import { simulate } from "../simulation.ts";
+import { formatRecipe, parseRecipe } from "../world/recipe.ts";
+import { Search } from "./search.ts";
+import { shrink } from "./shrink.ts";
+
+test("a search goes on from situations of earlier worlds, and the same seed gives the same worlds", async () => {
+  const worlds: string[][] = [[], []];
+  for (const names of worlds) {
+    const search = new Search(5);
+    for (let i = 0; i < 4; i++) names.push(formatRecipe((await search.next()).recipe));
+  }
+  assert.deepEqual(worlds[0], worlds[1]);
+  assert.ok(
+    worlds[0]!.some((name) => name.includes("/")),
+    `${worlds[0]}`,
+  );
+});
+
+test("a failing world shrinks to a few steps, of which it needs each, and its name replays it", async (t) => {
+  // The planted fault shows when a follower has fallen so far behind that it needs a snapshot.
+  t.mock.method(RawNode.prototype, "reportSnapshot", () => assert.fail("planted"));
+  const search = new Search(1);
+  let failure = await search.next();
+  while (failure.violation === null) failure = await search.next();
+  const small = await shrink(failure, () => true);
+  assert.ok(small.steps.length * 4 < failure.steps.length, `${small.steps.length} of ${failure.steps.length} steps`);
+
+  const recipe = parseRecipe(formatRecipe(small.recipe))!;
+  assert.match((await simulate(recipe)).violation?.message ?? "", /planted/);
+  for (const { actor, number } of small.steps) {
+    const only = new Map(recipe.only).set(
+      actor,
+      recipe.only!.get(actor)!.filter((each) => each !== number),
+    );
+    assert.equal((await simulate({ ...recipe, only })).violation, null, `without ${actor}.${number}`);
+  }
+});
