@@ -27,6 +27,8 @@ export interface Mutant {
   readonly edits: readonly Edit[];
   /** Seconds of processor time; `USUAL_SECONDS` if it is left out. */
   readonly allowedSeconds?: number;
+  /** The world in which the simulator found this fault in the product itself. */
+  readonly found?: string;
 }
 
 /** A known fault in code that the simulator does not run, such as sockets or an offline tool. It never counts as found. */

@@ -1,4 +1,193 @@
-/** Puts back the known faults of the database, of compaction and of hashes. */
+/** Puts back the known faults of the store, its index and its backend, of compaction and of hashes. */
 import type { KnownFault } from "./mutant.ts";
 
-export const STORAGE: readonly KnownFault[] = [];
+const BACKEND = "mvcc/src/backend/backend.ts";
+const COMPACTOR = "mvcc/src/store/compactor.ts";
+const HASH = "mvcc/src/store/hash.ts";
+const HASHES = "member/src/corruption/hashes.ts";
+const KEY_INDEX = "mvcc/src/key-index/key-index.ts";
+
+export const STORAGE: readonly KnownFault[] = [
+  {
+    id: "ST-01",
+    fault: "The compacted revision is stored only when the compaction has ended, so that a crash meanwhile lowers it.",
+    losesData: false,
+    edits: [
+      { file: COMPACTOR, find: 'state.backend.put("meta", SCHEDULED, encodeRevision(revision));', put: "" },
+      {
+        file: COMPACTOR,
+        find: 'backend.put("meta", FINISHED,',
+        put: 'backend.put("meta", SCHEDULED, encodeRevision(job.revision));\n    backend.put("meta", FINISHED,',
+      },
+    ],
+  },
+  {
+    id: "ST-02",
+    fault: "A compaction at the revision of a delete removes the delete.",
+    losesData: false,
+    edits: [
+      {
+        file: "mvcc/src/key-index/past-nodes.ts",
+        find: "if (main < this.#revision) return",
+        put: "if (main <= this.#revision) return",
+      },
+      { file: KEY_INDEX, find: "nodes.main(keep) < revision", put: "nodes.main(keep) <= revision" },
+    ],
+  },
+  {
+    id: "ST-03",
+    fault:
+      "A tombstone that is its key's only record is left out of a rebuilt index, and a compaction that is taken up again removes it.",
+    losesData: false,
+    edits: [
+      {
+        file: KEY_INDEX,
+        find: "return this.#add(buffer, start, end, main, sub, 0, 0, position, sizeBytes, TOMBSTONE);",
+        put: "return NONE;",
+      },
+      { file: COMPACTOR, find: "if (slot === NONE) return true;", put: "if (slot === NONE) return false;" },
+    ],
+  },
+  {
+    id: "ST-04",
+    fault: "A compaction that is taken up again after a start keeps a hash, which covers fewer records.",
+    losesData: false,
+    edits: [
+      { file: COMPACTOR, find: "new Job(this.#scheduled, null)", put: "new Job(this.#scheduled, this.#finished)" },
+    ],
+  },
+  {
+    id: "ST-05",
+    fault: "Hashes are compared although their members have compacted up to different revisions.",
+    losesData: false,
+    edits: [
+      {
+        file: HASHES,
+        find: " || answer.hashed.compactRevision !== leader.compactRevision) continue;",
+        put: ") continue;",
+      },
+    ],
+  },
+  {
+    id: "ST-06",
+    fault: "The check of a compaction's hash passes although a member has not answered.",
+    losesData: false,
+    edits: [{ file: HASHES, find: '? "same" : "unknown"', put: '? "same" : "same"' }],
+  },
+  {
+    id: "ST-07",
+    fault: "Whoever differs from the leader is called corrupt, even if the leader differs from all.",
+    losesData: false,
+    edits: [{ file: HASHES, find: "all.find((each) => each.length >= quorum)", put: "all[0]" }],
+  },
+  {
+    id: "ST-08",
+    outside:
+      "The cluster's id is sent and checked by the HTTP code of the peer port, which simulated members do not run. server/src/peers/peer-handler.test.ts and member/src/corruption/hashes.test.ts cover it.",
+  },
+  {
+    id: "ST-09",
+    fault: "While a commit is under way, a scan shows its records twice: from storage and from memory.",
+    losesData: false,
+    edits: [
+      {
+        file: BACKEND,
+        find: "if (!log.firstUnflushed(this.#limit)) this.memoryBegins();",
+        put: "this.memoryBegins();",
+      },
+    ],
+  },
+  {
+    id: "ST-10",
+    fault: "The backend keeps the buffer of a value, into which the compactor writes its next revision.",
+    losesData: false,
+    edits: [
+      { file: BACKEND, find: "value === null ? null : new Uint8Array(value)", put: "value" },
+      {
+        file: COMPACTOR,
+        find: "const bytes = new Uint8Array(HISTORY_KEY_BYTES);",
+        put: "const bytes = (Job.buffer ??= new Uint8Array(HISTORY_KEY_BYTES));",
+      },
+    ],
+  },
+  {
+    id: "ST-13",
+    fault: "Each portion of a rebuilt index forgets the history of its keys from the portions before.",
+    losesData: true,
+    edits: [
+      {
+        file: "mvcc/src/store/restore.ts",
+        find: "this.#left = budget;",
+        put: "this.#left = budget;\n    this.#state.index.portionAfter = this.lastMain;",
+      },
+      {
+        file: KEY_INDEX,
+        find: "    this.#push(slot, main, sub, createRevision, version, position, sizeBytes, flags);",
+        put: "    const older = this.newest(slot);\n    this.#push(slot, main, sub, createRevision, version, position, sizeBytes, flags);\n    if (this.main(older) <= this.portionAfter) this.#nodes.setOlder(this.newest(slot), NONE);",
+      },
+    ],
+  },
+  {
+    id: "ST-14",
+    fault: "A rotation in the tree of watched ranges leaves the greatest end of its new top as it was.",
+    losesData: false,
+    edits: [
+      {
+        file: "mvcc/src/watch/range-tree.ts",
+        find: "  top.left = node;\n  refresh(node);\n  refresh(top);",
+        put: "  top.left = node;\n  refresh(node);\n  top.height = 1 + Math.max(node.height, heightOf(top.right));",
+      },
+      {
+        file: "mvcc/src/watch/range-tree.ts",
+        find: "  top.right = node;\n  refresh(node);\n  refresh(top);",
+        put: "  top.right = node;\n  refresh(node);\n  top.height = 1 + Math.max(node.height, heightOf(top.left));",
+      },
+    ],
+  },
+  {
+    id: "ST-14b",
+    fault: "A leaf of the tree of keys that is split does not lead to its new neighbour.",
+    losesData: true,
+    edits: [{ file: "mvcc/src/key-index/key-tree.ts", find: "this.#write(page, NEXT, right);", put: "" }],
+  },
+  {
+    id: "ST-16",
+    fault: "A watcher from revision -1 is sent through the whole history.",
+    losesData: false,
+    edits: [
+      { file: "member/src/services/watch/watch.ts", find: "if (request.startRevision < 0) {", put: "if (false) {" },
+      {
+        file: "mvcc/src/watch/watch-hub.ts",
+        find: 'assert(startRevision >= 0, "a start revision is not negative");',
+        put: "",
+      },
+    ],
+  },
+  {
+    id: "hash-of-emptied-store",
+    fault: "A compaction that leaves only its tombstone keeps a hash that differs from HashKV just before.",
+    losesData: false,
+    found: "384:20s",
+    edits: [
+      { file: COMPACTOR, find: "hashing?.isComparable === true", put: "hashing !== null" },
+      { file: COMPACTOR, find: "compactRevision: previous }", put: "compactRevision: previous, isCompaction: true }" },
+      {
+        file: HASH,
+        find: "range.compactRevision >= 0 ? new KeptSearch(state.index, range.revision) : null;",
+        put: "range.compactRevision >= 0 && !range.isCompaction ? new KeptSearch(state.index, range.revision) : null;\n    this.#isFiltering = range.isCompaction === true;",
+      },
+    ],
+  },
+  {
+    id: "hash-during-removal",
+    fault: "The hash of a store without keys covers the records that a compaction has not removed yet.",
+    losesData: false,
+    edits: [
+      {
+        file: HASH,
+        find: "    if (isTombstone) return false;",
+        put: "    if (!this.#isFiltering) return !isTombstone || main < this.compactRevision;\n    if (isTombstone) return false;",
+      },
+    ],
+  },
+];

@@ -1,4 +1,115 @@
 /** Puts back the known faults of watches. */
-import type { KnownFault } from "./mutant.ts";
+import type { Edit, KnownFault } from "./mutant.ts";
 
-export const WATCHES: readonly KnownFault[] = [];
+const HUB = "mvcc/src/watch/watch-hub.ts";
+const ROSTER = "mvcc/src/watch/roster.ts";
+
+const MAY_MOVE_BACK: Edit = {
+  file: ROSTER,
+  find: 'assert(watcher.state === "synced" && next >= watcher.next, "positions never move back");',
+  put: "",
+};
+const MAY_REPEAT: Edit = {
+  file: ROSTER,
+  find: 'assert(events.firstRevision > watcher.deliveredRevision, "a watcher gets nothing twice");',
+  put: "",
+};
+const MAY_COME_EARLY: Edit = {
+  file: ROSTER,
+  find: 'assert(events.firstRevision >= watcher.startRevision, "a watcher gets nothing from before its start");',
+  put: "",
+};
+
+export const WATCHES: readonly KnownFault[] = [
+  {
+    id: "WT-01",
+    fault: "A watcher that a compaction has overtaken goes on from now, without a word.",
+    losesData: false,
+    edits: [
+      {
+        file: "mvcc/src/watch/replay-run.ts",
+        find: "roster.compacted(watcher);\n          stream.sink.compacted(watcher, compactRevision);",
+        put: "watcher.next = revision + 1;\n          roster.sync(watcher);",
+      },
+    ],
+  },
+  {
+    id: "WT-02",
+    fault: "After a snapshot a watcher begins again at its start revision.",
+    losesData: false,
+    edits: [
+      { file: HUB, find: "Math.max(watcher.next, next)", put: "watcher.startRevision || next" },
+      MAY_MOVE_BACK,
+      MAY_REPEAT,
+    ],
+  },
+  {
+    id: "WT-03",
+    fault: "A snapshot takes a watcher of a future revision back to the member's old one.",
+    losesData: false,
+    edits: [{ file: HUB, find: "Math.max(watcher.next, next)", put: "next" }, MAY_MOVE_BACK, MAY_COME_EARLY],
+  },
+  {
+    id: "WT-05",
+    fault: "Progress is told although a watcher of the stream is still behind.",
+    losesData: false,
+    edits: [{ file: HUB, find: " || unsynced.length > 0", put: "" }],
+  },
+  {
+    id: "WT-07",
+    fault: "A watcher whose stream is full goes on with the last revision that it has got, not behind it.",
+    losesData: false,
+    edits: [
+      {
+        file: "mvcc/src/watch/live-run.ts",
+        find: "Math.max(watcher.next, this.settled + 1)",
+        put: "Math.max(watcher.next - 1, watcher.startRevision)",
+      },
+      MAY_MOVE_BACK,
+      MAY_REPEAT,
+      MAY_COME_EARLY,
+    ],
+  },
+  {
+    id: "WT-08",
+    fault: "The fragments of a revision are not marked as such.",
+    losesData: false,
+    edits: [{ file: "member/src/services/watch/watch.ts", find: "i < ends.length - 1", put: "false" }],
+  },
+  {
+    id: "WT-09",
+    fault: "After a snapshot the watchers that were up to date are on no list.",
+    losesData: false,
+    edits: [
+      {
+        file: HUB,
+        find: "this.#roster.fallBehind(watcher, Math.max(watcher.next, next));",
+        put: "this.#roster.compacted(watcher);",
+      },
+    ],
+  },
+  {
+    id: "WT-10",
+    fault: "A watch from the compacted revision misses the deletes at that revision.",
+    losesData: false,
+    edits: [
+      {
+        file: "member/src/state/damage.ts",
+        find: "store.changesFrom(revision, visitor, sub);",
+        put: "const visit = (...record) => (record[2] && record[0] === store.compactRevision) || visitor.visit(...record);\n          store.changesFrom(revision, { visit }, sub);",
+      },
+    ],
+  },
+  {
+    id: "WT-19",
+    fault: "prev_kv is missing for the events just after the compacted revision.",
+    losesData: false,
+    edits: [
+      {
+        file: "mvcc/src/store/store.ts",
+        find: "revision - 1 < state.compactRevision",
+        put: "revision - 1 <= state.compactRevision",
+      },
+    ],
+  },
+];

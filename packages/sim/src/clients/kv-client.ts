@@ -29,6 +29,8 @@ const OTHER_REFUSALS: readonly ErrorKind[] = [
 
 /** Members look for calls that are overdue twice a second. */
 const MARGIN_MS = 1500;
+/** The margin passes in ticks, so that a pause of the member takes only one of them. */
+const TICK_MS = 100;
 /** A patient client waits longer than any world lasts. */
 const PATIENT_MS = 3_600_000;
 
@@ -100,10 +102,12 @@ export class KvClient {
       const detail = `${this.name} has waited ${limitMs + MARGIN_MS} ms for ${at.name} to ${describeOperation(operation)}`;
       throw this.#cluster.world.verdict.broken("liveness", "a member ends each call in time", detail);
     };
+    const tick = (leftMs: number): void => {
+      if (leftMs <= 0) overdue();
+      timer = process.after(TICK_MS, () => tick(leftMs - TICK_MS));
+    };
     let timer = process.after(0, () => {
-      timer = process.after(limitMs, () => {
-        timer = process.after(MARGIN_MS, overdue);
-      });
+      timer = process.after(limitMs, () => tick(MARGIN_MS));
     });
     return () => timer.cancel();
   }

@@ -16,6 +16,12 @@ export class UpkeepClient {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
+    cluster.observe(this);
+  }
+
+  moment(node: SimNode, name: string): void {
+    if (name !== "database commits" || node.state !== "up" || node.member.state.store.pendingCompactions === 0) return;
+    this.#cluster.moment(node, "part of a compaction commits");
   }
 
   step(dice: Dice, choices: KvChoices): void {
