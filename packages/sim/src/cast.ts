@@ -1,11 +1,13 @@
 /** Everybody who acts on a cluster or judges it. Each decides from the world's theme and its own traits whether and how much. */
 import type { Actor } from "./actor.ts";
+import { BulkClient } from "./clients/bulk-client.ts";
 import { leaseActorsOf } from "./clients/lease-workload.ts";
 import { Users } from "./clients/users.ts";
 import { Workload } from "./clients/workload.ts";
 import type { Cluster } from "./cluster/cluster.ts";
 import { DiskMoments } from "./cluster/disk-moments.ts";
 import { Mender } from "./cluster/mender.ts";
+import { BadMachine } from "./faults/bad-machine.ts";
 import { Cuts } from "./faults/cuts.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { Machines } from "./operator/machines.ts";
@@ -33,6 +35,7 @@ export function castOf(cluster: Cluster): Actor[] {
 
     // Faults
     new Nemesis(cluster),
+    new BadMachine(cluster),
     new Cuts(cluster),
     new DiskMoments(cluster),
     new Mender(cluster),
@@ -41,6 +44,7 @@ export function castOf(cluster: Cluster): Actor[] {
     new Workload(cluster),
     new Bounds(cluster),
     new CorruptionAlarms(cluster),
+    new BulkClient(cluster),
 
     // Leases, locks and users
     ...leaseActorsOf(cluster),

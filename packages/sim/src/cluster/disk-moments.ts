@@ -2,7 +2,7 @@
  * Tells from a member's calls of its disk what log and storage are doing. That gives faults their moments and the search its
  * situations, and a test can tell by the counts that its worlds get as far as rewritten files and torn manifests.
  */
-import type { SimDiskCall } from "@quorate/wal/testing";
+import { SECTOR_BYTES, type SimDiskCall } from "@quorate/wal/testing";
 import type { Actor } from "../actor.ts";
 import type { SimNode } from "./node.ts";
 import type { ClusterView } from "./observers.ts";
@@ -31,6 +31,13 @@ export class DiskMoments implements Actor {
 
   started(node: SimNode): void {
     const { wal } = node.machine.parts;
+    const save = wal.save.bind(wal);
+    wal.save = (entries, ...rest) => {
+      // A disk writes one sector whole, so only a longer save can be torn.
+      const sizeBytes = entries.reduce((sum, { data }) => sum + data.length, 0);
+      if (sizeBytes > SECTOR_BYTES) this.#cluster.moment(node, "long save begins");
+      save(entries, ...rest);
+    };
     const mark = wal.saveSnapshotMark.bind(wal);
     wal.saveSnapshotMark = (...all) => {
       this.#tell(node, "marks", "mark is written");

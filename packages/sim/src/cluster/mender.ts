@@ -118,6 +118,7 @@ export class Mender implements Actor {
     if (node.state === "opening" ? isDatabaseDamage(error) : error instanceof MemberHalted) {
       this.#cluster.world.count(node.state === "opening" ? "startsRefusedForRot" : "halts");
       this.#due.set(node, { canRun: false });
+      this.#cluster.supervisor.startLater(node, 1);
       return true;
     }
     // A commit that removes a compacted record has to read it.

@@ -1,6 +1,6 @@
 /**
  * Ends processes between two calls of their disks. The nemesis aims at running members. {@link Cuts} aims at what is over before a
- * blind fault could come: starts, the very first included, mendings, and the installation of a snapshot.
+ * blind fault could come: starts, the very first included, long saves, mendings, and the installation of a snapshot.
  */
 import type { SimDiskCall } from "@quorate/wal/testing";
 import type { Actor } from "../actor.ts";
@@ -90,25 +90,33 @@ export function failPowerAfterNextStart({ cluster, victim, dice, lastsMs, undoLa
 export class Cuts implements Actor {
   readonly #cluster: Cluster;
   /** One in so many starts and installations is hit; 0: none. */
+  readonly #firstStartsOneIn: number;
   readonly #startsOneIn: number;
   readonly #installationsOneIn: number;
 
   constructor(cluster: Cluster) {
     const { chance, scenario } = cluster.world;
-    const choices = scenario.theme === "storage" ? [0, 2, 4] : scenario.theme === "everything" ? [0, 0, 4] : [0];
+    const choices = scenario.theme === "storage" ? [2, 4, 8] : scenario.theme === "everything" ? [0, 0, 4] : [0];
     this.#cluster = cluster;
+    this.#firstStartsOneIn = chance.trait("first starts are cut", scenario.theme === "storage" ? [2] : [0, 0, 0, 2]);
     this.#startsOneIn = chance.trait("starts are cut", choices);
     this.#installationsOneIn = chance.trait("installations are cut", choices);
     cluster.observe(this);
   }
 
   opening(node: SimNode): void {
-    const dice = this.#step("starts", this.#startsOneIn);
-    // A first start takes some thirty calls, a later one a few.
-    if (dice !== null) this.#arm(node, dice, dice.below(node.requests === null ? 35 : 10));
+    const isFirst = node.requests === null;
+    const dice = this.#step("starts", isFirst ? this.#firstStartsOneIn : this.#startsOneIn);
+    // A first start takes some thirty calls, of which the first make the log. A later start takes a few.
+    if (dice !== null) this.#arm(node, dice, dice.below(isFirst ? dice.pick([8, 35]) : 10));
   }
 
   moment(node: SimNode, name: string): void {
+    if (name === "long save begins") {
+      const dice = this.#step("saves", 10 * this.#startsOneIn);
+      if (dice !== null) this.#arm(node, dice, 0);
+      return;
+    }
     const isMending = name === "whole database is fetched";
     if (!isMending && name !== "snapshot is installed" && name !== "snapshot arrives") return;
     const dice = this.#step("installations", isMending ? 2 : this.#installationsOneIn);

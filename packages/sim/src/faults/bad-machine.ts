@@ -1,0 +1,66 @@
+/**
+ * In some worlds one machine has a bad disk and a loose plug. It meets one fault of its disk after the other and is soon back each time,
+ * while the others go on serving. That tries far more points of failure than the nemesis could, which has to leave a cluster alive.
+ */
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../world/chance.ts";
+import { DISK_FAULTS } from "./disks.ts";
+import type { Strike } from "./fault.ts";
+
+/** These faults end a process or change its files, and so hold up no majority that the machine is part of. */
+const WEIGHTS: Readonly<Record<string, number>> = {
+  cutShort: 6,
+  killThenCrash: 3,
+  failedSync: 5,
+  misreadLog: 2,
+  rottenDatabase: 2,
+  rottenCheckpoint: 1,
+  newerFormat: 0.3,
+  foreignFile: 0.3,
+};
+
+export class BadMachine implements Actor {
+  readonly #cluster: Cluster;
+  readonly #undos = new Set<() => void>();
+
+  constructor(cluster: Cluster) {
+    const { world } = cluster;
+    const { theme } = world.scenario;
+    this.#cluster = cluster;
+    const choices = theme === "storage" ? [0, 200, 200, 400, 400] : theme === "everything" ? [0, 400] : [0];
+    const everyMs = world.chance.trait("bad machine fails every", choices);
+    if (everyMs > 0) world.every("machine", everyMs, (dice) => this.#strike(dice));
+  }
+
+  heal(): void {
+    for (const undo of this.#undos) undo();
+  }
+
+  #strike(dice: Dice): void {
+    const cluster = this.#cluster;
+    const { world } = cluster;
+    const fault = dice.weighted(DISK_FAULTS, ({ name }) => WEIGHTS[name] ?? 0)!;
+    const victim = cluster.live()[0];
+    if (world.phase !== "faults" || victim?.state !== "up") return;
+    if (fault.strike(this.#strikeAt(victim, dice)) !== false) world.count(fault.name);
+  }
+
+  #strikeAt(victim: SimNode, dice: Dice): Strike {
+    const cluster = this.#cluster;
+    const { time } = cluster.world;
+    const lastsMs = dice.between(0, dice.pick([20, 20, 300]));
+    const undoLater = (undo: () => void, afterMs: number = lastsMs): void => {
+      const once = (): void => {
+        if (this.#undos.delete(once)) undo();
+      };
+      this.#undos.add(once);
+      time.after(afterMs, once);
+    };
+    const later = (afterMs: number, run: () => void): void => {
+      time.after(afterMs, () => cluster.world.phase === "faults" && run());
+    };
+    return { cluster, victim, dice, lastsMs, undoLater, later, truce: () => () => {} };
+  }
+}
