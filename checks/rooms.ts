@@ -43,7 +43,7 @@ const ROOMS: Readonly<Record<string, string>> = {
   client: "world protobuf api rpc node:stream{Duplex}",
   "client/src/machine": "world api rpc certificates node:*",
   "etcd3-api": "world api rpc client node:events",
-  sim: "world api raft wal mvcc membership member health server",
+  sim: "world api raft wal mvcc membership member health server node:crypto{createHash}",
   "sim/src/run.ts": "node:fs node:util",
   "local-cluster": "world server node:*",
   cli: "world api membership rpc health client local-cluster server node:*",

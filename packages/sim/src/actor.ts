@@ -1,6 +1,7 @@
 /** What the simulation asks of a client, the operator, the source of faults or an oracle. Each is built from a cluster. */
 import type { ClusterObserver } from "./cluster/observers.ts";
 import type { Oracle } from "./oracles/verdict.ts";
+import type { World } from "./world/world.ts";
 
 /** Something that has to happen once all is well, and has not yet. */
 export interface Awaited {
@@ -22,4 +23,12 @@ export interface Actor extends ClusterObserver {
   awaitedToRest?(): Awaited | null;
   /** Judges the whole run, at rest. Throws a Violation. */
   verify?(): void;
+}
+
+/** The world whose phase the simulation moves on, and the actors that it asks. A disaster replaces them (recovery/disaster.ts). */
+export interface Stage {
+  world: World;
+  actors: readonly Actor[];
+  /** It is given what an event throws. */
+  supervisor: { uncaught(error: unknown): void };
 }

@@ -1,5 +1,5 @@
 /** Everybody who acts on a cluster or judges it. Each decides from the world's theme and its own traits whether and how much. */
-import type { Actor } from "./actor.ts";
+import type { Actor, Stage } from "./actor.ts";
 import { BulkClient } from "./clients/bulk-client.ts";
 import { leaseActorsOf } from "./clients/lease-workload.ts";
 import { Users } from "./clients/users.ts";
@@ -21,9 +21,16 @@ import { LeaderRules } from "./oracles/leader-rules.ts";
 import { Liveness } from "./oracles/liveness.ts";
 import { MembershipRules } from "./oracles/membership.ts";
 import { UpkeepRules } from "./oracles/upkeep-rules.ts";
+import { Backups } from "./recovery/backups.ts";
+import { Disaster } from "./recovery/disaster.ts";
+import { MistakenForce } from "./recovery/forced.ts";
+import { Invitations } from "./recovery/invitations.ts";
 import { RaftSituations } from "./search/raft-situations.ts";
 
-export function castOf(cluster: Cluster): Actor[] {
+/** A cluster that a restore or a rescue has made gets a cast too. Its ledger's era is above 0, and it has keys, leases and users already. */
+export function castOf(cluster: Cluster, stage: Stage): Actor[] {
+  const backups = new Backups(cluster);
+  new Invitations(cluster);
   return [
     // Oracles
     new EqualState(cluster, cluster.ledger),
@@ -47,7 +54,8 @@ export function castOf(cluster: Cluster): Actor[] {
     new BulkClient(cluster),
 
     // Leases, locks and users
-    ...leaseActorsOf(cluster),
+    // These oracles have to see each lease granted.
+    ...(cluster.ledger.era === 0 ? leaseActorsOf(cluster) : []),
     new Users(cluster),
 
     // The operator
@@ -58,5 +66,7 @@ export function castOf(cluster: Cluster): Actor[] {
     cluster.operator,
 
     // Backups and rescues
+    new MistakenForce(cluster),
+    new Disaster(cluster, stage, backups, (next) => castOf(next, stage)),
   ];
 }

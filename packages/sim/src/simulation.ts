@@ -7,7 +7,7 @@
  *
  * Only the opening of a member is asynchronous; it continues in the microtasks between two events.
  */
-import type { Actor, Awaited } from "./actor.ts";
+import type { Actor, Awaited, Stage } from "./actor.ts";
 import { castOf } from "./cast.ts";
 import { Cluster } from "./cluster/cluster.ts";
 import { ProcessEnded } from "./cluster/process.ts";
@@ -58,35 +58,36 @@ export async function simulate(recipe: Recipe, listener: TraceListener | null = 
   };
 }
 
-class Simulation {
+class Simulation implements Stage {
   events = 0;
   servedAfterMs: number | null = null;
-  readonly #world: World;
+  world: World;
   readonly #cluster: Cluster;
-  readonly #actors: readonly Actor[];
+  actors: readonly Actor[];
+  supervisor: Stage["supervisor"];
 
   constructor(world: World) {
-    this.#world = world;
+    this.world = world;
     this.#cluster = new Cluster(world);
-    this.#actors = [this.#cluster.supervisor, this.#cluster.invariants, ...castOf(this.#cluster)];
+    this.supervisor = this.#cluster.supervisor;
+    this.actors = [this.#cluster.supervisor, this.#cluster.invariants, ...castOf(this.#cluster, this)];
   }
 
   async run(faultsMs: number): Promise<void> {
-    const world = this.#world;
-    const { verdict, trace, time } = world;
+    const { verdict, trace, time } = this.world;
     try {
       for (const node of this.#cluster.nodes) node.start();
       await this.#pass(faultsMs);
-      while (this.#actors.some((actor) => actor.delaysHealing?.())) await this.#pass(ASK_EVERY_MS);
+      while (this.actors.some((actor) => actor.delaysHealing?.())) await this.#pass(ASK_EVERY_MS);
       const healedMs = time.nowMs;
       trace.line("", () => "ALL HEALS");
-      world.phase = "healing";
-      for (const actor of this.#actors) actor.heal?.();
+      this.world.phase = "healing";
+      for (const actor of this.actors) actor.heal?.();
       await this.#waitFor(SERVES_WITHIN_MS, (actor) => actor.awaitedToServe?.());
       this.servedAfterMs = time.nowMs - healedMs;
-      world.phase = "stopped";
+      this.world.phase = "stopped";
       await this.#waitFor(RESTS_WITHIN_MS, (actor) => actor.awaitedToRest?.());
-      for (const actor of this.#actors) actor.verify?.();
+      for (const actor of this.actors) actor.verify?.();
     } catch (error) {
       if (verdict.violation === null) verdict.broken("no-failure", "nothing is thrown", `${error}`, { cause: error });
     }
@@ -94,11 +95,11 @@ class Simulation {
   }
 
   async #waitFor(limitMs: number, ask: (actor: Actor) => Awaited | null | undefined): Promise<void> {
-    const { time, verdict } = this.#world;
+    const { time, verdict } = this.world;
     const untilMs = time.nowMs + limitMs;
     for (;;) {
       // All are asked, because asking may set something going.
-      const [awaited] = this.#actors.flatMap((actor) => ask(actor) ?? []);
+      const [awaited] = this.actors.flatMap((actor) => ask(actor) ?? []);
       if (awaited === undefined) return;
       if (time.nowMs > untilMs) throw verdict.broken(awaited.oracle, awaited.rule, awaited.detail);
       await this.#pass(ASK_EVERY_MS);
@@ -107,7 +108,7 @@ class Simulation {
 
   /** Lets the events of so much time happen. */
   async #pass(forMs: number): Promise<void> {
-    const { time, verdict } = this.#world;
+    const { time, verdict } = this.world;
     let isOver = false;
     time.after(forMs, () => {
       isOver = true;
@@ -117,7 +118,7 @@ class Simulation {
       try {
         time.step();
       } catch (error) {
-        if (!(error instanceof ProcessEnded)) this.#cluster.supervisor.uncaught(error);
+        if (!(error instanceof ProcessEnded)) this.supervisor.uncaught(error);
       }
       if (time.takeMicrotasks()) for (let i = 0; i < OPENING_MICROTASKS; i++) await null;
       if (verdict.violation !== null) throw verdict.violation;

@@ -51,8 +51,10 @@ export class Users implements Actor {
     this.#cluster = cluster;
     const isAboutUsers = scenario.theme === "leases" || scenario.theme === "everything";
     if (!chance.trait("auth", isAboutUsers ? [true, false] : [true, false, false, false, false, false])) return;
-    const permissions = new Permissions(cluster, new AppliedRequests(cluster));
     new RootLogins(cluster);
+    // The model of permissions begins without users, so it does not fit a cluster that was restored.
+    if (cluster.ledger.era > 0) return;
+    const permissions = new Permissions(cluster, new AppliedRequests(cluster));
     new Administrator(cluster, permissions);
     for (const name of USERS) new LimitedUser(name, cluster, permissions);
   }

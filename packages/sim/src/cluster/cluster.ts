@@ -28,16 +28,15 @@ export class Cluster implements ClusterView, SimNodeOwner {
   readonly operator: Operator;
   readonly ledger: Ledger = new Ledger();
 
-  constructor(world: World) {
+  /** `founders` are the identities of the first members by their names. Default: those of a new cluster, as the scenario has it. */
+  constructor(world: World, founders: ReadonlyMap<string, Bootstrap> = foundersOf(world.scenario.memberCount)) {
     this.world = world;
     this.network = new SimNetwork(this);
     this.durability = new Durability(this);
     this.invariants = new RaftInvariants(this, this.durability);
     this.supervisor = new Supervisor(this);
     this.calls = new Calls(this);
-    const names = Array.from({ length: world.scenario.memberCount }, (_each, at) => `m${at + 1}`);
-    const urls = Object.fromEntries(names.map((name) => [name, peerUrlOf(name)]));
-    for (const name of names) this.addNode(name, identityOf(name, urls));
+    for (const [name, identity] of founders) this.addNode(name, identity);
     this.operator = new Operator(this);
   }
 
@@ -85,6 +84,11 @@ export class Cluster implements ClusterView, SimNodeOwner {
     return found;
   }
 
+  /** The other members that run, and that this one can reach. */
+  reachedBy(node: SimNode): SimNode[] {
+    return this.served().filter((other) => other !== node && this.network.isConnected(node.id, other.id));
+  }
+
   nameOf(id: NodeId): string {
     return this.nodes.find((node) => node.id === id)?.name ?? id.toString(16);
   }
@@ -100,8 +104,14 @@ export class Cluster implements ClusterView, SimNodeOwner {
     return this.live().map(describeNode).join("; ");
   }
 
-  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward"> {
+  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward" | "survivors"> {
+    const survivorOf = ({ id, name, member }: SimNode) => ({
+      member: { id, name, peerUrls: [peerUrlOf(name)], clientUrls: [], isLearner: member.isLearner },
+      url: peerUrlOf(name),
+      revision: member.state.store.revision,
+    });
     return {
+      survivors: node.machine.settings.forceNewCluster ? this.reachedBy(node).map(survivorOf) : [],
       leaderLink: simLeaderLink(node, this, this.network),
       outward: {
         network: (owner) => this.network.endpoint(node, owner),
@@ -153,4 +163,11 @@ export class Cluster implements ClusterView, SimNodeOwner {
     };
     this.world.time.after(2 * this.network.pace.delayMs, () => done(ids.map(versionOf)), from.process);
   }
+}
+
+/** The members m1, m2 and so on of a new cluster with this --initial-cluster-token. */
+export function foundersOf(count: number, token?: string): Map<string, Bootstrap> {
+  const names = Array.from({ length: count }, (_each, at) => `m${at + 1}`);
+  const urls = Object.fromEntries(names.map((name) => [name, peerUrlOf(name)]));
+  return new Map(names.map((name) => [name, identityOf(name, urls, token)]));
 }

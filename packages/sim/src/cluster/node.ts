@@ -29,7 +29,7 @@ const HAND_OVER_MS = 1000;
 export interface SimNodeOwner {
   readonly world: World;
   /** How the node's present process reaches the other members. */
-  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward">;
+  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward" | "survivors">;
   opening(node: SimNode): void;
   /** The parts are open and nothing has been done with them. */
   opened(node: SimNode, parts: MemberParts): void;

@@ -29,6 +29,7 @@ export interface ClusterView {
   /** Every machine there has been, in the order of their making. */
   readonly nodes: readonly SimNode[];
   readonly on: Listeners;
+  readonly ledger: { readonly inheritedIndex: number };
   /** Returns the function that ends the observing. */
   observe(observer: ClusterObserver): () => void;
   /** Tells that something has just happened at this member, by a constant name such as "elected". Faults lie in wait for these. */

@@ -19,19 +19,20 @@ import { type OperatedCluster, Requests } from "./requests.ts";
 export class Operator implements Actor {
   readonly history: MemberHistory;
   readonly requests: Requests;
+  /** The highest number in the name of a machine so far. */
+  nameCount: number;
   readonly #cluster: OperatedCluster;
   readonly #writtenOff = new Set<NodeId>();
   /** The peer URLs of those that should vote in the end, and the ids of those that should be gone. */
   readonly #comes = new Set<string>();
   readonly #goes = new Set<NodeId>();
-  #nameCount: number;
   #isPlanning = false;
 
   constructor(cluster: OperatedCluster) {
     this.#cluster = cluster;
     this.history = new MemberHistory(cluster);
     this.requests = new Requests(cluster, this.history);
-    this.#nameCount = cluster.nodes.length;
+    this.nameCount = cluster.nodes.length;
     this.history.onChange.push((change) => {
       if (change.kind === "remove" && this.#goes.delete(change.id)) cluster.world.count("replaced");
       if (change.kind === "remove") this.#writtenOff.delete(change.id);
@@ -47,7 +48,7 @@ export class Operator implements Actor {
 
   /** A name that no machine has had. */
   newName(): string {
-    return `m${++this.#nameCount}`;
+    return `m${++this.nameCount}`;
   }
 
   isWrittenOff(id: NodeId): boolean {

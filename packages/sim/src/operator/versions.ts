@@ -33,8 +33,10 @@ export class Versions implements Actor {
     const { chance, scenario } = world;
     this.#cluster = cluster;
     const isAboutThem = scenario.theme === "members" || scenario.theme === "everything";
-    const first = chance.trait("first version", isAboutThem ? [null, null, null, OLD, NEW] : [null]);
-    if (first === null) return;
+    const chosen = chance.trait("first version", isAboutThem ? [null, null, null, OLD, NEW] : [null]);
+    if (chosen === null) return;
+    // Restored data may have either version.
+    const first = cluster.ledger.era > 0 ? NEW : chosen;
     for (const node of cluster.nodes) node.serverVersion = first.server;
     if (first === OLD) for (const node of cluster.nodes) this.#neverNew.add(node);
     cluster.observe(this);

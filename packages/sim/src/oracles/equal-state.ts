@@ -237,7 +237,7 @@ export class EqualState implements Actor {
   }
 }
 
-const ALL_KEYS = {
+export const ALL_KEYS: Omit<Parameters<Store["range"]>[0], "revision"> = {
   key: Uint8Array.of(0),
   rangeEnd: Uint8Array.of(0),
   limit: 0,
@@ -252,7 +252,7 @@ const ALL_KEYS = {
   maxCreateRevision: 0,
 };
 
-function eventOf(isTombstone: boolean, bytes: Uint8Array, start: number, end: number): KeyEvent {
+export function eventOf(isTombstone: boolean, bytes: Uint8Array, start: number, end: number): KeyEvent {
   const state = keyStateOf(KeyValue.decode(bytes, start, end));
   return { key: state.key, state: isTombstone ? null : state };
 }

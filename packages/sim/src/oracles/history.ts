@@ -38,7 +38,7 @@ export class History {
     this.#ledger = ledger;
     this.#verdict = verdict;
     ledger.onChange((change) => {
-      if (change.events.some(({ key }) => key.startsWith(KEY_PREFIX)))
+      if (change.index > ledger.inheritedIndex && change.events.some(({ key }) => key.startsWith(KEY_PREFIX)))
         this.#unclaimed.set(change.revision, { change, era: ledger.era });
     });
   }

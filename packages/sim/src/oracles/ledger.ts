@@ -46,6 +46,8 @@ export class Ledger {
   compactRevision: number = NEVER_COMPACTED;
   /** Counts the calls of {@link continueFrom}. Revisions and indexes of different eras have nothing to do with each other. */
   era = 0;
+  /** The entries up to here are those of an earlier cluster, which --force-new-cluster has declared committed without a quorum. */
+  inheritedIndex = 0;
   readonly #changes = new Map<number, Change>();
   /** The events of each key, oldest first. */
   readonly #histories = new Map<string, { revision: number; state: KeyState | null }[]>();

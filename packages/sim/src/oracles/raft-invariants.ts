@@ -369,6 +369,7 @@ export class RaftInvariants implements Actor {
     // leader's configuration counts, which may be newer than this member's.
     const isCommitted =
       entry.term === 1 ||
+      entry.index <= this.#cluster.ledger.inheritedIndex ||
       this.#configs.some(isCommittedIn) ||
       [...this.#running.values()].some((each) => isCommittedIn(each.raft.status().config));
     if (!isCommitted) {

@@ -30,31 +30,47 @@ export interface Step {
 const CALM_FACTOR = 12;
 
 export class World {
-  readonly time: SimTime = new SimTime();
-  readonly verdict: Verdict = new Verdict();
-  readonly coverage: Coverage = new Coverage(this.time);
+  readonly time: SimTime;
+  readonly verdict: Verdict;
+  readonly coverage: Coverage;
   readonly chance: Chance;
   readonly scenario: Scenario;
   readonly trace: Trace;
   /** How often things have happened, by name. Tests look here to see that worlds get as far as they should. */
-  readonly counts: Record<string, number> = {};
-  readonly steps: Step[] = [];
+  readonly counts: Record<string, number>;
+  readonly steps: Step[];
   phase: Phase = "faults";
   #weather: "storm" | "calm" | "still" = "storm";
   readonly #only: ReadonlyMap<string, ReadonlySet<number>> | null;
-  readonly #numbers = new Map<string, number>();
+  readonly #numbers: Map<string, number>;
+  readonly #recipe: Recipe;
 
-  constructor(recipe: Recipe, listener: TraceListener | null) {
-    this.chance = new Chance(recipe.seed);
+  /** `before` is for {@link handOver}. */
+  constructor(recipe: Recipe, listener: TraceListener | null, before: World | null = null) {
+    this.#recipe = recipe;
+    this.time = before?.time ?? new SimTime();
+    this.verdict = before?.verdict ?? new Verdict();
+    this.coverage = before?.coverage ?? new Coverage(this.time);
+    this.counts = before?.counts ?? {};
+    this.steps = before?.steps ?? [];
+    this.#numbers = before === null ? new Map() : before.#numbers;
+    this.chance = before?.chance ?? new Chance(recipe.seed);
     this.scenario = scenarioOf(this.chance);
-    this.trace = new Trace(this.time, listener);
+    this.trace = before?.trace ?? new Trace(this.time, listener);
     this.#only = recipe.only && new Map([...recipe.only].map(([actor, numbers]) => [actor, new Set(numbers)]));
-    for (const { atMs, seed } of recipe.branches) this.time.after(atMs, () => this.chance.branch(seed));
+    for (const { atMs, seed } of before === null ? recipe.branches : [])
+      this.time.after(atMs, () => this.chance.branch(seed));
     this.#changeWeatherLater();
   }
 
   get isStorm(): boolean {
     return this.#weather === "storm" && this.phase === "faults";
+  }
+
+  /** Stops this world for its cluster's actors. Returns the world of the cluster that takes its place, with a phase and weather of its own. */
+  handOver(): World {
+    this.phase = "stopped";
+    return new World(this.#recipe, null, this);
   }
 
   count(name: string, by = 1): void {

@@ -1,0 +1,90 @@
+/**
+ * The client that saves snapshots, and the oracle for them. A download that ends without an error is whole: its digest fits, and it has
+ * the keys and the history of one revision. As in etcd, the member asks no other for a snapshot. So that revision is at least the one
+ * which this member had when it was asked, and with it every write that was acknowledged through this member.
+ */
+import { createHash } from "node:crypto";
+import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../world/chance.ts";
+import { differenceFromLedger, leasesAndUsersOf, openSnapshot } from "./snapshot-file.ts";
+
+export interface Backup {
+  /** The database and its digest, as `snapshot save` writes them. */
+  readonly file: Buffer;
+  readonly revision: number;
+  readonly compactRevision: number;
+  /** See {@link leasesAndUsersOf}. */
+  readonly leasesAndUsers: string;
+}
+
+const PATH = "/etcdserverpb.Maintenance/Snapshot";
+const DIGEST_BYTES = 32;
+const PATIENCE_MS = 10_000;
+
+export class Backups {
+  /** Oldest first. */
+  readonly saved: Backup[] = [];
+  readonly #cluster: Cluster;
+
+  constructor(cluster: Cluster) {
+    const { world } = cluster;
+    const { theme, electionMs } = world.scenario;
+    this.#cluster = cluster;
+    const isOften = theme === "recovery" || theme === "everything";
+    const timeouts = world.chance.trait("backups every", isOften ? [1, 3] : [0, 0, 0, 0, 0, 8]);
+    if (timeouts > 0) world.every("backups", timeouts * electionMs, (dice) => this.#step(dice));
+  }
+
+  #step(dice: Dice): void {
+    const { time, scenario } = this.#cluster.world;
+    const node = dice.pickIfAny(this.#cluster.served());
+    if (node === null) return;
+    this.#download(node, dice);
+    // Clients that ask at about the same time may share a file.
+    if (dice.oneIn(3)) time.after(dice.between(0, 10 * scenario.machine.storageMs), () => this.#download(node, dice));
+  }
+
+  #download(node: SimNode, dice: Dice): void {
+    const { world, calls } = this.#cluster;
+    const { process } = node;
+    const patienceMs = dice.oneIn(6) ? dice.between(0, 5 * world.scenario.machine.storageMs) : PATIENCE_MS;
+    process.deliver(() => {
+      if (node.state !== "up") return;
+      const call = calls.newCall(node, PATH);
+      const leastRevision = node.member.state.store.revision;
+      call.onEnd = () => {
+        const { code, message } = call.status!;
+        if (code !== 0) return world.trace.line("backup", () => `gets no snapshot from ${node.name}: ${message}`);
+        const blobs = call.messages.map((each) => SnapshotResponse.decode(each, 0, each.length).blob);
+        world.time.after(0, () => this.#judge(node, Buffer.concat(blobs), leastRevision));
+      };
+      world.time.after(patienceMs, () => call.cancel("deadline"), process);
+      node.machine.send(PATH, SnapshotRequest, {}, call);
+      this.#cluster.moment(node, "backup begins");
+    });
+  }
+
+  #judge(node: SimNode, file: Buffer, leastRevision: number): void {
+    const { world, ledger } = this.#cluster;
+    const broken = (rule: string, detail: string): Error =>
+      world.verdict.broken("nothing-lost", rule, `the snapshot from ${node.name}: ${detail}`);
+    const digest = createHash("sha256").update(file.subarray(0, -DIGEST_BYTES)).digest();
+    if (!digest.equals(file.subarray(-DIGEST_BYTES))) throw broken("a saved snapshot is whole", "its digest is wrong");
+    const { store, backend } = openSnapshot(file);
+    const { revision, compactRevision } = store;
+    world.trace.line("backup", () => `has saved revision ${revision} from ${node.name}`);
+    if (revision < leastRevision) {
+      const detail = `it has revision ${revision} of ${leastRevision}`;
+      throw broken("a saved snapshot has all that its member had applied when it was asked", detail);
+    }
+    const difference =
+      revision > ledger.revision
+        ? `nobody has made revision ${revision}`
+        : differenceFromLedger(store, ledger, revision);
+    if (difference !== null) throw broken("a saved snapshot has the keys and the history of one revision", difference);
+    world.count("backupsSaved");
+    this.saved.push({ file, revision, compactRevision, leasesAndUsers: leasesAndUsersOf(backend.storage) });
+  }
+}

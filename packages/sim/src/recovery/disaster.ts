@@ -1,0 +1,117 @@
+/**
+ * Ends a cluster, and lets a new one with a cast of its own take its place: by a restore, by --force-new-cluster, or by a rescue.
+ *
+ *   old cluster, old cast ──disaster──▶ the operator works ──▶ new cluster, new cast ──▶ … until all heals, or the next disaster
+ *
+ * The old cast begins nothing more and is not waited for. Its oracles still look at whatever the old members do.
+ */
+import type { Entry } from "@quorate/raft";
+import type { Actor, Stage } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../world/chance.ts";
+import type { Backups } from "./backups.ts";
+import { forceNewCluster } from "./forced.ts";
+import { isSound, type Recovered, type WayBack } from "./recovery.ts";
+import { rescue } from "./rescue.ts";
+import { restore } from "./restore.ts";
+
+/** The operator's tools end within this time. */
+const WORKS_WITHIN_MS = 120_000;
+
+export class Disaster implements Actor {
+  readonly #cluster: Cluster;
+  readonly #stage: Stage;
+  readonly #backups: Backups;
+  readonly #castOf: (cluster: Cluster) => Actor[];
+  /** By index, the term of each entry that was applied. */
+  readonly #terms: number[] = [];
+  /** The revision that the cluster began with. Indexes before it are those of another log. */
+  readonly #firstRevision: number;
+  /** When the disaster struck (ms); null before that. */
+  #struckMs: number | null = null;
+
+  /** `castOf` makes the cast of the new cluster. */
+  constructor(cluster: Cluster, stage: Stage, backups: Backups, castOf: (cluster: Cluster) => Actor[]) {
+    const { world } = cluster;
+    const { theme, electionMs } = world.scenario;
+    this.#cluster = cluster;
+    this.#stage = stage;
+    this.#backups = backups;
+    this.#castOf = castOf;
+    this.#firstRevision = cluster.ledger.revision;
+    if (theme !== "recovery" && theme !== "everything") return;
+    const timeouts = world.chance.trait("disaster after", theme === "recovery" ? [0, 4, 4, 8, 8] : [0, 0, 0, 10]);
+    if (timeouts === 0) return;
+    cluster.observe(this);
+    world.every("disaster", timeouts * electionMs, (dice) => this.#step(dice));
+  }
+
+  applying(_node: SimNode, { index, term }: Entry): void {
+    this.#terms[index] = term;
+  }
+
+  delaysHealing(): boolean {
+    const { time, verdict } = this.#cluster.world;
+    if (this.#struckMs !== null && time.nowMs > this.#struckMs + WORKS_WITHIN_MS) {
+      throw verdict.broken("liveness", "a restore or a rescue ends", "the operator still waits");
+    }
+    return this.#struckMs !== null;
+  }
+
+  #step(dice: Dice): void {
+    const old = this.#cluster;
+    const stage = this.#stage;
+    const { world, ledger } = old;
+    const isBusy = world.phase !== "faults" || stage.actors.some((actor) => actor.delaysHealing?.());
+    const wayBack = isBusy || ledger.revision === this.#firstRevision ? null : this.#chooseWayBack(dice);
+    if (wayBack === null) return;
+    world.trace.line("", () => `DISASTER at revision ${ledger.revision}: all other faults end`);
+    this.#struckMs = world.time.nowMs;
+    stage.world = world.handOver();
+    for (const actor of stage.actors) actor.heal?.();
+    stage.actors = [this];
+    world.time.wantMicrotasks();
+    wayBack({ old, world: stage.world, dice, revisionHeldBy: (node) => this.#revisionHeldBy(node) })
+      .then((recovered) => world.time.after(0, () => this.#begin(recovered)))
+      .catch((cause) => world.verdict.broken("no-failure", "a restore or a rescue succeeds", `${cause}`, { cause }));
+  }
+
+  /** Null if the way that the dice choose is not open at the moment. */
+  #chooseWayBack(dice: Dice): WayBack | null {
+    const cluster = this.#cluster;
+    const { saved } = this.#backups;
+    const able = cluster.served().filter((node) => isSound(cluster, node) && canSurvive(node));
+    const survivor = dice.pickIfAny(able);
+    const way = dice.pick(["restore", "force", "rescue"]);
+    if (way === "restore") return saved.length === 0 ? null : (recovery) => restore(recovery, saved);
+    if (survivor === null) return null;
+    if (way === "force") return (recovery) => forceNewCluster(recovery, survivor);
+    const room = Math.floor(survivor.member.state.membership.voters().length / 2);
+    const survivors = [survivor, ...able.filter((node) => node !== survivor && !dice.oneIn(4))].slice(0, room);
+    return room === 0 ? null : (recovery) => rescue(recovery, survivors);
+  }
+
+  #begin({ next, actors }: Recovered): void {
+    next.operator.nameCount = Math.max(next.operator.nameCount, this.#cluster.operator.nameCount);
+    next.world.trace.line("", () => `A NEW CLUSTER of ${next.nodes.map(({ name }) => name).join(" ")} begins`);
+    this.#stage.supervisor = next.supervisor;
+    this.#stage.actors = [next.supervisor, next.invariants, ...actors, ...this.#castOf(next)];
+    for (const node of next.live()) node.start();
+  }
+
+  #revisionHeldBy({ id }: SimNode): number {
+    const { ledger, durability } = this.#cluster;
+    const log = durability.logOf(id)!;
+    let revision = ledger.revision;
+    for (let change = ledger.change(revision); change !== undefined; change = ledger.change(--revision)) {
+      if (revision <= this.#firstRevision || log.holds(change.index, this.#terms[change.index]!)) break;
+    }
+    return revision;
+  }
+}
+
+/** An operator would not go on with a member that has no data yet, or that says that its data is damaged. */
+function canSurvive({ id, member: { state } }: SimNode): boolean {
+  return state.damage.text === null && (state.membership.member(id)?.clientUrls.length ?? 0) > 0;
+}

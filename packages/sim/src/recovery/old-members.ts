@@ -1,0 +1,172 @@
+/**
+ * The members of a cluster that a rescue has replaced. The lost ones come back, and may be a majority. Each asks and is answered by the
+ * server's own code (recovery/lineage.ts); this file does what the running server does around that, and carries the questions.
+ *
+ *   starts ─▶ ready ─▶ asks once more ─▶ open to clients          told at any time ─┬─ it is expected ─▶ starts in the new cluster
+ *      └─ asks twice a second                                                       └─ it is not ──────▶ ends for good
+ *
+ * The oracle: a member that comes back takes no write, and ends, unless it does not know the address of the new cluster's first member,
+ * or that one was down or too slow when it was asked. The product promises no more (docs/decisions/0011-recovery-makes-a-new-cluster.md).
+ */
+import { idText } from "@quorate/membership";
+import { LineageInquiry, newsFor, type Superseded, type Supersession } from "@quorate/server/testing";
+import type { Actor, Awaited } from "../actor.ts";
+import { probe } from "../clients/probe.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import { peerUrlOf, type SimNode } from "../cluster/node.ts";
+import type { Dice } from "../world/chance.ts";
+
+interface Rescued {
+  readonly old: Cluster;
+  readonly next: Cluster;
+  /** The new cluster's member that was made of the rescued data. */
+  readonly first: SimNode;
+  readonly lost: readonly SimNode[];
+}
+
+/** One process of an old member. */
+interface Running {
+  readonly inquiry: LineageInquiry;
+  isReady: boolean;
+  /** A question to the new cluster's first member has not got through. */
+  isExcused: boolean;
+}
+
+type Answer = { kind: "answered"; news: Supersession } | { kind: "unreachable"; message: string };
+
+const ASK_EVERY_MS = 500;
+
+export class OldMembers implements Actor {
+  readonly #old: Cluster;
+  readonly #next: Cluster;
+  readonly #first: SimNode;
+  readonly #away: Set<SimNode>;
+  readonly #running = new Map<SimNode, Running>();
+
+  constructor({ old, next, first, lost }: Rescued) {
+    this.#old = old;
+    this.#next = next;
+    this.#first = first;
+    this.#away = new Set(lost);
+    old.observe(this);
+    // The survivors have been open to clients all along.
+    for (const node of old.served()) this.#watch(node).isReady = true;
+    next.world.every("returns", 2 * next.world.scenario.electionMs, (dice) => this.#comeBack(dice));
+  }
+
+  started(node: SimNode): void {
+    this.#watch(node);
+  }
+
+  ran(node: SimNode): void {
+    const running = this.#running.get(node);
+    if (running === undefined || running.isReady || !node.machine.isReady) return;
+    running.isReady = true;
+    const { world } = this.#next;
+    const { process } = node;
+    world.count("oldMembersReady");
+    world.time.wantMicrotasks();
+    void running.inquiry.askOthers().then(() => process.deliver(() => this.#openToClients(node, running)));
+  }
+
+  awaitedToServe(): Awaited | null {
+    const first = this.#first;
+    const staying = this.#old.served().filter((node) => first.state !== "retired" && knows(node, first));
+    if (staying.length === 0) return null;
+    const rule = "old members end or follow once they reach the new cluster";
+    return { oracle: "one-cluster", rule, detail: this.#old.describe() };
+  }
+
+  #comeBack(dice: Dice): boolean {
+    const { world } = this.#next;
+    if (world.phase !== "faults") return false;
+    for (const node of dice.oneIn(3) ? [dice.pickIfAny([...this.#away])] : [...this.#away]) {
+      if (node === null) continue;
+      this.#away.delete(node);
+      world.trace.line(node.name, () => "of the old cluster COMES BACK");
+      node.start();
+    }
+    return this.#away.size > 0;
+  }
+
+  #watch(node: SimNode): Running {
+    const { process, member } = node;
+    const inquiry = new LineageInquiry({
+      member,
+      client: { supersession: (urls, clusterId, _id, limitMs) => this.#ask(node, urls, clusterId, limitMs) },
+      replaced: (news) => process.deliver(() => this.#replaced(node, news)),
+    });
+    const running = { inquiry, isReady: false, isExcused: false };
+    this.#running.set(node, running);
+    const tick = (): void => {
+      if (this.#next.world.phase === "stopped") return node.retire();
+      void inquiry.askOthers();
+      process.after(ASK_EVERY_MS, tick);
+    };
+    // The member is started by an event that is yet to come.
+    process.nextTurn(tick);
+    return running;
+  }
+
+  #ask(asker: SimNode, urls: readonly string[], clusterId: bigint, limitMs: number): Promise<Answer> {
+    const { time, scenario } = this.#next.world;
+    const { delayMs } = scenario.network;
+    const { process } = asker;
+    const running = this.#running.get(asker)!;
+    const asked = this.#next.served().find(({ name }) => urls.includes(peerUrlOf(name)));
+    return new Promise((resolve) => {
+      let isOver = false;
+      const end = (news: Supersession | null, isReached: boolean): void => {
+        if (isOver) return;
+        isOver = true;
+        running.isExcused ||= !isReached && urls.includes(peerUrlOf(this.#first.name));
+        time.wantMicrotasks();
+        resolve(news === null ? { kind: "unreachable", message: "no news" } : { kind: "answered", news });
+      };
+      process.after(asked === undefined ? 2 * delayMs : limitMs, () => end(null, false));
+      if (asked === undefined) return;
+      const answer = (): void => {
+        const { member } = asked;
+        const news = newsFor(member, idText(clusterId), idText(asker.id));
+        const isReached = asked === this.#first && !member.isStopping;
+        time.after(delayMs, () => end(news, isReached), process);
+      };
+      time.after(delayMs, answer, asked.process);
+    });
+  }
+
+  #openToClients(node: SimNode, running: Running): void {
+    const { world } = this.#next;
+    if (running.isExcused || !knows(node, this.#first)) return world.count("oldMembersUnwarned");
+    world.trace.line(node.name, () => "of the old cluster opens to clients");
+    probe(this.#old, node, (isTaken) => {
+      if (!isTaken) return;
+      const rule = "an old member that can reach the new cluster takes no write";
+      throw world.verdict.broken("one-cluster", rule, `${node.name} has; the old cluster: ${this.#old.describe()}`);
+    });
+  }
+
+  #replaced(node: SimNode, { memberId }: Superseded): void {
+    const { world, nodes, operator } = this.#next;
+    node.retire();
+    if (memberId === null) {
+      world.trace.line(node.name, () => "of the old cluster hears of the new one, and ENDS");
+      return world.count("oldMembersEnded");
+    }
+    const successor = nodes.find(({ id }) => idText(id) === memberId);
+    if (successor?.name !== node.name || successor.state !== "retired") {
+      const rule = "a place in the new cluster is given once, to the member that was taken along";
+      throw world.verdict.broken("one-cluster", rule, `${node.name} is given ${memberId}`);
+    }
+    // The operator may have given up on it meanwhile.
+    if (operator.history.member(successor.id) === undefined) return;
+    world.trace.line(node.name, () => "hears of the new cluster, and STARTS as a member of it");
+    world.count("oldMembersFollowed");
+    successor.start();
+  }
+}
+
+/** Whether the running member has the other's address in its list of members. */
+export function knows({ member }: SimNode, { name }: SimNode): boolean {
+  return member.state.membership.members().some(({ peerUrls }) => peerUrls.includes(peerUrlOf(name)));
+}

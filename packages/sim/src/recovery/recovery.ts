@@ -1,0 +1,127 @@
+/** What the ways back from a disaster have in common: what they are given, and the oracle for how the new cluster begins. */
+import { RangeRequest } from "@quorate/api/messages";
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
+import { FIRST_REVISION } from "../oracles/ledger.ts";
+import type { Dice } from "../world/chance.ts";
+import type { World } from "../world/world.ts";
+import { differenceOfKeys, keysOf, leasesAndUsersOf } from "./snapshot-file.ts";
+
+export interface Recovery {
+  /** Its faults are undone, and its actors begin nothing more. */
+  readonly old: Cluster;
+  /** The world of the new cluster. */
+  readonly world: World;
+  readonly dice: Dice;
+  /** The newest revision of the old cluster whose entry is in this member's durable log, or in its database. */
+  revisionHeldBy(node: SimNode): number;
+}
+
+export interface Recovered {
+  /** Its disks and its ledger are ready, and no member has been started. */
+  readonly next: Cluster;
+  /** They join its cast. */
+  readonly actors: readonly Actor[];
+}
+
+export type WayBack = (recovery: Recovery) => Promise<Recovered>;
+
+/** What a cluster is made of. */
+export interface Source {
+  readonly revision: number;
+  readonly compactRevision: number;
+  readonly leasesAndUsers: string;
+}
+
+const PATIENCE_MS = 1000;
+
+/** The oracle for a cluster that was built from a snapshot, by a restore or a rescue. */
+export class Beginning implements Actor {
+  readonly #next: Cluster;
+  readonly #source: Source;
+  readonly #memberIds: string;
+  readonly #firstRevision: number;
+  /** The newest revision that a client of the old cluster may have seen. */
+  readonly #seenRevision: number;
+  readonly #isBumped: boolean;
+  readonly #unchecked: Set<SimNode>;
+
+  /** The ledger of `next` has the history up to the source's revision. Its machines that are not retired were built. */
+  constructor({ old }: Recovery, next: Cluster, source: Source, bumpRevision: number) {
+    const { revision } = source;
+    const { ledger, world } = next;
+    this.#next = next;
+    this.#source = source;
+    this.#memberIds = sorted(next.nodes.map(({ id }) => id));
+    this.#seenRevision = old.ledger.revision;
+    this.#isBumped = bumpRevision > 0;
+    this.#unchecked = new Set(next.live());
+    // As in etcd, the bump is added to the revision of the last record, and a store that was never written to has none.
+    this.#firstRevision = (this.#isBumped && revision === FIRST_REVISION ? 0 : revision) + bumpRevision;
+    const compactRevision = this.#isBumped ? this.#firstRevision : source.compactRevision;
+    ledger.continueFrom(ledger, { revision, compactRevision, raisedTo: this.#firstRevision });
+    next.observe(this);
+    if (this.#isBumped) world.every("oldclient", 4 * world.scenario.electionMs, (dice) => this.#readOldRevision(dice));
+  }
+
+  started(node: SimNode): void {
+    if (!this.#unchecked.delete(node)) return;
+    const { world, ledger } = this.#next;
+    const { store, backend, membership, confState } = node.member.state;
+    const listed = sorted(membership.members().map(({ id }) => id));
+    if (listed !== this.#memberIds || sorted(confState.voters) !== this.#memberIds) {
+      const detail = `${node.name} lists ${listed}, due is ${this.#memberIds}`;
+      throw world.verdict.broken("one-cluster", "no old member is in a new cluster", detail);
+    }
+    if (this.#isBumped && store.revision <= this.#seenRevision) {
+      const detail = `${node.name} is at ${store.revision}, and clients saw ${this.#seenRevision}`;
+      throw world.verdict.broken("one-cluster", "after a bump revisions are above all that clients have seen", detail);
+    }
+    const leasesAndUsers = leasesAndUsersOf(backend.storage);
+    const difference =
+      differenceOfKeys(keysOf(store), ledger.keysAt(this.#firstRevision)) ??
+      (store.revision === this.#firstRevision
+        ? null
+        : `is at revision ${store.revision}, not ${this.#firstRevision}`) ??
+      (leasesAndUsers === this.#source.leasesAndUsers
+        ? null
+        : `has ${leasesAndUsers} for ${this.#source.leasesAndUsers}`);
+    if (difference === null) return;
+    const rule = "a new cluster begins with exactly the keys, leases and users of its source";
+    throw world.verdict.broken("nothing-lost", rule, `${node.name} ${difference}`);
+  }
+
+  /** A client of the old cluster asks for the revision that it saw last. */
+  #readOldRevision(dice: Dice): void {
+    const { world, calls } = this.#next;
+    const node = dice.pickIfAny(this.#next.served());
+    if (node === null) return;
+    const request = { key: Buffer.from("k"), revision: this.#seenRevision, serializable: true };
+    calls.call(node, "/etcdserverpb.KV/Range", RangeRequest, request, PATIENCE_MS, ({ bytes, error }) => {
+      if (error?.message.includes("compacted")) world.count("oldRevisionsRefused");
+      if (bytes === null) return;
+      const detail = `${node.name} answers a read at revision ${request.revision}`;
+      throw world.verdict.broken("one-cluster", "after a bump no revision of the old cluster can be read", detail);
+    });
+  }
+}
+
+function sorted(ids: readonly bigint[]): string {
+  return String(ids.map((id) => id.toString(16)).sort());
+}
+
+/** The machine loses its power, and does not come back by itself. */
+export function lose(cluster: Cluster, node: SimNode): void {
+  cluster.world.trace.line(node.name, () => "IS LOST");
+  if (node.process.isEnded) node.disk.crash();
+  else node.crash();
+  node.retire();
+}
+
+/** Whether the machine is a member's that has run, and no fault has destroyed its data. */
+export function isSound({ operator, durability }: Cluster, node: SimNode): boolean {
+  const { id } = node;
+  const hasRun = (durability.logOf(id)?.lastIndex ?? 0) > 0;
+  return hasRun && operator.history.member(id) !== undefined && !operator.isWrittenOff(id) && !hasRottenDatabase(node);
+}

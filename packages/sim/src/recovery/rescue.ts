@@ -1,0 +1,118 @@
+/**
+ * `quorate cluster rescue`: the majority is lost, and the survivor with the best log becomes the first member of a new cluster. The other
+ * survivors are taken along. The lost machines come back later (old-members.ts).
+ *
+ *   machines are lost ─▶ the survivors notice ─▶ the best log is applied ─▶ a member is built ─▶ it takes the survivor's place
+ *
+ * The operator here stands in for the command, which asks members over sockets: it chooses the survivor and the first revision.
+ */
+import { compareEnds } from "@quorate/health";
+import { newCluster } from "@quorate/server/testing";
+import { Cluster } from "../cluster/cluster.ts";
+import { peerUrlOf, type SimNode } from "../cluster/node.ts";
+import { isSameKey, type KeyEvent, type KeyState } from "../oracles/ledger.ts";
+import type { World } from "../world/world.ts";
+import { knows, OldMembers } from "./old-members.ts";
+import { Beginning, isSound, lose, type Recovered, type Recovery, type Source } from "./recovery.ts";
+import { differenceFromLedger, keysOf, leasesAndUsersOf, openSnapshot } from "./snapshot-file.ts";
+import { takeOver } from "./taking-over.ts";
+import { Workbench } from "./workbench.ts";
+
+const RAISED_BY = 1_000_000_000;
+/** A leader without a majority has stepped down after so many election timeouts. */
+const NOTICED_TIMEOUTS = 2.5;
+
+/** `survivors` run, and are at least one. */
+export async function rescue(recovery: Recovery, survivors: readonly SimNode[]): Promise<Recovered> {
+  const { old, world, dice } = recovery;
+  const lost = old.live().filter((node) => !survivors.includes(node));
+  for (const node of lost) lose(old, node);
+  // No late message adds to a survivor's log while the logs are compared.
+  for (const from of old.nodes) for (const to of survivors) if (from !== to) old.network.stall(from.id, to.id);
+  await pause(world, NOTICED_TIMEOUTS * world.scenario.electionMs);
+
+  const endOf = (node: SimNode) => node.member.consensus.lastEntry;
+  const best = survivors.reduce((a, b) => (compareEnds(endOf(b), endOf(a)) > 0 ? b : a));
+  world.trace.line("op", () => `RESCUES the cluster with the data of ${best.name}`);
+  const bench = new Workbench(world, dice);
+  const heldRevision = recovery.revisionHeldBy(best);
+  const copy = await bench.readCopy(best.disk, best.member.options);
+
+  const canFollow = (node: SimNode): boolean =>
+    node.state === "up" &&
+    !node.member.consensus.isLeader &&
+    knows(node, best) &&
+    compareEnds(endOf(node), copy.lastEntry) <= 0;
+  const followers = survivors.filter(
+    (node) => node !== best && copy.roster?.members.some(({ id }) => id === node.id) && canFollow(node),
+  );
+  const memberOf = ({ id, name }: SimNode) => ({ id, name, peerUrls: [peerUrlOf(name)] });
+  const along = followers.map(memberOf);
+  const options = {
+    by: "rescue",
+    copy,
+    old: copy.roster,
+    own: memberOf(best),
+    along,
+    revision: copy.revision + RAISED_BY,
+  } as const;
+  const newId = (): bigint => (BigInt(dice.below(2 ** 30)) << 32n) | BigInt(dice.below(2 ** 30)) | 1n;
+  const { bootstrap, contents, successors } = newCluster(options, newId, bench.wallMs);
+  const founders = new Map([[best.name, bootstrap]]);
+  for (const each of along) founders.set(each.name, { ...bootstrap, kind: "join", memberId: successors.get(each)! });
+  const next = new Cluster(world, founders);
+  const first = next.nodes[0]!;
+  // The other machines are the new cluster's once their old members have heard of it.
+  for (const node of next.nodes.slice(1)) node.retire();
+  const { history } = next.operator;
+  history.lists[0] = { ...history.latest, removed: [...new Set(contents.removedIds)] };
+  const source = continueLedger(old, next, copy.file, heldRevision, best);
+  await bench.build(contents, bootstrap, first.disk);
+  best.retire();
+  takeOver(world, dice, best.disk, first.disk);
+  world.count("rescues");
+  const beginning = new Beginning(recovery, next, source, contents.bumpRevision);
+  return {
+    next,
+    actors: [beginning, new OldMembers({ old, next, first, lost: lost.filter((node) => isSound(old, node)) })],
+  };
+}
+
+/**
+ * Judges the rescued data, and begins the new ledger with it. The data may go beyond `heldRevision`, by entries that were never
+ * committed or that nobody has applied yet. Their effects are one change in the new ledger, whose history is compacted anyway.
+ */
+function continueLedger(old: Cluster, next: Cluster, file: Buffer, heldRevision: number, survivor: SimNode): Source {
+  const { world, ledger } = next;
+  const { store, backend } = openSnapshot(file);
+  const { revision, compactRevision } = store;
+  let difference: string | null = null;
+  if (revision < heldRevision) difference = `it has revision ${revision} of ${heldRevision}`;
+  else if (compactRevision <= heldRevision) difference = differenceFromLedger(store, old.ledger, heldRevision);
+  if (difference !== null) {
+    const rule = "a new cluster has every committed write that its survivor had stored";
+    throw world.verdict.broken("nothing-lost", rule, `the copy of ${survivor.name}: ${difference}`);
+  }
+  ledger.continueFrom(old.ledger, { revision: heldRevision, compactRevision });
+  if (revision > heldRevision) {
+    world.count("rescuesWithUncommitted");
+    const events = eventsBetween(ledger.keysAt(heldRevision), keysOf(store));
+    ledger.add({ revision: heldRevision + 1, index: 0, atMs: world.time.nowMs, events }, survivor);
+  }
+  return { revision, compactRevision, leasesAndUsers: leasesAndUsersOf(backend.storage) };
+}
+
+function eventsBetween(before: readonly KeyState[], after: readonly KeyState[]): KeyEvent[] {
+  const deleted = before.filter(({ key }) => !after.some((each) => each.key === key));
+  const put = after.filter((state) => !before.some((each) => isSameKey(each, state)));
+  return [...deleted.map(({ key }) => ({ key, state: null })), ...put.map((state) => ({ key: state.key, state }))];
+}
+
+function pause({ time }: World, forMs: number): Promise<void> {
+  return new Promise((resolve) => {
+    time.after(forMs, () => {
+      time.wantMicrotasks();
+      resolve();
+    });
+  });
+}

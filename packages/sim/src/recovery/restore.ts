@@ -1,0 +1,28 @@
+/** `quorate utl snapshot restore`: all machines are lost, and each member of a new cluster is made of the same backup. */
+import { Cluster, foundersOf } from "../cluster/cluster.ts";
+import type { Backup } from "./backups.ts";
+import { Beginning, lose, type Recovered, type Recovery } from "./recovery.ts";
+import { Workbench } from "./workbench.ts";
+
+/** `backups` are the old cluster's, oldest first, and at least one. */
+export async function restore(recovery: Recovery, backups: readonly Backup[]): Promise<Recovered> {
+  const { old, world, dice } = recovery;
+  for (const node of old.live()) lose(old, node);
+  const backup = dice.oneIn(2) ? backups.at(-1)! : dice.pick(backups);
+  // The least bump that does its job is among them.
+  const bumpRevision = dice.pick([0, 0, old.ledger.revision - backup.revision + 2, 1_000_000_000]);
+  const bump = bumpRevision === 0 ? "" : `, with --bump-revision ${bumpRevision} --mark-compacted`;
+  world.trace.line("op", () => `RESTORES the backup of revision ${backup.revision}${bump}`);
+  world.count(bumpRevision === 0 ? "restores" : "restoresWithBump");
+  if (backup.revision < backups.at(-1)!.revision) world.count("restoresOfOlderBackups");
+
+  // With the old token, members at the old addresses get the old ids.
+  const founders = foundersOf(dice.pick([1, 3, 3]), dice.pick(["etcd-cluster", "restored"]));
+  const next = new Cluster(world, founders);
+  for (const { name, disk } of next.nodes) {
+    const bench = new Workbench(world, dice);
+    await bench.build({ snapshotPath: bench.putSnapshot(backup.file), bumpRevision }, founders.get(name)!, disk);
+  }
+  next.ledger.continueFrom(old.ledger, backup);
+  return { next, actors: [new Beginning(recovery, next, backup, bumpRevision)] };
+}

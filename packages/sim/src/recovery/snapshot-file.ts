@@ -1,0 +1,83 @@
+/** Reads a snapshot file, and holds what it or a member has against the ledger. */
+import { KeyValue } from "@quorate/api/messages";
+import { AppliedState } from "@quorate/member";
+import { BboltStorage, type Storage, type Store } from "@quorate/mvcc";
+import { silentLog } from "@quorate/world";
+import { ALL_KEYS, eventOf } from "../oracles/equal-state.ts";
+import {
+  describeEvents,
+  describeKey,
+  FIRST_REVISION,
+  isSameEvent,
+  isSameKey,
+  isSameList,
+  type KeyEvent,
+  type KeyState,
+  keyStateOf,
+  type Ledger,
+  textOf,
+} from "../oracles/ledger.ts";
+
+/** No lease of a file expires, so these do not matter. */
+const OPTIONS = {
+  clusterId: 0n,
+  clock: { monotonicMs: () => 0, wallMs: () => 0 },
+  heartbeatMs: 100,
+  electionTicks: 10,
+  leaseCheckpointMs: null,
+  log: silentLog,
+};
+
+/** Throws if the bytes are no database. */
+export function openSnapshot(bytes: Buffer): AppliedState {
+  const storage = new BboltStorage("the snapshot", {
+    sizeBytes: () => bytes.length,
+    read: (into, length, position) => bytes.copy(into, 0, position, position + length),
+  });
+  return AppliedState.open(storage, OPTIONS);
+}
+
+export function keysOf(store: Store, revision: number = store.revision): KeyState[] {
+  const { records } = store.range({ ...ALL_KEYS, revision });
+  return Array.from({ length: records.length }, (_each, at) => {
+    const bytes = records.toBytes(at);
+    return keyStateOf(KeyValue.decode(bytes, 0, bytes.length));
+  });
+}
+
+/** The rows of leases, users and roles, in one text. */
+export function leasesAndUsersOf(storage: Storage): string {
+  const rows: string[] = [];
+  for (const table of ["lease", "auth", "authUsers", "authRoles"] as const) {
+    storage.scan(table, (key, value) => rows.push(`${table} ${textOf(key)} ${textOf(value)}`));
+  }
+  return JSON.stringify(rows.sort());
+}
+
+/** Says how two lists of keys differ; null if they do not. */
+export function differenceOfKeys(found: readonly KeyState[], due: readonly KeyState[]): string | null {
+  if (isSameList(found, due, isSameKey)) return null;
+  const without = (keys: readonly KeyState[], others: readonly KeyState[]): string =>
+    String(keys.filter((key) => !others.some((other) => isSameKey(key, other))).map(describeKey));
+  return `has [${without(found, due)}], due is [${without(due, found)}]`;
+}
+
+/** Says how the store's keys at `revision`, or its history up to there, differ from the ledger's; null if they do not. */
+export function differenceFromLedger(store: Store, ledger: Ledger, revision: number): string | null {
+  const keys = differenceOfKeys(keysOf(store, revision), ledger.keysAt(revision));
+  if (keys !== null) return `at revision ${revision} it ${keys}`;
+  const first = Math.max(FIRST_REVISION, store.compactRevision) + 1;
+  const history = new Map<number, KeyEvent[]>();
+  store.changesFrom(first, {
+    visit: (main, _sub, isTombstone, bytes, start, end) => {
+      history.set(main, [...(history.get(main) ?? []), eventOf(isTombstone, bytes, start, end)]);
+      return true;
+    },
+  });
+  for (const { revision: each, events } of ledger.changes()) {
+    const found = history.get(each) ?? [];
+    if (each < first || each > revision || isSameList(found, events, isSameEvent)) continue;
+    return `it has ${describeEvents(found)} as revision ${each}, due is ${describeEvents(events)}`;
+  }
+  return null;
+}

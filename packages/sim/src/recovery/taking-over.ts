@@ -1,0 +1,109 @@
+/**
+ * A rescued member takes the survivor's place in its data directory, by the server's own steps (recovery/successors.ts), while the power
+ * fails or the process is killed between any two calls of the disk. Each time the next start goes on. In some worlds the log has a
+ * directory of its own, as with --wal-dir.
+ *
+ * The oracle: in the end the successor's files are in place, and the survivor's are kept aside, both byte for byte.
+ */
+import { MEMBER_DIRECTORY } from "@quorate/member/testing";
+import { type Files, offer, putInPlace, successorIn } from "@quorate/server/testing";
+import { SimDisk } from "@quorate/wal/testing";
+import { silentLog } from "@quorate/world";
+import { ProcessEnded } from "../cluster/process.ts";
+import type { Dice } from "../world/chance.ts";
+import type { World } from "../world/world.ts";
+import { copyDirectory, makeDurably, removeAll, writeFile } from "./files.ts";
+
+const DATA = "/data";
+const LOG = `${MEMBER_DIRECTORY}/wal`;
+const BUILT = `${DATA}/recovering/member`;
+const ATTEMPTS_CUT = 8;
+
+/** `survivor` and `successor` have the two members in their member directories. They are only read. */
+export function takeOver(world: World, dice: Dice, survivor: SimDisk, successor: SimDisk): void {
+  const disk = new SimDisk({ random: dice });
+  const walDirectory = dice.pick([LOG, "/log"]);
+  makeDurably(disk, MEMBER_DIRECTORY);
+  copyDirectory(survivor, MEMBER_DIRECTORY, disk, MEMBER_DIRECTORY);
+  if (walDirectory !== LOG) {
+    disk.rename(LOG, walDirectory);
+    disk.syncDirectory("/");
+  }
+  makeDurably(disk, BUILT);
+  copyDirectory(successor, MEMBER_DIRECTORY, disk, BUILT);
+
+  const files = filesOn(disk);
+  let isOffered = false;
+  const goOn = (): void => {
+    // The operator calls the command again until it has said that it is done.
+    if (!isOffered && disk.exists(BUILT)) offer(BUILT, DATA, "rescued", files);
+    isOffered = true;
+    const kind = successorIn(DATA, disk);
+    // Every start does this, also one that finds no successor.
+    files.makeDurably(MEMBER_DIRECTORY);
+    if (kind !== null) putInPlace({ dataDirectory: DATA, walDirectory }, kind, files);
+  };
+  for (let attempt = 0; attempt < ATTEMPTS_CUT; attempt++) cutShort(world, dice, disk, goOn);
+  goOn();
+  disk.crash();
+
+  const asides = disk.exists(`${DATA}/aside`) ? disk.readDirectory(`${DATA}/aside`) : [];
+  const aside = asides.map((name) => `${DATA}/aside/${name}/member`).find((path) => disk.exists(path)) ?? "/nowhere";
+  const lacking = (original: SimDisk, placeOf: (path: string) => string): string[] =>
+    original.paths().filter((path) => {
+      if (!path.startsWith(`${MEMBER_DIRECTORY}/`) || (path.startsWith(`${LOG}/`) && !path.endsWith(".wal")))
+        return false;
+      const place = placeOf(path);
+      return !disk.exists(place) || Buffer.compare(disk.contents(place), original.contents(path)) !== 0;
+    });
+  const wrong = [
+    ...lacking(successor, (path) => path.replace(LOG, walDirectory)).map((path) => `the new ${path} is not in place`),
+    ...lacking(survivor, (path) => path.replace(MEMBER_DIRECTORY, aside)).map((path) => `the old ${path} is not kept`),
+    ...disk
+      .readDirectory(walDirectory)
+      .flatMap((name) =>
+        name.endsWith(".wal") && !successor.exists(`${LOG}/${name}`) ? `the old ${name} is in the new log` : [],
+      ),
+  ];
+  if (wrong.length === 0) return;
+  throw world.verdict.broken(
+    "nothing-lost",
+    "a successor takes its place, and the old files are kept",
+    wrong.join(", "),
+  );
+}
+
+/** Runs `work`, and ends it before one of its calls that change the disk, unless it is done by then. */
+function cutShort(world: World, dice: Dice, disk: SimDisk, work: () => void): void {
+  let left = dice.below(dice.pick([8, 30]));
+  let cut = "";
+  disk.onCall = (call, path) => {
+    if (call === "read" || call === "readDirectory" || left-- > 0) return null;
+    if (cut !== "") return new ProcessEnded();
+    cut = `${call} ${path}`;
+    if (dice.oneIn(3)) disk.kill();
+    else disk.crash();
+    return new ProcessEnded();
+  };
+  try {
+    work();
+  } catch (error) {
+    if (cut === "") throw error;
+    world.trace.line("op", () => `the rescued member is put in place, and ENDS before ${cut}`);
+    world.count("takeOversCut");
+  }
+  disk.onCall = null;
+}
+
+function filesOn(disk: SimDisk): Files {
+  let nowMs = 0;
+  return {
+    disk,
+    clock: { monotonicMs: () => nowMs, wallMs: () => ++nowMs },
+    log: silentLog,
+    makeDurably: (directory) => makeDurably(disk, directory),
+    removeAll: (directory) => removeAll(disk, directory),
+    copyFile: (from, to) => writeFile(disk, to, disk.contents(from)),
+    isLockName: () => false,
+  };
+}
