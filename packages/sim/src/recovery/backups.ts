@@ -39,7 +39,7 @@ export class Backups {
 
   #step(dice: Dice): void {
     const { time, scenario } = this.#cluster.world;
-    const node = dice.pickIfAny(this.#cluster.served());
+    const node = dice.pickIfAny(this.#cluster.operator.requests.reachable());
     if (node === null) return;
     this.#download(node, dice);
     // Clients that ask at about the same time may share a file.
@@ -85,6 +85,7 @@ export class Backups {
         : differenceFromLedger(store, ledger, revision);
     if (difference !== null) throw broken("a saved snapshot has the keys and the history of one revision", difference);
     world.count("backupsSaved");
+    world.coverage.reach(revision < ledger.revision ? "a backup lacks the newest writes" : "a backup is saved");
     this.saved.push({ file, revision, compactRevision, leasesAndUsers: leasesAndUsersOf(backend.storage) });
   }
 }

@@ -9,6 +9,7 @@ import type { Entry } from "@quorate/raft";
 import type { Actor, Stage } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
+import { FIRST_REVISION } from "../oracles/ledger.ts";
 import type { Dice } from "../world/chance.ts";
 import type { Backups } from "./backups.ts";
 import { forceNewCluster } from "./forced.ts";
@@ -41,7 +42,7 @@ export class Disaster implements Actor {
     this.#castOf = castOf;
     this.#firstRevision = cluster.ledger.revision;
     if (theme !== "recovery" && theme !== "everything") return;
-    const timeouts = world.chance.trait("disaster after", theme === "recovery" ? [0, 4, 4, 8, 8] : [0, 0, 0, 10]);
+    const timeouts = world.chance.trait("disaster after", theme === "recovery" ? [0, 2, 4, 4, 8] : [0, 0, 0, 10]);
     if (timeouts === 0) return;
     cluster.observe(this);
     world.every("disaster", timeouts * electionMs, (dice) => this.#step(dice));
@@ -64,7 +65,7 @@ export class Disaster implements Actor {
     const stage = this.#stage;
     const { world, ledger } = old;
     const isBusy = world.phase !== "faults" || stage.actors.some((actor) => actor.delaysHealing?.());
-    const wayBack = isBusy || ledger.revision === this.#firstRevision ? null : this.#chooseWayBack(dice);
+    const wayBack = isBusy || ledger.revision === FIRST_REVISION ? null : this.#chooseWayBack(dice);
     if (wayBack === null) return;
     world.trace.line("", () => `DISASTER at revision ${ledger.revision}: all other faults end`);
     this.#struckMs = world.time.nowMs;
@@ -83,7 +84,9 @@ export class Disaster implements Actor {
     const { saved } = this.#backups;
     const able = cluster.served().filter((node) => isSound(cluster, node) && canSurvive(node));
     const survivor = dice.pickIfAny(able);
-    const way = dice.pick(["restore", "force", "rescue"]);
+    // Learners are rare, and a forced start has to remove them too.
+    const hasLearner = cluster.operator.history.latest.members.some(({ isLearner }) => isLearner);
+    const way = dice.pick(["restore", "restore", "force", "rescue", "rescue", ...(hasLearner ? ["force", "force"] : [])]);
     if (way === "restore") return saved.length === 0 ? null : (recovery) => restore(recovery, saved);
     if (survivor === null) return null;
     if (way === "force") return (recovery) => forceNewCluster(recovery, survivor);

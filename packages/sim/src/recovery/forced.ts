@@ -30,6 +30,7 @@ export async function forceNewCluster(recovery: Recovery, survivor: SimNode): Pr
   setFlag(node, true);
   world.trace.line(node.name, () => "IS FOUND AGAIN, and gets --force-new-cluster");
   world.count("forcedClusters");
+  world.coverage.reach("a new cluster is forced");
   return { next, actors: [new ForcedCluster(recovery, next, recovery.revisionHeldBy(survivor))] };
 }
 

@@ -74,6 +74,7 @@ export class Invitations {
     const code = encodeInvitation(fields, SECRET);
     const invitation = { number, code, memberId, untilMs, holders, admitted: null, wasAskedInTime: false };
     this.#invitations.push(invitation);
+    world.coverage.reach("an invitation is made");
     world.trace.line("op", () => `gives invitation ${number}, good for ${seconds} s, to ${holders.join(" and ")}`);
     return invitation;
   }

@@ -71,6 +71,7 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
   best.retire();
   takeOver(world, dice, best.disk, first.disk);
   world.count("rescues");
+  world.coverage.reach(`a rescue takes ${along.length} along`);
   const beginning = new Beginning(recovery, next, source, contents.bumpRevision);
   return {
     next,

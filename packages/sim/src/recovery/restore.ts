@@ -9,11 +9,13 @@ export async function restore(recovery: Recovery, backups: readonly Backup[]): P
   const { old, world, dice } = recovery;
   for (const node of old.live()) lose(old, node);
   const backup = dice.oneIn(2) ? backups.at(-1)! : dice.pick(backups);
-  // The least bump that does its job is among them.
-  const bumpRevision = dice.pick([0, 0, old.ledger.revision - backup.revision + 2, 1_000_000_000]);
+  // The operator knows how far the old cluster has come. A store that was never written to needs one more.
+  const leastBump = old.ledger.revision - backup.revision + 2;
+  const bumpRevision = dice.pick([0, 0, leastBump, leastBump + 1_000_000_000]);
   const bump = bumpRevision === 0 ? "" : `, with --bump-revision ${bumpRevision} --mark-compacted`;
   world.trace.line("op", () => `RESTORES the backup of revision ${backup.revision}${bump}`);
   world.count(bumpRevision === 0 ? "restores" : "restoresWithBump");
+  world.coverage.reach(`a restore ${bumpRevision === 0 ? "without" : "with"} a bump`);
   if (backup.revision < backups.at(-1)!.revision) world.count("restoresOfOlderBackups");
 
   // With the old token, members at the old addresses get the old ids.
