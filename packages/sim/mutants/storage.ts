@@ -87,7 +87,7 @@ export const STORAGE: readonly KnownFault[] = [
   },
   {
     id: "ST-09",
-    fault: "While a commit is under way, a scan shows its records twice: from storage and from memory.",
+    fault: "Between two commits a scan shows the records of the last one twice: from storage and from memory.",
     losesData: false,
     edits: [
       {
@@ -95,18 +95,24 @@ export const STORAGE: readonly KnownFault[] = [
         find: "if (!log.firstUnflushed(this.#limit)) this.memoryBegins();",
         put: "this.memoryBegins();",
       },
+      { file: BACKEND, find: "this.#log.flushedTo(position);", put: "this.stored = position;" },
+      {
+        file: BACKEND,
+        find: "this.#isFlushing = true;",
+        put: "this.#isFlushing = true;\n    this.#log.flushedTo(this.stored ?? 0);",
+      },
     ],
   },
   {
     id: "ST-10",
-    fault: "The backend keeps the buffer of a value, into which the compactor writes its next revision.",
-    losesData: false,
+    fault: "The backend keeps the buffer of a lease's key, into which the lessor writes the next one.",
+    losesData: true,
     edits: [
-      { file: BACKEND, find: "value === null ? null : new Uint8Array(value)", put: "value" },
+      { file: BACKEND, find: "key: new Uint8Array(key),", put: "key," },
       {
-        file: COMPACTOR,
-        find: "const bytes = new Uint8Array(HISTORY_KEY_BYTES);",
-        put: "const bytes = (Job.buffer ??= new Uint8Array(HISTORY_KEY_BYTES));",
+        file: "lease/src/lease-record.ts",
+        find: "const key = new Uint8Array(KEY_SIZE_BYTES);",
+        put: "const key = (encodeLeaseKey.buffer ??= new Uint8Array(KEY_SIZE_BYTES));",
       },
     ],
   },

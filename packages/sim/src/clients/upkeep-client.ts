@@ -13,10 +13,29 @@ export class UpkeepClient {
   readonly #cluster: Cluster;
   /** The first hash that was told, by era, hashed revision and compacted revision. */
   readonly #hashes = new Map<string, { hash: number; name: string }>();
+  /** The newest revision that deletes a key. A compaction there has to keep the tombstone. */
+  #lastDelete = 1;
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
     cluster.observe(this);
+    cluster.ledger.onChange(({ revision, events }) => {
+      if (events.some(({ state }) => state === null)) this.#lastDelete = revision;
+    });
+  }
+
+  /** A member that takes a compaction up again must arrive at the hash of the others, or at none. */
+  started(node: SimNode): void {
+    const { world, ledger } = this.#cluster;
+    const { pendingCompactions, compactRevision } = node.member.state.store;
+    if (pendingCompactions === 0) return;
+    const isAtDelete = ledger.change(compactRevision)?.events.some(({ state }) => state === null) === true;
+    world.coverage.reach(`a start within a compaction${isAtDelete ? " at a delete" : ""}`);
+    world.count("compactionsResumed");
+    node.process.after(world.scenario.electionMs, () => {
+      if (world.phase === "stopped" || world.step("rehash") === null) return;
+      for (const each of this.#cluster.served()) this.#hash(each, compactRevision);
+    });
   }
 
   moment(node: SimNode, name: string): void {
@@ -28,7 +47,7 @@ export class UpkeepClient {
     const served = this.#cluster.served();
     const at = dice.pickIfAny(served);
     if (at === null) return;
-    const revision = dice.oneIn(2) ? choices.revision() : this.#cluster.ledger.revision;
+    const revision = dice.pick([choices.revision(), this.#cluster.ledger.revision, this.#lastDelete]);
     if (dice.oneIn(8)) this.#defragment(at);
     else if (dice.oneIn(6)) for (const node of served) this.#hash(node, revision);
     else this.#compact(at, revision, dice.oneIn(3));

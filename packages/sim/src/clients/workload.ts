@@ -33,7 +33,9 @@ export class Workload implements Actor {
     const isAboutKeys = theme === "storage" || theme === "everything";
     this.#cluster = cluster;
     this.#history = new History(cluster.ledger, verdict);
-    const bulkOneIn = isAboutKeys ? chance.trait("bulk", [0, 0, 0, 0, 25]) : 0;
+    // Compactions in tiny batches would take minutes over so many keys.
+    const mayBulk = isAboutKeys && scenario.settings.compactionBatchLimit! > 100;
+    const bulkOneIn = mayBulk ? chance.trait("bulk", [0, 12, 25]) : 0;
     this.#space = {
       groups: [...(bulkOneIn > 0 ? "abcd" : chance.trait("key groups", ["a", "ab", "abcd"]))],
       keysPerGroup: chance.trait("keys per group", [1, 2, 5]),

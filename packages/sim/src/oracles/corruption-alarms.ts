@@ -19,17 +19,17 @@ const NOBODY_KNOWS = 0n;
 export class CorruptionAlarms implements Actor {
   readonly #cluster: Cluster;
   readonly #check: "none" | "all keys" | "compactions";
-  /** The name of the member that seems to differ; empty if none does. */
-  readonly #differing: string;
+  readonly #hasDiffering: boolean;
+  /** The member that seems to differ: the first that asks for a hash, so that it leads for a while. */
+  #differing: SimNode | null = null;
 
   constructor(cluster: Cluster) {
     const { chance, scenario } = cluster.world;
     const isAboutKeys = scenario.theme === "storage" || scenario.theme === "everything";
+    const isChecked = isAboutKeys || chance.trait("checks for corruption", [true, false, false]);
     this.#cluster = cluster;
-    this.#check = isAboutKeys
-      ? chance.trait("corruption check", ["none", "all keys", "compactions", "compactions"])
-      : "none";
-    this.#differing = chance.trait("differing member", ["", "", "m1"]);
+    this.#check = isChecked ? chance.trait("corruption check", ["all keys", "compactions", "compactions"]) : "none";
+    this.#hasDiffering = chance.trait("differing member", [true, false, false]);
     if (this.#check !== "none") cluster.observe(this);
   }
 
@@ -40,7 +40,8 @@ export class CorruptionAlarms implements Actor {
     /** The revisions whose hashes the differing member has given or been asked for. */
     const differingAt = new Set<number>();
     const askHash: AskHash = (other, _clusterId, revision, done) => {
-      const isDiffering = [node.name, this.#cluster.nameOf(other.id)].includes(this.#differing);
+      if (this.#hasDiffering) this.#differing ??= node;
+      const isDiffering = node === this.#differing || other.id === this.#differing?.id;
       if (isDiffering) differingAt.add(revision);
       this.#ask(node, other.id, revision, (answer) => {
         if (!isDiffering || answer.kind !== "hashed") return done(answer);
@@ -92,9 +93,9 @@ export class CorruptionAlarms implements Actor {
   #passed(leader: SimNode, hasDiffering: boolean): void {
     const { world } = this.#cluster;
     world.count("hashChecksPassed");
-    const isMember = leader.member.state.membership.members().some(({ name }) => name === this.#differing);
+    const isMember = leader.member.state.membership.members().some(({ id }) => id === this.#differing?.id);
     if (!hasDiffering || !isMember) return;
-    const detail = `${leader.name} finds all members equal, but ${this.#differing} differs`;
+    const detail = `${leader.name} finds all members equal, but ${this.#differing?.name} differs`;
     throw world.verdict.broken("equal-state", "the corruption check does not pass while a member differs", detail);
   }
 
@@ -102,9 +103,9 @@ export class CorruptionAlarms implements Actor {
     const { world } = this.#cluster;
     const name = this.#cluster.nameOf(id);
     // Without a majority the check of all keys trusts the leader, as etcd's does.
-    const mayErr = id === NOBODY_KNOWS || (this.#check === "all keys" && leader.name === this.#differing);
+    const mayErr = id === NOBODY_KNOWS || (this.#check === "all keys" && leader === this.#differing);
     world.count("corruptionsFound");
-    if (name === this.#differing || (mayErr && this.#differing !== "")) return;
+    if (id === this.#differing?.id || (mayErr && this.#differing !== null)) return;
     const detail = `${leader.name}, checking ${this.#check}, accuses ${id === NOBODY_KNOWS ? "somebody" : name}`;
     throw world.verdict.broken("equal-state", "the corruption check accuses no member whose keys are right", detail);
   }

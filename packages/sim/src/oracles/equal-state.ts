@@ -173,7 +173,7 @@ export class EqualState implements Actor {
     this.#compareLeases(node);
     try {
       this.#compareKeys(node, store.revision);
-      if (store.compactRevision > 0) this.#compareKeys(node, store.compactRevision);
+      this.#compareKeys(node, store.compactRevision > 0 ? store.compactRevision : Math.ceil(store.revision / 2));
       this.#compareHistory(node);
       this.#cluster.world.count("statesReadBack");
     } catch (error) {

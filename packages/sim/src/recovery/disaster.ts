@@ -86,7 +86,14 @@ export class Disaster implements Actor {
     const survivor = dice.pickIfAny(able);
     // Learners are rare, and a forced start has to remove them too.
     const hasLearner = cluster.operator.history.latest.members.some(({ isLearner }) => isLearner);
-    const way = dice.pick(["restore", "restore", "force", "rescue", "rescue", ...(hasLearner ? ["force", "force"] : [])]);
+    const way = dice.pick([
+      "restore",
+      "restore",
+      "force",
+      "rescue",
+      "rescue",
+      ...(hasLearner ? ["force", "force"] : []),
+    ]);
     if (way === "restore") return saved.length === 0 ? null : (recovery) => restore(recovery, saved);
     if (survivor === null) return null;
     if (way === "force") return (recovery) => forceNewCluster(recovery, survivor);

@@ -82,7 +82,8 @@ export function scenarioOf(chance: Chance): Scenario {
       flushIntervalMs: trait("flush interval", [100, 1000]),
       leaseCheckpointMs: trait("lease checkpoints", [null, 1000]),
       fastLeaseKeepAlive: trait("fast keep-alive", [true, true, false]),
-      compactionBatchLimit: trait("compaction batch", [3, 1000]),
+      compactionBatchLimit: trait("compaction batch", [3, 3, 1000]),
+      compactionSleepMs: trait("compaction sleep", [10, 50, 50]),
     },
     raftLimits: trait<Partial<RaftLimits>>("raft limits", [
       {},
