@@ -79,6 +79,8 @@ export interface MemberOptions extends MemberSettings {
   readonly serverVersion: string;
   /** Entries and keys applied in one turn. Default 4096, which takes 3 to 10 ms. */
   readonly applyPace?: number;
+  /** After a snapshot was sent, the log keeps the entries behind it for this long. Default 30 s, as in etcd. */
+  readonly snapshotHoldMs?: number | undefined;
   /** The memory for the newest records, and its pieces. Default: those of the backend. */
   readonly recordMemory?: RecordMemory | undefined;
   readonly watchLimits?: WatchLimits;

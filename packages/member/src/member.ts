@@ -207,6 +207,7 @@ export class Member implements MemberView {
       clock,
       timers,
       sentSeconds: counters.snapshotSeconds,
+      holdMs: options.snapshotHoldMs,
     });
     this.#installation = new SnapshotInstallation(
       { databases, consensus, logWriter, state, counters },

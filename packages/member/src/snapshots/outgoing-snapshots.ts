@@ -38,6 +38,8 @@ export interface OutgoingSnapshotsOptions {
   readonly timers: Timers;
   /** Gets the time from a file's beginning to be sent until its receiver has it. */
   readonly sentSeconds: Histogram;
+  /** Default: {@link HOLD_MS}. */
+  readonly holdMs?: number | undefined;
 }
 
 /** What a snapshot is made of, as it is when one is asked for. */
@@ -208,7 +210,8 @@ export class OutgoingSnapshots {
   #drop(file: OutgoingFile): void {
     this.#files.delete(file);
     this.#options.databases.removeFile(file.path);
-    this.#lately = { index: file.keepsIndex, untilMs: this.#options.clock.monotonicMs() + HOLD_MS };
+    const { clock, holdMs = HOLD_MS } = this.#options;
+    this.#lately = { index: file.keepsIndex, untilMs: clock.monotonicMs() + holdMs };
   }
 }
 

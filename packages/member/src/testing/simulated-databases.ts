@@ -144,12 +144,23 @@ export class SimulatedDatabases implements Databases {
 
   #machine(schedule: Schedule): StorageMachine {
     const machine = inOneThread({ disk: this.#disk, schedule, freeBytes: () => this.#disk.freeBytes });
+    /** The directories of which a snapshot is being written. */
+    const copied = new Set<string>();
+    const startTask: StorageMachine["startTask"] = (task, done) => {
+      if (task.kind === "write") copied.add(task.directory);
+      return machine.startTask(task, (outcome) => {
+        copied.delete(task.directory);
+        done(outcome);
+      });
+    };
     const startWriter = (setup: WriterSetup): WriterThread => {
       const { ask, end } = machine.startWriter(setup);
       return {
         ask: (request, answered) => {
           this.#work.set(setup.directory, request.kind === "commit" ? "commit" : "tidying");
           if (request.kind !== "commit") this.tidyingSteps++;
+          // A task is one step here. In a thread it reads for long, and tidying would take its files away.
+          assert(request.kind === "commit" || !copied.has(setup.directory), "no space is given back under a snapshot");
           ask(request, (answer) => {
             this.#work.delete(setup.directory);
             answered(answer);
@@ -158,7 +169,7 @@ export class SimulatedDatabases implements Databases {
         end,
       };
     };
-    return { ...machine, startWriter };
+    return { ...machine, startTask, startWriter };
   }
 
   /** Has the storage throw for the revisions that are {@link rotten} at the time of a read. */

@@ -1,5 +1,5 @@
 /**
- * In some worlds one machine has a bad disk and a loose plug. It meets one fault of its disk after the other and is soon back each time,
+ * In some worlds one machine has a bad disk and a loose plug. It meets one fault of its disk after the other and is mostly soon back,
  * while the others go on serving. That tries far more points of failure than the nemesis could, which has to leave a cluster alive.
  */
 import type { Actor } from "../actor.ts";
@@ -9,13 +9,15 @@ import type { Dice } from "../world/chance.ts";
 import { DISK_FAULTS } from "./disks.ts";
 import type { Strike } from "./fault.ts";
 
-/** These faults end a process or change its files, and so hold up no majority that the machine is part of. */
+/** No fault here holds up the log of a running member, which a siege would take for a failure of the majority. */
 const WEIGHTS: Readonly<Record<string, number>> = {
   cutShort: 6,
   killThenCrash: 3,
   failedSync: 5,
   misreadLog: 2,
-  rottenDatabase: 2,
+  rottenDatabase: 4,
+  hungDatabase: 2,
+  noRoomForCopy: 1,
   rottenCheckpoint: 1,
   newerFormat: 0.3,
   foreignFile: 0.3,
@@ -50,7 +52,7 @@ export class BadMachine implements Actor {
   #strikeAt(victim: SimNode, dice: Dice): Strike {
     const cluster = this.#cluster;
     const { time } = cluster.world;
-    const lastsMs = dice.between(0, dice.pick([20, 20, 300]));
+    const lastsMs = dice.between(0, dice.pick([20, 20, 20, 300, 4 * cluster.world.scenario.electionMs]));
     const undoLater = (undo: () => void, afterMs: number = lastsMs): void => {
       const once = (): void => {
         if (this.#undos.delete(once)) undo();

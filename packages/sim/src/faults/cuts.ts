@@ -100,7 +100,7 @@ export class Cuts implements Actor {
     this.#cluster = cluster;
     this.#firstStartsOneIn = chance.trait("first starts are cut", scenario.theme === "storage" ? [2] : [0, 0, 0, 2]);
     this.#startsOneIn = chance.trait("starts are cut", choices);
-    this.#installationsOneIn = chance.trait("installations are cut", choices);
+    this.#installationsOneIn = scenario.theme === "storage" ? 2 : chance.trait("installations are cut", choices);
     cluster.observe(this);
   }
 
@@ -121,10 +121,15 @@ export class Cuts implements Actor {
     if (!isMending && name !== "snapshot is installed" && name !== "snapshot arrives") return;
     const dice = this.#step("installations", isMending ? 2 : this.#installationsOneIn);
     if (dice === null) return;
-    if (name !== "snapshot is installed" || dice.oneIn(2)) return this.#arm(node, dice, dice.below(dice.pick([4, 30])));
     const { world, supervisor } = this.#cluster;
-    world.count("stopsInInstallations");
-    node.process.deliver(() => supervisor.stop(node, dice.between(0, world.scenario.electionMs)));
+    const { electionMs } = world.scenario;
+    if (isMending || dice.oneIn(2)) this.#arm(node, dice, dice.below(dice.pick([4, 30])));
+    // The leader's log goes on meanwhile, and a second snapshot may come.
+    else if (name === "snapshot arrives") world.time.after(dice.between(0, electionMs), node.process.hangStorage());
+    else {
+      world.count("stopsInInstallations");
+      node.process.deliver(() => supervisor.stop(node, dice.between(0, electionMs)));
+    }
   }
 
   #step(actor: string, oneIn: number): Dice | null {

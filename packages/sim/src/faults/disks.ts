@@ -16,6 +16,8 @@ const FIRST_FAILURES: readonly RegExp[] = [
   /^write /,
 ];
 
+const COPIES = /^write .*(\.rev, tidying|manifest\.new, tidying|\/outgoing-|\/index\.tmp)/;
+
 export const DISK_FAULTS: readonly Fault[] = [
   ...CUT_FAULTS,
   ...ROT_FAULTS,
@@ -35,10 +37,18 @@ export const DISK_FAULTS: readonly Fault[] = [
     name: "hungDisk",
     themes: ["storage"],
     strike({ cluster, victim, dice, lastsMs, undoLater }) {
-      const what = dice.pick(["LOG", "DATABASE", "DISK"]);
+      const what = dice.pick(["LOG", "DISK"]);
       cluster.world.trace.line(victim.name, () => `${what} HANGS for ${lastsMs.toFixed(0)} ms`);
-      if (what !== "DATABASE") undoLater(victim.process.hangDisk());
-      if (what !== "LOG") undoLater(victim.process.hangStorage());
+      undoLater(victim.process.hangDisk());
+      if (what === "DISK") undoLater(victim.process.hangStorage());
+    },
+  },
+  {
+    name: "hungDatabase",
+    themes: ["storage"],
+    strike({ cluster, victim, lastsMs, undoLater }) {
+      cluster.world.trace.line(victim.name, () => `DATABASE HANGS for ${lastsMs.toFixed(0)} ms`);
+      undoLater(victim.process.hangStorage());
     },
   },
   {
@@ -87,6 +97,21 @@ export const DISK_FAULTS: readonly Fault[] = [
         disk.capacityBytes = Number.POSITIVE_INFINITY;
       });
       return true;
+    },
+  },
+  {
+    // A member can do without each of these files, so nothing excuses its end.
+    name: "noRoomForCopy",
+    themes: ["storage"],
+    strike({ cluster, victim, undoLater }) {
+      const disarm = victim.calls.intercept((call, path) => {
+        if (!COPIES.test(describeCall(victim, call, path))) return null;
+        disarm();
+        cluster.world.trace.line(victim.name, () => `DISK HAS NO ROOM for ${path}`);
+        cluster.world.count("copiesRefused");
+        return systemError("ENOSPC", call, path);
+      });
+      undoLater(disarm, AWAITS_CALL_MS);
     },
   },
 ];

@@ -4,6 +4,7 @@
  * what a start expects are here too.
  */
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
+import { SECTOR_BYTES } from "@quorate/wal/testing";
 import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
 import type { Fault, Strike } from "./fault.ts";
 
@@ -15,6 +16,7 @@ interface Flip {
   readonly to: number;
 }
 
+const STAMP_BYTES = 12;
 const LOG_DAMAGE = ["WalCorrupt", "WalVersion"];
 
 export const ROT_FAULTS: readonly Fault[] = [
@@ -59,7 +61,7 @@ export const ROT_FAULTS: readonly Fault[] = [
     name: "misreadLog",
     themes: ["storage"],
     strike(strike) {
-      const flipOf = (): Flip | null => randomFlip(strike, strike.dice.pickIfAny(pathsOf(strike.victim, /\.wal$/)));
+      const flipOf = (): Flip | null => randomFlip(strike, randomSegment(strike));
       forNextStart(strike, flipOf, LOG_DAMAGE, () => {});
     },
   },
@@ -177,16 +179,36 @@ function pathsOf({ disk }: SimNode, pattern: RegExp): string[] {
   return disk.paths().filter((path) => path.startsWith(prefix) && pattern.test(path.slice(prefix.length)));
 }
 
-/** Files have holes and unused ends, so it takes a byte that is not zero, or one just behind it. */
+/**
+ * Files have holes and unused ends, so it takes a byte that is not zero, or one just behind it. Half of the time that is one of the
+ * last written, where damage looks most like the trace of a crash.
+ */
 function randomFlip({ victim, dice }: Strike, path: string | null): Flip | null {
   if (path === null) return null;
   const bytes = victim.disk.contents(path);
+  const end = path.endsWith(".wal") ? writtenBytesOf(victim, path) || bytes.length : bytes.length;
   const places: number[] = [];
-  for (let at = 0; at < bytes.length; at++) if (bytes[at] !== 0) places.push(at);
+  for (let at = 0; at < end; at++) if (bytes[at] !== 0) places.push(at);
   if (places.length === 0) return null;
-  const at = Math.min(dice.pick(places) + dice.below(2), bytes.length - 1);
+  const place = dice.pick(dice.oneIn(2) ? places : places.slice(path.endsWith(".wal") ? -150 : -30));
+  const at = Math.min(place + dice.below(2), bytes.length - 1);
   const mask = dice.oneIn(2) ? 1 << dice.below(8) : 1 + dice.below(255);
   return { path, at, from: bytes[at]!, to: bytes[at]! ^ mask };
+}
+
+/** How far the sectors of a segment bear its own number in their stamps (wal/src/format.ts). */
+function writtenBytesOf({ disk }: SimNode, path: string): number {
+  const bytes = Buffer.from(disk.contents(path).buffer);
+  const sequence = Number.parseInt(path.slice(path.lastIndexOf("/") + 1), 16);
+  let end = 0;
+  while (end + SECTOR_BYTES <= bytes.length && bytes.readUInt32LE(end + SECTOR_BYTES - STAMP_BYTES) === sequence) end += SECTOR_BYTES;
+  return end;
+}
+
+/** Mostly the segment that is being written, and otherwise any, spares included. */
+function randomSegment({ victim, dice }: Strike): string | null {
+  const paths = pathsOf(victim, /\.wal$/);
+  return dice.oneIn(3) ? dice.pickIfAny(paths) : (paths.findLast((path) => writtenBytesOf(victim, path) > 0) ?? null);
 }
 
 function change({ cluster, victim }: Strike, { path, at, from, to }: Flip): void {

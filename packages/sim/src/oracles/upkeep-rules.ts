@@ -2,29 +2,20 @@
  * Checks that upkeep stays within bounds. A breach of these rules loses nothing: it makes a cluster slow, or keeps a follower behind
  * for as long as the load lasts, which a world that ends in calm would never show.
  */
+import type { OutgoingSnapshot } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
-import { type Message, MessageType, type NodeId, Role } from "@quorate/raft";
+import { type Message, type NodeId, Role } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { ClusterView } from "../cluster/observers.ts";
-import type { SimProcess } from "../cluster/process.ts";
 
 /** A commit waits for one step of tidying. Each renewal of a rotten manifest may repeat that step. */
 const TIDYING_STEPS_MAX = 4;
 /** A leader begins so many snapshots for a member in one term without hearing from it in between. */
 const UNANSWERED_SNAPSHOTS_MAX = 2;
 
-interface Transfer {
-  readonly sender: SimNode;
-  readonly process: SimProcess;
-  readonly term: number;
-  readonly index: number;
-}
-
 export class UpkeepRules implements Actor {
   readonly #cluster: ClusterView;
-  /** The newest snapshot that was sent to each member. */
-  readonly #transfers = new Map<NodeId, Transfer>();
 
   constructor(cluster: ClusterView) {
     this.#cluster = cluster;
@@ -42,35 +33,47 @@ export class UpkeepRules implements Actor {
     this.#watchSnapshots(node);
   }
 
-  sent(sender: SimNode, { type, to, term, snapshot }: Message): void {
-    if (type !== MessageType.Snap) return;
-    this.#transfers.set(to, { sender, process: sender.process, term, index: snapshot!.metadata.index });
-  }
-
-  moment(node: SimNode, name: string): void {
-    const transfer = name === "snapshot arrives" ? this.#transfers.get(node.id) : undefined;
-    if (transfer === undefined || transfer.process.isEnded) return;
-    const { sender, term, index } = transfer;
-    const firstIndex = sender.machine.parts.logStorage.firstIndex();
-    if (sender.raft.role !== Role.Leader || sender.raft.term !== term || firstIndex <= index + 1) return;
-    const detail = `${node.name} gets index ${index}, and the log of ${sender.name} begins at ${firstIndex}`;
-    throw this.#broken("a leader keeps the entries behind a snapshot that is on its way", detail);
-  }
-
   #watchFlushes(node: SimNode, backend: Backend): void {
-    const { databases } = node.machine;
+    const { machine, member, process, name } = node;
     const flush = backend.flush.bind(backend);
+    let flushCount = 0;
     backend.flush = (done) => {
-      const before = databases.tidyingSteps;
+      const stepsBefore = machine.databases.tidyingSteps;
+      const number = ++flushCount;
       flush((error) => {
-        const steps = databases.tidyingSteps - before;
-        if (steps <= TIDYING_STEPS_MAX) return done(error);
-        throw this.#broken("commits go on while space is given back", `one of ${node.name} waits for ${steps} steps`);
+        const steps = machine.databases.tidyingSteps - stepsBefore;
+        if (steps > TIDYING_STEPS_MAX) {
+          throw this.#broken("commits go on while space is given back", `one of ${name} waits for ${steps} steps`);
+        }
+        done(error);
+        if (backend.appliedIndex === backend.flushedIndex) return;
+        process.after(member.options.flushIntervalMs + 1, () => {
+          const isWritten = !member.isStopping && !member.counters.isInstalling && member.state.backend === backend;
+          if (!isWritten || flushCount > number) return;
+          const detail = `${name} has applied ${backend.appliedIndex} and flushed ${backend.flushedIndex}`;
+          throw this.#broken("what is applied during a flush is flushed within the interval", detail);
+        });
       });
     };
   }
 
-  #watchSnapshots({ member, name }: SimNode): void {
+  /** Wraps the snapshot, so that its release checks that the log could have gone on behind it until then. */
+  #watched({ raft, machine, name }: SimNode, snapshot: OutgoingSnapshot): OutgoingSnapshot {
+    const { logStorage } = machine.parts;
+    const { term, snapshot: announced } = snapshot.message;
+    const { index } = announced!.metadata;
+    const release = (): void => {
+      if (raft.role === Role.Leader && raft.term === term && logStorage.firstIndex() > index + 1) {
+        const detail = `${name} sends index ${index}, and its log begins at ${logStorage.firstIndex()}`;
+        throw this.#broken("a leader keeps the entries behind a snapshot that is on its way", detail);
+      }
+      snapshot.release();
+    };
+    return { ...snapshot, release };
+  }
+
+  #watchSnapshots(node: SimNode): void {
+    const { member, name } = node;
     const { consensus, outgoingSnapshots } = member;
     /** For each member, the requests of raft since its last message. A request that has to wait comes by again. */
     const unanswered = new Map<NodeId, Set<Message>>();
@@ -80,11 +83,13 @@ export class UpkeepRules implements Actor {
       step(message);
     };
     const open = outgoingSnapshots.open.bind(outgoingSnapshots);
-    outgoingSnapshots.open = (message, ...rest) => {
+    outgoingSnapshots.open = (message, done, form) => {
       const requests = (unanswered.get(message.to) ?? new Set<Message>()).add(message);
       unanswered.set(message.to, requests);
       const count = [...requests].filter(({ term }) => term === consensus.term).length;
-      if (count <= UNANSWERED_SNAPSHOTS_MAX) return open(message, ...rest);
+      if (count <= UNANSWERED_SNAPSHOTS_MAX) {
+        return open(message, (error, snapshot) => done(error, snapshot && this.#watched(node, snapshot)), form);
+      }
       const detail = `${name} begins ${count} for ${this.#cluster.nameOf(message.to)}`;
       throw this.#broken("a silent member is not sent one snapshot after the other", detail);
     };

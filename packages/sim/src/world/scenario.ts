@@ -49,6 +49,8 @@ export interface Scenario {
   readonly fileBytes: number;
   /** What members apply in one turn, in entries and keys. */
   readonly applyPace: number;
+  /** How long a leader keeps the entries behind a snapshot. With the usual time a follower needs one snapshot a world at most. */
+  readonly snapshotHoldMs: number;
   readonly watchLimits: WatchLimits;
   readonly network: Readonly<NetworkPace>;
   readonly machine: Readonly<MachinePace>;
@@ -77,9 +79,9 @@ export function scenarioOf(chance: Chance): Scenario {
       preVote: trait("pre-vote", [true, true, true, false]),
       strictReconfigCheck: trait("strict", [true, false, false]),
       snapshotCount: trait("snapshot count", [5, 20, 100, 1000]),
-      snapshotCatchupEntries: trait("catch-up entries", [1, 1, 10, 100]),
+      snapshotCatchupEntries: trait("catch-up entries", theme === "storage" ? [1, 1, 1, 10] : [1, 1, 10, 100]),
       progressNotifyMs: 2 * electionMs,
-      flushIntervalMs: trait("flush interval", [100, 1000]),
+      flushIntervalMs: trait("flush interval", theme === "storage" ? [50, 100, 100, 1000] : [100, 1000]),
       leaseCheckpointMs: trait("lease checkpoints", [null, 1000]),
       fastLeaseKeepAlive: trait("fast keep-alive", [true, true, false]),
       compactionBatchLimit: trait("compaction batch", [3, 3, 1000]),
@@ -93,6 +95,7 @@ export function scenarioOf(chance: Chance): Scenario {
     ]),
     segmentBytes: trait("segment", [16, 16, 64, 256]) * 1024,
     fileBytes: trait("file", [512, 2048, 16_384]),
+    snapshotHoldMs: theme === "storage" ? electionMs : 30_000,
     applyPace: trait("apply pace", [1, 1, 2, 5, 4096]),
     watchLimits: trait<WatchLimits>("watch limits", [
       {},
