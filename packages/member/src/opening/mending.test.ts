@@ -1,6 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { mayStopToMend } from "./mending.ts";
+import { SeededRandom } from "@quorate/world/simulated";
+import { MEMBER_DIRECTORY, SimulatedMachine } from "../testing/simulated-machine.ts";
+import { SimulatedMember } from "../testing/simulated-member.ts";
+import { LogOfMember } from "./log-of-member.ts";
+import { isMendingUnfinished, Mending, mayStopToMend } from "./mending.ts";
+import { createLog } from "./open-member.ts";
 
 const WHOLE = { kind: "offered" } as const;
 const DAMAGED = { kind: "failed", message: "this member's database is damaged at revision 4" } as const;
@@ -32,4 +37,24 @@ test("of two damaged members among three, one stops at a time", () => {
 test("a learner, and one of two voters, wait for no majority", () => {
   assert.equal(stops(4n, THREE, { 1: WHOLE }), true);
   assert.equal(stops(1n, [1n, 2n], { 2: WHOLE }), true);
+});
+
+test("a start clears away what a crash has left at the end of a mending, and no power failure brings back a part of mended/", async () => {
+  for (let seed = 0; seed < 20; seed++) {
+    const machine = new SimulatedMachine({ random: new SeededRandom(seed) });
+    const { disk } = machine;
+    const time = new SimulatedMember().directories;
+    const world = machine.worldOf({ clock: time.clock, timers: time.timers });
+    createLog(machine.identity, machine.settings.walDirectory, world);
+    const left = `${MEMBER_DIRECTORY}/${seed % 2 === 0 ? "mending" : "mended"}`;
+    disk.makeDirectory(left);
+    for (const name of ["one", "other"]) disk.open(`${left}/${name}`, "create").close();
+    for (const directory of [left, MEMBER_DIRECTORY]) disk.syncDirectory(directory);
+    assert.ok(isMendingUnfinished(disk, MEMBER_DIRECTORY));
+    const log = new LogOfMember(machine.settings.walDirectory, world);
+    await new Mending({ memberDirectory: MEMBER_DIRECTORY, log, world, databasesAt: () => assert.fail() }).finish();
+    assert.deepEqual(disk.readDirectory(MEMBER_DIRECTORY), ["wal"]);
+    disk.crash();
+    assert.ok(!disk.exists(`${MEMBER_DIRECTORY}/mended`));
+  }
 });

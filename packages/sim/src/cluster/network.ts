@@ -207,8 +207,14 @@ export class SimNetwork implements Carrier {
         trace.line(target.node.name, () => `takes the snapshot: ${error?.message ?? "done"}`);
         answer(error === null ? "finished" : "failed");
       });
-      // The connection may also break while the receiver is at work, and the leader then sends another snapshot.
-      if (this.#dice.oneIn(this.pace.snapshotBrokenOneIn)) answer("failed");
+      // A leader whose connection breaks while the receiver is at work sends the same file again.
+      if (this.pace.snapshotBrokenOneIn > 0 && this.#dice.oneIn(2)) {
+        time.after(this.#dice.between(0, 2 * target.node.pace.storageMs), () => {
+          const again = `${SNAPSHOT_DIRECTORY}/tmp1-${++this.#snapshotCount}`;
+          if (this.#listening(to) !== target || !store(target.node.disk, again, file)) return;
+          target.receiveSnapshot(from, decodeMessage(Buffer.from(bytes)), again, () => {});
+        });
+      }
       // If either process ends meanwhile, the connection breaks.
       const watch = (): void => {
         if (isAnswered) return;

@@ -161,7 +161,8 @@ export class SimNode {
       ...(this.discover === null ? {} : { discover: this.discover }),
       memberOptions: {
         serverVersion: this.serverVersion,
-        applyPace: owner.world.scenario.applyPace, snapshotHoldMs: owner.world.scenario.snapshotHoldMs,
+        applyPace: owner.world.scenario.applyPace,
+        snapshotHoldMs: owner.world.scenario.snapshotHoldMs,
         watchLimits: owner.world.scenario.watchLimits,
       },
       opened: (parts) => owner.opened(this, parts),

@@ -31,7 +31,7 @@ export class BadMachine implements Actor {
     const { world } = cluster;
     const { theme } = world.scenario;
     this.#cluster = cluster;
-    const choices = theme === "storage" ? [0, 200, 200, 400, 400] : theme === "everything" ? [0, 400] : [0];
+    const choices = theme === "storage" ? [100, 200, 400] : theme === "everything" ? [0, 400] : [0];
     const everyMs = world.chance.trait("bad machine fails every", choices);
     if (everyMs > 0) world.every("machine", everyMs, (dice) => this.#strike(dice));
   }

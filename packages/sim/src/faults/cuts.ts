@@ -123,8 +123,8 @@ export class Cuts implements Actor {
     if (dice === null) return;
     const { world, supervisor } = this.#cluster;
     const { electionMs } = world.scenario;
-    if (isMending || dice.oneIn(2)) this.#arm(node, dice, dice.below(dice.pick([4, 30])));
-    // The leader's log goes on meanwhile, and a second snapshot may come.
+    if (isMending || dice.oneIn(2)) this.#arm(node, dice, dice.pick([1, dice.below(4), dice.below(30)]));
+    // The leader's log goes on meanwhile.
     else if (name === "snapshot arrives") world.time.after(dice.between(0, electionMs), node.process.hangStorage());
     else {
       world.count("stopsInInstallations");

@@ -63,7 +63,8 @@ export class Nemesis implements Actor {
     this.#isNoisy = world.step("noise") !== null;
     if (!this.#isNoisy) this.heal();
     cluster.observe(this);
-    const everyMs = scenario.electionMs * chance.trait("faults every", [0.5, 1, 2, 4]);
+    const everyMs =
+      scenario.electionMs * chance.trait("faults every", scenario.theme === "storage" ? [1, 4, 8] : [0.5, 1, 2, 4]);
     world.every("faults", everyMs, (dice) => this.#step(dice));
   }
 

@@ -201,7 +201,8 @@ function writtenBytesOf({ disk }: SimNode, path: string): number {
   const bytes = Buffer.from(disk.contents(path).buffer);
   const sequence = Number.parseInt(path.slice(path.lastIndexOf("/") + 1), 16);
   let end = 0;
-  while (end + SECTOR_BYTES <= bytes.length && bytes.readUInt32LE(end + SECTOR_BYTES - STAMP_BYTES) === sequence) end += SECTOR_BYTES;
+  while (end + SECTOR_BYTES <= bytes.length && bytes.readUInt32LE(end + SECTOR_BYTES - STAMP_BYTES) === sequence)
+    end += SECTOR_BYTES;
   return end;
 }
 
