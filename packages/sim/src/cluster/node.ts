@@ -18,7 +18,7 @@ import { VERSIONS } from "@quorate/membership";
 import type { NodeId, RawNode } from "@quorate/raft";
 import type { MachinePace } from "../world/scenario.ts";
 import type { World } from "../world/world.ts";
-import { DatabaseCalls } from "./database-calls.ts";
+import { DiskCalls } from "./disk-calls.ts";
 import { type MachineClock, SimProcess } from "./process.ts";
 
 export const SNAPSHOT_DIRECTORY: string = `${MEMBER_DIRECTORY}/snap`;
@@ -43,7 +43,7 @@ export class SimNode {
   readonly name: string;
   readonly id: NodeId;
   readonly machine: SimulatedMachine;
-  readonly calls: DatabaseCalls;
+  readonly calls: DiskCalls;
   readonly pace: MachinePace;
   readonly clock: MachineClock;
   state: "down" | "opening" | "up" | "stopping" | "retired" = "down";
@@ -80,7 +80,7 @@ export class SimNode {
       recordMemory: { chunkBytes: fileBytes / 4, cacheBytes: fileBytes },
       defer: (run) => this.process.diskDone(run),
     });
-    this.calls = new DatabaseCalls(this.machine, owner.world);
+    this.calls = new DiskCalls(this.machine, owner.world);
   }
 
   get disk(): SimulatedMachine["disk"] {

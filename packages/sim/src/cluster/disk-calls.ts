@@ -12,7 +12,7 @@ export type CallFault = (call: SimDiskCall, path: string) => Error | null;
 /** `error` is what the call is about to fail with. */
 export type CallWatcher = (call: SimDiskCall, path: string, error: Error | null) => void;
 
-export class DatabaseCalls {
+export class DiskCalls {
   readonly #world: World;
   readonly #faults = new Set<CallFault>();
   #watchers: CallWatcher[] = [];
