@@ -6,35 +6,50 @@ import type { Bootstrap } from "@quorate/member/testing";
 import { EntriesForgotten, NO_NODE } from "@quorate/raft";
 import type { Cluster } from "../cluster/cluster.ts";
 import { type DiskImage, imageOf, putBack } from "../cluster/disk-image.ts";
-import { peerUrlOf, SimNode } from "../cluster/node.ts";
-import { discover, StartCalledOff } from "../operator/first-start.ts";
+import { peerUrlOf, SimNode, type SimNodeOwner } from "../cluster/node.ts";
+import { discover, isRefusedStart, StartCalledOff } from "../operator/first-start.ts";
 import { votersOf } from "../oracles/member-history.ts";
+import type { Dice } from "../world/chance.ts";
 import type { Fault, Strike } from "./fault.ts";
 
+/** The operator lets a machine without its disk try to start for at least this long. */
+const LOST_DISK_MS = 1500;
 /** An old copy is put back, and is found out or catches up, each within so many election timeouts, or the fault gives up. */
 const OLD_COPY_TIMEOUTS = 10;
 
 export const WRONG_DISK_FAULTS: readonly Fault[] = [
   {
     name: "lostDisk",
-    themes: ["members"],
+    themes: ["members", "storage"],
     strike({ cluster, victim, dice, lastsMs, undoLater }) {
       const { world, operator, supervisor } = cluster;
       if (!operator.isFree || !operator.writeOff(victim)) return false;
-      supervisor.end(victim, "crash", lastsMs * dice.between(0, 0.5));
+      supervisor.end(victim, "crash", dice.between(0, lastsMs));
       world.trace.line(victim.name, () => "LOSES ITS DISK");
       putBack(victim.disk, new Map());
-      const founders = operator.history.lists[0]!.members;
-      const isFounder = founders.some(({ id }) => id === victim.id) && dice.oneIn(2);
-      victim.discover = async (stored) => {
-        const members = isFounder ? founders : operator.history.latest.members;
-        world.count("startsWithoutDisk");
-        await discover(cluster, victim, { state: isFounder ? "new" : "existing", members }, stored);
-        world.count("lostDisksUnnoticed");
-        throw new StartCalledOff("nobody answered who knows that this member has run");
-      };
-      undoLater(() => operator.replace(victim));
+      victim.discover = withOldFlags(cluster, victim, dice);
+      undoLater(() => operator.replace(victim), lastsMs + LOST_DISK_MS);
       return true;
+    },
+  },
+  {
+    // The member's own disk is back for the start after this one, so no cluster loses a member by it.
+    name: "unmountedDisk",
+    themes: ["members", "storage", "elections"],
+    strike({ cluster, victim, dice, lastsMs, undoLater }) {
+      const { world, supervisor } = cluster;
+      supervisor.end(victim, "crash", lastsMs + 1);
+      world.trace.line(victim.name, () => "STARTS WITHOUT ITS DISK");
+      const identity: Bootstrap = { kind: "join", memberId: victim.id, clusterId: 0n, members: [], token: "" };
+      const blank = besideCluster(cluster, victim.name, identity, {
+        openFailed: (_node, error) => {
+          if (!isRefusedStart(error)) throw error;
+          world.trace.line(victim.name, () => `ENDS: ${error}`);
+        },
+      });
+      blank.discover = withOldFlags(cluster, blank, dice);
+      blank.start();
+      undoLater(() => blank.retire());
     },
   },
   {
@@ -56,7 +71,7 @@ export const WRONG_DISK_FAULTS: readonly Fault[] = [
       return true;
     },
   },
-  { name: "otherCluster", themes: ["members"], strike: startStranger },
+  { name: "otherCluster", themes: ["members", "elections"], strike: startStranger },
 ];
 
 /**
@@ -165,23 +180,35 @@ function startStranger({ cluster, victim, lastsMs, undoLater }: Strike): void {
     const rule = "a member of another cluster takes no message from this one";
     throw world.verdict.broken("one-cluster", rule, `the stranger at ${victim.name}: ${problem}`);
   };
-  const ignore = (): void => {};
-  const owner = {
-    world,
-    linksOf: (node: SimNode) => cluster.linksOf(node),
-    opening: ignore,
-    opened: ignore,
-    openFailed: (_node: SimNode, error: unknown) => judge(error),
-    started: ignore,
-    ran: ({ machine, raft }: SimNode) =>
-      judge(machine.failure ?? ([NO_NODE, victim.id].includes(raft.lead) ? null : "it follows")),
-    ended: ignore,
-  };
-  const stranger = new SimNode(owner, `${victim.name}x`, identity);
+  const stranger = besideCluster(cluster, `${victim.name}x`, identity, {
+    openFailed: (_node, error) => judge(error),
+    ran: ({ machine, raft }) => judge(machine.failure ?? ([NO_NODE, victim.id].includes(raft.lead) ? null : "it follows")),
+  });
   stranger.start();
   const stopObserving = cluster.observe({ opening: (node) => node === victim && stranger.retire() });
   undoLater(() => {
     stopObserving();
     stranger.retire();
   });
+}
+
+/** The first start of a member that has run before, with the flags of a founder or of one that joins. It never succeeds. */
+function withOldFlags(cluster: Cluster, node: SimNode, dice: Dice): NonNullable<SimNode["discover"]> {
+  const { world, operator } = cluster;
+  const founders = operator.history.lists[0]!.members;
+  const isFounder = founders.some(({ id }) => id === node.id) && dice.oneIn(2);
+  return async (stored) => {
+    const members = isFounder ? founders : operator.history.latest.members;
+    world.count("startsWithoutDisk");
+    await discover(cluster, node, { state: isFounder ? "new" : "existing", members }, stored);
+    world.count("startsWithoutDiskUnnoticed");
+    throw new StartCalledOff("nobody answered who knows that this member has run");
+  };
+}
+
+/** Makes a machine of which no observer of the cluster hears. */
+function besideCluster(cluster: Cluster, name: string, identity: Bootstrap, told: Partial<SimNodeOwner>): SimNode {
+  const ignore = (): void => {};
+  const deaf = { opening: ignore, opened: ignore, openFailed: ignore, started: ignore, ran: ignore, ended: ignore };
+  return new SimNode({ world: cluster.world, linksOf: (node) => cluster.linksOf(node), ...deaf, ...told }, name, identity);
 }

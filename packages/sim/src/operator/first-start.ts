@@ -69,7 +69,7 @@ function discoveryWorldOf(cluster: Cluster, node: SimNode, unanswered: (url: str
     question: (requests: PeerRequests, asked: SimNode, answer: (answer: Answer) => void) => void,
   ): Promise<Answer> =>
     new Promise((resolve, reject) => {
-      const asked = cluster.served().find((each) => peerUrlOf(each.name) === url && each !== node);
+      const asked = cluster.served().find((each) => peerUrlOf(each.name) === url && each.id !== node.id);
       const limit = process.after(asked === undefined ? network.pace.delayMs : timeoutMs, () => {
         unanswered(url);
         reject(new Error("no answer"));

@@ -11,7 +11,7 @@ import type { Dice } from "../world/chance.ts";
 import type { Theme } from "../world/scenario.ts";
 
 /** By theme, the choices for the mean time between two requests, in election timeouts; 0: never. */
-const CHANGES_EVERY: Partial<Record<Theme, number[]>> = { members: [0.5, 1, 2, 10], everything: [0, 4, 10] };
+const CHANGES_EVERY: Partial<Record<Theme, number[]>> = { members: [0.3, 0.5, 1, 8], everything: [0, 0.5, 2, 8] };
 const MOVES_EVERY: Partial<Record<Theme, number[]>> = { members: [0, 1, 4], elections: [0, 1, 4], everything: [0, 4] };
 const MEMBERS_MAX = 6;
 const NOBODY = 0xdeadn;
@@ -35,6 +35,8 @@ export class MemberChanges implements Actor {
     };
     const changesEvery = chance.trait("members change every", CHANGES_EVERY[scenario.theme] ?? [0, 0, 0, 0, 0, 10]);
     every("members", changesEvery, (dice) => this.#step(dice));
+    const trialsEvery = chance.trait("learners are tried every", scenario.theme === "recovery" ? [0] : [0, 0, 0, 3]);
+    every("learners", trialsEvery, (dice) => this.#tryLearner(dice));
     const movesEvery = chance.trait("leaders move every", MOVES_EVERY[scenario.theme] ?? [0, 0, 0, 8]);
     every("moves", movesEvery, (dice) => this.#moveLeader(dice));
   }
@@ -74,12 +76,34 @@ export class MemberChanges implements Actor {
     const learner = members.find((each) => each.isLearner);
     const anybody = (): NodeId => (dice.oneIn(8) ? dice.pick([NOBODY, ...removed]) : dice.pick(members).id);
     const lot = dice.below(20);
-    if (lot < 2) this.#updateUrls(at, learner !== undefined && dice.oneIn(2) ? learner.id : anybody(), dice);
-    else if (lot < 3) requests.promote(at, anybody());
-    else if (lot < 4 && members.length < MEMBERS_MAX) operator.exchange(dice.pick(members).id);
-    else if (lot < 12 && learner !== undefined) requests.promote(at, learner.id);
+    if (lot < 3) this.#updateUrls(at, learner !== undefined && dice.oneIn(2) ? learner.id : anybody(), dice);
+    else if (lot < 5) requests.promote(at, dice.oneIn(2) ? NOBODY : anybody());
+    else if (lot < 6 && members.length < MEMBERS_MAX && dice.oneIn(3)) operator.exchange(dice.pick(members).id);
+    else if (lot < 13 && learner !== undefined) requests.promote(at, learner.id);
     else if (members.length > this.#size - dice.below(2)) requests.remove(at, dice.oneIn(3) ? at.id : anybody());
-    else requests.add(at, operator.newName(), dice.oneIn(2));
+    else requests.add(at, operator.newName(), !dice.oneIn(3));
+  }
+
+  /** Adds a learner if there is none, and asks for what should be refused or change little. That costs no cluster its majority. */
+  #tryLearner(dice: Dice): void {
+    const { operator, world } = this.#cluster;
+    const { requests, history } = operator;
+    const learnerId = (): NodeId | undefined => history.latest.members.find((each) => each.isLearner)?.id;
+    const ask = (request: (at: SimNode) => void): void => {
+      const at = dice.pickIfAny(requests.reachable());
+      if (at !== null && operator.isFree && world.phase === "faults") request(at);
+    };
+    const addLearner = (at: SimNode): void => requests.add(at, operator.newName(), true);
+    if (history.latest.members.length > world.scenario.memberCount + 1) return;
+    if (learnerId() === undefined) ask(addLearner);
+    const next = [
+      addLearner,
+      (at: SimNode) => this.#updateUrls(at, learnerId() ?? NOBODY, dice),
+      (at: SimNode) => this.#updateUrls(at, learnerId() ?? NOBODY, dice),
+      (at: SimNode) => requests.promote(at, NOBODY),
+      (at: SimNode) => requests.promote(at, learnerId() ?? NOBODY),
+    ];
+    for (const request of next) world.time.after(dice.between(0, world.scenario.electionMs), () => ask(request));
   }
 
   /** A machine stays at the first of its URLs. The second is new, another member's, or malformed. */

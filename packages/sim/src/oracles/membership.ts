@@ -37,6 +37,7 @@ export class MembershipRules implements Actor {
 
   moment(node: SimNode, name: string): void {
     if (name !== "elected") return;
+    this.verify();
     const list = this.#history.at(node.member.state.backend.appliedIndex);
     if (list === undefined || votersOf(list).includes(node.id)) return;
     throw this.#broken("only a voter is elected", `${node.name} leads term ${node.raft.term}`);
