@@ -65,7 +65,7 @@ export const MEMBERS: readonly KnownFault[] = [
     id: "removal-told-early",
     fault: "The last voter lets the removed one go before the removal is durable, and needs its vote after a crash.",
     losesData: false,
-    edits: [{ file: OTHERS, find: " && !this.#leaving.has(id)", put: "" }],
+    edits: [{ file: OTHERS, find: "state.membership.voters().length > 1", put: "true" }],
   },
   {
     id: "MB-06",
@@ -86,20 +86,8 @@ export const MEMBERS: readonly KnownFault[] = [
     ],
   },
   {
-    id: "join-asks-one",
-    fault:
-      "A member that has lost its disk joins under its old id if the first member that answers has not heard that it ran.",
-    losesData: true,
-    edits: [
-      {
-        file: "server/src/bootstrap/running-cluster.ts",
-        find: "await refuseKnown(memberId, own, otherUrls(cluster, own), world);",
-        put: "",
-      },
-    ],
-  },
-  {
     id: "join-stops-at-newcomer",
+    found: "221:40s",
     fault:
       "A new voter gives up joining when another newcomer answers first, although no leader can be elected without it.",
     losesData: false,

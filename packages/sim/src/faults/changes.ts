@@ -5,6 +5,9 @@
 import type { SimNode } from "../cluster/node.ts";
 import type { Fault, Strike } from "./fault.ts";
 
+/** The strict check counts no connection that is younger, and so refuses nearly everything before. */
+const HEALTHY_AFTER_MS = 5000;
+
 export const CHANGE_FAULTS: readonly Fault[] = [
   {
     name: "changeInDoubt",
@@ -29,11 +32,32 @@ export const CHANGE_FAULTS: readonly Fault[] = [
           if (node !== leader || !name.endsWith(" is committed")) return;
           world.time.after(0, stopObserving);
           if (dice.oneIn(3))
-            strike.later(dice.between(0, 5), () => cluster.supervisor.end(leader, "crash", strike.lastsMs));
+            strike.later(dice.between(0, 4 * world.scenario.network.delayMs), () =>
+              cluster.supervisor.end(leader, "crash", strike.lastsMs),
+            );
           else cutOff(strike, leader);
         },
       });
       strike.undoLater(stopObserving, world.scenario.electionMs);
+      return true;
+    },
+  },
+  {
+    // While one of three voters is down, the strict check has to refuse a fourth, and to allow a replacement.
+    name: "changeWhileDown",
+    themes: ["members", "elections", "storage"],
+    strike({ cluster, victim, dice, lastsMs, later }) {
+      const { operator, supervisor, world } = cluster;
+      const { settings, theme, electionMs } = world.scenario;
+      const isReady = world.time.nowMs > HEALTHY_AFTER_MS && operator.isFree && theme !== "recovery";
+      if (settings.strictReconfigCheck !== true || !isReady || operator.history.latest.members.length > 4) return false;
+      const isLost = dice.oneIn(2) && operator.writeOff(victim);
+      supervisor.end(victim, "crash", lastsMs + electionMs);
+      if (isLost) operator.replace(victim);
+      later(dice.between(0, electionMs), () => {
+        const at = dice.pickIfAny(operator.requests.reachable());
+        if (at !== null && operator.isFree) operator.requests.add(at, operator.newName(), false);
+      });
       return true;
     },
   },

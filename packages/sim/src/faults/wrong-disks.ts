@@ -182,7 +182,8 @@ function startStranger({ cluster, victim, lastsMs, undoLater }: Strike): void {
   };
   const stranger = besideCluster(cluster, `${victim.name}x`, identity, {
     openFailed: (_node, error) => judge(error),
-    ran: ({ machine, raft }) => judge(machine.failure ?? ([NO_NODE, victim.id].includes(raft.lead) ? null : "it follows")),
+    ran: ({ machine, raft }) =>
+      judge(machine.failure ?? ([NO_NODE, victim.id].includes(raft.lead) ? null : "it follows")),
   });
   stranger.start();
   const stopObserving = cluster.observe({ opening: (node) => node === victim && stranger.retire() });
@@ -210,5 +211,9 @@ function withOldFlags(cluster: Cluster, node: SimNode, dice: Dice): NonNullable<
 function besideCluster(cluster: Cluster, name: string, identity: Bootstrap, told: Partial<SimNodeOwner>): SimNode {
   const ignore = (): void => {};
   const deaf = { opening: ignore, opened: ignore, openFailed: ignore, started: ignore, ran: ignore, ended: ignore };
-  return new SimNode({ world: cluster.world, linksOf: (node) => cluster.linksOf(node), ...deaf, ...told }, name, identity);
+  return new SimNode(
+    { world: cluster.world, linksOf: (node) => cluster.linksOf(node), ...deaf, ...told },
+    name,
+    identity,
+  );
 }
