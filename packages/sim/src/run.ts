@@ -6,7 +6,7 @@ import { shrink } from "./search/shrink.ts";
 import { type Outcome, simulate } from "./simulation.ts";
 import { Chance } from "./world/chance.ts";
 import { DEFAULT_SECONDS, formatRecipe, parseRecipe, type Recipe, recipeOf } from "./world/recipe.ts";
-import { scenarioOf, THEMES } from "./world/scenario.ts";
+import { scenarioOf, THEMES, type Theme } from "./world/scenario.ts";
 
 const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
 
@@ -16,11 +16,11 @@ const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
     --shrink          first leaves out all steps that its failure does not need
   --seeds FROM..TO    simulates the world of each seed
     --seconds N       with so many seconds of faults (default ${DEFAULT_SECONDS})
-    --theme THEME     only the seeds of one theme: ${THEMES.join(", ")}
     --counts          prints how often everything happened
   --search SECONDS    steers towards rare situations, until a promise is broken or the processor time is used up
     --from SEED       the seed of the search (default 1)
     --blind           tries new worlds only, without steering
+  --theme THEME       only worlds of one theme: ${THEMES.join(", ")}
   --no-shrink         only names failing worlds; by default the first is shrunk, and its story told
   --keep              adds the first failing world to packages/sim/kept-worlds.txt, whose worlds the tests replay
   --json              prints one line for programs, with WORLD or --search
@@ -53,13 +53,12 @@ async function runSeeds(text: string): Promise<void> {
   const [, from, to] = /^(\d{1,9})\.\.(\d{1,9})$/.exec(text) ?? [];
   if (from === undefined || Number(from) > Number(to)) refuse(`--seeds takes FROM..TO, not ${text}`);
   const seconds = numberOf("--seconds", values.seconds ?? `${DEFAULT_SECONDS}`);
-  if (values.theme !== undefined && !THEMES.some((theme) => theme === values.theme))
-    refuse(`there is no theme ${values.theme}`);
+  const themes = chosenThemes();
   const counts = new Map<string, number>();
   const total = { worlds: 0, failed: 0, events: 0, simulatedMs: 0, servedAfterMs: 0 };
   let first: Outcome | null = null;
   for (let seed = Number(from); seed <= Number(to); seed++) {
-    if (values.theme !== undefined && scenarioOf(new Chance(seed)).theme !== values.theme) continue;
+    if (!themes.includes(scenarioOf(new Chance(seed)).theme)) continue;
     const outcome = await simulate(recipeOf(seed, seconds));
     total.worlds++;
     total.events += outcome.events;
@@ -87,7 +86,7 @@ async function runSeeds(text: string): Promise<void> {
 }
 
 async function runSearch(seconds: number): Promise<void> {
-  const search = new Search(numberOf("--from", values.from ?? "1"), values.blind !== true);
+  const search = new Search(numberOf("--from", values.from ?? "1"), values.blind !== true, chosenThemes());
   let outcome = await search.next();
   let runs = 1;
   for (; outcome.violation === null && processorSeconds() < seconds; runs++) outcome = await search.next();
@@ -169,6 +168,11 @@ function parseArguments() {
   } catch (error) {
     return refuse((error as Error).message);
   }
+}
+
+function chosenThemes(): readonly Theme[] {
+  const themes = THEMES.filter((theme) => theme === (values.theme ?? theme));
+  return themes.length > 0 ? themes : refuse(`there is no theme ${values.theme}`);
 }
 
 function numberOf(name: string, text: string): number {

@@ -9,7 +9,7 @@ import { shrink } from "./shrink.ts";
 test("a search goes on from situations of earlier worlds, and the same seed gives the same worlds", async () => {
   const worlds: string[][] = [[], []];
   for (const names of worlds) {
-    const search = new Search(5);
+    const search = new Search(5, true, ["elections"]);
     for (let i = 0; i < 4; i++) names.push(formatRecipe((await search.next()).recipe));
   }
   assert.deepEqual(worlds[0], worlds[1]);
@@ -22,7 +22,7 @@ test("a search goes on from situations of earlier worlds, and the same seed give
 test("a failing world shrinks to a few steps, of which it needs each, and its name replays it", async (t) => {
   // The planted fault shows when a follower has fallen so far behind that it needs a snapshot.
   t.mock.method(RawNode.prototype, "reportSnapshot", () => assert.fail("planted"));
-  const search = new Search(1);
+  const search = new Search(1, true, ["elections"]);
   let failure = await search.next();
   while (failure.violation === null) failure = await search.next();
   const small = await shrink(failure, () => true);

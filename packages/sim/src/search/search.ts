@@ -1,13 +1,15 @@
 /**
  * Looks for a world in which a promise is broken. Blind chance seldom brings several rare things together, so the search remembers
- * which situations (coverage.ts) its worlds have been in, and how often. Half of its work goes into new worlds. The other half
- * replays a world up to a situation that few have reached, and goes on from there with another seed.
+ * which situations (coverage.ts) its worlds have been in, and how often. Besides trying new worlds, it replays one up to a situation
+ * that few have reached, and goes on from there with another seed.
  *
- * The same seed gives the same sequence of worlds, on every machine.
+ * Work is counted in events, and every theme gets the same share: dear worlds must not crowd out cheap ones. No clock is asked, so
+ * the same seed gives the same sequence of worlds on every machine.
  */
 import { type Outcome, simulate } from "../simulation.ts";
-import { Dice } from "../world/chance.ts";
+import { Chance, Dice } from "../world/chance.ts";
 import { type Recipe, recipeOf } from "../world/recipe.ts";
+import { scenarioOf, THEMES, type Theme } from "../world/scenario.ts";
 
 interface Situation {
   /** The world that reached it soonest, and when (ms). */
@@ -17,42 +19,64 @@ interface Situation {
   visits: number;
 }
 
-/** Short worlds are cheap to replay, and some faults take a long one. */
-const NEW_WORLD_SECONDS = [8, 8, 15, 15, 15, 30, 60];
-const BRANCH_SECONDS = [3, 6, 10];
+/** Lengths are in election timeouts. A world begins with a storm, so short ones waste least; some faults take a long one. */
+const NEW_WORLD_TIMEOUTS = [12, 12, 15, 15, 20, 30, 60];
+const BRANCH_TIMEOUTS = [4, 8, 12];
 /** Later situations cost too much to get back to. */
-const BRANCH_UNTIL_MS = 20_000;
+const BRANCH_UNTIL_TIMEOUTS = 20;
+/** The share of the work that goes on from rare situations. */
+const BRANCH_SHARE = 1 / 3;
 /** The rarest of so many random situations is gone on from. */
 const TOURNAMENT = 12;
 
 export class Search {
-  readonly #dice: Dice;
-  readonly #isSteered: boolean;
-  readonly #known = new Map<number, Situation>();
-  readonly #candidates: Situation[] = [];
-  #newEvents = 0;
-  #branchEvents = 0;
+  readonly #themes: readonly ThemeSearch[];
 
   /** Without `isSteered` it tries only new worlds, which shows what the steering is worth. */
-  constructor(seed: number, isSteered = true) {
-    this.#dice = new Dice(seed);
-    this.#isSteered = isSteered;
+  constructor(seed: number, isSteered = true, themes: readonly Theme[] = THEMES) {
+    const dice = new Dice(seed);
+    this.#themes = themes.map((theme) => new ThemeSearch(theme, dice, isSteered ? BRANCH_SHARE : 0));
   }
 
   /** How many situations the worlds so far have been in. */
   get situations(): number {
-    return this.#known.size;
+    return new Set(this.#themes.flatMap((theme) => [...theme.known.keys()])).size;
   }
 
   /** Simulates the next world. */
+  next(): Promise<Outcome> {
+    return this.#themes.reduce((least, each) => (each.events < least.events ? each : least)).next();
+  }
+}
+
+class ThemeSearch {
+  events = 0;
+  readonly known = new Map<number, Situation>();
+  readonly #theme: Theme;
+  readonly #dice: Dice;
+  readonly #branchShare: number;
+  readonly #candidates: Situation[] = [];
+  #branchEvents = 0;
+
+  constructor(theme: Theme, dice: Dice, branchShare: number) {
+    this.#theme = theme;
+    this.#dice = dice;
+    this.#branchShare = branchShare;
+  }
+
   async next(): Promise<Outcome> {
-    const isBranch = this.#isSteered && this.#candidates.length > 0 && this.#branchEvents < this.#newEvents;
-    const recipe = isBranch ? this.#branch() : recipeOf(this.#dice.below(1e6), this.#dice.pick(NEW_WORLD_SECONDS));
-    const outcome = await simulate(recipe);
+    const isBranch = this.#candidates.length > 0 && this.#branchEvents < this.#branchShare * this.events;
+    const outcome = await simulate(isBranch ? this.#branch() : this.#newWorld());
+    this.events += outcome.events;
     if (isBranch) this.#branchEvents += outcome.events;
-    else this.#newEvents += outcome.events;
     this.#learn(outcome);
     return outcome;
+  }
+
+  #newWorld(): Recipe {
+    let seed = this.#dice.below(1e6);
+    while (scenarioOf(new Chance(seed)).theme !== this.#theme) seed++;
+    return recipeOf(seed, Math.ceil((this.#dice.pick(NEW_WORLD_TIMEOUTS) * electionMsOf(seed)) / 1000));
   }
 
   #branch(): Recipe {
@@ -63,21 +87,22 @@ export class Search {
       if (other.visits < rarest.visits) rarest = other;
     }
     rarest.visits++;
+    const { seed, branches } = rarest.recipe;
     const atMs = Math.floor(rarest.atMs) + 1;
-    const earlier = rarest.recipe.branches.filter((each) => each.atMs < atMs);
-    const seconds = Math.ceil(atMs / 1000) + dice.pick(BRANCH_SECONDS);
-    return { ...rarest.recipe, seconds, branches: [...earlier, { atMs, seed: dice.below(1000) }] };
+    const seconds = Math.ceil((atMs + dice.pick(BRANCH_TIMEOUTS) * electionMsOf(seed)) / 1000);
+    const earlier = branches.filter((each) => each.atMs < atMs);
+    return { seed, seconds, branches: [...earlier, { atMs, seed: dice.below(1000) }], only: null };
   }
 
   #learn({ recipe, reached }: Outcome): void {
     const replayedMs = recipe.branches.at(-1)?.atMs ?? 0;
-    const untilMs = Math.min(BRANCH_UNTIL_MS, recipe.seconds * 1000 - 1);
+    const untilMs = Math.min(BRANCH_UNTIL_TIMEOUTS * electionMsOf(recipe.seed), recipe.seconds * 1000 - 1);
     for (const [hash, atMs] of reached) {
       if (atMs < replayedMs) continue;
-      let known = this.#known.get(hash);
+      let known = this.known.get(hash);
       if (known === undefined) {
         known = { recipe, atMs: Number.POSITIVE_INFINITY, visits: 0 };
-        this.#known.set(hash, known);
+        this.known.set(hash, known);
       }
       known.visits++;
       if (atMs > untilMs || atMs >= known.atMs) continue;
@@ -85,4 +110,8 @@ export class Search {
       Object.assign(known, { recipe, atMs });
     }
   }
+}
+
+function electionMsOf(seed: number): number {
+  return scenarioOf(new Chance(seed)).electionMs;
 }
