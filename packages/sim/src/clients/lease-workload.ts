@@ -18,7 +18,7 @@ export function leaseActorsOf(cluster: Cluster): Actor[] {
   if (!isAboutLeases && !hasLeases) return [];
   const requests = new AppliedRequests(cluster);
   const leader = new AbleLeader(cluster);
-  const lives = new LeaseLives(cluster, requests);
+  const lives = new LeaseLives(cluster, requests, leader);
   const deadlines = new LeaseDeadlines(cluster, requests, lives, leader);
   const queues = new LockQueues(cluster, lives, leader);
   const oracles = { lives, deadlines, leader };

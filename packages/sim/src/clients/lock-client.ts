@@ -89,7 +89,9 @@ export class LockClient implements Actor {
     if (this.#queue === ELECTION && dice.oneIn(6)) this.#lookOn(at, dice);
     else if (this.#holding !== null) this.#hold(at, this.#holding, dice);
     else if (this.#isWaiting) {
-      if (lease !== null && dice.oneIn(8)) this.#leases.revoke(at, lease);
+      if (lease === null || !dice.oneIn(8)) return;
+      world.coverage.reach("a waiter ends its session");
+      this.#leases.revoke(at, lease);
     } else if (lease === null) this.#grant(at, dice);
     else this.#acquire(dice.oneIn(2) ? (this.#cluster.leader() ?? at) : at, lease, dice);
   }

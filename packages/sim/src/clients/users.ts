@@ -121,7 +121,7 @@ class Administrator {
     const { world } = cluster;
     this.#cluster = cluster;
     this.#permissions = permissions;
-    const everyMs = paceMsOf(world.scenario) * world.chance.trait("users change every", [2, 4]);
+    const everyMs = paceMsOf(world.scenario) * world.chance.trait("users change every", [3, 8]);
     world.every("admin", everyMs, (dice) => this.#step(dice));
   }
 
@@ -183,7 +183,7 @@ class LimitedUser {
     this.#name = name;
     this.#cluster = cluster;
     this.#permissions = permissions;
-    cluster.world.every(name, 2 * paceMsOf(cluster.world.scenario), (dice) => this.#step(dice));
+    cluster.world.every(name, 1.5 * paceMsOf(cluster.world.scenario), (dice) => this.#step(dice));
   }
 
   /** Returns false once the cluster has been restored, which may have brought back any earlier users. */
@@ -205,6 +205,7 @@ class LimitedUser {
       if (ledger.era === 0) this.#permissions.loginAnswered(name, password, sentMs, errorOf(result));
       if (result.bytes === null) return;
       world.count("logins");
+      world.coverage.reach("a limited user has logged in");
       this.#login = { user: name, token: AuthenticateResponse.decode(result.bytes).token };
       this.#isRefused = false;
     };

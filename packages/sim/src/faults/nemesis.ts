@@ -11,6 +11,7 @@ import type { Dice } from "../world/chance.ts";
 import { CHANGE_FAULTS } from "./changes.ts";
 import { DISK_FAULTS } from "./disks.ts";
 import type { Fault } from "./fault.ts";
+import { LEADER_FAULTS } from "./leaders.ts";
 import { NETWORK_FAULTS } from "./links.ts";
 import { PROCESS_FAULTS } from "./processes.ts";
 import { SIEGE } from "./siege.ts";
@@ -19,6 +20,7 @@ import { WRONG_DISK_FAULTS } from "./wrong-disks.ts";
 export const FAULTS: readonly Fault[] = [
   ...PROCESS_FAULTS,
   ...NETWORK_FAULTS,
+  ...LEADER_FAULTS,
   ...DISK_FAULTS,
   ...WRONG_DISK_FAULTS,
   ...CHANGE_FAULTS,

@@ -3,7 +3,7 @@
  * leader is paused, cut off or stuck, so the oracles that set deadlines count only the time for which it was none of these.
  */
 import { AlarmType } from "@quorate/api";
-import { NO_NODE } from "@quorate/raft";
+import { NO_NODE, Role } from "@quorate/raft";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
@@ -21,6 +21,8 @@ const LOOK_EVERY_MS = 250;
 const LEADS = Number.POSITIVE_INFINITY;
 
 export class AbleLeader {
+  /** The highest term in which any member has led. */
+  highestTerm = 0;
   readonly #cluster: Cluster;
   readonly #listeners: ((reign: Reign) => void)[] = [];
   /** The world's time at which each member last stopped leading; infinite while it leads. */
@@ -39,8 +41,10 @@ export class AbleLeader {
   }
 
   ran(node: SimNode): void {
-    if (node.member.consensus.isLeader) this.#ledMs.set(node, LEADS);
-    else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.#cluster.world.time.nowMs);
+    if (node.raft.role === Role.Leader) {
+      this.#ledMs.set(node, LEADS);
+      this.highestTerm = Math.max(this.highestTerm, node.raft.term);
+    } else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.#cluster.world.time.nowMs);
   }
 
   /** The listener is called at each look that finds a leader. */

@@ -54,13 +54,14 @@ export class LeaseDeadlines implements Actor {
     this.#lives = lives;
     cluster.observe(this);
     leader.onLook((reign) => this.#look(reign));
-    requests.onApplied(({ op, decode }) => {
+    requests.onApplied(({ op, decode, node }) => {
       if (op !== RaftOp.LeaseCheckpoint) return;
       for (const { ID, remainingTTL } of decode(LeaseCheckpointRequest).checkpoints) {
         // A renewal clears the checkpoint, and that entry may come after the renewal has failed.
         if (remainingTTL === 0) this.#forget(ID);
         else cluster.world.count("leaseCheckpoints");
       }
+      cluster.moment(node, "lease checkpoint");
     });
   }
 
@@ -127,6 +128,8 @@ export class LeaseDeadlines implements Actor {
     const clockMs = reign.node.process.monotonicMs();
     if (reign !== this.#reign) {
       this.#reign = reign;
+      const inherited = [...living.values()].some((life) => (this.#deadlines.get(life)?.recordedMs ?? life.ttlMs) < life.ttlMs);
+      if (inherited) this.#cluster.world.coverage.reach("a new leader goes on from a checkpoint");
       this.#graceEndsMs = clockMs + scenario.electionMs + living.size * SPREAD_MS;
     }
     const graceMs = Math.max(0, this.#graceEndsMs - clockMs);

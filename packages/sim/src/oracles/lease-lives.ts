@@ -11,6 +11,7 @@ import { RaftOp } from "@quorate/api";
 import { LeaseGrantRequest, LeaseRevokeRequest } from "@quorate/api/messages";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
+import type { AbleLeader, Reign } from "./able-leader.ts";
 import type { AppliedRequest, AppliedRequests } from "./applied-requests.ts";
 import type { Change } from "./ledger.ts";
 
@@ -40,6 +41,7 @@ export class LeaseLives implements Actor {
   readonly living: Map<bigint, Life> = new Map();
   readonly #cluster: Cluster;
   readonly #requests: AppliedRequests;
+  readonly #leader: AbleLeader;
   readonly #lives = new Map<bigint, Life[]>();
   readonly #expired: Life[] = [];
   /** For each id, how many revocations clients have sent that the log has not shown. */
@@ -48,14 +50,16 @@ export class LeaseLives implements Actor {
   /** The latest entry that deleted keys, and the leases that they had. */
   #deleted: { index: number; leases: (Life | undefined)[] } = { index: 0, leases: [] };
 
-  constructor(cluster: Cluster, requests: AppliedRequests) {
+  constructor(cluster: Cluster, requests: AppliedRequests, leader: AbleLeader) {
     this.#cluster = cluster;
     this.#requests = requests;
+    this.#leader = leader;
     requests.onApplied((request) => {
       if (request.op === RaftOp.LeaseGrant) this.#granted(request);
       else if (request.op === RaftOp.LeaseRevoke) this.#revoked(request);
     });
     cluster.ledger.onChange((change) => this.#changed(change));
+    leader.onLook((reign) => this.#checkClocks(reign));
   }
 
   /** Call before a client sends a revocation. */
@@ -148,6 +152,7 @@ export class LeaseLives implements Actor {
     world.trace.line(node.name, () => `lease ${id} ${life.hasExpired ? "expires" : "is revoked"}`);
     world.count(life.hasExpired ? "leasesExpired" : "leasesRevoked");
     if (life.hasExpired) this.#expired.push(life);
+    if (life.hasExpired) this.#cluster.moment(node, "lease expires");
     this.#checkEnd(life);
     if (life.keys.size > 0) {
       throw world.verdict.broken("no-lease-late", "keys go with their lease", `lease ${id} leaves ${[...life.keys]}`);
@@ -173,6 +178,23 @@ export class LeaseLives implements Actor {
       }
       life.keys.add(key);
       this.#leaseOfKey.set(key, life);
+    }
+  }
+
+  /** A broken promise shows here also if the client renews the lease again before it would have expired. */
+  #checkClocks({ node, term }: Reign): void {
+    const { world } = this.#cluster;
+    // A leader that has a successor knows nothing of that one's renewals, and cannot revoke a lease.
+    if (this.#leader.highestTerm > term) return;
+    const { consensus, state } = node.member;
+    for (const { id, grantIndex, promisedUntilMs } of this.living.values()) {
+      const seconds = state.lessor.timeToLive(id)?.remainingSeconds ?? null;
+      if (seconds === null || consensus.appliedIndex < grantIndex) continue;
+      const promisedMs = promisedUntilMs - world.time.nowMs;
+      // The seconds are rounded down.
+      if (promisedMs <= 0 || (!state.lessor.isOverdue(id) && (seconds + 1) * 1000 >= promisedMs * node.clock.rate)) continue;
+      const detail = `${node.name} gives lease ${id} ${seconds} s, and ${(promisedMs / 1000).toFixed(1)} s are promised`;
+      throw this.#broken("the leader gives every lease the time that was promised", detail);
     }
   }
 
