@@ -36,11 +36,14 @@ interface Line {
   readonly process: SimProcess;
   /** Null until the member has been reached. */
   stream: FakeStream | null;
+  /** When the client asked for something and has heard nothing since; infinite if it has. */
+  silentSinceMs: number;
   /** The renewals that have not been answered, in order. */
   readonly waiting: { readonly id: bigint; readonly sentMs: number; readonly ended: () => void }[];
 }
 
 const PATIENCE_MS = 8000;
+const NEVER = Number.POSITIVE_INFINITY;
 const LEASE = "/etcdserverpb.Lease/";
 
 export class LeaseCalls {
@@ -107,14 +110,16 @@ export class LeaseCalls {
     });
   }
 
-  /** Renews a lease on the client's stream. If it has none that is open, it opens one at `otherwiseAt`. */
+  /** Renews a lease on the client's stream. If it has none that is open and answers, it opens one at `otherwiseAt`. */
   renew(id: bigint, otherwiseAt: SimNode): void {
     const { world } = this.#cluster;
+    if (world.time.nowMs - (this.#line?.silentSinceMs ?? NEVER) > world.scenario.electionMs) this.hangUp();
     if (this.#line === null || this.#line.process.isEnded || this.#line.stream?.call.isOpen === false) {
-      this.#line = { at: otherwiseAt, process: otherwiseAt.process, stream: null, waiting: [] };
+      this.#line = { at: otherwiseAt, process: otherwiseAt.process, stream: null, silentSinceMs: NEVER, waiting: [] };
     }
     const line = this.#line;
     const sentMs = world.time.nowMs;
+    line.silentSinceMs = Math.min(line.silentSinceMs, sentMs);
     world.trace.line(this.#name, () => `asks ${line.at.name} to renew lease ${id}`);
     line.process.deliver(() => {
       if (line.at.state !== "up" || line.stream?.call.isOpen === false) return;
@@ -134,13 +139,15 @@ export class LeaseCalls {
     });
   }
 
-  #open({ at, waiting }: Line): FakeStream {
+  #open(line: Line): FakeStream {
+    const { at, waiting } = line;
     const { world, calls } = this.#cluster;
     const call = calls.newCall(at, `${LEASE}LeaseKeepAlive`);
     const stream = at.machine.openStream(call.path, call);
     call.onMessage = () => {
       const { TTL } = stream.received(LeaseKeepAliveResponse)[0]!;
       const { id, sentMs, ended } = waiting.shift()!;
+      line.silentSinceMs = NEVER;
       ended();
       // The member may be in the midst of applying an entry, and sends its answers after that.
       world.time.after(0, () => {

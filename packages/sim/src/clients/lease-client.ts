@@ -39,13 +39,14 @@ export class LeaseClient {
   }
 
   #step(dice: Dice): void {
-    const at = dice.pickIfAny(this.#cluster.served());
+    const replaced = dice.oneIn(3) ? this.#replacedLeader() : null;
+    const at = replaced ?? dice.pickIfAny(this.#cluster.served());
     if (at === null) return;
     const calls = this.#calls;
     const held = dice.pickIfAny(this.#held);
     if (held === null || dice.oneIn(this.#held.length < LEASES_MAX ? 5 : 40)) return this.#grant(at, dice);
     const choice = dice.below(100);
-    if (choice < 10) calls.hangUp();
+    if (choice < 10 || replaced !== null) calls.hangUp();
     if (choice < 55 && this.#cluster.world.time.nowMs < held.neglectedMs) calls.renew(held.id, at);
     else if (choice < 75) calls.timeToLive(at, held.id);
     else if (choice < 94) calls.attach(at, dice.pick(KEYS), dice.oneIn(8) ? 0n : held.id);
@@ -58,11 +59,21 @@ export class LeaseClient {
     const own = BigInt(10 * ++this.#grantCount + this.#number);
     const id = dice.pick([0n, own, own, own, -own, -own, LARGEST_ID - own, own - LARGEST_ID, this.#goneId]);
     const neglectedMs = time.nowMs + dice.pick([0, 2000, 10_000, 60_000]);
-    const next = dice.oneIn(2) ? dice.pick(this.#cluster.served()) : null;
+    const next = dice.oneIn(3) ? null : dice.pick(this.#cluster.served());
     this.#calls.grant(at, id, dice.pick(TTLS_SECONDS), (granted) => {
       if (granted === null) return;
       this.#held = [...this.#held.slice(1 - LEASES_MAX), { id: granted, neglectedMs }];
-      if (next !== null && next.state === "up") this.#calls.renew(granted, next);
+      if (next === null || next.state !== "up") return;
+      this.#calls.hangUp();
+      this.#calls.renew(granted, this.#replacedLeader() ?? next);
     });
+  }
+
+  /** A member that believes that it leads, although it has a successor. Clients seek it out, because its answers are the ones to doubt. */
+  #replacedLeader(): SimNode | null {
+    const leader = this.#cluster.leader();
+    const replaced = this.#cluster.served().find((node) => node !== leader && node.member.consensus.isLeader) ?? null;
+    if (replaced !== null) this.#cluster.world.coverage.reach("a replaced leader is asked about leases");
+    return replaced;
   }
 }

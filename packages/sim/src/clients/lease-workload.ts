@@ -64,13 +64,13 @@ function addCrowd(cluster: Cluster, oracles: LeaseOracles): void {
   const { chance, scenario } = world;
   // Members that send or apply one entry at a time would be busy with a thousand for the rest of the world.
   const isRoomy = scenario.applyPace > 100 && Object.keys(scenario.raftLimits).length === 0;
-  const size = chance.trait("crowd", isRoomy ? [600, 600, 1100] : [0, 0, 20]);
+  const size = chance.trait("crowd", isRoomy ? [520, 520, 520, 520, 1010] : [0, 0, 20]);
   const calls = new LeaseCalls("crowd", cluster, oracles);
   if (size === 0) return;
   world.every("crowd", 2 * scenario.electionMs, () => {
     const at = cluster.leader();
     if (at === null) return true;
-    for (let i = 0; i < size; i++) calls.grant(at, 0n, 2, () => {});
+    for (let i = 0; i < size; i++) calls.grant(at, 0n, 1, () => {});
     world.count("leaseCrowds");
     return false;
   });

@@ -59,6 +59,7 @@ export class LockClient implements Actor {
   /** What the client believes that it holds, and what it held before. */
   #holding: Holding | null = null;
   #former: Holding | null = null;
+  #keepsUntilMs = 0;
   #pausedUntilMs = 0;
   #stopObserving: () => void = () => {};
 
@@ -89,17 +90,17 @@ export class LockClient implements Actor {
     if (this.#queue === ELECTION && dice.oneIn(6)) this.#lookOn(at, dice);
     else if (this.#holding !== null) this.#hold(at, this.#holding, dice);
     else if (this.#isWaiting) {
-      if (lease === null || !dice.oneIn(8)) return;
+      if (lease === null || !dice.oneIn(5)) return;
       world.coverage.reach("a waiter ends its session");
       this.#leases.revoke(at, lease);
     } else if (lease === null) this.#grant(at, dice);
-    else this.#acquire(dice.oneIn(2) ? (this.#cluster.leader() ?? at) : at, lease, dice);
+    else this.#acquire(dice.oneIn(3) ? at : (this.#cluster.leader() ?? at), lease, dice);
   }
 
   #grant(at: SimNode, dice: Dice): void {
     if (this.#isGranting) return;
     this.#isGranting = true;
-    this.#leases.grant(at, 0n, dice.pick([2, 3, AWAITED_TTL_SECONDS]), (id) => {
+    this.#leases.grant(at, 0n, dice.pick([2, AWAITED_TTL_SECONDS, AWAITED_TTL_SECONDS]), (id) => {
       this.#isGranting = false;
       this.#lease = id;
     });
@@ -110,8 +111,9 @@ export class LockClient implements Actor {
     const { process } = at;
     const name = Buffer.from(this.#queue);
     const wait = this.#queues.waiting(`${this.#queue}/${lease.toString(16)}`, at);
-    const patienceMs = dice.oneIn(3) ? dice.between(0, 2 * scenario.electionMs) : FOR_EVER_MS;
-    const pauseMs = dice.pick([0, 6000]);
+    const patienceMs = dice.oneIn(2) ? dice.between(0, 2 * scenario.electionMs) : FOR_EVER_MS;
+    const pauseMs = dice.pick([0, 5000, 5000]);
+    const keepMs = dice.pick([0, 0, 5000]);
     const ended = ({ bytes, error }: CallResult): void => {
       this.#isWaiting = false;
       wait.endedMs = time.nowMs;
@@ -129,6 +131,7 @@ export class LockClient implements Actor {
       // The answer of Lock has no token. A program would read the key for it.
       const token = this.#queues.toldHolder(textOf(key), rev, wait.sentMs);
       this.#holding = { key: wait.key, token, lease };
+      this.#keepsUntilMs = time.nowMs + keepMs;
       this.#cluster.world.count("locksHeld");
     };
     this.#isWaiting = true;
@@ -155,7 +158,7 @@ export class LockClient implements Actor {
       this.#call(at, `proclaim ${request.value}`, `${ELECTIONS}Proclaim`, ProclaimRequest, request, ({ bytes }) => {
         if (bytes !== null) this.#queues.toldHolder(holding.key, holding.token, sentMs);
       });
-    } else {
+    } else if (time.nowMs >= this.#keepsUntilMs) {
       this.#former = holding;
       this.#holding = null;
       this.#release(at, holding);

@@ -134,7 +134,12 @@ class Administrator {
     const [name, role, password] = [dice.pick(USERS), dice.pick(ROLES), `p${dice.below(1000)}`];
     const range = dice.pick(RANGES);
     const keys = { key: Buffer.from(range.key), rangeEnd: Buffer.from(range.rangeEnd) };
-    const permType = dice.pick([PermissionType.READ, PermissionType.WRITE, PermissionType.READWRITE]);
+    const permType = dice.pick([
+      PermissionType.READ,
+      PermissionType.WRITE,
+      PermissionType.READWRITE,
+      PermissionType.READWRITE,
+    ]);
     const grant = (): void =>
       call("RoleGrantPermission", AuthRoleGrantPermissionRequest, { name: role, perm: { ...keys, permType } });
     if (!isEnabled) {
@@ -152,6 +157,7 @@ class Administrator {
       dice.pick([
         grant,
         grant,
+        changePassword,
         changePassword,
         changePassword,
         () => call("RoleRevokePermission", AuthRoleRevokePermissionRequest, { role, ...keys }),
@@ -176,6 +182,7 @@ class LimitedUser {
   readonly #cluster: Cluster;
   readonly #permissions: Permissions;
   #login: Login | null = null;
+  #formerLogin: Login | null = null;
   #password = "";
   #isRefused = true;
 
@@ -188,9 +195,16 @@ class LimitedUser {
 
   /** Returns false once the cluster has been restored, which may have brought back any earlier users. */
   #step(dice: Dice): boolean {
-    const at = dice.pickIfAny(this.#cluster.served());
+    const served = this.#cluster.served();
+    const at = dice.pickIfAny(served);
+    const newest = Math.max(...served.map(({ member }) => member.state.auth.revision));
+    const behind = served.find(({ member }) => member.state.auth.revision < newest);
     if (at !== null && this.#isRefused && dice.oneIn(2)) this.#logIn(at, dice);
-    else if (at !== null) this.#attempt(at, dice);
+    else if (behind !== undefined && dice.oneIn(2)) {
+      // A member that has missed a change of users may still take a token that has ended.
+      this.#cluster.world.coverage.reach("a user calls a member that has missed a change of users");
+      this.#attempt(behind, dice.pick([this.#login, this.#formerLogin]), dice);
+    } else if (at !== null) this.#attempt(at, dice.oneIn(20) ? null : this.#login, dice);
     return this.#cluster.ledger.era === 0;
   }
 
@@ -206,16 +220,16 @@ class LimitedUser {
       if (result.bytes === null) return;
       world.count("logins");
       world.coverage.reach("a limited user has logged in");
+      this.#formerLogin = this.#login;
       this.#login = { user: name, token: AuthenticateResponse.decode(result.bytes).token };
       this.#isRefused = false;
     };
     calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, { name, password }, PATIENCE_MS, done, null);
   }
 
-  #attempt(at: SimNode, dice: Dice): void {
+  #attempt(at: SimNode, login: Login | null, dice: Dice): void {
     const { world, calls, ledger } = this.#cluster;
     const access = dice.oneIn(20) ? "administer" : dice.pick(["read", "write", "write"] as const);
-    const login = dice.oneIn(20) ? null : this.#login;
     const attempt: Attempt = { login, access, key: dice.pick(KEYS), at, sentMs: world.time.nowMs };
     const done = (result: CallResult): void => {
       const error = errorOf(result);

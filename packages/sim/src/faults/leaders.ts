@@ -18,8 +18,10 @@ export const LEADER_FAULTS: readonly Fault[] = [
       const { process } = leader;
       const pauseMs = dice.pick([0, 1, 1]) * dice.between(1000, 4000);
       const stopsClock = dice.oneIn(2);
-      const unheardMs = pauseMs + (pauseMs > 0 && dice.oneIn(2) ? 0 : dice.between(0, 3 * cluster.world.scenario.electionMs));
-      const pause = pauseMs === 0 ? "" : `, and PAUSES for ${pauseMs.toFixed(0)} ms${stopsClock ? ", with its clock" : ""}`;
+      const unheardMs =
+        pauseMs + (pauseMs > 0 && dice.oneIn(2) ? 0 : dice.between(0, 3 * cluster.world.scenario.electionMs));
+      const pause =
+        pauseMs === 0 ? "" : `, and PAUSES for ${pauseMs.toFixed(0)} ms${stopsClock ? ", with its clock" : ""}`;
       cluster.world.trace.line(leader.name, () => `SEEMS GONE for ${unheardMs.toFixed(0)} ms${pause}`);
       for (const { id } of others) {
         undoLater(cluster.network.stall(leader.id, id), unheardMs);

@@ -11,6 +11,7 @@ import type { SimNode } from "../cluster/node.ts";
 export interface Reign {
   readonly node: SimNode;
   readonly term: number;
+  readonly beganMs: number;
   /** The world's time since which the leader has been able to act at every look; that of the last look if it was not. */
   ableSinceMs: number;
   /** The end of its log at the last look. An able leader has applied that by the next. */
@@ -40,6 +41,16 @@ export class AbleLeader {
     return (this.#ledMs.get(node) ?? -1) >= sinceMs;
   }
 
+  /** A leader that drops proposals, as it does while too much is uncommitted, is not able. */
+  started(node: SimNode): void {
+    const { proposals } = node.member;
+    const dropped = proposals.dropped.bind(proposals);
+    proposals.dropped = (which) => {
+      if (this.#reign?.node === node) this.#reign.ableSinceMs = this.#cluster.world.time.nowMs;
+      dropped(which);
+    };
+  }
+
   ran(node: SimNode): void {
     if (node.raft.role === Role.Leader) {
       this.#ledMs.set(node, LEADS);
@@ -59,7 +70,7 @@ export class AbleLeader {
     const node = this.#cluster.leader();
     const term = node?.raft.term ?? 0;
     if (node !== null && term > (this.#reign?.term ?? 0) && node.member.state.appliedTerm === term) {
-      this.#reign = { node, term, ableSinceMs: world.time.nowMs, lastIndex: 0 };
+      this.#reign = { node, term, beganMs: world.time.nowMs, ableSinceMs: world.time.nowMs, lastIndex: 0 };
     }
     const reign = this.#reign;
     if (reign === null || reign.node !== node || reign.term !== term) return;

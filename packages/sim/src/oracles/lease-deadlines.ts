@@ -23,7 +23,7 @@ interface Deadline {
   /** On the leader's clock. */
   readonly dueMs: number;
   /** The world's time at which it was set. */
-  readonly setMs: number;
+  setMs: number;
   /** The most that the next leader may find recorded. */
   recordedMs: number;
 }
@@ -78,7 +78,7 @@ export class LeaseDeadlines implements Actor {
 
   /** A request that was sent at `sentMs` has just been told how long the lease has. Returns false if there is no deadline to hold it to. */
   toldRemaining(id: bigint, sentMs: number, seconds: number): boolean {
-    const { time, scenario, verdict } = this.#cluster.world;
+    const { time, scenario } = this.#cluster.world;
     const life = this.#lives.living.get(id);
     const deadline = life === undefined ? undefined : this.#deadlines.get(life);
     // The answer may be that of an earlier or a later leader than the one whose clock the deadline is on.
@@ -86,9 +86,8 @@ export class LeaseDeadlines implements Actor {
     const { node, term } = deadline.reign;
     if (node !== this.#cluster.leader() || node.raft.term !== term || !this.#requests.isFirstEra) return false;
     const leftMs = deadline.dueMs - node.process.monotonicMs() + (time.nowMs - sentMs) * (1 + scenario.clockDrift);
-    if (seconds <= 0 || seconds * 1000 <= leftMs) return true;
-    const detail = `lease ${id} is said to have ${seconds} s, and may have ${(leftMs / 1000).toFixed(1)} s`;
-    throw verdict.broken("no-lease-late", "a lease has no more time left than its bound", detail);
+    this.#checkRemaining(id, seconds, leftMs);
+    return true;
   }
 
   /** Renewals that another member passes on may arrive long after their client has gone. */
@@ -128,7 +127,9 @@ export class LeaseDeadlines implements Actor {
     const clockMs = reign.node.process.monotonicMs();
     if (reign !== this.#reign) {
       this.#reign = reign;
-      const inherited = [...living.values()].some((life) => (this.#deadlines.get(life)?.recordedMs ?? life.ttlMs) < life.ttlMs);
+      const inherited = [...living.values()].some(
+        (life) => (this.#deadlines.get(life)?.recordedMs ?? life.ttlMs) < life.ttlMs,
+      );
       if (inherited) this.#cluster.world.coverage.reach("a new leader goes on from a checkpoint");
       this.#graceEndsMs = clockMs + scenario.electionMs + living.size * SPREAD_MS;
     }
@@ -155,13 +156,26 @@ export class LeaseDeadlines implements Actor {
     const ableMs = (time.nowMs - Math.max(ableSinceMs, deadline.setMs)) * node.clock.rate;
     const leftMs = deadline.dueMs - clockMs;
     const recordsWithinMs = (node.member.options.leaseCheckpointMs ?? Number.POSITIVE_INFINITY) + SLACK_MS;
+    const { lessor, membership } = node.member.state;
+    const seconds = lessor.timeToLive(life.id)?.remainingSeconds ?? 0;
+    this.#checkRemaining(life.id, seconds, leftMs);
+    if (seconds < -1 && ableMs > 0) this.#cluster.world.coverage.reach("a revocation was lost");
+    // Checkpoints outlast a start only once the cluster has a version.
+    if (membership.clusterVersion === null) deadline.setMs = time.nowMs;
     // A leader records nothing about a lease that is due.
-    if (ableMs > recordsWithinMs && time.nowMs < life.promisedUntilMs) {
+    else if (ableMs > recordsWithinMs && time.nowMs < life.promisedUntilMs) {
       deadline.recordedMs = Math.min(deadline.recordedMs, leftMs + recordsWithinMs + ROUNDING_MS);
     }
     if (Math.min(ableMs, -leftMs) <= 2 * node.member.requestTimeoutMs + SLACK_MS) return;
     const detail = `lease ${life.id} was due at ${node.name} ${(-leftMs / 1000).toFixed(1)} s ago`;
     throw verdict.broken("no-lease-late", "a leader that is able to act revokes expired leases", detail);
+  }
+
+  #checkRemaining(id: bigint, seconds: number, mostMs: number): void {
+    // The millisecond is for sums of floating-point numbers, with a TTL of 285 years among them.
+    if (seconds <= 0 || seconds * 1000 <= mostMs + 1) return;
+    const detail = `lease ${id} has ${seconds} s, and may have ${(mostMs / 1000).toFixed(1)} s`;
+    throw this.#cluster.world.verdict.broken("no-lease-late", "a lease has no more time left than its bound", detail);
   }
 
   #checkFollowers(): void {

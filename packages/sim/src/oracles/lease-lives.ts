@@ -8,7 +8,7 @@
  * It also checks that keys go with their lease and with no other, and that a leader revokes only so many leases at once.
  */
 import { RaftOp } from "@quorate/api";
-import { LeaseGrantRequest, LeaseRevokeRequest } from "@quorate/api/messages";
+import { LeaseCheckpointRequest, LeaseGrantRequest, LeaseRevokeRequest } from "@quorate/api/messages";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { AbleLeader, Reign } from "./able-leader.ts";
@@ -28,6 +28,8 @@ export interface Life {
   /** It was revoked without a client having asked for that. */
   hasExpired: boolean;
   promisedUntilMs: number;
+  /** The latest checkpoint in the log; 0 for none. */
+  checkpointSeconds: number;
   readonly keys: Set<string>;
 }
 
@@ -57,9 +59,11 @@ export class LeaseLives implements Actor {
     requests.onApplied((request) => {
       if (request.op === RaftOp.LeaseGrant) this.#granted(request);
       else if (request.op === RaftOp.LeaseRevoke) this.#revoked(request);
+      else if (request.op === RaftOp.LeaseCheckpoint) this.#checkpointed(request);
     });
     cluster.ledger.onChange((change) => this.#changed(change));
     leader.onLook((reign) => this.#checkClocks(reign));
+    leader.onLook(() => this.#checkCheckpoints());
   }
 
   /** Call before a client sends a revocation. */
@@ -132,6 +136,7 @@ export class LeaseLives implements Actor {
       endIndex: 0,
       hasExpired: false,
       promisedUntilMs: 0,
+      checkpointSeconds: 0,
       keys: new Set(),
     };
     this.living.set(id, life);
@@ -159,6 +164,13 @@ export class LeaseLives implements Actor {
     }
     if (this.#deleted.index === index && this.#deleted.leases.some((each) => each !== life)) {
       throw this.#broken("a lease takes only its own keys with it", `lease ${id}`);
+    }
+  }
+
+  #checkpointed({ decode }: AppliedRequest): void {
+    for (const { ID, remainingTTL } of decode(LeaseCheckpointRequest).checkpoints) {
+      const life = this.living.get(ID);
+      if (life !== undefined) life.checkpointSeconds = remainingTTL;
     }
   }
 
@@ -192,9 +204,21 @@ export class LeaseLives implements Actor {
       if (seconds === null || consensus.appliedIndex < grantIndex) continue;
       const promisedMs = promisedUntilMs - world.time.nowMs;
       // The seconds are rounded down.
-      if (promisedMs <= 0 || (!state.lessor.isOverdue(id) && (seconds + 1) * 1000 >= promisedMs * node.clock.rate)) continue;
+      if (promisedMs <= 0 || (!state.lessor.isOverdue(id) && (seconds + 1) * 1000 >= promisedMs * node.clock.rate))
+        continue;
       const detail = `${node.name} gives lease ${id} ${seconds} s, and ${(promisedMs / 1000).toFixed(1)} s are promised`;
       throw this.#broken("the leader gives every lease the time that was promised", detail);
+    }
+  }
+
+  /** The next leader may begin at any time, with the checkpoint and an election timeout. */
+  #checkCheckpoints(): void {
+    const { time, scenario } = this.#cluster.world;
+    for (const { id, checkpointSeconds, promisedUntilMs } of this.living.values()) {
+      const givenMs = (checkpointSeconds * 1000 + scenario.electionMs) / (1 + scenario.clockDrift);
+      if (checkpointSeconds === 0 || time.nowMs + givenMs >= promisedUntilMs) continue;
+      const detail = `lease ${id} has ${checkpointSeconds} s recorded, and is promised until ${promisedUntilMs.toFixed(1)}`;
+      throw this.#broken("a checkpoint leaves a lease the time that was promised", detail);
     }
   }
 

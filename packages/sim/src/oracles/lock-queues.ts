@@ -32,6 +32,8 @@ export interface Wait {
   readonly key: string;
   readonly at: SimNode;
   readonly sentMs: number;
+  /** How the member's users stood then. */
+  readonly auth: string;
   /** Infinite until it has ended. */
   endedMs: number;
   outcome: "waits" | "holds" | "failed" | "gave up";
@@ -64,7 +66,7 @@ export class LockQueues implements Actor {
   /** Call before Lock or Campaign is sent. The caller fills in how it ends. */
   waiting(key: string, at: SimNode): Wait {
     const sentMs = this.#cluster.world.time.nowMs;
-    const wait: Wait = { key, at, sentMs, endedMs: Number.POSITIVE_INFINITY, outcome: "waits" };
+    const wait: Wait = { key, at, sentMs, auth: authOf(at), endedMs: Number.POSITIVE_INFINITY, outcome: "waits" };
     this.#waits.set(key, [...(this.#waits.get(key) ?? []), wait]);
     return wait;
   }
@@ -141,17 +143,17 @@ export class LockQueues implements Actor {
     this.#checkEnded();
     for (const [key, waits] of this.#waits) {
       const wait = waits.at(-1)!;
-      if (wait.at !== reign.node || wait.sentMs <= reign.ableSinceMs) continue;
+      if (wait.at !== reign.node || wait.sentMs <= reign.beganMs || reign.ableSinceMs >= longAgoMs) continue;
       const place = this.#places.get(key)?.at(-1);
       if (place === undefined || place.enteredMs < wait.sentMs) continue;
       if (wait.outcome === "waits" && Math.min(place.firstMs, place.endedMs) < longAgoMs) {
         throw this.#broken("a waiter is answered when its key is the first or is gone", `${key} at ${wait.at.name}`);
       }
-      // The place may be that of an earlier call which failed, and a member may be refused the deletion in the client's name.
+      // The place may be that of an earlier call which failed, and the deletion is refused if the users change meanwhile.
       const isOwn = waits.every((each) => each === wait || each.outcome === "holds");
-      const mayBeRefused = reign.node.member.state.auth.isEnabled;
+      const mayBeLost = authOf(wait.at) !== wait.auth || wait.sentMs <= reign.ableSinceMs;
       const isLeft = wait.outcome === "gave up" && wait.endedMs < longAgoMs && place.endIndex === 0;
-      if (isLeft && isOwn && !mayBeRefused) {
+      if (isLeft && isOwn && !mayBeLost) {
         throw this.#broken("a waiter that gives up leaves the queue", `${key} at ${wait.at.name}`);
       }
     }
@@ -170,4 +172,8 @@ export class LockQueues implements Actor {
   #broken(rule: string, detail: string): Error {
     return this.#cluster.world.verdict.broken("one-holder", rule, detail);
   }
+}
+
+function authOf({ member }: SimNode): string {
+  return `${member.state.auth.isEnabled} ${member.state.auth.revision}`;
 }

@@ -65,6 +65,8 @@ export function scenarioOf(chance: Chance): Scenario {
   const heartbeatMs = trait("heartbeat", [50, 100, 100]);
   const electionTicks = trait("election ticks", isAboutRaft ? [5, 5, 5, 10] : [5, 10]);
   const electionMs = heartbeatMs * electionTicks;
+  // Hundreds of leases at once need members that send and apply many entries at a time.
+  const isRoomy = theme === "leases" && trait("roomy", [true, false, false]);
   const isUnreliable = trait("unreliable", [true, true, false]);
   const oneIn = (name: string, choices: readonly number[]): number => (isUnreliable ? trait(name, choices) : 0);
   const lateTimeouts = trait("late by", [0.5, 2, 6]);
@@ -82,17 +84,19 @@ export function scenarioOf(chance: Chance): Scenario {
       snapshotCatchupEntries: trait("catch-up entries", theme === "storage" ? [1, 1, 1, 10] : [1, 1, 10, 100]),
       progressNotifyMs: 2 * electionMs,
       flushIntervalMs: trait("flush interval", theme === "storage" ? [50, 100, 100, 1000] : [100, 1000]),
-      leaseCheckpointMs: trait("lease checkpoints", [null, 1000]),
+      leaseCheckpointMs: trait("lease checkpoints", [null, 1000, 1000]),
       fastLeaseKeepAlive: trait("fast keep-alive", [true, true, false]),
       compactionBatchLimit: trait("compaction batch", [3, 3, 1000]),
       compactionSleepMs: trait("compaction sleep", [10, 50, 50]),
     },
-    raftLimits: trait<Partial<RaftLimits>>("raft limits", [
-      {},
-      { maxSizePerMessageBytes: 1 },
-      { maxSizePerMessageBytes: 1, maxInflightMessages: 1 },
-      { maxSizePerMessageBytes: 100, maxInflightMessages: 4, maxInflightBytes: 100, maxUncommittedSizeBytes: 500 },
-    ]),
+    raftLimits: isRoomy
+      ? {}
+      : trait<Partial<RaftLimits>>("raft limits", [
+          {},
+          { maxSizePerMessageBytes: 1 },
+          { maxSizePerMessageBytes: 1, maxInflightMessages: 1 },
+          { maxSizePerMessageBytes: 100, maxInflightMessages: 4, maxInflightBytes: 100, maxUncommittedSizeBytes: 500 },
+        ]),
     segmentBytes: trait("segment", [16, 16, 64, 256]) * 1024,
     fileBytes: trait("file", [512, 2048, 16_384]),
     snapshotHoldMs: theme === "storage" ? electionMs : 30_000,
