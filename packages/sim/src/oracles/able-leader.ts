@@ -52,10 +52,10 @@ export class AbleLeader {
   }
 
   ran(node: SimNode): void {
-    if (node.raft.role === Role.Leader) {
-      this.#ledMs.set(node, LEADS);
-      this.highestTerm = Math.max(this.highestTerm, node.raft.term);
-    } else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.#cluster.world.time.nowMs);
+    if (node.raft.role === Role.Leader) this.highestTerm = Math.max(this.highestTerm, node.raft.term);
+    // The member learns of raft's role in its next turn.
+    if (node.member.consensus.isLeader) this.#ledMs.set(node, LEADS);
+    else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.#cluster.world.time.nowMs);
   }
 
   /** The listener is called at each look that finds a leader. */

@@ -100,7 +100,7 @@ export function scenarioOf(chance: Chance): Scenario {
     segmentBytes: trait("segment", [16, 16, 64, 256]) * 1024,
     fileBytes: trait("file", [512, 2048, 16_384]),
     snapshotHoldMs: theme === "storage" ? electionMs : 30_000,
-    applyPace: trait("apply pace", [1, 1, 2, 5, 4096]),
+    applyPace: isRoomy ? 4096 : trait("apply pace", [1, 1, 2, 5, 4096]),
     watchLimits: trait<WatchLimits>("watch limits", [
       {},
       { backlogBytes: 2048, fragmentBytes: 150 },
