@@ -47,6 +47,7 @@ export class WatchClient {
 
   step(dice: Dice, choices: KvChoices): void {
     const connection = this.#connection;
+    if (connection !== null) this.#demandEvents(connection);
     if (this.#watchers.length === 0 || dice.oneIn(3)) this.#addWatcher(dice, choices);
     else if (connection === null) return;
     else if (dice.oneIn(8)) this.#connect(dice);
@@ -78,6 +79,19 @@ export class WatchClient {
   #noticeRestore(): void {
     if (this.#era !== this.#cluster.ledger.era) this.#forgetAll();
     this.#era = this.#cluster.ledger.era;
+  }
+
+  /** A member that has no work left for its watchers must have sent everything to a client that reads. */
+  #demandEvents({ at, call, created }: Connection): void {
+    const { state, options } = at.member;
+    // A review of permissions holds events back.
+    if (state.hub.needsStep || !call.isReading || options.reviewsWatches || this.#era !== this.#cluster.ledger.era) return;
+    for (const watcher of created.values()) {
+      const due = this.#watchers.includes(watcher) ? watcher.dueUpTo(state.store.revision) : [];
+      if (due.length === 0) continue;
+      const detail = `${this.#name}, watching ${watcher.describe()} at ${at.name}, lacks ${describeEvents(due)}`;
+      throw this.#cluster.world.verdict.broken("watches", "no watcher is forgotten", detail);
+    }
   }
 
   #addWatcher(dice: Dice, choices: KvChoices): void {

@@ -37,6 +37,8 @@ interface Watched {
   readonly era: number;
   /** The store whose keys were last read back. A snapshot replaces it. */
   store: Store | null;
+  /** The store was in the midst of a compaction then, and is read back again at its end. */
+  wasCompacting: boolean;
   /** The last entry, other than a write of keys, after which the member's tables were compared. */
   tablesIndex: number;
 }
@@ -70,7 +72,7 @@ export class EqualState implements Actor {
       this.#tables.clear();
       this.#roleDeletions.clear();
     }
-    this.#running.set(node, { era, store: null, tablesIndex: -1 });
+    this.#running.set(node, { era, store: null, wasCompacting: false, tablesIndex: -1 });
     const { state } = node.member;
     const { hub } = state;
     const committed = hub.committed.bind(hub);
@@ -108,10 +110,13 @@ export class EqualState implements Actor {
     const mayBeInPart = store.isWriting || this.#roleDeletions.has(backend.appliedIndex + 1);
     if (mayBeInPart || watched.era !== this.#ledger.era) return;
     const tablesIndex = this.#tablesIndexes[backend.appliedIndex] ?? -1;
-    if (store === watched.store && tablesIndex === watched.tablesIndex) return;
+    const isDue = store !== watched.store || (watched.wasCompacting && store.pendingCompactions === 0);
+    if (!isDue && tablesIndex === watched.tablesIndex) return;
     watched.tablesIndex = tablesIndex;
     if (tablesIndex >= 0) this.#compareTables(node, tablesIndex);
-    if (store !== watched.store) this.#readBack(node);
+    if (!isDue) return;
+    this.#readBack(node);
+    watched.wasCompacting = store.pendingCompactions > 0;
     watched.store = store;
   }
 
