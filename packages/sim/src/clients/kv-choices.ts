@@ -15,11 +15,12 @@ export interface KeySpace {
   readonly keysPerGroup: number;
   /** Values are filled up to this length. */
   readonly valueBytes: number;
-  /** One write in so many puts a hundred keys, which makes the index grow pages; 0: none does. */
+  /** One write in so many puts more keys than a page of the index holds; 0: none does. */
   readonly bulkOneIn: number;
 }
 
-const BULK_KEYS = 100;
+/** For each of three groups. */
+const BULK_KEYS = 90;
 
 export class KvChoices {
   readonly #dice: Dice;
@@ -81,15 +82,15 @@ export class KvChoices {
     return { kind: "put", key, value: dice.oneIn(10) ? null : mark.padEnd(this.#space.valueBytes, "_"), prevKv };
   }
 
+  /** A branch takes at most 128 operations, so each group's puts are a nested transaction. */
   #bulk(mark: string): Txn {
-    const group = this.#dice.pick(this.#space.groups);
-    const first = 100 + this.#dice.below(BULK_KEYS);
-    const put = (_each: unknown, at: number): Put => ({
-      kind: "put",
-      key: `${KEY_PREFIX}${group}${first + at}`,
-      value: mark,
-    });
-    return { kind: "txn", compares: [], success: Array.from({ length: BULK_KEYS }, put), failure: [] };
+    const always = (success: KvOperation[]): Txn => ({ kind: "txn", compares: [], success, failure: [] });
+    const fill = (group: string): Txn => {
+      const first = 100 + this.#dice.below(BULK_KEYS / 3);
+      const keys = Array.from({ length: BULK_KEYS }, (_each, at) => `${KEY_PREFIX}${group}${first + at}`);
+      return always(keys.map((key) => ({ kind: "put", key, value: mark })));
+    };
+    return always(this.#space.groups.slice(0, 3).map(fill));
   }
 
   #txn(mark: string, groups: readonly string[], depth: number): Txn {

@@ -85,7 +85,8 @@ export class WatchClient {
   #demandEvents({ at, call, created }: Connection): void {
     const { state, options } = at.member;
     // A review of permissions holds events back.
-    if (state.hub.needsStep || !call.isReading || options.reviewsWatches || this.#era !== this.#cluster.ledger.era) return;
+    if (state.hub.needsStep || !call.isReading || options.reviewsWatches || this.#era !== this.#cluster.ledger.era)
+      return;
     for (const watcher of created.values()) {
       const due = this.#watchers.includes(watcher) ? watcher.dueUpTo(state.store.revision) : [];
       if (due.length === 0) continue;
