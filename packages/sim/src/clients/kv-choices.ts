@@ -37,7 +37,8 @@ export class KvChoices {
   write(mark: string): KvOperation {
     const dice = this.#dice;
     const { groups, bulkOneIn } = this.#space;
-    if (dice.oneIn(bulkOneIn)) return this.#bulk(mark);
+    // More come early, so that short worlds have a large index too.
+    if (dice.oneIn(this.#ledger.revision < 20 ? Math.min(4, bulkOneIn) : bulkOneIn)) return this.#bulk(mark);
     if (dice.oneIn(3)) return this.#txn(mark, groups, 2);
     return this.#change(mark, dice.pick(groups));
   }

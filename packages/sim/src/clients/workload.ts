@@ -35,7 +35,7 @@ export class Workload implements Actor {
     this.#history = new History(cluster.ledger, verdict);
     // Compactions in tiny batches would take minutes over so many keys.
     const mayBulk = isAboutKeys && scenario.settings.compactionBatchLimit! > 100;
-    const bulkOneIn = mayBulk ? chance.trait("bulk", [0, 25, 60]) : 0;
+    const bulkOneIn = mayBulk ? chance.trait("bulk", [0, 50, 100]) : 0;
     this.#space = {
       groups: [...(bulkOneIn > 0 ? "abcd" : chance.trait("key groups", ["a", "ab", "abcd"]))],
       keysPerGroup: chance.trait("keys per group", [1, 2, 5]),

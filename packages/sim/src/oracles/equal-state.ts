@@ -107,6 +107,7 @@ export class EqualState implements Actor {
   ran(node: SimNode): void {
     const watched = this.#running.get(node)!;
     const { store, backend } = node.member.state;
+    if (backend.flushedIndex > node.raft.applied) this.#cluster.world.coverage.reach("a part of a batch is flushed");
     const mayBeInPart = store.isWriting || this.#roleDeletions.has(backend.appliedIndex + 1);
     if (mayBeInPart || watched.era !== this.#ledger.era) return;
     const tablesIndex = this.#tablesIndexes[backend.appliedIndex] ?? -1;
