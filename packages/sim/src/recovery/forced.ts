@@ -124,14 +124,8 @@ export class MistakenForce implements Actor {
     const { world } = cluster;
     const { theme, electionMs } = world.scenario;
     this.#cluster = cluster;
-    if (
-      !world.chance.trait("mistaken force", [
-        theme === "recovery",
-        theme === "recovery" || theme === "everything",
-        false,
-      ])
-    )
-      return;
+    const isAboutIt = theme === "recovery" || theme === "members" || theme === "everything";
+    if (!isAboutIt || !world.chance.trait("mistaken force", [true, theme === "recovery", false])) return;
     cluster.observe(this);
     world.every("force", 4 * electionMs, (dice) => this.#step(dice));
   }
