@@ -34,7 +34,7 @@ export async function forceNewCluster(recovery: Recovery, survivor: SimNode): Pr
   return { next, actors: [new ForcedCluster(recovery, next, recovery.revisionHeldBy(survivor))] };
 }
 
-/** Sets the survivor's flag, lets its power fail while it begins its cluster, and is the oracle for that beginning. */
+/** The operator of a forced cluster, the power failures while it begins, and the oracle for that beginning. */
 class ForcedCluster implements Actor {
   readonly #recovery: Recovery;
   readonly #next: Cluster;
@@ -54,6 +54,7 @@ class ForcedCluster implements Actor {
     this.#isFlagForgotten = dice.oneIn(2);
     next.ledger.continueFrom(old.ledger, { revision: heldRevision, compactRevision: old.ledger.compactRevision });
     next.observe(this);
+    next.world.every("regrow", next.world.scenario.electionMs, (each) => this.#regrow(each));
   }
 
   opening(node: SimNode): void {
@@ -111,6 +112,20 @@ class ForcedCluster implements Actor {
     const { history } = next.operator;
     const members = [{ id: node.id, peerUrls: membership.member(node.id)?.peerUrls ?? [], isLearner: false }];
     history.lists[0] = { ...history.latest, members, removed: membership.removedIds() };
+  }
+
+  /** The operator adds members again, and restarts the survivor at some time. Returns false when it has done both. */
+  #regrow(dice: Dice): boolean {
+    const { world, operator, supervisor } = this.#next;
+    const node = this.#node;
+    if (world.phase !== "faults" || node.state !== "up" || !node.machine.isReady || !operator.isFree) return true;
+    if (node.member.state.membership.members().length === 1) {
+      operator.requests.add(node, operator.newName(), true);
+      return true;
+    }
+    operator.promoteLearners();
+    supervisor.stop(node, dice.between(0, world.scenario.electionMs));
+    return false;
   }
 }
 
