@@ -24,6 +24,7 @@ import { UpkeepRules } from "./oracles/upkeep-rules.ts";
 import { Backups } from "./recovery/backups.ts";
 import { Disaster } from "./recovery/disaster.ts";
 import { MistakenForce } from "./recovery/forced.ts";
+import { InheritedLeases } from "./recovery/inherited-leases.ts";
 import { Invitations } from "./recovery/invitations.ts";
 import { RaftSituations } from "./search/raft-situations.ts";
 
@@ -55,7 +56,7 @@ export function castOf(cluster: Cluster, stage: Stage): Actor[] {
 
     // Leases, locks and users
     // These oracles have to see each lease granted.
-    ...(cluster.ledger.era === 0 ? leaseActorsOf(cluster) : []),
+    ...(cluster.ledger.era === 0 ? leaseActorsOf(cluster) : [new InheritedLeases(cluster)]),
     new Users(cluster),
 
     // The operator

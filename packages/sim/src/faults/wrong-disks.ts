@@ -197,7 +197,8 @@ function startStranger({ cluster, victim, lastsMs, undoLater }: Strike): void {
 function withOldFlags(cluster: Cluster, node: SimNode, dice: Dice): NonNullable<SimNode["discover"]> {
   const { world, operator } = cluster;
   const founders = operator.history.lists[0]!.members;
-  const isFounder = founders.some(({ id }) => id === node.id) && dice.oneIn(2);
+  // The ids of a rescued or restored cluster need not follow from the flags of a first start.
+  const isFounder = cluster.ledger.era === 0 && founders.some(({ id }) => id === node.id) && dice.oneIn(2);
   return async (stored) => {
     const members = isFounder ? founders : operator.history.latest.members;
     world.count("startsWithoutDisk");

@@ -1,0 +1,31 @@
+/** Revokes the leases that a new cluster has from the old one, once all is well. Their checkpoints would keep it from coming to rest. */
+import { LeaseRevokeRequest } from "@quorate/api/messages";
+import type { Actor, Awaited } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+
+const PATIENCE_MS = 3000;
+const IN_FLIGHT_MAX = 50;
+
+export class InheritedLeases implements Actor {
+  readonly #cluster: Cluster;
+  readonly #revoking = new Set<bigint>();
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+  }
+
+  awaitedToRest(): Awaited | null {
+    const { calls, world } = this.#cluster;
+    const leader = this.#cluster.leader();
+    const leases = leader?.member.state.lessor.leases() ?? [];
+    for (const ID of leases.slice(0, IN_FLIGHT_MAX).filter((id) => !this.#revoking.has(id))) {
+      this.#revoking.add(ID);
+      calls.call(leader!, "/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, { ID }, PATIENCE_MS, ({ bytes }) => {
+        this.#revoking.delete(ID);
+        if (bytes !== null) world.count("inheritedLeasesRevoked");
+      });
+    }
+    if (leader !== null && leases.length + this.#revoking.size === 0) return null;
+    return { oracle: "liveness", rule: "the old cluster's leases can be revoked", detail: `${leases.length} are left` };
+  }
+}
