@@ -213,6 +213,7 @@ const RENEWALS: readonly KnownFault[] = [
   },
   {
     id: "denied-by-old-leader",
+    found: "6:15s",
     fault: "A leader that was replaced without knowing says that a lease which its successor granted does not exist.",
     losesData: false,
     edits: [
@@ -247,6 +248,13 @@ const RENEWALS: readonly KnownFault[] = [
       "A renewal does not clear a checkpoint that is proposed and not applied, so the next leader ends the lease early.",
     losesData: true,
     edits: [{ file: LESSOR, find: '      lease.ownCheckpoint = "proposed";\n', put: "" }],
+  },
+  {
+    id: "checkpoint-forgotten",
+    fault: "Checkpoints are made that a start forgets, so a renewal leaves one in force at the other members.",
+    losesData: true,
+    found: "13:15s",
+    edits: [{ file: DUTIES, find: "if (!persistsCheckpoints(membership.clusterVersion)) return;", put: "" }],
   },
 ];
 

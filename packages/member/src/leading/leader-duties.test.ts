@@ -103,6 +103,22 @@ test("a renewal is not undone by a checkpoint that was due before it", async () 
   assert.ok(simulated.member.state.lessor.timeToLive(LEASE)!.remainingSeconds! > 580);
 });
 
+test("no checkpoint is made at a cluster version at which a start would forget it", async () => {
+  for (const [version, isRecorded] of [
+    ["3.0.0", false],
+    ["3.7.0", true],
+  ] as const) {
+    const simulated = await boot(1000);
+    grant(simulated, 600);
+    simulated.settle();
+    const { membership, lessor } = simulated.member.state;
+    membership.setClusterVersion(version);
+    simulated.advance(2000);
+    simulated.settle();
+    assert.equal(lessor.renew(LEASE) !== 600, isRecorded, version);
+  }
+});
+
 /** A leader of this version in a cluster at 3.6.0 that goes down to it, with one other member. */
 function monitorOf(
   serverVersion: string,

@@ -23,6 +23,7 @@ import type { LongReads } from "../answers/long-reads.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { ProposalHandler } from "../proposals/pending.ts";
 import type { Proposals } from "../proposals/proposals.ts";
+import { persistsCheckpoints } from "../state/applier.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { Consensus } from "../turn/consensus.ts";
 import type { LeaderCertainty } from "./leader-certainty.ts";
@@ -125,7 +126,10 @@ export class LeaderDuties {
 
   /** Waits for no round, so that the entry by which a later renewal clears a checkpoint comes after it in the log. */
   #checkpointLeases(): void {
-    const checkpoints = this.#parts.state.lessor.dueCheckpoints();
+    const { lessor, membership } = this.#parts.state;
+    // A leader that had forgotten a checkpoint in a start would renew without clearing it, and the others would still go by it.
+    if (!persistsCheckpoints(membership.clusterVersion)) return;
+    const checkpoints = lessor.dueCheckpoints();
     if (checkpoints.length === 0) return;
     const entries = checkpoints.map(({ id, remainingTtlSeconds }) => ({ ID: id, remainingTTL: remainingTtlSeconds }));
     this.#propose(RaftOp.LeaseCheckpoint, LeaseCheckpointRequest.encode({ checkpoints: entries }), IGNORED);

@@ -385,8 +385,7 @@ export class Applier {
 
   #applyCheckpoints(buffer: Uint8Array, start: number, end: number): void {
     const { lessor, membership } = this.#parts;
-    const version = parseVersion(membership.clusterVersion ?? "");
-    const persist = version !== null && compareVersions(version, CHECKPOINTS_PERSIST_FROM) >= 0;
+    const persist = persistsCheckpoints(membership.clusterVersion);
     for (const { ID, remainingTTL } of LeaseCheckpointRequest.decode(buffer, start, end).checkpoints) {
       lessor.checkpoint(ID, remainingTTL, persist);
     }
@@ -411,6 +410,12 @@ export class Applier {
     outcome.revision = store.revision;
     this.#owner.entryApplied(Number(wire.id >> 48n), Number(wire.id & LOW_48_BITS), outcome);
   }
+}
+
+/** Whether a checkpoint that is applied at this cluster version outlasts a start. */
+export function persistsCheckpoints(clusterVersion: string | null): boolean {
+  const version = parseVersion(clusterVersion ?? "");
+  return version !== null && compareVersions(version, CHECKPOINTS_PERSIST_FROM) >= 0;
 }
 
 const LOW_48_BITS = 0xffff_ffff_ffffn;

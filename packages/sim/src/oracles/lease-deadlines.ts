@@ -160,8 +160,8 @@ export class LeaseDeadlines implements Actor {
     const seconds = lessor.timeToLive(life.id)?.remainingSeconds ?? 0;
     this.#checkRemaining(life.id, seconds, leftMs);
     if (seconds < -1 && ableMs > 0) this.#cluster.world.coverage.reach("a revocation was lost");
-    // Checkpoints outlast a start only once the cluster has a version.
-    if (membership.clusterVersion === null) deadline.setMs = time.nowMs;
+    // No checkpoints are made while a new cluster runs at 3.0.0, or at no version.
+    if ((membership.clusterVersion ?? "") < "3.6") deadline.setMs = time.nowMs;
     // A leader records nothing about a lease that is due.
     else if (ableMs > recordsWithinMs && time.nowMs < life.promisedUntilMs) {
       deadline.recordedMs = Math.min(deadline.recordedMs, leftMs + recordsWithinMs + ROUNDING_MS);
