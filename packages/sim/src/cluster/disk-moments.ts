@@ -26,6 +26,8 @@ export class DiskMoments implements Actor {
         if (node.disk.contents(path).length < uncutBytes) world.count("manifestsTorn");
         uncutBytes = 0;
       } else if (call === "open" || call === "rename") this.#named(node, call, path);
+      else if (call === "remove" && node.machine.databases.workAt(path) !== null)
+        this.#cluster.moment(node, "file is deleted");
     });
   }
 

@@ -1,6 +1,6 @@
 /**
  * Ends processes between two calls of their disks. The nemesis aims at running members. {@link Cuts} aims at what is over before a
- * blind fault could come: starts, the very first included, long saves, mendings, and the installation of a snapshot.
+ * blind fault could come: starts, the very first included, long saves, rewrites, mendings, and the installation of a snapshot.
  */
 import type { SimDiskCall } from "@quorate/wal/testing";
 import type { Actor } from "../actor.ts";
@@ -31,6 +31,13 @@ const PATTERNS: readonly RegExp[] = [
   /index/,
   /\/snap\//,
 ];
+
+/** These are hit so many times less often than starts, within so many calls. */
+const BRIEF_MOMENTS = new Map([
+  ["long save begins", { rarity: 10, calls: 1 }],
+  ["file is deleted", { rarity: 4, calls: 2 }],
+  ["file is rewritten", { rarity: 2, calls: 10 }],
+]);
 
 /** A fault that waits for a call gives up after this time. */
 export const AWAITS_CALL_MS = 10_000;
@@ -100,7 +107,7 @@ export class Cuts implements Actor {
     this.#cluster = cluster;
     this.#firstStartsOneIn = chance.trait("first starts are cut", scenario.theme === "storage" ? [2] : [0, 0, 0, 2]);
     this.#startsOneIn = chance.trait("starts are cut", choices);
-    this.#installationsOneIn = scenario.theme === "storage" ? 2 : chance.trait("installations are cut", choices);
+    this.#installationsOneIn = scenario.theme === "storage" ? 1.5 : chance.trait("installations are cut", choices);
     cluster.observe(this);
   }
 
@@ -112,14 +119,17 @@ export class Cuts implements Actor {
   }
 
   moment(node: SimNode, name: string): void {
-    if (name === "long save begins") {
-      const dice = this.#step("saves", 10 * this.#startsOneIn);
-      if (dice !== null) this.#arm(node, dice, 0);
+    const brief = BRIEF_MOMENTS.get(name);
+    if (brief !== undefined) {
+      const dice = this.#step("moments", brief.rarity * this.#startsOneIn);
+      if (dice !== null) this.#arm(node, dice, dice.below(brief.calls));
       return;
     }
     const isMending = name === "whole database is fetched";
     if (!isMending && name !== "snapshot is installed" && name !== "snapshot arrives") return;
-    const dice = this.#step("installations", isMending ? 2 : this.#installationsOneIn);
+    // The last step of an installation is the rarest and the most delicate.
+    const oneIn = name === "snapshot arrives" ? 2 * this.#installationsOneIn : this.#installationsOneIn;
+    const dice = this.#step("installations", isMending ? 2 : oneIn);
     if (dice === null) return;
     const { world, supervisor } = this.#cluster;
     const { electionMs } = world.scenario;
@@ -135,7 +145,7 @@ export class Cuts implements Actor {
   #step(actor: string, oneIn: number): Dice | null {
     const { world } = this.#cluster;
     const dice = oneIn > 0 && world.phase === "faults" ? world.step(actor) : null;
-    return dice?.oneIn(oneIn) === true ? dice : null;
+    return dice !== null && dice.between(0, oneIn) < 1 ? dice : null;
   }
 
   #arm(node: SimNode, dice: Dice, later: number): void {

@@ -10,6 +10,7 @@ const FIRST_FAILURES: readonly RegExp[] = [
   /^writeDurably /,
   /^sync .*manifest/,
   /^sync .*manifest$/,
+  /^sync .*manifest$/,
   /^sync .*\.rev/,
   /^syncDirectory .*\/wal/,
   /^syncDirectory /,
