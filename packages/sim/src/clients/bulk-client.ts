@@ -14,6 +14,8 @@ const PREFIX = "d/";
 const ALL = { key: Buffer.from(PREFIX), rangeEnd: Buffer.from("d0") };
 const KEY_COUNT = 6;
 const PATIENCE_MS = 3000;
+/** Later the client only reads and deletes, or hashes and starts would take most of the time of a long world. */
+const WRITES_FOR_MS = 15_000;
 /** An empty database counts as 20 kB. */
 const QUOTAS_BYTES = [0, 0, 0, 45_000];
 
@@ -47,10 +49,12 @@ export class BulkClient implements Actor {
     const at = dice.pickIfAny(this.#cluster.served());
     if (at === null) return;
     this.#countAlarms();
+    const isLate = world.time.nowMs > WRITES_FOR_MS;
+    if (isLate && !this.#isAlarmed && !dice.oneIn(10)) return;
     if (this.#isAlarmed || dice.oneIn(30)) {
       world.trace.line("bulk", () => `deletes its keys through ${at.name}`);
       calls.call(at, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, ALL, PATIENCE_MS, () => {});
-    } else if (dice.oneIn(3)) this.#read(at);
+    } else if (isLate || dice.oneIn(3)) this.#read(at);
     else this.#put(at, `${PREFIX}${dice.below(KEY_COUNT)}`, randomValue(dice));
   }
 

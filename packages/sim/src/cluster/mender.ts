@@ -58,6 +58,8 @@ export class Mender implements Actor {
 
   started(node: SimNode): void {
     const { damage } = node.member.state;
+    // Another observer may have read the database already.
+    if (damage.text !== null) this.#expectRot(node, damage.text);
     const recalled = this.#recalled.get(node);
     if (recalled !== undefined && hasRottenDatabase(node)) damage.recall(recalled);
     const found = damage.found.bind(damage);

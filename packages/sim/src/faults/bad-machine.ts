@@ -23,6 +23,9 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   foreignFile: 0.3,
 };
 
+/** Each start reads the whole database, which grows, so a long world has a bad machine only at first. */
+const BAD_FOR_MS = 20_000;
+
 export class BadMachine implements Actor {
   readonly #cluster: Cluster;
   readonly #undos = new Set<() => void>();
@@ -33,7 +36,7 @@ export class BadMachine implements Actor {
     this.#cluster = cluster;
     const choices = theme === "storage" ? [100, 200, 400] : theme === "everything" ? [0, 400] : [0];
     const everyMs = world.chance.trait("bad machine fails every", choices);
-    if (everyMs > 0) world.every("machine", everyMs, (dice) => this.#strike(dice));
+    if (everyMs > 0) world.every("machine", everyMs, (dice) => world.time.nowMs < BAD_FOR_MS && this.#strike(dice));
   }
 
   heal(): void {
