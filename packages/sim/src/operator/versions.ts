@@ -146,7 +146,9 @@ export class Versions implements Actor {
   }
 
   #checkUntouched(node: SimNode, before: DiskImage): void {
-    const path = differenceOf(before, imageOf(node.disk));
+    // Every start removes what is left of a snapshot that was being made for a client.
+    const kept = new Map([...before].filter(([path]) => !path.includes("/outgoing-")));
+    const path = differenceOf(kept, imageOf(node.disk));
     this.#cluster.world.count("tooOldLeftUntouched");
     if (path !== null)
       throw this.#broken("a server that is too old changes no file", `${node.name} has changed ${path}`);
