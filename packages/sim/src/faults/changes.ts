@@ -3,64 +3,15 @@
  * so these faults make the request themselves, and cut the leader off while it is under way.
  */
 import type { SimNode } from "../cluster/node.ts";
+import { votersOf } from "../oracles/member-history.ts";
 import type { Fault, Strike } from "./fault.ts";
 
 /** The strict check counts no connection that is younger, and so refuses nearly everything before. */
 const HEALTHY_AFTER_MS = 5000;
 
 export const CHANGE_FAULTS: readonly Fault[] = [
-  {
-    name: "changeInDoubt",
-    themes: ["members"],
-    strike(strike) {
-      const { cluster, dice } = strike;
-      const { operator, world } = cluster;
-      const { members } = operator.history.latest;
-      const leader = cluster.leader();
-      if (leader?.machine.isReady !== true || !operator.isFree || world.scenario.theme === "recovery") return false;
-      const learner = members.find((each) => each.isLearner);
-      if (learner !== undefined) operator.requests.promote(leader, learner.id);
-      else if (members.length === 1) operator.requests.add(leader, operator.newName(), true);
-      else operator.requests.remove(leader, dice.oneIn(2) ? leader.id : dice.pick(members).id);
-      if (dice.oneIn(3)) {
-        cutOff(strike, leader);
-        return true;
-      }
-      // The leader is the first to know of the commit, and may stay the only one.
-      const stopObserving = cluster.observe({
-        moment: (node, name) => {
-          if (node !== leader || !name.endsWith(" is committed")) return;
-          world.time.after(0, stopObserving);
-          if (dice.oneIn(3))
-            strike.later(dice.between(0, 4 * world.scenario.network.delayMs), () =>
-              cluster.supervisor.end(leader, "crash", strike.lastsMs),
-            );
-          else cutOff(strike, leader);
-        },
-      });
-      strike.undoLater(stopObserving, world.scenario.electionMs);
-      return true;
-    },
-  },
-  {
-    // While one of three voters is down, the strict check has to refuse a fourth, and to allow a replacement.
-    name: "changeWhileDown",
-    themes: ["members", "elections", "storage"],
-    strike({ cluster, victim, dice, lastsMs, later }) {
-      const { operator, supervisor, world } = cluster;
-      const { settings, theme, electionMs } = world.scenario;
-      const isReady = world.time.nowMs > HEALTHY_AFTER_MS && operator.isFree && theme !== "recovery";
-      if (settings.strictReconfigCheck !== true || !isReady || operator.history.latest.members.length > 4) return false;
-      const isLost = dice.oneIn(2) && operator.writeOff(victim);
-      supervisor.end(victim, "crash", lastsMs + electionMs);
-      if (isLost) operator.replace(victim);
-      later(dice.between(0, electionMs), () => {
-        const at = dice.pickIfAny(operator.requests.reachable());
-        if (at !== null && operator.isFree) operator.requests.add(at, operator.newName(), false);
-      });
-      return true;
-    },
-  },
+  { name: "changeInDoubt", themes: ["members"], strike: changeInDoubt },
+  { name: "changeWhileDown", themes: ["members", "elections", "storage"], strike: changeWhileDown },
   {
     // The successor lacks the leader's last entries, and the request is repeated until the leader misses its quorum.
     name: "moveInDoubt",
@@ -83,9 +34,65 @@ export const CHANGE_FAULTS: readonly Fault[] = [
   },
 ];
 
-function cutOff({ cluster, lastsMs, undoLater }: Strike, node: SimNode): void {
+function changeInDoubt(strike: Strike): boolean {
+  const { cluster, dice, later, undoLater } = strike;
+  const { operator, world, supervisor } = cluster;
+  const { electionMs, network, theme } = world.scenario;
+  const { members } = operator.history.latest;
+  const leader = cluster.leader();
+  if (leader?.machine.isReady !== true || !operator.isFree || theme === "recovery") return false;
+  const isPromotion = members.length === 1 || members.some((each) => each.isLearner);
+  if (isPromotion) {
+    if (members.length === 1) operator.requests.add(leader, operator.newName(), true);
+    later(electionMs / 4, () => operator.promoteLearners());
+  } else {
+    operator.requests.remove(leader, dice.oneIn(2) ? leader.id : dice.pick(members).id);
+    if (dice.oneIn(3)) return cutOff(strike, leader);
+  }
+  // The leader is the first to know of the commit, and may stay the only one.
+  const stopObserving = cluster.observe({
+    moment: (node, name) => {
+      if (name !== `${isPromotion ? "promote" : "remove"} is committed`) return;
+      world.time.after(0, stopObserving);
+      const lastsMs = strike.lastsMs + 2 * electionMs;
+      if (dice.oneIn(2)) cutOff({ ...strike, lastsMs }, node);
+      else later(dice.between(0, 4 * network.delayMs), () => supervisor.end(node, "crash", lastsMs));
+    },
+  });
+  undoLater(stopObserving, (isPromotion ? 10 : 1) * electionMs);
+  return true;
+}
+
+/** While one of three voters is down, the strict check has to refuse a fourth, and to allow a replacement. */
+function changeWhileDown({ cluster, victim, dice, lastsMs, later }: Strike): boolean {
+  const { operator, supervisor, world } = cluster;
+  const { settings, theme, electionMs } = world.scenario;
+  if (settings.strictReconfigCheck !== true || theme === "recovery") return false;
+  if (dice.oneIn(3) && operator.isFree && operator.writeOff(victim)) {
+    operator.replace(victim);
+    return true;
+  }
+  const isSteady = (at: SimNode, other: SimNode): boolean => {
+    const sinceMs = at.member.network.activeSinceMs(other.id);
+    return sinceMs !== null && at.process.monotonicMs() - sinceMs > HEALTHY_AFTER_MS;
+  };
+  const look = (left: number): void => {
+    const voters = operator.requests.reachable().filter((node) => node !== victim && !node.member.isLearner);
+    const at = voters.find((node) => voters.some((other) => isSteady(node, other)));
+    if (at === undefined || !operator.isFree || votersOf(operator.history.latest).length !== 3) {
+      if (left > 0) later(HEALTHY_AFTER_MS / 10, () => look(left - 1));
+      return;
+    }
+    supervisor.end(victim, "crash", lastsMs + electionMs);
+    operator.requests.add(at, operator.newName(), false);
+  };
+  look(20);
+  return true;
+}
+
+function cutOff({ cluster, lastsMs, undoLater }: Strike, node: SimNode): boolean {
   const { network, world } = cluster;
-  if (world.phase !== "faults") return;
+  if (world.phase !== "faults") return false;
   world.trace.line("", () => `CUT: ${node.name} from all`);
   const mends = cluster
     .live()
@@ -94,4 +101,5 @@ function cutOff({ cluster, lastsMs, undoLater }: Strike, node: SimNode): void {
     world.trace.line("", () => `MENDED: ${node.name} from all`);
     for (const mend of mends) mend();
   }, lastsMs);
+  return true;
 }
