@@ -41,6 +41,7 @@ export class LeaseDeadlines implements Actor {
   readonly #cluster: Cluster;
   readonly #requests: AppliedRequests;
   readonly #lives: LeaseLives;
+  readonly #leader: AbleLeader;
   /** A lease has none from its grant or renewal to the next look at the leader. */
   readonly #deadlines = new WeakMap<Life, Deadline>();
   readonly #renewals = new Set<{ readonly id: bigint; readonly process: SimProcess }>();
@@ -52,6 +53,7 @@ export class LeaseDeadlines implements Actor {
     this.#cluster = cluster;
     this.#requests = requests;
     this.#lives = lives;
+    this.#leader = leader;
     cluster.observe(this);
     leader.onLook((reign) => this.#look(reign));
     requests.onApplied(({ op, decode, node }) => {
@@ -85,6 +87,7 @@ export class LeaseDeadlines implements Actor {
     if (deadline === undefined || deadline.setMs > sentMs - scenario.electionMs) return false;
     const { node, term } = deadline.reign;
     if (node !== this.#cluster.leader() || node.raft.term !== term || !this.#requests.isFirstEra) return false;
+    if (this.#cluster.nodes.some((other) => other !== node && this.#leader.hasLed(other, sentMs))) return false;
     const leftMs = deadline.dueMs - node.process.monotonicMs() + (time.nowMs - sentMs) * (1 + scenario.clockDrift);
     this.#checkRemaining(id, seconds, leftMs);
     return true;
