@@ -307,7 +307,12 @@ function store(disk: SimDisk, path: string, bytes: Uint8Array): boolean {
   } catch (error) {
     if (error instanceof ProcessEnded) return false;
     if ((error as { code?: unknown }).code === undefined) throw error;
-    if (disk.exists(path)) disk.remove(path);
+    try {
+      if (disk.exists(path)) disk.remove(path);
+    } catch (second) {
+      // The sender must hear of the failure even if the receiver's process ends while it clears up.
+      if (!(second instanceof ProcessEnded)) throw second;
+    }
     return false;
   }
 }
