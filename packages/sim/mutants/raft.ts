@@ -183,6 +183,14 @@ const REPLICATION: readonly KnownFault[] = [
     ],
   },
   {
+    id: "mark-with-old-hard-state",
+    fault: "A mark that waits behind a later save writes the term, vote and commit index from before that save.",
+    losesData: true,
+    found: "242",
+    allowedSeconds: HARD_SECONDS,
+    edits: [{ file: LOG_WRITER, find: "if (waiting !== null && hardState !== null) {", put: "if (false) {" }],
+  },
+  {
     id: "RA-13",
     fault:
       "The term of an index outside the log reads as 0, so an empty message behind a compacted entry seems to fit.",

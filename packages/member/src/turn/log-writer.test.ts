@@ -10,6 +10,8 @@ class FakeLog implements LogFile {
   readonly calls: string[] = [];
   #done: ((error: Error | null) => void) | null = null;
   refusal: Error | null = null;
+  /** The hard state of the newest mark. */
+  marked: HardState | null = null;
   readonly writesDone = 0;
   readonly writtenBytes = 0;
 
@@ -18,6 +20,7 @@ class FakeLog implements LogFile {
   }
 
   saveSnapshotMark(mark: SnapshotMark, hardState: HardState | null, done: (error: Error | null) => void): void {
+    this.marked = hardState;
     this.#begin(`mark ${mark.index} (${hardState!.commit})`, done);
   }
 
@@ -98,6 +101,19 @@ test("a mark that becomes due while another is written goes behind a save that w
   log.end();
   assert.deepEqual(log.calls.slice(3), ["save 5", "mark 4 (5)", "release 4", "save 6"]);
   assert.deepEqual(heard, ["saved 5", "marked 4"]);
+});
+
+test("a mark that a later save overtakes takes back neither that save's vote nor its commit index", () => {
+  const { log, writer } = make();
+  const unvoted = { term: term(2), vote: 0n, commit: index(5) };
+  const voted = { term: term(2), vote: 7n, commit: index(6) };
+  writer.mark(mark(1), unvoted, () => {});
+  writer.mark(mark(5), unvoted, () => {});
+  writer.save([], voted, () => {});
+  log.end();
+  log.end();
+  assert.deepEqual(log.calls, ["mark 1 (5)", "release 1", "save 6", "mark 5 (6)"]);
+  assert.deepEqual(log.marked, voted);
 });
 
 test("idle is when nothing is written and nothing waits", () => {

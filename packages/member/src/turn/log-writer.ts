@@ -7,6 +7,7 @@
 import {
   type Entry,
   type HardState,
+  index,
   type MemoryLogStorage,
   type Message,
   MessageType,
@@ -317,6 +318,12 @@ export class LogWriter implements DurableLog {
 
   save(entries: readonly Entry[], hardState: HardState | null, done: Done): void {
     assert(this.#save === null && this.#saveDone === null, "one save at a time");
+    const waiting = this.#mark;
+    if (waiting !== null && hardState !== null) {
+      // The mark may be written after this save, and must not take the term, the vote or the commit index back.
+      const commit = index(Math.max(waiting.hardState.commit, hardState.commit));
+      this.#mark = { ...waiting, hardState: { ...hardState, commit } };
+    }
     if (this.#isBusy) this.#save = { entries, hardState, done };
     else this.#begin(entries, hardState, done);
   }
