@@ -425,10 +425,10 @@ function pathIn(directory: string, name: string): string {
 /** Makes the change on the medium. */
 function applyChange({ from, to, entry }: NameChange): void {
   // The source of a renaming may be missing, because the change that made it was lost.
-  const moved = from === null ? entry : from.directory.medium.get(from.name);
-  if (moved === undefined) return;
+  if (from !== null && !from.directory.medium.has(from.name)) return;
   from?.directory.medium.delete(from.name);
-  to?.directory.medium.set(to.name, moved);
+  // The new name gets the file that was renamed, even if an older one still had the source's name on the medium.
+  to?.directory.medium.set(to.name, entry);
 }
 
 /** Leaves in memory the names that the medium has, in the directory and below it. */
