@@ -1,5 +1,5 @@
-/** Finds out whether a member takes writes. */
-import { DeleteRangeRequest } from "@quorate/api/messages";
+/** Calls that find out whether a member serves, or give its consensus something to do. They change no key. */
+import { DeleteRangeRequest, RangeRequest } from "@quorate/api/messages";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
@@ -10,4 +10,9 @@ const PATIENCE_MS = 1000;
 export function probe(cluster: Cluster, node: SimNode, done: (isTaken: boolean) => void): void {
   const path = "/etcdserverpb.KV/DeleteRange";
   cluster.calls.call(node, path, DeleteRangeRequest, REQUEST, PATIENCE_MS, ({ bytes }) => done(bytes !== null));
+}
+
+/** Makes the member ask for a read index, which oracles/leader-rules.ts judges. */
+export function probeRead(cluster: Cluster, node: SimNode): void {
+  cluster.calls.call(node, "/etcdserverpb.KV/Range", RangeRequest, REQUEST, PATIENCE_MS, () => {});
 }

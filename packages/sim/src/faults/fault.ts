@@ -9,6 +9,8 @@ export interface Fault {
   readonly name: string;
   /** The worlds of these themes have it often. Others have it seldom or never. */
   readonly themes: readonly Theme[];
+  /** Every world of those themes has it. */
+  readonly isStaple?: true;
   /** Returns false if it could not strike here and now. */
   strike(strike: Strike): unknown;
 }
@@ -24,6 +26,8 @@ export interface Strike {
   undoLater(undo: () => void, afterMs?: number): void;
   /** Calls `run` after this time, unless everything has healed or a truce has begun by then. */
   later(afterMs: number, run: () => void): void;
+  /** Keeps the nemesis from striking for so long. */
+  holdFire(forMs: number): void;
   /** Undoes all faults and calms network and disks. Nothing strikes, and nothing heals, until the returned function is called. */
   truce(): () => void;
 }

@@ -9,6 +9,7 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Dice } from "../world/chance.ts";
 import { CHANGE_FAULTS } from "./changes.ts";
+import { COUP } from "./coup.ts";
 import { DISK_FAULTS } from "./disks.ts";
 import type { Fault } from "./fault.ts";
 import { LEADER_FAULTS } from "./leaders.ts";
@@ -24,6 +25,7 @@ export const FAULTS: readonly Fault[] = [
   ...DISK_FAULTS,
   ...WRONG_DISK_FAULTS,
   ...CHANGE_FAULTS,
+  COUP,
   SIEGE,
 ];
 
@@ -48,6 +50,7 @@ export class Nemesis implements Actor {
   /** Whether messages get lost and late, and disks stall, between the faults too. That is one step, which a recipe may leave out. */
   readonly #isNoisy: boolean;
   #isInTruce = false;
+  #holdsFireUntilMs = 0;
   /** Counts the times that all faults were undone. */
   #healings = 0;
   /** When each kind of moment last came (ms). */
@@ -57,7 +60,8 @@ export class Nemesis implements Actor {
     const { world } = cluster;
     const { chance, scenario } = world;
     this.#cluster = cluster;
-    const weightOf = ({ name, themes }: Fault): number => {
+    const weightOf = ({ name, themes, isStaple }: Fault): number => {
+      if (isStaple && themes.includes(scenario.theme)) return chance.trait(`fault ${name}`, [8, 16, 64]);
       if (scenario.theme === "everything") return chance.trait(`fault ${name}`, [0, 1, 1, 4]);
       return chance.trait(`fault ${name}`, themes.includes(scenario.theme) ? [0, 4, 4, 16] : [0, 0, 0, 1]);
     };
@@ -132,6 +136,7 @@ export class Nemesis implements Actor {
     const cluster = this.#cluster;
     const { world } = cluster;
     if (victim === null || !isRunning(victim) || world.phase !== "faults" || this.#isInTruce) return;
+    if (world.time.nowMs < this.#holdsFireUntilMs) return;
     const lastsMs = world.scenario.electionMs * dice.between(0, dice.pick([0.3, 0.3, 2, 2, 3, 3, 3, 5, 5, 20]));
     const undoLater = (undo: () => void, afterMs: number = lastsMs): void => {
       const once = (): void => {
@@ -146,8 +151,13 @@ export class Nemesis implements Actor {
         if (world.phase === "faults" && healings === this.#healings) run();
       });
     };
+    const holdFire = (forMs: number): void => {
+      this.#holdsFireUntilMs = world.time.nowMs + forMs;
+    };
     const underWay = cluster.calls.methodsAt(victim);
-    if (fault.strike({ cluster, victim, dice, lastsMs, undoLater, later, truce: () => this.#truce() }) === false)
+    if (
+      fault.strike({ cluster, victim, dice, lastsMs, undoLater, later, holdFire, truce: () => this.#truce() }) === false
+    )
       return;
     world.count(fault.name);
     world.coverage.reach(`${fault.name} at ${moment}`);

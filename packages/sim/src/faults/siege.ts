@@ -25,7 +25,8 @@ const HOLDS_TIMEOUTS = 3;
 
 export const SIEGE: Fault = {
   name: "siege",
-  themes: ["elections", "reads", "members"],
+  themes: ["elections"],
+  isStaple: true,
   strike(strike) {
     const { cluster, victim, dice } = strike;
     const voters = votersOf(cluster);
@@ -34,7 +35,7 @@ export const SIEGE: Fault = {
     const majority = new Set<SimNode>();
     // The victim and the leader are the last to be chosen.
     const lots = new Map(
-      running.map((node) => [node, dice.below(100) + (node === victim || node === cluster.leader() ? 60 : 0)]),
+      running.map((node) => [node, dice.below(100) + (node === victim ? 100 : node === cluster.leader() ? 40 : 0)]),
     );
     for (const node of running.sort((a, b) => lots.get(a)! - lots.get(b)!))
       if (majority.size <= voters.length / 2) majority.add(node);
@@ -69,6 +70,8 @@ class Siege {
     this.#config = configOf(majority[0]!);
     this.#sinceMs = cluster.world.time.nowMs;
     this.#ends = [truce(), cluster.observe(this)];
+    // New entries would bring logs level that the faults have left uneven, and the operator would disturb.
+    if (!dice.oneIn(4)) this.#ends.push(cluster.world.hush());
   }
 
   begin(): void {

@@ -9,14 +9,17 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 
 /** Lost and doubled messages make a follower repeat a refusal a few times, and never this often. */
-const SAME_REFUSALS_MAX = 100;
+const SAME_REFUSALS_MAX = 40;
 
 export class Liveness implements Actor {
   readonly #cluster: Cluster;
   readonly #probing = new Set<SimNode>();
   readonly #served = new Set<SimNode>();
   /** The last refusal of entries by each member, and how often in a row it was sent. */
-  readonly #refusals = new Map<SimNode, { readonly term: number; readonly index: number; count: number }>();
+  readonly #refusals = new Map<
+    SimNode,
+    { readonly term: number; readonly index: number; count: number; atMs: number }
+  >();
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
@@ -25,10 +28,16 @@ export class Liveness implements Actor {
 
   sent(node: SimNode, { type, reject, term, index }: Message): void {
     if (type !== MessageType.AppResp || !reject) return;
+    const { nowMs } = this.#cluster.world.time;
     const last = this.#refusals.get(node);
     if (last?.term !== term || last.index !== index) {
-      this.#refusals.set(node, { term, index, count: 1 });
-    } else if (++last.count > SAME_REFUSALS_MAX) {
+      this.#refusals.set(node, { term, index, count: 1, atMs: nowMs });
+      return;
+    }
+    // Refusals that leave together answer messages which had piled up.
+    if (nowMs > last.atMs) last.count++;
+    last.atMs = nowMs;
+    if (last.count > SAME_REFUSALS_MAX) {
       const detail = `${node.name} has refused the entries after ${index} ${last.count} times in term ${term}`;
       throw this.#cluster.world.verdict.broken("liveness", "a leader finds where a follower's log goes on", detail);
     }

@@ -62,7 +62,7 @@ export function scenarioOf(chance: Chance): Scenario {
   const trait = chance.trait.bind(chance);
   const theme = trait("theme", THEMES);
   const isAboutRaft = theme === "elections" || theme === "reads" || theme === "members";
-  const heartbeatMs = trait("heartbeat", [50, 100, 100]);
+  const heartbeatMs = trait("heartbeat", [50, 100, 100, 100, 100, 100]);
   const electionTicks = trait("election ticks", isAboutRaft ? [5, 5, 5, 10] : [5, 10]);
   const electionMs = heartbeatMs * electionTicks;
   // Hundreds of leases at once need members that send and apply many entries at a time.

@@ -41,6 +41,7 @@ export class World {
   readonly steps: Step[];
   phase: Phase = "faults";
   #weather: "storm" | "calm" | "still" = "storm";
+  #isHushed = false;
   readonly #only: ReadonlyMap<string, ReadonlySet<number>> | null;
   readonly #numbers: Map<string, number>;
   readonly #recipe: Recipe;
@@ -73,6 +74,14 @@ export class World {
     return new World(this.#recipe, null, this);
   }
 
+  /** Makes the world still until the returned function is called. */
+  hush(): () => void {
+    this.#isHushed = true;
+    return () => {
+      this.#isHushed = false;
+    };
+  }
+
   count(name: string, by = 1): void {
     this.counts[name] = (this.counts[name] ?? 0) + by;
   }
@@ -85,8 +94,8 @@ export class World {
     const timing = this.chance.dice(`timing of ${actor}`);
     const tick = (): void => {
       if (this.phase === "stopped") return;
-      const isStill = this.#weather === "still" && this.phase === "faults";
-      const dice = this.isStorm || (timing.oneIn(CALM_FACTOR) && !isStill) ? this.step(actor) : null;
+      const isStill = (this.#weather === "still" || this.#isHushed) && this.phase === "faults";
+      const dice = (this.isStorm || timing.oneIn(CALM_FACTOR)) && !isStill ? this.step(actor) : null;
       if (dice === null || act(dice) !== false) this.time.after(timing.between(0, 2 * meanMs), tick);
     };
     this.time.after(timing.between(0, 2 * meanMs), tick);
