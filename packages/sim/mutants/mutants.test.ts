@@ -43,9 +43,7 @@ test("every id that looks like a row of the known failures is one", () => {
   );
 });
 
-test("every known failure of applying, log, snapshots, storage, raft, members and leases is listed", {
-  todo: true,
-}, () => {
+test("every known failure of applying, log, snapshots, storage, raft, members and leases is listed", () => {
   const wanted = ROWS.filter((row) => /^(AP|WA|SN|ST|RA|MB|LE|X)-/.test(row));
   assert.equal(wanted.filter((row) => !ROWS_NAMED.includes(row)).join(" "), "");
 });

@@ -229,7 +229,7 @@ export class SimNetwork implements Carrier {
     const { pace } = this;
     const { time, trace, scenario } = this.#world;
     const { dice } = link;
-    let arrivalMs = time.nowMs + pace.delayMs * dice.between(0.5, 1.5);
+    let arrivalMs = time.nowMs + pace.delayMs * (1 + pace.jitter * dice.between(-1, 1));
     if (dice.oneIn(pace.lateOneIn)) {
       arrivalMs += dice.between(0, pace.lateMs);
       const lateMs = arrivalMs - time.nowMs;

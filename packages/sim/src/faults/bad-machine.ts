@@ -66,6 +66,6 @@ export class BadMachine implements Actor {
     const later = (afterMs: number, run: () => void): void => {
       time.after(afterMs, () => cluster.world.phase === "faults" && run());
     };
-    return { cluster, victim, dice, lastsMs, undoLater, later, truce: () => () => {} };
+    return { cluster, victim, dice, lastsMs, undoLater, later, holdFire: () => {}, truce: () => () => {} };
   }
 }

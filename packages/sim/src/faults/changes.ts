@@ -10,7 +10,7 @@ import type { Fault, Strike } from "./fault.ts";
 const HEALTHY_AFTER_MS = 5000;
 
 export const CHANGE_FAULTS: readonly Fault[] = [
-  { name: "changeInDoubt", themes: ["members"], strike: changeInDoubt },
+  { name: "changeInDoubt", themes: ["members"], isStaple: true, strike: changeInDoubt },
   { name: "changeWhileDown", themes: ["members", "elections", "storage"], strike: changeWhileDown },
   {
     // The successor lacks the leader's last entries, and the request is repeated until the leader misses its quorum.

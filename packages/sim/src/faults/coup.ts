@@ -3,7 +3,7 @@
  * story, in which several things happen in the right order. Each turn of it is left to chance:
  *
  *   a read is under way ─▶ the leader is cut off ─▶ it takes writes, and may be paused or get a slow disk ─▶ the others elect
- *     ─┬─ a siege shuts the candidate out
+ *     ─┬─ the votes get lost a few times, and a siege shuts the last candidate out
  *      ├─ the new leader is cut off at once, too
  *      └─ the new leader works for a while ─▶ the old one is asked to read and write, and comes back ─▶ perhaps the next coup
  */
@@ -13,7 +13,7 @@ import type { Fault, Strike } from "./fault.ts";
 import { SIEGE } from "./siege.ts";
 
 /** A coup is given up if the others have elected nobody within so many election timeouts. */
-const PATIENCE_TIMEOUTS = 6;
+const PATIENCE_TIMEOUTS = 8;
 
 export const COUP: Fault = {
   name: "coup",
@@ -31,9 +31,11 @@ export const COUP: Fault = {
 function overthrow(strike: Strike, leader: SimNode, left: number): void {
   const { cluster, dice, later } = strike;
   const { network, electionMs } = cluster.world.scenario;
+  const ending = dice.pick(["siege", "next", "return", "return"] as const);
   // Other faults would mostly cut the story short.
-  if (!dice.oneIn(4)) strike.holdFire(4 * electionMs);
-  const hasRead = dice.oneIn(2);
+  if (!dice.oneIn(4)) strike.holdFire((ending === "siege" ? 8 : 4) * electionMs);
+  // Before a siege the leader is to step down by itself, without having heard of a later term.
+  const hasRead = ending !== "siege" && dice.oneIn(2);
   const others = cluster.live().filter((node) => node !== leader);
   const links = new Undos(strike);
   const machine = new Undos(strike);
@@ -48,10 +50,10 @@ function overthrow(strike: Strike, leader: SimNode, left: number): void {
     for (const { id } of others) links.add(cluster.network.cut(leader.id, id));
     if (dice.oneIn(3)) slowDown(strike, leader);
     write(strike, leader, dice.pick([0, 1, 3, 30]));
-    if (dice.oneIn(2)) later(dice.between(0, electionMs / 2), () => pause(strike, leader, machine));
+    if (ending !== "siege" && dice.oneIn(2))
+      later(dice.between(0, electionMs / 2), () => pause(strike, leader, machine));
   });
 
-  const ending = dice.pick(["siege", "next", "return", "return", "return"] as const);
   const comeBack = (): void => {
     cluster.world.trace.line(leader.name, () => "COMES BACK");
     probeRead(cluster, leader);
@@ -65,11 +67,16 @@ function overthrow(strike: Strike, leader: SimNode, left: number): void {
     });
   };
   const waiting = new Undos(strike);
+  let vainElections = ending === "siege" ? dice.below(3) : 0;
+  let lastTerm = 0;
   waiting.add(
     cluster.observe({
       moment(node, name) {
         if (node === leader || name !== (ending === "siege" ? "asks for votes" : "elected")) return;
-        later(0, () => waiting.run() && goOn(node));
+        if (node.raft.term === lastTerm) return;
+        lastTerm = node.raft.term;
+        if (vainElections-- > 0) loseVotes(strike, node, electionMs / 2);
+        else later(0, () => waiting.run() && goOn(node));
       },
     }),
   );
@@ -77,7 +84,8 @@ function overthrow(strike: Strike, leader: SimNode, left: number): void {
 
   function goOn(successor: SimNode): void {
     if (ending === "siege") {
-      later(dice.between(1, 2) * network.delayMs, () => SIEGE.strike({ ...strike, victim: successor }) || comeBack());
+      loseVotes(strike, successor, electionMs);
+      later(electionMs, () => SIEGE.strike({ ...strike, victim: successor }) || comeBack());
     } else if (ending === "next" && left > 0) {
       overthrow(strike, successor, left - 1);
       later(dice.between(0, 3 * electionMs), comeBack);
@@ -86,6 +94,11 @@ function overthrow(strike: Strike, leader: SimNode, left: number): void {
       later(electionMs * dice.between(0.1, dice.pick([1, 4])), comeBack);
     }
   }
+}
+
+function loseVotes({ cluster, undoLater }: Strike, candidate: SimNode, forMs: number): void {
+  cluster.world.trace.line(candidate.name, () => "ITS VOTES GET LOST");
+  for (const { id } of cluster.live()) undoLater(cluster.network.swallow(id, candidate.id, "swallowsAll"), forMs);
 }
 
 /** Sends the writes a little apart, so that they reach the log one by one. */

@@ -1,4 +1,5 @@
 /** Faults of the network: partitions of every shape, links that stall, and times in which many messages are lost or late. */
+import { probe } from "../clients/probe.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Fault, Strike } from "./fault.ts";
 
@@ -42,6 +43,27 @@ export const NETWORK_FAULTS: readonly Fault[] = [
         cluster.world.trace.line(from.name, () => `${lost} FOR ${to.name} VANISH for ${lastsMs.toFixed(0)} ms`);
         undoLater(cluster.network.swallow(from.id, to.id, what));
       }
+    },
+  },
+  {
+    // A follower hears nothing, and the leader does not notice, until the entries that it lacks may be gone from the leader's log.
+    name: "straggler",
+    themes: ["elections", "storage"],
+    isStaple: true,
+    strike({ cluster, dice, later, undoLater, holdFire }) {
+      const leader = cluster.leader();
+      const follower = dice.pickIfAny(cluster.served().filter((node) => node !== leader));
+      if (leader === null || follower === null) return false;
+      const { electionMs, settings } = cluster.world.scenario;
+      const forMs = 3 * electionMs + settings.flushIntervalMs!;
+      cluster.world.trace.line(
+        follower.name,
+        () => `FALLS BEHIND: messages from ${leader.name} vanish for ${forMs} ms`,
+      );
+      undoLater(cluster.network.swallow(leader.id, follower.id, "swallowsAll"), forMs);
+      for (let i = 0; i < 6; i++) later(dice.between(0, 3 * electionMs), () => probe(cluster, leader, () => {}));
+      if (dice.oneIn(2)) holdFire(forMs);
+      return true;
     },
   },
   {

@@ -61,7 +61,7 @@ export class Nemesis implements Actor {
     const { chance, scenario } = world;
     this.#cluster = cluster;
     const weightOf = ({ name, themes, isStaple }: Fault): number => {
-      if (isStaple && themes.includes(scenario.theme)) return chance.trait(`fault ${name}`, [8, 16, 64]);
+      if (isStaple && themes.includes(scenario.theme)) return chance.trait(`fault ${name}`, [4, 16, 16, 64]);
       if (scenario.theme === "everything") return chance.trait(`fault ${name}`, [0, 1, 1, 4]);
       return chance.trait(`fault ${name}`, themes.includes(scenario.theme) ? [0, 4, 4, 16] : [0, 0, 0, 1]);
     };

@@ -86,7 +86,7 @@ class Siege {
       this.#mends.push(leader.process.hangDisk());
     } else {
       // Without pre-votes a member that is half cut off may depose one leader after the other.
-      this.#isSealed = world.scenario.settings.preVote === false || dice.oneIn(3);
+      this.#isSealed = world.scenario.settings.preVote === false || dice.oneIn(2);
       this.#cutOff(this.#minority, this.#isSealed);
     }
     this.#everyHeartbeat(() => this.#serve());

@@ -7,7 +7,7 @@
  * the same seed gives the same sequence of worlds on every machine.
  */
 import { type Outcome, simulate } from "../simulation.ts";
-import { Chance, Dice } from "../world/chance.ts";
+import { Chance, Dice, hashOf } from "../world/chance.ts";
 import { type Recipe, recipeOf } from "../world/recipe.ts";
 import { scenarioOf, THEMES, type Theme } from "../world/scenario.ts";
 
@@ -34,8 +34,9 @@ export class Search {
 
   /** Without `isSteered` it tries only new worlds, which shows what the steering is worth. */
   constructor(seed: number, isSteered = true, themes: readonly Theme[] = THEMES) {
-    const dice = new Dice(seed);
-    this.#themes = themes.map((theme) => new ThemeSearch(theme, dice, isSteered ? BRANCH_SHARE : 0));
+    this.#themes = themes.map(
+      (theme) => new ThemeSearch(theme, new Dice(hashOf(seed, theme)), isSteered ? BRANCH_SHARE : 0),
+    );
   }
 
   /** How many situations the worlds so far have been in. */

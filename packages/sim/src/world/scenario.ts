@@ -15,6 +15,8 @@ export type Theme = (typeof THEMES)[number];
 export interface NetworkPace {
   /** The mean time that a message takes. */
   delayMs: number;
+  /** How far that varies: 0.5 is from half of it to one and a half times. */
+  jitter: number;
   lostOneIn: number;
   doubledOneIn: number;
   /** One in this many messages may arrive before earlier ones of its link. */
@@ -67,7 +69,9 @@ export function scenarioOf(chance: Chance): Scenario {
   const electionMs = heartbeatMs * electionTicks;
   // Hundreds of leases at once need members that send and apply many entries at a time.
   const isRoomy = theme === "leases" && trait("roomy", [true, false, false]);
-  const isUnreliable = trait("unreliable", [true, true, false]);
+  // Members whose clocks, disks and links are all alike do the same at the same time, such as standing for election.
+  const isLockstep = isAboutRaft && trait("lockstep", [true, false, false, false, false, false]);
+  const isUnreliable = !isLockstep && trait("unreliable", [true, true, false]);
   const oneIn = (name: string, choices: readonly number[]): number => (isUnreliable ? trait(name, choices) : 0);
   const lateTimeouts = trait("late by", [0.5, 2, 6]);
   return {
@@ -107,7 +111,8 @@ export function scenarioOf(chance: Chance): Scenario {
       { backlogBytes: 2048, fragmentBytes: 150, turnWork: 20, replayRevisionCount: 5 },
     ]),
     network: {
-      delayMs: trait("delay", [0.5, 5, heartbeatMs / 4]),
+      delayMs: isLockstep ? heartbeatMs / 4 : trait("delay", [0.5, 5, heartbeatMs / 4]),
+      jitter: isLockstep ? 0 : 0.5,
       lostOneIn: oneIn("lost", [0, 20, 100]),
       doubledOneIn: oneIn("doubled", [0, 20, 100]),
       overtakenOneIn: oneIn("overtaken", [0, 3, 20]),
@@ -118,11 +123,11 @@ export function scenarioOf(chance: Chance): Scenario {
     },
     machine: {
       turnMs: trait("turn", [0.05, 0.05, 1, heartbeatMs / 10]),
-      diskMs: trait("disk", [0.5, 3, 15]),
+      diskMs: isLockstep ? 0.5 : trait("disk", [0.5, 3, 15]),
       storageMs: trait("storage", [1, 10, 40]),
       stallOneIn: trait("disk stalls", [0, 0, 50, 500]),
     },
-    clockDrift: trait("drift", [0, 0.02, 0.1]),
+    clockDrift: isLockstep ? 0 : trait("drift", [0, 0.02, 0.1]),
   };
 }
 
