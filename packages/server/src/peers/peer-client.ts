@@ -77,7 +77,6 @@ export type VersionOutcome =
 
 export type KeyOutcome = { readonly kind: "answered"; readonly keyPem: string } | Unreachable;
 
-/** "behind": it may be offered a little later. */
 export type ReportOutcome =
   | { readonly kind: "reported"; readonly report: SelfReport }
   /** The member is no Quorate, or an old one, and makes no reports. */
