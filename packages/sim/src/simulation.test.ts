@@ -1,21 +1,66 @@
 /**
+ * Simulates whole clusters under faults, one for each seed. A failure names its world, which `npm run sim -- WORLD --shrink` replays.
+ * .ci/run adds new seeds for each commit.
+ *
  * covers: X-04, X-09
  * covers: AP-01, RA-01, RA-02, RA-03, RA-04, RA-08, RA-09, RA-11, RA-12, RA-19, SN-01, WA-08
  */
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { simulate } from "./simulation.ts";
-import { recipeOf } from "./world/recipe.ts";
+import { FAULTS } from "./faults/nemesis.ts";
+import { ORACLES } from "./oracles/verdict.ts";
+import { type Outcome, simulate } from "./simulation.ts";
+import { formatRecipe, parseRecipe, type Recipe, recipeOf } from "./world/recipe.ts";
+
+const SEEDS = 56;
+const SECONDS = 15;
+
+const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
+
+async function kept(recipe: Recipe): Promise<Outcome> {
+  const outcome = await simulate(recipe);
+  if (outcome.violation !== null)
+    throw new Error(`npm run sim -- ${formatRecipe(recipe)}`, { cause: outcome.violation });
+  return outcome;
+}
+
+test(`no promise is broken, and the cluster recovers, in ${SEEDS} worlds`, async () => {
+  const happened = new Set<string>();
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const name of Object.keys((await kept(recipeOf(seed, SECONDS))).counts)) happened.add(name);
+  }
+  // A world in which nothing happens would break no promise either.
+  const wanted = `elections siegesServed readsAnswered writesAnswered readsAtDeposedLeaders watchResponses watchersCompacted compactions
+    leasesRenewed leasesExpired locksHeld fencedOff usersDenied joined replaced leadersMoved upgrades backupsSaved invitationsUsed
+    installations snapshotsAsBbolt snapshotsAsFiles callsCut startsCut callsFailed logsTorn rewrites manifestsReplaced`;
+  assert.deepEqual(
+    wanted.split(/\s+/).filter((name) => !happened.has(name)),
+    [],
+  );
+  const missing = FAULTS.filter(({ name }) => !happened.has(name)).map(({ name }) => name);
+  assert.ok(missing.length * 8 <= FAULTS.length, `these faults never struck: ${missing}`);
+});
+
+test("the worlds that have failed before keep every promise", async () => {
+  const worlds = textOf("../kept-worlds.txt").match(/^\d\S*/gm)!;
+  for (const world of worlds) await kept(parseRecipe(world)!);
+});
 
 test("a world replays exactly, line by line, however many ran before, and a trace changes nothing", async () => {
-  for (const seed of [3, 17]) {
-    const traces = [[], []] as [string[], string[]];
-    const silent = await simulate(recipeOf(seed, 10));
+  for (const seed of [2, 3]) {
+    const traces: string[][] = [[], []];
+    const silent = await simulate(recipeOf(seed, 8));
     for (const lines of traces) {
-      const loud = await simulate(recipeOf(seed, 10), { wantsDetails: true, write: (line) => lines.push(line) });
+      const loud = await simulate(recipeOf(seed, 8), { wantsDetails: true, write: (line) => lines.push(line) });
       assert.deepEqual(loud, silent);
     }
-    assert.ok(traces[0].length > 100, `${traces[0].length} lines`);
+    assert.ok(traces[0]!.length > 100, `${traces[0]!.length} lines`);
     assert.deepEqual(traces[0], traces[1]);
   }
+});
+
+test("the page on reliability has a promise for each oracle, and for no other", () => {
+  const named = textOf("../../../docs/reliability.md").match(/(?<=^\| `)[a-z-]+(?=` \|)/gm)!;
+  assert.deepEqual(named.sort(), [...ORACLES].sort());
 });

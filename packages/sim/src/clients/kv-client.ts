@@ -93,7 +93,7 @@ export class KvClient {
 
   /**
    * Times the call by its member's own timers, so that pauses do not count, and returns the function that stops them. A read may wait
-   * for the round before its own, and so for two request timeouts.
+   * for the round before its own, and so for two request timeouts. No call times out while an entry takes many turns to apply.
    */
   #demandEnd(at: SimNode, operation: KvOperation): () => void {
     const { process, member } = at;
@@ -104,7 +104,7 @@ export class KvClient {
     };
     const tick = (leftMs: number): void => {
       if (leftMs <= 0) overdue();
-      timer = process.after(TICK_MS, () => tick(leftMs - TICK_MS));
+      timer = process.after(TICK_MS, () => tick(member.consensus.isHeldUp ? MARGIN_MS : leftMs - TICK_MS));
     };
     let timer = process.after(0, () => {
       timer = process.after(limitMs, () => tick(MARGIN_MS));

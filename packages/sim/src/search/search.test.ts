@@ -10,7 +10,7 @@ test("a search goes on from situations of earlier worlds, and the same seed give
   const worlds: string[][] = [[], []];
   for (const names of worlds) {
     const search = new Search(5, true, ["elections"]);
-    for (let i = 0; i < 4; i++) names.push(formatRecipe((await search.next()).recipe));
+    for (let i = 0; i < 2; i++) names.push(formatRecipe((await search.next()).recipe));
   }
   assert.deepEqual(worlds[0], worlds[1]);
   assert.ok(

@@ -1,0 +1,47 @@
+/** Runs the commands that the pages about the simulator show. Those that take an hour are given less to do. */
+import assert from "node:assert/strict";
+import { type SpawnSyncReturns, spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+
+const ROOT = join(import.meta.dirname, "../../..");
+const textOf = (path: string): string => readFileSync(join(ROOT, path), "utf8");
+const SHOWN = ["packages/sim/README.md", "docs/reliability.md"].flatMap(
+  (page) => textOf(page).match(/^npm run sim.*?(?= {2}|$)/gm) ?? [],
+);
+
+function run(command: string): SpawnSyncReturns<string> {
+  const [, , script, , ...words] = command.split(" ");
+  const [, ...args] = JSON.parse(textOf("package.json")).scripts[script!].split(" ");
+  return spawnSync(process.execPath, [...args, ...words], { cwd: ROOT, encoding: "utf8" });
+}
+
+test("the simulator's commands run as they are shown", () => {
+  const commands = SHOWN.filter((command) => command.startsWith("npm run sim --"));
+  assert.equal(commands.length, 5);
+  for (const command of commands) {
+    const { status, stdout, stderr } = run(command.replace("1..5000", "4..4"));
+    assert.equal(status, 0, `${command}\n${stdout}${stderr}`);
+    assert.match(stdout, /every promise was kept|worlds, 0 failed|^usage/);
+  }
+});
+
+test("a mutant is found, its world shrinks to a story, and the command at the end of that repeats it", () => {
+  const found = run("npm run sim:mutants -- vote-without-comparing-logs");
+  assert.equal(found.status, 0, found.stdout + found.stderr);
+  const [, world] = /^vote\S+ +found +(\S+)/m.exec(found.stdout)!;
+  const shrunk = run(SHOWN.find((command) => command.includes("WORLD"))!.replace("WORLD", world!));
+  const [, before, after] = /shrunk from (\d+) steps to (\d+)/.exec(shrunk.stdout)!;
+  assert.ok(Number(after) * 3 < Number(before), shrunk.stdout);
+  const [, small] = /^repeat it with: npm run sim -- (\S+)$/m.exec(shrunk.stdout)!;
+  const again = run(`npm run sim:mutants -- vote-without-comparing-logs --replay ${small}`);
+  assert.deepEqual([again.status, shrunk.stdout.endsWith(again.stdout)], [1, true]);
+});
+
+test("wrong arguments are refused with the usage", () => {
+  for (const words of ["x", "1 2", "--seeds 5..1", "--search soon", "--seeds 1..2 --theme none", "--steps 5"]) {
+    const { status, stderr } = run(`npm run sim -- ${words}`);
+    assert.deepEqual([status, /\n\nusage: /.test(stderr)], [2, true], words);
+  }
+});
