@@ -98,8 +98,8 @@ export class Lease {
   readonly expiry: LeaseEntry = new LeaseEntry(this);
   /** Null until it is scheduled: most leases are too short to be checkpointed. */
   checkpoint: LeaseEntry | null = null;
-  /** Whether this leader has proposed a checkpoint, which may not be applied yet, and whether a renewal is about to clear it. */
-  ownCheckpoint: "none" | "proposed" | "clearing" = "none";
+  /** The serial number of the last checkpoint that this leader has proposed, applied or not; 0 once it is known to be cleared. */
+  ownCheckpoint = 0;
   waiters: RevokeWaiter[] | null = null;
 
   constructor(id: bigint, ttlSeconds: number, remainingTtlSeconds: number) {

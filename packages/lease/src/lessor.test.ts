@@ -518,7 +518,9 @@ test("checkpoints go on after a change of leader, a lost proposal and a renewal,
   assert.equal(lessor.dueCheckpoints().length, 1); // the proposal is lost
   clock.nowMs += 300_000;
   assert.equal(lessor.renew(1n), Renewal.CheckpointFirst);
+  const cleared = lessor.beginClearing(1n);
   lessor.checkpoint(1n, 0, true);
+  cleared();
   assert.equal(lessor.renew(1n), 1000);
   assert.deepEqual(lessor.dueCheckpoints(), []); // just renewed
   clock.nowMs += 300_000;
@@ -545,7 +547,30 @@ test("a renewal clears a checkpoint that is proposed and not applied yet", () =>
   clock.nowMs += 5000;
   assert.deepEqual(lessor.dueCheckpoints(), [{ id: 1n, remainingTtlSeconds: 5 }]);
   assert.equal(lessor.renew(1n), Renewal.CheckpointFirst);
+  const cleared = lessor.beginClearing(1n);
   lessor.checkpoint(1n, 5, true);
   lessor.checkpoint(1n, 0, true);
+  cleared();
+  assert.equal(lessor.renew(1n), 10);
+});
+
+test("an entry clears no checkpoint that was proposed after it, and one that is lost holds nothing up", () => {
+  const { clock, lessor } = setUp({ checkpointIntervalMs: 5000 });
+  lessor.promote(0);
+  lessor.grant(1n, 10);
+  const [first, _lost] = [1, 2].map(() => {
+    clock.nowMs += 5000;
+    assert.equal(lessor.dueCheckpoints().length, 1);
+    assert.equal(lessor.renew(1n), Renewal.CheckpointFirst);
+    return lessor.beginClearing(1n);
+  });
+  lessor.checkpoint(1n, 5, true);
+  lessor.checkpoint(1n, 0, true);
+  first!();
+  assert.equal(lessor.renew(1n), Renewal.CheckpointFirst);
+  const last = lessor.beginClearing(1n);
+  lessor.checkpoint(1n, 5, true);
+  lessor.checkpoint(1n, 0, true);
+  last();
   assert.equal(lessor.renew(1n), 10);
 });

@@ -86,7 +86,7 @@ export const Renewal = {
   NotPrimary: -1,
   /** The lease has expired and will be revoked. {@link Lessor.awaitRevoke} tells when. */
   Overdue: -2,
-  /** Propose a checkpoint with remaining TTL 0, then renew again: otherwise a new leader would cut the lease short. */
+  /** Clear the checkpoint ({@link Lessor.beginClearing}), then renew again: otherwise a new leader would cut the lease short. */
   CheckpointFirst: -3,
 } as const;
 
@@ -112,6 +112,7 @@ export class Lessor {
   readonly #expiries = new DueHeap<LeaseEntry>();
   readonly #checkpoints = new DueHeap<LeaseEntry>();
   #isPrimary = false;
+  #ownCheckpointCount = 0;
   /** Not null while the clocks of very many leases are still being started. */
   #promotion: Promotion | null = null;
 
@@ -182,7 +183,6 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     lease.remainingTtlSeconds = remainingTtlSeconds;
-    if (remainingTtlSeconds === 0 && lease.ownCheckpoint === "clearing") lease.ownCheckpoint = "none";
     if (persist) this.#persist(lease);
     if (this.#isPrimary) this.#scheduleCheckpoint(lease, this.#clock.monotonicMs());
   }
@@ -317,7 +317,7 @@ export class Lessor {
     for (const lease of this.#leases.values()) {
       lease.expiryMs = Number.POSITIVE_INFINITY;
       lease.checkpoint = null;
-      lease.ownCheckpoint = "none";
+      lease.ownCheckpoint = 0;
       const waiters = lease.waiters;
       lease.waiters = null;
       if (waiters !== null) for (const waiter of waiters) waiter.demoted();
@@ -343,9 +343,20 @@ export class Lessor {
     // It keeps the extension that the promotion gave it, which stands for renewals that the last leader may still be answering.
     this.#expireAt(lease, Math.max(nowMs + lease.ttlSeconds * 1000, this.#expiryMsOf(lease)));
     if (this.#checkpointIntervalMs === null) return lease.ttlSeconds;
-    if (lease.remainingTtlSeconds === 0 && lease.ownCheckpoint === "none") return lease.ttlSeconds;
-    lease.ownCheckpoint = "clearing";
+    if (lease.remainingTtlSeconds === 0 && lease.ownCheckpoint === 0) return lease.ttlSeconds;
     return Renewal.CheckpointFirst;
+  }
+
+  /**
+   * Call when `renew` has returned CheckpointFirst, and propose a checkpoint with remaining TTL 0. Call the result when that
+   * very entry is applied, and not at all if it is lost. The entry says nothing of a checkpoint that is proposed after it.
+   */
+  beginClearing(id: bigint): () => void {
+    const lease = this.#leases.get(id)!;
+    const { ownCheckpoint } = lease;
+    return () => {
+      if (lease.ownCheckpoint === ownCheckpoint) lease.ownCheckpoint = 0;
+    };
   }
 
   /**
@@ -411,7 +422,7 @@ export class Lessor {
       this.#scheduleCheckpoint(lease, nowMs);
       // An overdue lease is about to be revoked, and one that was just renewed has its full TTL.
       if (lease.expiryMs <= nowMs || remainingTtlSeconds >= lease.ttlSeconds) continue;
-      lease.ownCheckpoint = "proposed";
+      lease.ownCheckpoint = ++this.#ownCheckpointCount;
       due.push({ id: lease.id, remainingTtlSeconds });
     }
     return due;

@@ -247,7 +247,7 @@ const RENEWALS: readonly KnownFault[] = [
     fault:
       "A renewal does not clear a checkpoint that is proposed and not applied, so the next leader ends the lease early.",
     losesData: true,
-    edits: [{ file: LESSOR, find: '      lease.ownCheckpoint = "proposed";\n', put: "" }],
+    edits: [{ file: LESSOR, find: "lease.ownCheckpoint = ++this.#ownCheckpointCount;", put: "" }],
   },
   {
     id: "checkpoint-forgotten",

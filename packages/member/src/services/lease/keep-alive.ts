@@ -221,7 +221,10 @@ export class WaitingRenewals {
 }
 
 /** The parts of a member that this file uses. */
-type ServedMember = Pick<MemberView, "appliedWaits" | "certainty" | "consensus" | "counters" | "proposals" | "state">;
+type ServedMember = Pick<
+  MemberView,
+  "appliedWaits" | "certainty" | "consensus" | "counters" | "isStopping" | "proposals" | "state"
+>;
 
 /**
  * Renews a lease if that needs no wait. Returns its TTL in seconds, 0 for an unknown lease, or null if it has to wait: then begin
@@ -275,6 +278,8 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   readonly #owner: RenewalOwner;
   /** The lessor that tells this renewal when the lease is revoked; null while it does not wait for that. */
   #awaiting: Lessor | null = null;
+  /** Tells the lessor that this renewal's entry, which clears a checkpoint, is applied; null until it has proposed one. */
+  #cleared: (() => void) | null = null;
   #isOver = false;
 
   constructor(member: ServedMember, id: bigint, waitsForApplied: boolean, owner: RenewalOwner) {
@@ -295,6 +300,7 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   #confirmed(isLeader: boolean): void {
     if (this.#isOver) return;
     const member = this.#member;
+    if (!isLeader && member.isStopping) return this.#fail("Stopped");
     if (!isLeader) return member.consensus.isLeader ? this.#fail("NotPrimaryLessor") : this.demoted();
     if (this.#waitsForApplied) member.appliedWaits.whenAppliedOrHeldUp((error) => this.#lookUp(error));
     else this.#lookUp(null);
@@ -327,6 +333,7 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
   }
 
   applied(): void {
+    this.#cleared!();
     if (!this.#isOver) this.#renew();
   }
 
@@ -348,6 +355,7 @@ export class LeaseRenewal implements RevokeWaiter, ProposalHandler {
         assert(lessor.awaitRevoke(this.#id, this), "a lease past its time waits for its revoke");
         return;
       case Renewal.CheckpointFirst: {
+        this.#cleared = lessor.beginClearing(this.#id);
         const bytes = LeaseCheckpointRequest.encode({ checkpoints: [{ ID: this.#id, remainingTTL: 0 }] });
         this.#member.proposals.propose(RaftOp.LeaseCheckpoint, bytes, 0, bytes.length, this, null, null);
         return;

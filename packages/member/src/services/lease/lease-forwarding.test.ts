@@ -358,3 +358,15 @@ function settleOthers(cluster: SimulatedCluster, stalled: ClusterMachine): void 
     if (!isBusy) return;
   }
 }
+
+test("a renewal that waits for its round at a leader that stops sends the client elsewhere", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const { leader } = cluster;
+  grant(cluster, leader, 7, 60);
+  cluster.advance(2000);
+  const stream = leader.openStream(KEEP_ALIVE);
+  keepAlive(stream, 7);
+  assert.deepEqual(answers(stream), []);
+  leader.member.stop(() => {});
+  assert.deepEqual(stream.call.status, { code: 14, message: "etcdserver: server stopped" });
+});
