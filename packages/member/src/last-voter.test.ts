@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemberRemoveRequest, PutRequest, PutResponse } from "@quorate/api/messages";
-import { MessageType } from "@quorate/raft";
+import { index, Message, MessageType, term } from "@quorate/raft";
 import { SimulatedCluster } from "./testing/simulated-cluster.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
@@ -48,4 +48,23 @@ test("the last voter tells the other of its removal only when its database has t
   databases.step = step;
   cluster.settle();
   assert.equal(staying.owner!.isRemoved(leaving.id), true);
+});
+
+test("a snapshot from the member that is leaving does not depose the last voter", async () => {
+  const cluster = await SimulatedCluster.serving(2, { strictReconfigCheck: false });
+  const [staying, leaving] = [cluster.leader, cluster.followers[0]!];
+  const { consensus, state } = staying.member;
+  staying.databases.step = () => false;
+  staying.send(REMOVE, MemberRemoveRequest, { ID: leaving.id });
+  cluster.advance(2000);
+  const metadata = { index: index(1), term: term(1), confState: state.confState };
+  const message = Object.assign(new Message(MessageType.Snap, staying.id, leaving.id), {
+    term: term(consensus.term + 1),
+    snapshot: { metadata, data: new Uint8Array() },
+  });
+  const heard: unknown[] = [];
+  staying.databases.removeFile = (path) => void heard.push(path);
+  staying.owner!.receiveSnapshot(message, "file", (error) => heard.push(error?.message));
+  assert.deepEqual(heard, ["file", "its sender was removed from the cluster"]);
+  assert.equal(consensus.term, message.term - 1);
 });

@@ -93,3 +93,40 @@ test("one of several others is not believed that this member was removed, most o
   // The log has not named anybody yet, so there is nothing to lose.
   assert.equal(removalOf([], [], [2n]), true);
 });
+
+test("a removed learner ends without the last voter's word, unless it was promoted or may have been", () => {
+  const endsAfter = (history: (others: OtherMembers, become: (role: string) => void) => void): boolean => {
+    const world = new ManualWorld();
+    let role = "learner";
+    let hasEnded = false;
+    const membership = {
+      clusterId: 9n,
+      members: () => [],
+      voters: () => [{ id: 2n }],
+      member: () => (role === "removed" ? undefined : { ...SELF, isLearner: role === "learner" }),
+      isRemoved: () => role === "removed",
+    };
+    const parts = { memberId: SELF.id, state: { membership }, consensus: { trustLogOf: () => {} }, network: () => {} };
+    const owner = { removed: () => (hasEnded = true) };
+    const others = new OtherMembers(parts as never, { log: silentLog, timers: world }, owner as never);
+    others.begin([]);
+    history(others, (next) => (role = next));
+    world.fireNext(Number.POSITIVE_INFINITY);
+    return hasEnded;
+  };
+  const asLearner = endsAfter((others, become) => {
+    become("removed");
+    others.changed({ kind: "remove", id: SELF.id });
+  });
+  const asVoter = endsAfter((others, become) => {
+    become("voter");
+    others.changed({ kind: "promote", id: SELF.id });
+    become("removed");
+    others.changed({ kind: "remove", id: SELF.id });
+  });
+  const bySnapshot = endsAfter((others, become) => {
+    become("removed");
+    others.replaced({ members: () => [] } as never);
+  });
+  assert.deepEqual([asLearner, asVoter, bySnapshot], [true, false, false]);
+});

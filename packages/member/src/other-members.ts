@@ -67,6 +67,8 @@ export class OtherMembers {
   readonly #removers: Set<NodeId> = new Set();
   /** Removed members whose removal a crash could still make this one forget. */
   readonly #leaving: Set<NodeId> = new Set();
+  /** This member was a learner before the change that is being applied. */
+  #wasLearner = false;
   #isRemoved = false;
   #isEnding = false;
   #isStopped = false;
@@ -117,6 +119,7 @@ export class OtherMembers {
     const { memberId, state } = this.#parts;
     for (const peer of state.membership.members()) this.#addPeer(peer);
     if (state.membership.isRemoved(memberId)) this.#removalApplied();
+    this.#noteRole();
   }
 
   /** Call when a change of the membership was applied. */
@@ -127,10 +130,12 @@ export class OtherMembers {
         const { id, peerUrls, isLearner } = change.member;
         this.#logChange("added member", { "added-peer-id": idText(id), "added-peer-peer-urls": peerUrls, isLearner });
         this.#addPeer(change.member);
+        this.#noteRole();
         return;
       }
       case "promote":
         this.#logChange("promote member", { "promoted-member-id": idText(change.id) });
+        this.#noteRole();
         return;
       case "updatePeerUrls":
         this.#logChange("updated member", {
@@ -141,7 +146,8 @@ export class OtherMembers {
         return;
       case "remove":
         this.#logChange("removed member", { "removed-remote-peer-id": idText(change.id) });
-        if (change.id === memberId) return this.#removalApplied();
+        // Nobody needs a learner's vote. Only the log shows that for sure: a snapshot may hide a promotion.
+        if (change.id === memberId) return this.#wasLearner ? this.#removed() : this.#removalApplied();
         this.#dismiss(change.id);
         this.#owner.gone(change.id, "was removed");
         return;
@@ -158,6 +164,7 @@ export class OtherMembers {
     }
     for (const peer of state.membership.members()) this.#addPeer(peer);
     if (state.membership.isRemoved(memberId)) this.#removalApplied();
+    this.#noteRole();
   }
 
   stop(): void {
@@ -191,6 +198,11 @@ export class OtherMembers {
       isRemoved: (id) => state.membership.isRemoved(id) && !this.#leaving.has(id),
       removedFromCluster: (by) => this.#toldRemoved(by),
     };
+  }
+
+  #noteRole(): void {
+    const { memberId, state } = this.#parts;
+    this.#wasLearner = state.membership.member(memberId)?.isLearner === true;
   }
 
   #addPeer({ id, peerUrls }: ClusterMember): void {

@@ -53,6 +53,7 @@ export interface SnapshotInstallationOwner {
 
 /** Records read in one turn while the state over a new database is built: about a millisecond. A lower `applyPace` lowers it. */
 const RESTORE_SLICE_RECORDS = 2000;
+const FROM_REMOVED = "its sender was removed from the cluster";
 
 export class SnapshotInstallation {
   readonly #parts: SnapshotInstallationParts;
@@ -81,6 +82,11 @@ export class SnapshotInstallation {
    */
   receive(message: Message, path: string, done: (error: Error | null) => void): void {
     const { databases, consensus } = this.#parts;
+    if (this.#isFromRemoved(message)) {
+      databases.removeFile(path);
+      done(new UselessSnapshot(FROM_REMOVED));
+      return;
+    }
     const metadata = message.snapshot?.metadata;
     if (metadata !== undefined && metadata.index <= consensus.commitIndex && !this.#isStopped) {
       // It arrived twice, or too late. Raft tells the leader how far this member is, and that is all.
@@ -174,6 +180,7 @@ export class SnapshotInstallation {
       if (this.#isStopped) return;
       try {
         if (state.opening.step(records)) return this.#options.timers.nextTurn(step);
+        if (this.#isFromRemoved(message)) throw new UselessSnapshot(FROM_REMOVED);
       } catch (cause) {
         throwIfBroken(cause);
         this.#discard(state);
@@ -191,6 +198,11 @@ export class SnapshotInstallation {
       done(null);
     };
     step();
+  }
+
+  /** No message from a removed member may reach raft, and the network lets one through while that member is leaving. */
+  #isFromRemoved({ from }: Message): boolean {
+    return this.#parts.state.membership.isRemoved(from);
   }
 
   #take(metadata: SnapshotMetadata): AppliedState {

@@ -276,7 +276,7 @@ interface WaitingMark {
  * snapshot marks, which may become due at any moment.
  *
  *   save, mark ──▶ log idle? ── yes ─▶ write        a mark waits for the save under way, a save for the mark
- *   replace        begins the log anew behind a snapshot from the leader; a waiting mark is dropped
+ *   replace        begins the log anew behind a snapshot from the leader; a waiting mark is written first
  *
  * A mark says that storage holds everything up to an index durably. The log's segments before that index are released only
  * once the mark itself is durable: a crash in between must find either the segments or the mark.
