@@ -32,6 +32,7 @@ const ASK_ATTEMPTS = 3;
 const ANSWER_MS = 2000;
 /** A proposal that is lost in an election never has an outcome. */
 const CHANGE_MS = 5000;
+const STOPS = "the member that was asked stops";
 
 export class Shrinking {
   readonly #member: Member;
@@ -70,7 +71,10 @@ export class Shrinking {
     log.info("this member leaves the cluster, because its StatefulSet has shrunk", { replicas });
     let why = "";
     for (; clock.monotonicMs() < untilMs; await sleep(timers, AGAIN_MS)) {
-      const refusal = member.state.membership.isRemoved(member.id) ? null : await this.#askToLeave(replicas);
+      const { membership } = member.state;
+      // A last voter needs this member's vote until the removal is on its disk, which only its answer shows.
+      const isFree = membership.isRemoved(member.id) && membership.voters().length > 1;
+      const refusal = isFree ? null : await this.#askToLeave(replicas);
       if (refusal === null) return true;
       why = refusal;
     }
@@ -131,11 +135,12 @@ export class Shrinking {
     this.#isLooking = false;
   }
 
-  /** Resolves with why some of them are still members; null if none is. */
+  /** Resolves with why some of them are still members; null if none is, and a crash cannot make this member forget that. */
   async #remove(goes: readonly string[]): Promise<string | null> {
     const member = this.#member;
-    if (goes.every((id) => /^[\da-f]+$/.test(id) && member.state.membership.isRemoved(BigInt(`0x${id}`)))) return null;
-    if (member.isStopping) return "the member that was asked stops";
+    if (goes.every((id) => /^[\da-f]+$/.test(id) && member.state.membership.isRemoved(BigInt(`0x${id}`))))
+      return this.#untilFlushed();
+    if (member.isStopping) return STOPS;
     // Two removals that are each safe need not be so together.
     if (this.#isChanging) return "another member is being removed";
     this.#isChanging = true;
@@ -147,7 +152,14 @@ export class Shrinking {
       });
     });
     this.#isChanging = false;
-    return why;
+    return why ?? this.#untilFlushed();
+  }
+
+  /** Resolves with null when the database has everything that is applied, or with why it cannot be waited for. */
+  #untilFlushed(): Promise<string | null> {
+    const member = this.#member;
+    if (member.isStopping) return Promise.resolve(STOPS);
+    return new Promise((resolve) => member.state.whenFlushed(() => resolve(null)));
   }
 
   /** The ids of the surplus members that do not answer. */
