@@ -3,7 +3,8 @@
  */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
-import { SharedCluster } from "../harness/cluster.ts";
+import { PutRequest, PutResponse } from "@quorate/api/messages";
+import { SharedCluster, withCluster } from "../harness/cluster.ts";
 import { until } from "../harness/processes.ts";
 import { Load } from "./load.ts";
 import { verify } from "./verify.ts";
@@ -73,4 +74,22 @@ describe("membership under load", { timeout: 600_000 }, () => {
       await load.untilAnswered(200);
       await verify(cluster, load);
     }));
+});
+
+describe("one of two voters is removed", { timeout: 120_000 }, () => {
+  for (const role of ["leader", "follower"] as const) {
+    // covers: MB-05
+    it(`the ${role} ends by itself, and the other takes writes`, () =>
+      // The strict check would refuse the removal until the two have been connected for five seconds.
+      withCluster({ size: 2, flags: ["--strict-reconfig-check=false"] }, async (cluster) => {
+        const removed = await cluster[role]();
+        await cluster.remove(removed);
+        await until(`the removed ${role} stops by itself`, () => removed.hasEnded);
+        const { calls } = await cluster.leader();
+        const write = { key: Buffer.from("key"), value: Buffer.from("value") };
+        const options = { deadlineMs: performance.now() + 10_000 };
+        const { header } = await calls.unary("etcdserverpb.KV/Put", PutRequest, PutResponse, write, options);
+        assert.equal(header!.revision, 2);
+      }));
+  }
 });
