@@ -22,8 +22,8 @@ export class SimulatedDatabases implements Databases {
   roomBytes: number = Number.POSITIVE_INFINITY;
   /** The records of these revisions cannot be read from the databases that were opened at the start; null: all can. */
   rotten: { readonly first: number; readonly last: number } | null = null;
-  /** How often a writer has been asked for a step of giving space back. */
-  tidyingSteps = 0;
+  /** By the directory of a database, how often its writer has been asked for a step of giving space back. */
+  readonly tidyingSteps: Map<string, number> = new Map();
   readonly #disk: SimDisk;
   readonly #directory: string;
   readonly #fileBytes: number;
@@ -158,7 +158,8 @@ export class SimulatedDatabases implements Databases {
       return {
         ask: (request, answered) => {
           this.#work.set(setup.directory, request.kind === "commit" ? "commit" : "tidying");
-          if (request.kind !== "commit") this.tidyingSteps++;
+          const steps = this.tidyingSteps.get(setup.directory) ?? 0;
+          if (request.kind !== "commit") this.tidyingSteps.set(setup.directory, steps + 1);
           // A task is one step here. In a thread it reads for long, and tidying would take its files away.
           assert(request.kind === "commit" || !copied.has(setup.directory), "no space is given back under a snapshot");
           ask(request, (answer) => {

@@ -36,12 +36,14 @@ export class UpkeepRules implements Actor {
   #watchFlushes(node: SimNode, backend: Backend): void {
     const { machine, member, process, name } = node;
     const flush = backend.flush.bind(backend);
+    const directory = machine.databases.directoryOf(backend.storage);
+    const stepsSoFar = (): number => machine.databases.tidyingSteps.get(directory) ?? 0;
     let flushCount = 0;
     backend.flush = (done) => {
-      const stepsBefore = machine.databases.tidyingSteps;
+      const stepsBefore = stepsSoFar();
       const number = ++flushCount;
       flush((error) => {
-        const steps = machine.databases.tidyingSteps - stepsBefore;
+        const steps = stepsSoFar() - stepsBefore;
         if (steps > TIDYING_STEPS_MAX) {
           throw this.#broken("commits go on while space is given back", `one of ${name} waits for ${steps} steps`);
         }
