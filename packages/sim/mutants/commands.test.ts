@@ -34,13 +34,13 @@ test("a mutant is found, its world shrinks to a story, and the command at the en
   const shrunk = run(SHOWN.find((command) => command.includes("WORLD"))!.replace("WORLD", world!));
   const [, before, after] = /shrunk from (\d+) steps to (\d+)/.exec(shrunk.stdout)!;
   assert.ok(Number(after) * 3 < Number(before), shrunk.stdout);
-  const [, small] = /^repeat it with: npm run sim -- (\S+)$/m.exec(shrunk.stdout)!;
-  const again = run(`npm run sim:mutants -- vote-without-comparing-logs --replay ${small}`);
+  const again = run(/^repeat it with: (.+)$/m.exec(shrunk.stdout)![1]!);
   assert.deepEqual([again.status, shrunk.stdout.endsWith(again.stdout)], [1, true]);
 });
 
 test("wrong arguments are refused with the usage", () => {
-  for (const words of ["x", "1 2", "--seeds 5..1", "--search soon", "--seeds 1..2 --theme none", "--steps 5"]) {
+  const malformed = ["x", "1 2", "--seeds 5..1", "--search soon", "--seeds 1..2 --theme none", "--steps 5"];
+  for (const words of [...malformed, "42 --seconds 5"]) {
     const { status, stderr } = run(`npm run sim -- ${words}`);
     assert.deepEqual([status, /\n\nusage: /.test(stderr)], [2, true], words);
   }

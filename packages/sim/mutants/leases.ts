@@ -315,7 +315,7 @@ const USERS: readonly KnownFault[] = [
   {
     id: "AP-11",
     fault: "The permissions that a member keeps in memory are not read again after a start or a snapshot.",
-    losesData: false,
+    losesData: true,
     edits: [
       {
         file: AUTH_STORE,

@@ -34,7 +34,7 @@ export const LOG: readonly KnownFault[] = [
   {
     id: "WA-03",
     outside:
-      "The length is one in etcd's log or in a bbolt file, which no simulated disk damages. etcd-wal/src/read-log.test.ts and bbolt/src/damage.test.ts cover it.",
+      "The row is about etcd's log and bbolt files, which no simulated disk damages. etcd-wal/src/read-log.test.ts and bbolt/src/damage.test.ts cover it.",
   },
   {
     id: "WA-04",
@@ -105,7 +105,8 @@ export const LOG: readonly KnownFault[] = [
   },
   {
     id: "WA-10",
-    fault: "A start leaves the half-written file of a commit that met a full disk, and the next commit fails on it.",
+    fault:
+      "A start leaves the half-written file of a commit that a full disk or a crash broke off, and the next commit fails on it.",
     losesData: false,
     edits: [
       { file: "mvcc/src/storage/directory.ts", find: " || (isRevisionFileName(name) && !used.has(name))", put: "" },

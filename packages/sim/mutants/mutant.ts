@@ -27,7 +27,7 @@ export interface Mutant {
   readonly edits: readonly Edit[];
   /** Seconds of processor time; `USUAL_SECONDS` if it is left out. */
   readonly allowedSeconds?: number;
-  /** The world in which the simulator found this fault in the product itself. */
+  /** The world in which the simulator found this fault in the product itself, at the commit before the fix. */
   readonly found?: string;
 }
 

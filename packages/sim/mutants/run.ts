@@ -78,9 +78,10 @@ async function tryAll(faults: readonly KnownFault[]): Promise<void> {
 async function replay(ids: readonly string[], simulatorWords: readonly string[]): Promise<void> {
   if (ids.length !== 1) usage("--replay takes the id of one mutant");
   const mutant = KNOWN_FAULTS.filter(isMutant).find(({ id }) => id === ids[0]) ?? usage(`there is no mutant ${ids[0]}`);
+  const repeat = ["--repeat-with", `npm run sim:mutants -- ${mutant.id} --replay`];
   const copy = new Copy();
   try {
-    const { code } = await copy.patched(mutant, () => copy.simulate(simulatorWords, { isShown: true }));
+    const { code } = await copy.patched(mutant, () => copy.simulate([...simulatorWords, ...repeat], { isShown: true }));
     process.exitCode = code ?? 1;
   } catch (error) {
     if (!(error instanceof StaleEditError)) throw error;
@@ -117,7 +118,7 @@ function parsed(args: string[]) {
 }
 
 function numberOf(name: string, text: string): number {
-  if (!/^[1-9]\d{0,14}$/.test(text)) usage(`${name} takes a whole number from 1 on, not ${text}`);
+  if (!/^[1-9]\d{0,8}$/.test(text)) usage(`${name} takes a whole number from 1 to 999999999, not ${text}`);
   return Number(text);
 }
 

@@ -11,8 +11,6 @@ import { scenarioOf, THEMES, type Theme } from "./world/scenario.ts";
 const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
 
   WORLD               replays a world and tells its story: a seed such as 42, or what a failure has printed
-    --details         with every message between members
-    --last LINES      only the end of the story
     --shrink          first leaves out all steps that its failure does not need
   --seeds FROM..TO    simulates the world of each seed
     --seconds N       with so many seconds of faults (default ${DEFAULT_SECONDS})
@@ -21,6 +19,9 @@ const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
     --from SEED       the seed of the search (default 1)
     --blind           tries new worlds only, without steering
   --theme THEME       only worlds of one theme: ${THEMES.join(", ")}
+  --details           a story has every message between members
+  --last LINES        a story has only its end
+  --repeat-with TEXT  a story names this command as the one that repeats it (default: npm run sim --)
   --no-shrink         only names failing worlds; by default the first is shrunk, and its story told
   --keep              adds the first failing world to packages/sim/kept-worlds.txt, whose worlds the tests replay
   --json              prints one line for programs, with WORLD or --search
@@ -32,21 +33,41 @@ const KEPT_WORLDS = new URL("../kept-worlds.txt", import.meta.url);
 const SHRINK_SECONDS = 30;
 /** The story of a shrunk world is cut to its last lines. */
 const STORY_LINES = 150;
+/** These options would do nothing in the other kinds of run. */
+const ONLY_WITH: Readonly<Record<string, readonly string[]>> = {
+  seconds: ["--seeds"],
+  counts: ["--seeds"],
+  from: ["--search"],
+  blind: ["--search"],
+  theme: ["--seeds", "--search"],
+  json: ["WORLD", "--search"],
+};
 
 const { values, positionals } = parseArguments();
+const lastLines = values.last === undefined ? null : numberOf("--last", values.last);
 if (values.help === true) console.log(USAGE);
-else if (positionals.length + Number(values.seeds !== undefined) + Number(values.search !== undefined) !== 1) {
-  refuse("give one of WORLD, --seeds and --search");
-} else if (values.seeds !== undefined) await runSeeds(values.seeds);
-else if (values.search !== undefined) await runSearch(numberOf("--search", values.search));
-else await runWorld(parseRecipe(positionals[0]!) ?? refuse(`${positionals[0]} is neither a seed nor a world`));
+else await run();
+
+function run(): Promise<void> {
+  const { seeds, search } = values;
+  if (positionals.length + Number(seeds !== undefined) + Number(search !== undefined) !== 1) {
+    refuse("give one of WORLD, --seeds and --search");
+  }
+  const mode = seeds !== undefined ? "--seeds" : search !== undefined ? "--search" : "WORLD";
+  for (const [name, modes] of Object.entries(ONLY_WITH)) {
+    if (name in values && !modes.includes(mode)) refuse(`--${name} goes only with ${modes.join(" or ")}`);
+  }
+  if (seeds !== undefined) return runSeeds(seeds);
+  if (search !== undefined) return runSearch(numberOf("--search", search));
+  return runWorld(parseRecipe(positionals[0]!) ?? refuse(`${positionals[0]} is neither a seed nor a world`));
+}
 
 async function runWorld(recipe: Recipe): Promise<void> {
   if (values.json === true) return printJson(await simulate(recipe), 1);
-  const lastLines = values.last === undefined ? null : numberOf("--last", values.last);
-  const outcome = values.shrink === true ? await simulate(recipe) : null;
-  if (outcome === null || outcome.violation === null) await tell(recipe, lastLines);
-  else await shrinkAndTell(outcome, lastLines ?? STORY_LINES);
+  const outcome = values.shrink === true || values.keep === true ? await simulate(recipe) : null;
+  if (outcome === null || outcome.violation === null) return tell(recipe, lastLines);
+  keepIfAsked(outcome);
+  await (values.shrink === true ? shrinkAndTell(outcome) : tell(recipe, lastLines));
 }
 
 async function runSeeds(text: string): Promise<void> {
@@ -70,6 +91,7 @@ async function runSeeds(text: string): Promise<void> {
     first ??= outcome;
     printFailure(outcome);
   }
+  if (total.worlds === 0) refuse(`no seed in ${text} has the theme ${values.theme}`);
   if (values.counts === true)
     console.log(
       [...counts]
@@ -100,25 +122,31 @@ async function runSearch(seconds: number): Promise<void> {
 }
 
 async function followUp(failure: Outcome): Promise<void> {
-  // The whole world is kept: the numbers of single steps mean less after every change of the code.
-  if (values.keep === true)
-    appendFileSync(KEPT_WORLDS, `${formatRecipe(failure.recipe)}  ${failure.violation?.rule}\n`);
-  if (values["no-shrink"] !== true) await shrinkAndTell(failure, STORY_LINES);
+  keepIfAsked(failure);
+  if (values["no-shrink"] !== true) await shrinkAndTell(failure);
 }
 
-async function shrinkAndTell(failure: Outcome, lastLines: number): Promise<void> {
+/** The world is kept unshrunk: the numbers of single steps mean less after every change of the code. */
+function keepIfAsked({ recipe, violation }: Outcome): void {
+  if (values.keep !== true) return;
+  const line = `${formatRecipe(recipe)}  ${violation?.rule}`;
+  appendFileSync(KEPT_WORLDS, `${line}\n`);
+  console.log(`added to packages/sim/kept-worlds.txt: ${line}`);
+}
+
+async function shrinkAndTell(failure: Outcome): Promise<void> {
   const untilSeconds = processorSeconds() + SHRINK_SECONDS;
   const small = await shrink(failure, () => processorSeconds() < untilSeconds);
   console.log(`\nshrunk from ${failure.steps.length} steps to ${small.steps.length}\n`);
-  await tell(small.recipe, lastLines);
+  await tell(small.recipe, lastLines ?? STORY_LINES);
 }
 
 /** Prints the story of a world: its first line, which describes it, and the others or the last of them. */
-async function tell(recipe: Recipe, lastLines: number | null): Promise<void> {
+async function tell(recipe: Recipe, lineCount: number | null): Promise<void> {
   const lines: string[] = [];
   const outcome = await simulate(recipe, { wantsDetails: values.details === true, write: (line) => lines.push(line) });
   const [scenario, ...story] = lines;
-  const leftOut = Math.max(0, story.length - (lastLines ?? story.length));
+  const leftOut = Math.max(0, story.length - (lineCount ?? story.length));
   console.log([scenario, leftOut > 0 ? `… ${leftOut} lines …` : "", ...story.slice(leftOut)].join("\n"));
   if (outcome.violation === null) {
     console.log(
@@ -127,7 +155,7 @@ async function tell(recipe: Recipe, lastLines: number | null): Promise<void> {
     return;
   }
   if (outcome.violation.cause !== undefined) console.log(outcome.violation.cause);
-  console.log(`\nrepeat it with: npm run sim -- ${formatRecipe(recipe)}`);
+  console.log(`\nrepeat it with: ${values["repeat-with"] ?? "npm run sim --"} ${formatRecipe(recipe)}`);
   process.exitCode = 1;
 }
 
@@ -152,7 +180,7 @@ function processorSeconds(): number {
 function parseArguments() {
   const text = { type: "string" } as const;
   const flag = { type: "boolean" } as const;
-  const texts = { last: text, seeds: text, seconds: text, theme: text, search: text, from: text };
+  const texts = { last: text, seeds: text, seconds: text, theme: text, search: text, from: text, "repeat-with": text };
   const flags = {
     details: flag,
     shrink: flag,
@@ -161,7 +189,7 @@ function parseArguments() {
     blind: flag,
     keep: flag,
     json: flag,
-    help: flag,
+    help: { ...flag, short: "h" },
   };
   try {
     return parseArgs({ allowPositionals: true, options: { ...texts, ...flags } });

@@ -32,7 +32,7 @@ export interface Outcome {
   readonly reached: ReadonlyMap<number, number>;
 }
 
-export const SERVES_WITHIN_MS = 60_000;
+const SERVES_WITHIN_MS = 60_000;
 const RESTS_WITHIN_MS = 60_000;
 /** How often the actors are asked whether they still wait. */
 const ASK_EVERY_MS = 50;

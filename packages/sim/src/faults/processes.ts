@@ -33,7 +33,7 @@ export const PROCESS_FAULTS: readonly Fault[] = [
       const { process } = victim;
       if (process.isSuspended) return false;
       const forMs = dice.oneIn(20) ? 10 * lastsMs : lastsMs;
-      // The clock of a virtual machine stands still with it, so its member cannot tell that it was away.
+      // The monotonic clock of a virtual machine stands still with it, so only the wall clock shows that it was away.
       const stopsClock = dice.oneIn(4);
       cluster.world.trace.line(
         victim.name,

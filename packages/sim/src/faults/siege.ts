@@ -19,7 +19,7 @@ import type { Dice } from "../world/chance.ts";
 import type { Fault, Strike } from "./fault.ts";
 
 /** A majority takes a write within so many election timeouts and the time that an earlier write to its disks may still take. */
-export const SERVES_WITHIN_TIMEOUTS = 40;
+const SERVES_WITHIN_TIMEOUTS = 40;
 /** The leader is watched for so many election timeouts before the minority comes back, and for as many after it. */
 const HOLDS_TIMEOUTS = 3;
 

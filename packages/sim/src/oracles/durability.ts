@@ -13,7 +13,7 @@ import type { ClusterView } from "../cluster/observers.ts";
 import { DurableLog } from "./durable-log.ts";
 import type { Violation } from "./verdict.ts";
 
-/** What one member's disk has to hold. */
+/** One member's disk has to hold this. */
 interface Promised {
   readonly log: DurableLog;
   /** A write of the log that has not been reported durable. Its first index is 0 if a snapshot replaces the log. */

@@ -59,7 +59,7 @@ export class Liveness implements Actor {
       if (node.state !== "up") return false;
       const { consensus, state } = node.member;
       const index = nodes[0]!.member.consensus.appliedIndex;
-      // As in etcd, the hash of a store without keys covers what a compaction has not removed yet.
+      // The members' states are compared at rest, and a compaction that is under way still changes them.
       return (
         consensus.appliedIndex === index && consensus.commitIndex === index && state.store.pendingCompactions === 0
       );

@@ -4,7 +4,7 @@
  *   42                        seed 42, with 60 seconds of calls and faults
  *   42:8s                     the same world, in which everything heals after 8 seconds
  *   42:8s/5120=7              the same until 5,120 ms, when all chance is drawn anew from seed 7
- *   42:8s@faults.2.5,kv1.9-11 only steps 2 and 5 of `faults` and 9 to 11 of `kv1` are taken, and none of any other actor
+ *   42:8s@faults.2.5,c1.9-11  only steps 2 and 5 of `faults` and 9 to 11 of `c1` are taken, and none of any other actor
  */
 
 export interface Branch {
