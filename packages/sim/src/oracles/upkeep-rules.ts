@@ -36,7 +36,7 @@ export class UpkeepRules implements Actor {
   #watchFlushes(node: SimNode, backend: Backend): void {
     const { machine, member, process, name } = node;
     const flush = backend.flush.bind(backend);
-    const directory = machine.databases.directoryOf(backend.storage);
+    const directory = machine.databases.directoryOf(backend.storage)!;
     const stepsSoFar = (): number => machine.databases.tidyingSteps.get(directory) ?? 0;
     let flushCount = 0;
     backend.flush = (done) => {
