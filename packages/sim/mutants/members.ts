@@ -100,6 +100,14 @@ export const MEMBERS: readonly KnownFault[] = [
     ],
   },
   {
+    id: "join-stops-at-old-list",
+    found: "1309",
+    fault:
+      "A new voter gives up joining when a member that lags answers first, although no leader can be elected without it.",
+    losesData: false,
+    edits: [{ file: "server/src/bootstrap/running-cluster.ts", find: "mismatch ??= new", put: "throw new" }],
+  },
+  {
     id: "MB-08",
     fault: "A member takes messages from the members of another cluster.",
     losesData: true,

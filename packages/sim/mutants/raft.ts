@@ -187,7 +187,6 @@ const REPLICATION: readonly KnownFault[] = [
     fault: "A mark that waits behind a later save writes the term, vote and commit index from before that save.",
     losesData: true,
     found: "242",
-    allowedSeconds: HARD_SECONDS,
     edits: [{ file: LOG_WRITER, find: "if (waiting !== null && hardState !== null) {", put: "if (false) {" }],
   },
   {

@@ -338,6 +338,14 @@ test("a member joins although another newcomer, which lists nobody yet, answers 
   assert.equal((await discover(joining, world)).memberId, 13n);
 });
 
+test("a member joins although the first that answers has not heard that it was added", async () => {
+  const world = running();
+  const knowing = world.fakePeers.get(A)!;
+  world.fakePeers.set(B, knowing);
+  world.fakePeers.set(A, { ...knowing, members: knowing.members!.filter(({ id }) => id !== 13n) });
+  assert.equal((await discover(joining, world)).memberId, 13n);
+});
+
 // covers: MB-07
 test("a member that has been running is refused although the first that answers has not heard of that", async () => {
   const world = running();

@@ -33,13 +33,7 @@ export async function joinCluster(
   if (config.discovery !== null) {
     throw new BootstrapError("discovery URL should not be set when joining existing initial cluster");
   }
-  const { clusterId, members } = await runningCluster(otherUrls(cluster, own), world);
-  const matched = await matchMembers(cluster, members, world);
-  if (typeof matched === "string") {
-    throw new BootstrapError(`error validating peerURLs ${clusterText(clusterId, members)}: ${matched}`, {
-      advice: addAdvice(own, members),
-    });
-  }
+  const { clusterId, members, matched } = await runningCluster(cluster, own, world);
   const memberId = matched.get(own)!;
   // etcd continues here, and the member may vote a second time in a term. It has to be removed and added again instead.
   refuseIfRunning(members, memberId, own);
@@ -61,23 +55,36 @@ function checkLearnerCount(members: readonly Member[], maxLearners: number): voi
   }
 }
 
-/** The cluster as the first member that knows any members describes it. Rejects with {@link BootstrapError} if none does. */
+/**
+ * The cluster as the first member describes it whose list fits the configured one. Those before it may lag, or be newcomers that list
+ * nobody, and cannot catch up while a leader needs this member's vote. Rejects with {@link BootstrapError} if no list fits.
+ */
 async function runningCluster(
-  urls: readonly string[],
-  { peers, log }: DiscoveryWorld,
-): Promise<{ clusterId: bigint; members: readonly Member[] }> {
+  cluster: readonly ClusterMember[],
+  own: ClusterMember,
+  world: DiscoveryWorld,
+): Promise<{ clusterId: bigint; members: readonly Member[]; matched: ReadonlyMap<ClusterMember, bigint> }> {
   let problem = "could not retrieve cluster information from the given URLs";
-  for (const url of urls) {
-    try {
-      const { clusterId, members } = await peers.members(url, MEMBERS_TIMEOUT_MS);
-      if (members.length > 0) return { clusterId, members: [...members].sort((a, b) => (a.id < b.id ? -1 : 1)) };
-      // Another newcomer lists nobody until a leader has sent it the log, and a leader may need this member's vote first.
+  let mismatch: BootstrapError | null = null;
+  for (const url of otherUrls(cluster, own)) {
+    const answer = await world.peers.members(url, MEMBERS_TIMEOUT_MS).catch((error: unknown) => {
+      world.log.warn("failed to get cluster response", { address: `${url}/members`, error });
+      return null;
+    });
+    if (answer === null) continue;
+    if (answer.members.length === 0) {
       problem = "failed to get raft cluster member(s) from the given URLs";
-    } catch (error) {
-      log.warn("failed to get cluster response", { address: `${url}/members`, error });
+      continue;
     }
+    const { clusterId } = answer;
+    const members = [...answer.members].sort((a, b) => (a.id < b.id ? -1 : 1));
+    const matched = await matchMembers(cluster, members, world);
+    if (typeof matched !== "string") return { clusterId, members, matched };
+    mismatch ??= new BootstrapError(`error validating peerURLs ${clusterText(clusterId, members)}: ${matched}`, {
+      advice: addAdvice(own, members),
+    });
   }
-  throw new BootstrapError(`cannot fetch cluster info from peer urls: ${problem}`);
+  throw mismatch ?? new BootstrapError(`cannot fetch cluster info from peer urls: ${problem}`);
 }
 
 /** The running members' ids by configured member; or the reason, in etcd's words, why the two lists do not match. */
