@@ -62,7 +62,8 @@ export class Versions implements Actor {
 
   ran(node: SimNode): void {
     const { options, state } = node.member;
-    if (state.membership.clusterVersion !== NEW.cluster) return;
+    // A member that stops may still finish installing a snapshot from such a cluster.
+    if (state.membership.clusterVersion !== NEW.cluster || node.state !== "up") return;
     if (options.serverVersion === OLD.server) {
       throw this.#broken("no member runs in a cluster of a higher version than its own", node.name);
     }

@@ -358,8 +358,8 @@ export class RaftInvariants implements Actor {
     this.#applied[entry.index] = entry;
     this.#committedBy[entry.index] = raft.term;
     this.#cluster.world.count("applied");
-    if (!this.#configs.some((each) => isSameConfig(each, config)))
-      this.#configs = [config, ...this.#configs.slice(0, 1)];
+    const [newest] = this.#configs;
+    if (newest === undefined || !isSameConfig(newest, config)) this.#configs = [config, ...this.#configs.slice(0, 1)];
     const holders = (voters: readonly NodeId[]): number =>
       voters.filter((id) => this.#durability.logOf(id)?.holds(entry.index, entry.term) === true).length;
     const isQuorum = (voters: readonly NodeId[]): boolean => holders(voters) > Math.floor(voters.length / 2);
