@@ -124,7 +124,16 @@ export class SimDisk implements Disk {
   crash(): void {
     this.#boot++;
     this.#pending = [];
-    for (const change of this.#changes.splice(0)) if (this.#flip()) applyChange(change);
+    const changes = this.#changes.splice(0);
+    const kept = new Set(changes.filter(() => this.#flip()));
+    // A name that is given anew on the medium has been vacated there, and a renaming is never half done.
+    for (let at = changes.length - 1; at >= 0; at--) {
+      const { from, to } = changes[at]!;
+      const takesItsName = (later: NameChange): boolean =>
+        kept.has(later) && later.to?.directory === from?.directory && later.to?.name === from?.name;
+      if (from !== null && to !== null && changes.slice(at + 1).some(takesItsName)) kept.add(changes[at]!);
+    }
+    for (const change of changes) if (kept.has(change)) applyChange(change);
     revert(this.#root);
     this.#indexDirectories();
     for (const inode of new Set(this.#files().values())) this.#crashInode(inode);
