@@ -3,6 +3,8 @@
  * written off first. A damaged database is mended (cluster/mender.ts), and a member with a damaged log is replaced. Files that are not
  * what a start expects are here too.
  */
+import { CompareResult, CompareTarget } from "@quorate/api";
+import { TxnRequest } from "@quorate/api/messages";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { SECTOR_BYTES } from "@quorate/wal/testing";
 import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
@@ -16,6 +18,7 @@ interface Flip {
   readonly to: number;
 }
 
+const REVISION_FILE = /^db[^/]*\/\w+\.rev$/;
 const STAMP_BYTES = 12;
 const LOG_DAMAGE = ["WalCorrupt", "WalVersion"];
 
@@ -25,8 +28,11 @@ export const ROT_FAULTS: readonly Fault[] = [
     themes: ["storage"],
     strike(strike) {
       const { victim, dice } = strike;
-      const pattern = dice.oneIn(4) ? /^db[^/]*\/manifest$/ : /^db[^/]*\/\w+\.rev$/;
-      return (hasRottenDatabase(victim) || writeOff(strike)) && rotFiles(strike, pattern);
+      const pattern = dice.oneIn(4) ? /^db[^/]*\/manifest$/ : REVISION_FILE;
+      if (!hasRottenDatabase(victim) && !writeOff(strike)) return false;
+      const isUnderEntry =
+        pattern === REVISION_FILE && strike.cluster.world.chance.trait("rot under an entry", [true, false]);
+      return isUnderEntry ? rotUnderEntry(strike) : rotFiles(strike, pattern);
     },
   },
   {
@@ -124,6 +130,30 @@ function rotFiles(strike: Strike, pattern: RegExp): boolean {
     if (flip !== null) change(strike, flip);
   }
   return true;
+}
+
+/** Rots every revision file, and writes by a transaction that reads all values. The victim meets the rot while it applies that entry. */
+function rotUnderEntry(strike: Strike): boolean {
+  const { cluster, victim } = strike;
+  const paths = pathsOf(victim, REVISION_FILE);
+  for (const path of paths) {
+    const flip = randomFlip(strike, path);
+    if (flip !== null) change(strike, flip);
+  }
+  const everything = Buffer.of(0);
+  const put = [{ requestPut: { key: Buffer.from("rot"), value: everything } }];
+  const compare = {
+    key: everything,
+    rangeEnd: everything,
+    target: CompareTarget.VALUE,
+    result: CompareResult.NOT_EQUAL,
+    value: Buffer.of(255),
+  };
+  const request = { compare: [compare], success: put, failure: put };
+  const at = cluster.leader() ?? victim;
+  cluster.world.trace.line(at.name, () => "is sent a write that compares the values of all keys");
+  cluster.calls.call(at, "/etcdserverpb.KV/Txn", TxnRequest, request, cluster.world.scenario.electionMs, () => {});
+  return paths.length > 0;
 }
 
 /**

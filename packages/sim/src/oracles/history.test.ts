@@ -20,7 +20,7 @@ const B3: KeyState = { key: "kb", value: "0", lease: 0n, createRevision: 3, modR
 function fill(ledger: Ledger, upTo = 4): Ledger {
   const puts = (...states: KeyState[]) => states.map((state) => ({ key: state.key, state }));
   for (const events of [puts(A2), puts(A3, B3), [{ key: "ka", state: null }]].slice(ledger.revision - 1, upTo - 1)) {
-    ledger.add({ revision: ledger.revision + 1, index: 0, atMs: 0, events }, NODE);
+    ledger.add({ revision: ledger.revision + 1, index: ledger.revision, atMs: 0, events }, NODE);
   }
   return ledger;
 }
@@ -106,7 +106,7 @@ test("a call that takes effect twice is found", () => {
   const history = new History(ledger, new Verdict());
   history.asked({ client: "c", operation: put("ka", "1"), era: 0, floor: { revision: 1, compactRevision: -1 } });
   const again = [{ key: "ka", state: { ...A3, value: "1" } }];
-  fill(ledger, 2).add({ revision: 3, index: 0, atMs: 0, events: again }, NODE);
+  fill(ledger, 2).add({ revision: 3, index: 2, atMs: 0, events: again }, NODE);
   assert.throws(() => history.verify(), /explain revision 3/);
 });
 

@@ -18,7 +18,7 @@ export class Liveness implements Actor {
   /** The last refusal of entries by each member, and how often in a row it was sent. */
   readonly #refusals = new Map<
     SimNode,
-    { readonly term: number; readonly index: number; count: number; atMs: number }
+    { readonly term: number; readonly index: number; readonly sinceMs: number; count: number; atMs: number }
   >();
 
   constructor(cluster: Cluster) {
@@ -31,13 +31,15 @@ export class Liveness implements Actor {
     const { nowMs } = this.#cluster.world.time;
     const last = this.#refusals.get(node);
     if (last?.term !== term || last.index !== index) {
-      this.#refusals.set(node, { term, index, count: 1, atMs: nowMs });
+      this.#refusals.set(node, { term, index, sinceMs: nowMs, count: 1, atMs: nowMs });
       return;
     }
     // Refusals that leave together answer messages which had piled up.
     if (nowMs > last.atMs) last.count++;
     last.atMs = nowMs;
-    if (last.count > SAME_REFUSALS_MAX) {
+    // A member that was put back from an old copy refuses too, until the next heartbeat finds it out.
+    const isLasting = nowMs > last.sinceMs + this.#cluster.world.scenario.electionMs;
+    if (last.count > SAME_REFUSALS_MAX && isLasting) {
       const detail = `${node.name} has refused the entries after ${index} ${last.count} times in term ${term}`;
       throw this.#cluster.world.verdict.broken("liveness", "a leader finds where a follower's log goes on", detail);
     }
