@@ -73,8 +73,8 @@ export class SimProcess implements Clock, Timers, Suspendable {
     let missedMs = this.#missedMs;
     // A timer does not count the time in which its clock stood still.
     const due = (): void => {
-      if (missedMs === this.#missedMs) return fire();
-      event = this.#time.after(Math.max(0, dueMs - this.monotonicMs()) / this.#clock.rate, due, this);
+      if (missedMs === this.#missedMs || dueMs <= this.monotonicMs()) return fire();
+      event = this.#time.after((dueMs - this.monotonicMs()) / this.#clock.rate, due, this);
       missedMs = this.#missedMs;
     };
     const dueMs = this.monotonicMs() + delayMs;

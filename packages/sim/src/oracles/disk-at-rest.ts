@@ -21,6 +21,8 @@ interface Written {
   readonly firstMark: number;
   /** By segment, the highest index that the log had reached when it was last written to, or at the start. */
   readonly reached: Map<string, number>;
+  /** The paths at which a call has failed. A database that could not be removed for that stays until the next start. */
+  readonly failed: Set<string>;
 }
 
 export class DiskAtRest implements Actor {
@@ -38,8 +40,10 @@ export class DiskAtRest implements Actor {
     const { wal, markedIndex, raft } = node.machine.parts;
     let highest: number = wal.lastIndex;
     const reached = new Map(segmentsOf(node).map((path) => [path, highest]));
-    this.#written.set(node, { firstMark: markedIndex, reached });
-    node.calls.watch((call, path) => {
+    const failed = new Set<string>();
+    this.#written.set(node, { firstMark: markedIndex, reached, failed });
+    node.calls.watch((call, path, error) => {
+      if (error !== null) failed.add(path);
       if (call !== "writeDurably") return;
       highest = Math.max(highest, raft.lastIndex);
       reached.set(path, highest);
@@ -68,11 +72,13 @@ export class DiskAtRest implements Actor {
     return ["what is applied reaches the database", `has applied ${appliedIndex} and flushed ${flushedIndex}`];
   }
 
-  #leftOver({ disk, machine }: SimNode): [string, string] | null {
+  #leftOver(node: SimNode): [string, string] | null {
+    const { disk, machine } = node;
+    const { failed } = this.#written.get(node)!;
     const inUse = machine.databases.directoryOf(machine.storage);
     const left = [
       ...disk.paths().filter((path) => path.startsWith(`${MEMBER_DIRECTORY}/`) && TEMPORARY.test(path)),
-      ...machine.databases.directories.filter((directory) => directory !== inUse),
+      ...machine.databases.directories.filter((directory) => directory !== inUse && !failed.has(directory)),
     ];
     return left.length === 0 ? null : ["no snapshot and no second database is left over", `has ${left.join(", ")}`];
   }

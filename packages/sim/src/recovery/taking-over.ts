@@ -36,8 +36,10 @@ export function takeOver(world: World, dice: Dice, survivor: SimDisk, successor:
   let isOffered = false;
   const goOn = (): void => {
     // The operator calls the command again until it has said that it is done.
-    if (!isOffered && disk.exists(BUILT)) offer(BUILT, DATA, "rescued", files);
-    isOffered = true;
+    if (!isOffered && disk.exists(BUILT)) {
+      offer(BUILT, DATA, "rescued", files);
+      isOffered = true;
+    }
     const kind = successorIn(DATA, disk);
     // Every start does this, also one that finds no successor.
     files.makeDurably(MEMBER_DIRECTORY);
