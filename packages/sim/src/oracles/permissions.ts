@@ -92,7 +92,9 @@ export class Permissions {
     if (error === null && !states.some((state) => allows(state, attempt))) {
       throw this.#broken("nothing is allowed that no state between call and answer allows", detail);
     }
-    if (error === ERRORS.PermissionDenied.message && states.every((state) => allows(state, attempt))) {
+    // The deletion of a role takes effect at its first slice, and is reported here only after its last.
+    const isUpToDate = !at.member.consensus.isHeldUp;
+    if (error === ERRORS.PermissionDenied.message && isUpToDate && states.every((state) => allows(state, attempt))) {
       throw this.#broken("nothing is denied that every state between call and answer allows", detail);
     }
     if (error === ERRORS.InvalidAuthToken.message && login !== null && this.#mustKnow(at, login, sentMs)) {
