@@ -24,7 +24,7 @@ import { join } from "node:path";
 import { type Mutant, patchedFiles } from "./mutant.ts";
 
 const REPOSITORY = join(import.meta.dirname, "../../..");
-/** The arguments that `npm run sim` gives Node. Its flags make collecting garbage cheaper, which saves a fifth of the time. */
+/** The arguments that `npm run sim` gives Node. Its flags make collecting garbage cheaper. */
 const SIMULATOR: readonly string[] = JSON.parse(readFileSync(join(REPOSITORY, "package.json"), "utf8"))
   .scripts.sim.split(" ")
   .slice(1);

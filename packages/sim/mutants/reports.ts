@@ -98,7 +98,7 @@ export const REPORTS: readonly KnownFault[] = [
       },
     ],
   },
-  // Of five voters, one is cut off and the leader reaches only one other. That one stays loyal, and the remaining two need its vote.
+  // One of five voters is cut off, and the leader reaches only one other. That one stays loyal, and the remaining two need its vote.
   {
     id: "databendlabs/openraft#2080",
     fault:

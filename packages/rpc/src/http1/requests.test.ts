@@ -249,7 +249,7 @@ property("damaged requests get the same answers however their bytes are cut", (r
       exchange.readBody({ received: (bytes) => asked.received(bytes), ended });
     });
     for (const chunk of chunks) scene.send(chunk.toString("latin1"));
-    // Of two faults in one head, the cut decides which is seen first.
+    // When a head has two faults, the cut decides which is seen first.
     return scene.heard().split(/HTTP\/1\.1 [45]\d\d .*/s);
   };
   for (const chance of round.cases(300)) {

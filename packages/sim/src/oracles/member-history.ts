@@ -1,5 +1,5 @@
 /**
- * Who belongs to the cluster at each index of the log. It follows the committed changes by rules of its own, so that the members'
+ * Says who belongs to the cluster at each index of the log. It follows the committed changes by rules of its own, so that the members'
  * lists can be held against it (membership.ts). The operator takes it for what MemberList would tell.
  */
 import { decodeChange, type MembershipChange, subjectOf } from "@quorate/membership";
