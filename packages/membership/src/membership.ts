@@ -140,6 +140,15 @@ export class Membership {
     }
   }
 
+  /** The members and removed ids that there will be once these changes are committed. This object and its tables stay as they are. */
+  after(changes: readonly MembershipChange[], maxLearners: number): Pick<Membership, "members" | "isRemoved"> {
+    const future = new Membership(this.clusterId, { put: () => {}, scan: () => {} });
+    for (const [id, member] of this.#members) future.#members.set(id, member);
+    for (const id of this.#removed) future.#removed.add(id);
+    for (const change of changes) if (future.validate(change, maxLearners) === null) future.apply(change);
+    return future;
+  }
+
   /** Applies a change that {@link validate} did not refuse. */
   apply(change: MembershipChange): void {
     switch (change.kind) {

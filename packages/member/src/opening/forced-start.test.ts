@@ -3,6 +3,7 @@ import { test } from "node:test";
 import {
   MemberAddRequest,
   MemberAddResponse,
+  MemberRemoveRequest,
   PutRequest,
   PutResponse,
   RangeRequest,
@@ -91,6 +92,39 @@ test("a lone voter loses nothing it acknowledged, also if it had a learner", asy
   await simulated.boot();
   const { kvs } = simulated.call(RANGE, RangeRequest, everything, RangeResponse);
   assert.equal(kvs.length, 2);
+});
+
+test("a member whose log has its own removal is refused, and stays as it was", async () => {
+  const cluster = await SimulatedCluster.serving(3, { strictReconfigCheck: false });
+  const machine = cluster.leader;
+  cluster.cutOff(machine);
+  machine.send("/etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, { ID: machine.id });
+  cluster.settle();
+  machine.crash();
+  force(machine);
+  await assert.rejects(startAlone(machine), /its log has its own removal.*quorate cluster rescue/);
+  force(machine, false);
+  await startAlone(machine);
+  assert.equal(memberCount(machine), 3);
+});
+
+test("a change in the log that every member refuses does not count", async () => {
+  const simulated = await SimulatedMember.serving({ settings: { strictReconfigCheck: false } });
+  const add = (url: string, isLearner: boolean) =>
+    simulated.call(
+      "/etcdserverpb.Cluster/MemberAdd",
+      MemberAddRequest,
+      { peerURLs: [url], isLearner },
+      MemberAddResponse,
+    );
+  add("http://absent:2380", true);
+  // The last voter stays, whatever is asked.
+  simulated.send("/etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, { ID: simulated.member.id });
+  simulated.settle();
+  simulated.crash();
+  force(simulated);
+  await simulated.boot();
+  assert.equal(memberCount(simulated), 1);
 });
 
 // covers: MB-19

@@ -4,13 +4,22 @@
  * a flag that was forgotten in a unit file would do it again at some restart, to a cluster that is well by then.
  *
  *   start with the flag ─┬─ <member-dir>/forced is there ──▶ an ordinary start, and a warning
+ *                        ├─ its log removes this member ───▶ refused, nothing is changed
  *                        ├─ another member runs ───────────▶ refused, nothing is changed
  *                        └─ none does ─▶ entries that remove the others are durable ─▶ <member-dir>/forced
  *   start without it ──────▶ <member-dir>/forced is removed: the flag may be used again
  *
  * A crash before the file is there is harmless: the next start finds no others to remove.
  */
-import { ascending, decodeChange, encodeChange, idText, type Member, type Membership } from "@quorate/membership";
+import {
+  ascending,
+  decodeChange,
+  encodeChange,
+  idText,
+  type Member,
+  type Membership,
+  type MembershipChange,
+} from "@quorate/membership";
 import {
   decodeConfChange,
   EMPTY_HARD_STATE,
@@ -82,6 +91,7 @@ interface ForceOptions {
   /** The state that storage holds; entries after it are still to be applied. */
   readonly state: AppliedState;
   readonly memberId: bigint;
+  readonly maxLearners: number;
   readonly mark: ForcedMark;
   readonly findSurvivors: FindSurvivors;
   readonly log: Log;
@@ -94,8 +104,8 @@ interface ForceOptions {
  * etcd drops entries that it does not know to be committed. The log learns of a commit only with later entries, so that would
  * lose the newest acknowledged writes. We keep all entries, and with them perhaps a few that were never acknowledged.
  *
- * Resolves with the new contents of the log, which are durable. Rejects with {@link BootstrapError} if another member runs, and if the
- * log cannot be written.
+ * Resolves with the new contents of the log, which are durable. Rejects with {@link BootstrapError} if another member runs or
+ * the log removes this one, and with the log's error if that cannot be written.
  */
 export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   const { replay, wal, state, memberId, mark, log } = options;
@@ -106,7 +116,15 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
     );
     return replay;
   }
-  const members = membersAtEnd(replay.entries, state);
+  // A log also has the changes that every member refuses when it applies them.
+  const atEnd = state.membership.after(changesAfter(state.backend.flushedIndex, replay.entries), options.maxLearners);
+  if (atEnd.isRemoved(memberId)) {
+    throw new BootstrapError(
+      "--force-new-cluster cannot go on with this member: its log has its own removal, and a removed id never returns. Use the flag on " +
+        'another member, or "quorate cluster rescue", which goes on with the same data under a new id',
+    );
+  }
+  const members = atEnd.members();
   const others = members.filter(({ id }) => id !== memberId);
   if (others.length > 0) await refuseSurvivors(others, options);
   const saved = replay.hardState ?? EMPTY_HARD_STATE;
@@ -149,21 +167,10 @@ async function refuseSurvivors(others: readonly Member[], options: ForceOptions)
   );
 }
 
-/** The members there will be when all entries of the log are applied. */
-function membersAtEnd(entries: readonly Entry[], { membership, backend }: AppliedState): Member[] {
-  const members = new Map(membership.members().map((member) => [member.id, member]));
-  for (const entry of entries) {
-    if (entry.index <= backend.flushedIndex || entry.type !== EntryType.ConfChange) continue;
-    const change = decodeChange(decodeConfChange(entry.data));
-    if (change.kind === "remove") members.delete(change.id);
-    else if (change.kind === "add") members.set(change.member.id, change.member);
-    else {
-      const changed = change.kind === "promote" ? { isLearner: false } : { peerUrls: change.peerUrls };
-      const member = members.get(change.id);
-      if (member !== undefined) members.set(change.id, { ...member, ...changed });
-    }
-  }
-  return [...members.values()];
+function changesAfter(appliedIndex: number, entries: readonly Entry[]): MembershipChange[] {
+  return entries
+    .filter(({ index, type }) => index > appliedIndex && type === EntryType.ConfChange)
+    .map(({ data }) => decodeChange(decodeConfChange(data)));
 }
 
 /** The file that says that the last start had the flag, and needs it no more. */

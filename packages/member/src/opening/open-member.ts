@@ -88,7 +88,7 @@ export interface OpeningSettings {
 
 export interface OpenOptions {
   readonly settings: OpeningSettings &
-    Pick<MemberSettings, "heartbeatMs" | "electionTicks" | "leaseCheckpointMs" | "preVote">;
+    Pick<MemberSettings, "heartbeatMs" | "electionTicks" | "leaseCheckpointMs" | "maxLearners" | "preVote">;
   /** All databases that were found, each complete. Those that are not used are discarded. */
   readonly storages: readonly Storage[];
   readonly databases: Databases;
@@ -239,7 +239,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     }
   } else {
     const { findSurvivors } = options;
-    const forced = { replay, wal, state, memberId, mark, findSurvivors, log };
+    const forced = { replay, wal, state, memberId, maxLearners: settings.maxLearners, mark, findSurvivors, log };
     logStorage.restore(settings.forceNewCluster ? await forceNewCluster(forced) : replay, flushedIndex);
   }
   const raft = new RawNode({

@@ -96,7 +96,9 @@ export class Disaster implements Actor {
     ]);
     if (way === "restore") return saved.length === 0 ? null : (recovery) => restore(recovery, saved);
     if (survivor === null) return null;
-    if (way === "force") return (recovery) => forceNewCluster(recovery, survivor);
+    // The flag is refused where the log has the member's own removal, and the refusal advises a rescue.
+    if (way === "force" && !cluster.operator.requests.mayGo(survivor.id))
+      return (recovery) => forceNewCluster(recovery, survivor);
     const room = Math.floor(survivor.member.state.membership.voters().length / 2);
     const survivors = [survivor, ...able.filter((node) => node !== survivor && !dice.oneIn(4))].slice(0, room);
     return room === 0 ? null : (recovery) => rescue(recovery, survivors);
