@@ -32,6 +32,7 @@ import { RaftSituations } from "./search/raft-situations.ts";
 export function castOf(cluster: Cluster, stage: Stage): Actor[] {
   const backups = new Backups(cluster);
   new Invitations(cluster);
+  const nemesis = new Nemesis(cluster);
   return [
     // Oracles
     new EqualState(cluster, cluster.ledger),
@@ -42,7 +43,7 @@ export function castOf(cluster: Cluster, stage: Stage): Actor[] {
     new RaftSituations(cluster),
 
     // Faults
-    new Nemesis(cluster),
+    nemesis,
     new BadMachine(cluster),
     new Cuts(cluster),
     new DiskMoments(cluster),
@@ -56,7 +57,7 @@ export function castOf(cluster: Cluster, stage: Stage): Actor[] {
 
     // Leases, locks and users
     // These oracles have to see each lease granted.
-    ...(cluster.ledger.era === 0 ? leaseActorsOf(cluster) : [new InheritedLeases(cluster)]),
+    ...(cluster.ledger.era === 0 ? leaseActorsOf(cluster, nemesis) : [new InheritedLeases(cluster)]),
     new Users(cluster),
 
     // The operator

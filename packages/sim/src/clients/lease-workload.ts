@@ -1,6 +1,8 @@
 /** The clients of leases, locks and elections with their oracles: many in worlds about leases, and a few in some others. */
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
+import { LeasePlots } from "../faults/lease-plots.ts";
+import type { Nemesis } from "../faults/nemesis.ts";
 import { AbleLeader } from "../oracles/able-leader.ts";
 import { AppliedRequests } from "../oracles/applied-requests.ts";
 import { AWAITED_TTL_SECONDS, LeaseDeadlines } from "../oracles/lease-deadlines.ts";
@@ -11,7 +13,7 @@ import { LeaseCalls, type LeaseOracles } from "./lease-calls.ts";
 import { LeaseClient } from "./lease-client.ts";
 import { LockClient } from "./lock-client.ts";
 
-export function leaseActorsOf(cluster: Cluster): Actor[] {
+export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
   const { chance, scenario } = cluster.world;
   const isAboutLeases = scenario.theme === "leases";
   const hasLeases = scenario.theme === "everything" || chance.trait("leases", [true, false, false, false, false]);
@@ -29,7 +31,14 @@ export function leaseActorsOf(cluster: Cluster): Actor[] {
   const lockClients = (isAboutLeases ? ["s1", "s2", "s3"] : ["s1", "s2"]).map(
     (name) => new LockClient(cluster, oracles, queues, { name, queue, everyMs: 2 * everyMs }),
   );
-  return [lives, deadlines, queues, ...lockClients, new Janitor(cluster, oracles)];
+  return [
+    lives,
+    deadlines,
+    queues,
+    ...lockClients,
+    new Janitor(cluster, oracles),
+    new LeasePlots(cluster, nemesis, oracles),
+  ];
 }
 
 /** Revokes the long leases when the world has stopped. Their checkpoints would keep the cluster from coming to rest. */

@@ -86,6 +86,11 @@ export class Nemesis implements Actor {
     for (const node of this.#cluster.nodes) node.pace.stallOneIn = 0;
   }
 
+  /** Strikes with another actor's fault, unless there is a truce, fire is held or no member runs. */
+  strikeNow(fault: Fault, dice: Dice): void {
+    this.#strike(fault, this.#anyVictim(dice), dice, "any time");
+  }
+
   moment(node: SimNode, name: string): void {
     const { time, scenario } = this.#cluster.world;
     const sinceMs = time.nowMs - (this.#momentsMs.get(name) ?? Number.NEGATIVE_INFINITY);

@@ -1,0 +1,165 @@
+/**
+ * Faults that are timed by a lease of their own. Blind faults seldom meet a lease in the few hundred milliseconds in which its
+ * leader is wrong about it, and seldom leave that leader in office for long enough to show that it has forgotten one. So each plot
+ * begins with a truce, in which the members catch up and the lease is granted.
+ *
+ *   deaf handover   a client renews at the leader ─▶ the leader hands over, and hears nothing from then on ─▶ it may be paused
+ *                     ─▶ the client goes on renewing there, and asks it about a lease that the successor has granted
+ *   last fault      the lease expires while the leader hands over in vain ─▶ all heals, and the leader stays
+ */
+import { MoveLeaderRequest } from "@quorate/api/messages";
+import { MessageType } from "@quorate/raft";
+import type { Actor } from "../actor.ts";
+import { LeaseCalls, type LeaseOracles } from "../clients/lease-calls.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Dice } from "../world/chance.ts";
+import type { Strike } from "./fault.ts";
+import { leaderOf, MOVE_LEADER, VAIN_TRANSFER } from "./leaders.ts";
+import type { Nemesis } from "./nemesis.ts";
+
+/** A plot whose lease has just been granted. Nothing else strikes before `end`, and no actor takes a step before `unhush`. */
+interface Plot extends Strike {
+  readonly leader: SimNode;
+  readonly leaseId: bigint;
+  unhush(): void;
+  end(): void;
+}
+
+/** A plot is given up if the members have not caught up within so many election timeouts. */
+const PATIENCE_TIMEOUTS = 8;
+/** Other faults have so many election timeouts between two handovers. */
+const REST_TIMEOUTS = 4;
+
+export class LeasePlots implements Actor {
+  readonly #cluster: Cluster;
+  readonly #nemesis: Nemesis;
+  readonly #calls: LeaseCalls;
+  /** The choices of the last fault; null if the world has none, or has had it. */
+  #lastDice: Dice | null = null;
+  #restsUntilMs = 0;
+
+  constructor(cluster: Cluster, nemesis: Nemesis, oracles: LeaseOracles) {
+    const { world } = cluster;
+    const { chance, scenario } = world;
+    this.#cluster = cluster;
+    this.#nemesis = nemesis;
+    this.#calls = new LeaseCalls("loyal", cluster, oracles);
+    if (scenario.theme !== "leases" || scenario.memberCount < 3) return;
+    if (!chance.trait("lease plots", [true, true, false, false, false])) return;
+    this.#lastDice = world.step("last");
+    world.every("handovers", scenario.electionMs, (dice) => {
+      if (world.time.nowMs < this.#restsUntilMs) return;
+      const strike = (it: Strike): void => this.#prepare(it, (plot) => this.#handOver(plot));
+      nemesis.strikeNow({ name: "deafHandover", themes: [], strike }, dice);
+    });
+  }
+
+  /** The first question tells this actor that the time of the faults is over. The last fault's truce delays the healing from then on. */
+  delaysHealing(): boolean {
+    if (this.#lastDice === null) return false;
+    const strike = (it: Strike): void => {
+      this.#lastDice = null;
+      this.#prepare(it, dropRevocation);
+    };
+    this.#nemesis.strikeNow({ name: "lastFault", themes: [], strike }, this.#lastDice);
+    return true;
+  }
+
+  #prepare(strike: Strike, goOn: (plot: Plot) => void): void {
+    const { world } = this.#cluster;
+    const { electionMs } = world.scenario;
+    // The truce also keeps wall clocks from being set back: a member cannot notice a pause that neither of its clocks shows.
+    const endTruce = strike.truce();
+    const unhush = world.hush();
+    const end = (): void => {
+      unhush();
+      endTruce();
+      this.#restsUntilMs = world.time.nowMs + REST_TIMEOUTS * electionMs;
+    };
+    const untilMs = world.time.nowMs + PATIENCE_TIMEOUTS * electionMs;
+    const wait = (): void => (world.time.nowMs > untilMs ? end() : strike.later(electionMs / 2, grant));
+    const grant = (): void => {
+      const [leader, others] = leaderOf(strike);
+      if (leader === null || !others.every((node) => hasCaughtUp(node, leader))) return wait();
+      this.#calls.grant(leader, 0n, 1, (leaseId) => {
+        if (leaseId === null) wait();
+        else goOn({ ...strike, leader, leaseId, unhush, end });
+      });
+    };
+    wait();
+  }
+
+  #handOver(plot: Plot): void {
+    const { cluster, dice, later, leader, leaseId } = plot;
+    const { electionMs, heartbeatMs } = cluster.world.scenario;
+    const to = dice.pickIfAny(cluster.served().filter((node) => node !== leader));
+    if (to === null) return plot.end();
+    let stage: "leads" | "is deaf" | "over" = "leads";
+    const end = (): void => {
+      stage = "over";
+      stopWaiting();
+      plot.end();
+    };
+    const renew = (): void => {
+      if (stage === "over" || leader.state !== "up" || !leader.member.consensus.isLeader) return;
+      this.#calls.renew(leaseId, leader);
+      later(heartbeatMs, renew);
+    };
+    const stopWaiting = cluster.observe({
+      sent: (node, { type }) => {
+        if (stage !== "leads" || node !== leader || type !== MessageType.TimeoutNow) return;
+        stage = "is deaf";
+        later(0, () => later(this.#deafen(plot) + electionMs / 2, end));
+      },
+    });
+    this.#calls.hangUp();
+    renew();
+    later(electionMs * dice.between(0.5, 1), () => {
+      cluster.world.trace.line(leader.name, () => `IS ASKED TO HAND OVER to ${to.name}`);
+      cluster.calls.call(leader, MOVE_LEADER, MoveLeaderRequest, { targetID: to.id }, electionMs, () => {});
+      later(electionMs, () => stage === "leads" && end());
+    });
+  }
+
+  /** Returns for how long the leader hears nothing (ms). */
+  #deafen({ cluster, dice, later, undoLater, leader, unhush }: Plot): number {
+    const { trace, scenario } = cluster.world;
+    const { process } = leader;
+    const pauseMs = dice.oneIn(4) || process.isSuspended ? 0 : scenario.electionMs * dice.between(2, 3);
+    const deafMs = pauseMs + scenario.electionMs * (pauseMs > 0 ? dice.between(0, 1) : 2);
+    unhush();
+    trace.line(leader.name, () => `HEARS NOTHING for ${deafMs.toFixed(0)} ms`);
+    for (const { id } of cluster.live()) undoLater(cluster.network.stall(id, leader.id), deafMs);
+    if (pauseMs > 0) {
+      const stopsClock = !dice.oneIn(6);
+      trace.line(leader.name, () => `PAUSES for ${pauseMs.toFixed(0)} ms${stopsClock ? ", with its clock" : ""}`);
+      process.suspend(stopsClock);
+      undoLater(() => process.resume(), pauseMs);
+    }
+    later(scenario.electionMs * dice.between(0.2, 1), () => {
+      const successor = cluster.leader();
+      if (successor === null || successor === leader) return;
+      cluster.world.count("deafLeadersReplaced");
+      this.#calls.grant(successor, 0n, 1, (id) => id !== null && this.#calls.timeToLive(leader, id));
+    });
+    return deafMs;
+  }
+}
+
+function dropRevocation(plot: Plot): void {
+  const { cluster, later, leader, leaseId, end } = plot;
+  const ttlSeconds = leader.member.state.lessor.timeToLive(leaseId)?.grantedTtlSeconds ?? 0;
+  later((ttlSeconds * 1000) / leader.clock.rate, () => {
+    VAIN_TRANSFER.strike(plot);
+    later(1.2 * cluster.world.scenario.electionMs, end);
+  });
+}
+
+function hasCaughtUp(node: SimNode, leader: SimNode): boolean {
+  return (
+    node.state === "up" &&
+    node.raft.term === leader.raft.term &&
+    node.raft.lastIndex >= leader.member.consensus.commitIndex
+  );
+}
