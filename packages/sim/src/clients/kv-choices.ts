@@ -151,6 +151,6 @@ export class KvChoices {
 }
 
 /** All keys that begin with the prefix. */
-function prefixed(prefix: string): KeyRange {
+export function prefixed(prefix: string): KeyRange {
   return { key: prefix, end: prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1) };
 }

@@ -53,6 +53,14 @@ export class UpkeepClient {
     else this.#compact(at, revision, dice.oneIn(3));
   }
 
+  /** Compares the hashes of a revision before and after a compaction there. */
+  hashAroundCompaction(at: SimNode, revision: number): void {
+    this.#hash(at, revision);
+    this.#compact(at, revision, true, () => {
+      for (const node of this.#cluster.served()) this.#hash(node, revision);
+    });
+  }
+
   #defragment(at: SimNode): void {
     const { world, calls } = this.#cluster;
     world.trace.line(NAME, () => `defragments ${at.name}`);
@@ -61,7 +69,7 @@ export class UpkeepClient {
     });
   }
 
-  #compact(at: SimNode, revision: number, physical: boolean): void {
+  #compact(at: SimNode, revision: number, physical: boolean, done?: () => void): void {
     const { world, calls, ledger } = this.#cluster;
     const { era, revision: newest, compactRevision: compacted } = ledger;
     world.trace.line(NAME, () => `compacts revision ${revision} through ${at.name}${physical ? ", physically" : ""}`);
@@ -74,6 +82,7 @@ export class UpkeepClient {
         (error?.message === ERRORS.Compacted.message && !isCompacted) ||
         (error?.message === ERRORS.FutureRevision.message && revision <= newest);
       if (bytes !== null) world.count("compactions");
+      if (bytes !== null && world.phase !== "stopped") done?.();
       if (!isWrong) return;
       const detail = `${at.name} says ${error?.message ?? "done"} to ${revision}, asked with ${compacted} of ${newest} compacted`;
       throw world.verdict.broken("strict-serializability", "compactions are answered as the history stands", detail);

@@ -1,4 +1,5 @@
 /** Decides which clients read, write, watch and compact keys in a world, when they act and whom they ask. */
+import { DeleteRangeRequest } from "@quorate/api/messages";
 import { Role } from "@quorate/raft";
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -6,13 +7,15 @@ import type { SimNode } from "../cluster/node.ts";
 import { History, KEY_PREFIX } from "../oracles/history.ts";
 import type { Range } from "../oracles/kv-model.ts";
 import type { Dice } from "../world/chance.ts";
-import { type KeySpace, KvChoices } from "./kv-choices.ts";
+import { type KeySpace, KvChoices, prefixed } from "./kv-choices.ts";
 import { KvClient } from "./kv-client.ts";
 import { UpkeepClient } from "./upkeep-client.ts";
 import { WatchClient } from "./watch-client.ts";
 
 /** A linearizable read that needs no record, and so works on a rotten disk too. */
 const COUNT: Range = { kind: "range", key: KEY_PREFIX, end: "\0", countOnly: true };
+/** The keys of bulk-client.ts and faults/rot.ts. */
+const UNJUDGED_KEYS = [{ key: Buffer.from("d/"), rangeEnd: Buffer.from("d0") }, { key: Buffer.from("rot") }];
 const PROBE_PATIENCE_MS = 1000;
 const PROBES_IN_FLIGHT_MAX = 12;
 
@@ -50,6 +53,7 @@ export class Workload implements Actor {
     const upkeepMs = scenario.electionMs * chance.trait("upkeep every", isAboutKeys ? [0, 0.3, 1, 3] : [0, 1, 3]);
     const upkeep = new UpkeepClient(cluster);
     if (upkeepMs > 0) cluster.world.every("upkeep", upkeepMs, (dice) => upkeep.step(dice, this.#choices(dice)));
+    if (scenario.isExtreme) this.#addWiper(upkeep);
     if (theme === "reads" || chance.trait("probes", [true, false, false, false])) this.#lookForStaleReads();
   }
 
@@ -110,6 +114,33 @@ export class Workload implements Actor {
     const everyMs = world.scenario.electionMs * world.chance.trait(`pace of ${name}`, [0.2, 0.5, 2]);
     this.#watchClients.push(client);
     world.every(name, everyMs, (dice) => client.step(dice, this.#choices(dice)));
+  }
+
+  /** Empties the store now and then, but for the keys of leases and locks. A store without keys is hashed by a rule of its own. */
+  #addWiper(upkeep: UpkeepClient): void {
+    const cluster = this.#cluster;
+    const { world, ledger, calls } = cluster;
+    const client = new KvClient("wiper", cluster, this.#history);
+    const patienceMs = 2 * world.scenario.electionMs;
+    this.#clients.push(client);
+    world.every(client.name, 2 * world.scenario.electionMs, () => {
+      const at = cluster.leader();
+      if (at === null) return;
+      upkeep.hashAroundCompaction(at, ledger.revision);
+      for (const request of UNJUDGED_KEYS) {
+        calls.call(at, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, request, patienceMs, () => {});
+      }
+      client.ask(at, { kind: "delete", ...prefixed(KEY_PREFIX), prevKv: false }, patienceMs);
+    });
+    ledger.onChange(({ revision, events }, node) => {
+      if (events.some(({ state }) => state !== null) || ledger.keysAt(revision).length > 0) return;
+      world.count("storesEmptied");
+      world.coverage.reach("the store has no keys");
+      node.process.after(world.scenario.heartbeatMs, () => {
+        if (world.phase === "stopped" || node.state !== "up" || world.step("emptied") === null) return;
+        upkeep.hashAroundCompaction(node, revision);
+      });
+    });
   }
 
   /** Reads at members that are in an older term when a write is applied elsewhere, and at those that were just elected or started. */

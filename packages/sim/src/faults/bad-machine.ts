@@ -35,7 +35,7 @@ export class BadMachine implements Actor {
     const { theme } = world.scenario;
     this.#cluster = cluster;
     const choices = theme === "storage" ? [100, 200, 400] : theme === "everything" ? [0, 400] : [0];
-    const everyMs = world.chance.trait("bad machine fails every", choices);
+    const everyMs = world.scenario.isExtreme ? 0 : world.chance.trait("bad machine fails every", choices);
     if (everyMs > 0) world.every("machine", everyMs, (dice) => world.time.nowMs < BAD_FOR_MS && this.#strike(dice));
   }
 

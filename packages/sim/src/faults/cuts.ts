@@ -103,11 +103,12 @@ export class Cuts implements Actor {
 
   constructor(cluster: Cluster) {
     const { chance, scenario } = cluster.world;
-    const choices = scenario.theme === "storage" ? [2, 4, 8] : scenario.theme === "everything" ? [0, 0, 4] : [0];
+    const isOften = scenario.theme === "storage" && !scenario.isExtreme;
+    const choices = isOften ? [2, 4, 8] : scenario.theme === "everything" ? [0, 0, 4] : [0];
     this.#cluster = cluster;
-    this.#firstStartsOneIn = chance.trait("first starts are cut", scenario.theme === "storage" ? [2] : [0, 0, 0, 2]);
+    this.#firstStartsOneIn = chance.trait("first starts are cut", isOften ? [2] : [0, 0, 0, 2]);
     this.#startsOneIn = chance.trait("starts are cut", choices);
-    this.#installationsOneIn = scenario.theme === "storage" ? 1.5 : chance.trait("installations are cut", choices);
+    this.#installationsOneIn = isOften ? 1.5 : chance.trait("installations are cut", choices);
     cluster.observe(this);
   }
 

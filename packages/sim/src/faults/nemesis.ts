@@ -11,6 +11,7 @@ import type { Dice } from "../world/chance.ts";
 import { CHANGE_FAULTS } from "./changes.ts";
 import { COUP } from "./coup.ts";
 import { DISK_FAULTS } from "./disks.ts";
+import { EXTREME_FAULTS } from "./extremes.ts";
 import type { Fault } from "./fault.ts";
 import { LEADER_FAULTS } from "./leaders.ts";
 import { NETWORK_FAULTS } from "./links.ts";
@@ -71,7 +72,12 @@ export class Nemesis implements Actor {
     cluster.observe(this);
     const everyMs =
       scenario.electionMs * chance.trait("faults every", scenario.theme === "storage" ? [1, 4, 8] : [0.5, 1, 2, 4]);
-    world.every("faults", everyMs, (dice) => this.#step(dice));
+    // The faults of extremes.ts need a cluster that works, so the others come seldom beside them.
+    world.every("faults", scenario.isExtreme ? 8 * scenario.electionMs : everyMs, (dice) => this.#step(dice));
+    if (!scenario.isExtreme) return;
+    world.every("extremes", scenario.electionMs, (dice) => {
+      this.#strike(dice.pick(EXTREME_FAULTS), this.#anyVictim(dice), dice, "any time");
+    });
   }
 
   delaysHealing(): boolean {

@@ -19,6 +19,9 @@ interface Flip {
 }
 
 const REVISION_FILE = /^db[^/]*\/\w+\.rev$/;
+const MANIFEST = /^db[^/]*\/manifest$/;
+/** No start can do without a manifest's first edit, which begins here (mvcc/src/storage/manifest.ts). */
+const FIRST_EDIT_AT = 4100;
 const STAMP_BYTES = 12;
 const LOG_DAMAGE = ["WalCorrupt", "WalVersion"];
 
@@ -28,7 +31,7 @@ export const ROT_FAULTS: readonly Fault[] = [
     themes: ["storage"],
     strike(strike) {
       const { victim, dice } = strike;
-      const pattern = dice.oneIn(4) ? /^db[^/]*\/manifest$/ : REVISION_FILE;
+      const pattern = dice.oneIn(4) ? MANIFEST : REVISION_FILE;
       if (!hasRottenDatabase(victim) && !writeOff(strike)) return false;
       const isUnderEntry =
         pattern === REVISION_FILE && strike.cluster.world.chance.trait("rot under an entry", [true, false]);
@@ -154,6 +157,18 @@ function rotUnderEntry(strike: Strike): boolean {
   cluster.world.trace.line(at.name, () => "is sent a write that compares the values of all keys");
   cluster.calls.call(at, "/etcdserverpb.KV/Txn", TxnRequest, request, cluster.world.scenario.electionMs, () => {});
   return paths.length > 0;
+}
+
+/** The victim loses power, and its database rots so that it cannot be opened. False if the cluster cannot do without it. */
+export function ruinDatabase(strike: Strike): boolean {
+  const { cluster, victim } = strike;
+  if (!writeOff(strike)) return false;
+  cluster.supervisor.end(victim, "crash", 0);
+  for (const path of pathsOf(victim, MANIFEST)) {
+    const from = victim.disk.contents(path)[FIRST_EDIT_AT];
+    if (from !== undefined) change(strike, { path, at: FIRST_EDIT_AT, from, to: from ^ 1 });
+  }
+  return true;
 }
 
 /**

@@ -14,6 +14,8 @@ export class DurableLog {
   #terms: number[] = [];
   term = 0;
   vote = 0n;
+  /** The commit index of the last save. A mark may have stored a higher one. */
+  commit = 0;
 
   get lastIndex(): number {
     return this.#base + this.#terms.length;
@@ -45,6 +47,7 @@ export class DurableLog {
   setHardState(state: HardState): void {
     this.term = state.term;
     this.vote = state.vote;
+    this.commit = state.commit;
   }
 
   /** Begins anew after `index`: the machine's state covers everything up to it, and no entry follows yet. */

@@ -41,6 +41,8 @@ export interface MachinePace {
 
 export interface Scenario {
   readonly theme: Theme;
+  /** A third of the worlds about storage go to extremes: they have settings, faults and a client of their own. */
+  readonly isExtreme: boolean;
   readonly memberCount: number;
   readonly heartbeatMs: number;
   readonly electionMs: number;
@@ -74,8 +76,9 @@ export function scenarioOf(chance: Chance): Scenario {
   const isUnreliable = !isLockstep && trait("unreliable", [true, true, false]);
   const oneIn = (name: string, choices: readonly number[]): number => (isUnreliable ? trait(name, choices) : 0);
   const lateTimeouts = trait("late by", [0.5, 2, 6]);
-  return {
+  const scenario: Scenario = {
     theme,
+    isExtreme: false,
     memberCount: trait("members", isAboutRaft ? [3, 3, 3, 3, 4, 5] : [1, 2, 3, 3, 3, 3, 3, 5]),
     heartbeatMs,
     electionMs,
@@ -128,6 +131,24 @@ export function scenarioOf(chance: Chance): Scenario {
       stallOneIn: trait("disk stalls", [0, 0, 50, 500]),
     },
     clockDrift: isLockstep ? 0 : trait("drift", [0, 0.02, 0.1]),
+  };
+  return theme === "storage" && trait("extreme", [true, false, false]) ? extremeOf(scenario) : scenario;
+}
+
+/**
+ * Entries come in small batches, and the database commits each entry sooner than the log can write the mark of the last. So marks queue
+ * up between saves, and the log is cut amid a batch.
+ */
+function extremeOf(usual: Scenario): Scenario {
+  return {
+    ...usual,
+    isExtreme: true,
+    memberCount: 3,
+    settings: { ...usual.settings, snapshotCount: 1, snapshotCatchupEntries: 1, flushIntervalMs: 1 },
+    raftLimits: { maxSizePerMessageBytes: 400, maxInflightMessages: 1 },
+    applyPace: 1,
+    network: { ...usual.network, delayMs: 5 },
+    machine: { ...usual.machine, turnMs: 4, diskMs: 20, storageMs: 0.5 },
   };
 }
 
