@@ -15,6 +15,7 @@ import { EXTREME_FAULTS } from "./extremes.ts";
 import type { Fault } from "./fault.ts";
 import { LEADER_FAULTS } from "./leaders.ts";
 import { NETWORK_FAULTS } from "./links.ts";
+import { openingOf } from "./openings.ts";
 import { PROCESS_FAULTS } from "./processes.ts";
 import { SIEGE } from "./siege.ts";
 import { WRONG_DISK_FAULTS } from "./wrong-disks.ts";
@@ -74,6 +75,9 @@ export class Nemesis implements Actor {
       scenario.electionMs * chance.trait("faults every", scenario.theme === "storage" ? [1, 4, 8] : [0.5, 1, 2, 4]);
     // The faults of extremes.ts need a cluster that works, so the others come seldom beside them.
     world.every("faults", scenario.isExtreme ? 8 * scenario.electionMs : everyMs, (dice) => this.#step(dice));
+    const opening = openingOf(world);
+    const dice = opening && world.step("opening");
+    if (opening && dice) world.time.after(0, () => this.#strike(opening, cluster.nodes[0]!, dice, "the start"));
     if (!scenario.isExtreme) return;
     world.every("extremes", scenario.electionMs, (dice) => {
       this.#strike(dice.pick(EXTREME_FAULTS), this.#anyVictim(dice), dice, "any time");

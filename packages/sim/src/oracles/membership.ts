@@ -15,6 +15,8 @@ export class MembershipRules implements Actor {
   readonly #history: MemberHistory;
   /** A member is looked at again when it has applied so far that its list may be another. */
   readonly #dueIndexes = new Map<SimNode, number>();
+  /** A member that was asked for a change is looked at when its log has grown beyond this index: a proposal changes nothing yet. */
+  readonly #askedIndexes = new Map<SimNode, number>();
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
@@ -32,10 +34,13 @@ export class MembershipRules implements Actor {
 
   ran(node: SimNode): void {
     const due = this.#history.lists[this.#dueIndexes.get(node)!];
-    if (due !== undefined && node.member.state.backend.appliedIndex >= due.index) this.#check(node);
+    const hasProposed = node.raft.lastIndex > (this.#askedIndexes.get(node) ?? Number.POSITIVE_INFINITY);
+    if (hasProposed) this.#askedIndexes.delete(node);
+    if (hasProposed || (due !== undefined && node.member.state.backend.appliedIndex >= due.index)) this.#check(node);
   }
 
   moment(node: SimNode, name: string): void {
+    if (name.startsWith("Cluster/Member")) this.#askedIndexes.set(node, node.raft.lastIndex);
     if (name !== "elected") return;
     this.verify();
     const list = this.#history.at(node.member.state.backend.appliedIndex);
