@@ -1,5 +1,5 @@
 /** What a member serves, one line each: the methods of gRPC, and the paths of HTTP/1.1 with the status and type of their answers. */
-import { METHODS } from "@quorate/api";
+import { METHODS_BY_PATH } from "@quorate/api";
 import type { Condition } from "../../packages/member/src/services/upkeep/member-condition.ts";
 import { DebugRoutes } from "../../packages/server/src/http/debug-routes.ts";
 import { Endpoints } from "../../packages/server/src/http/endpoints.ts";
@@ -58,5 +58,5 @@ export async function routes(): Promise<string[]> {
     });
     return `GET ${target}: ${status} ${headers["content-type"]}`;
   });
-  return [...METHODS.map(({ path, kind }) => `gRPC ${path} ${kind}`), ...(await Promise.all(paths))];
+  return [...[...METHODS_BY_PATH.values()].map(({ path, kind }) => `gRPC ${path} ${kind}`), ...(await Promise.all(paths))];
 }

@@ -15,7 +15,7 @@ export {
   PutView,
   RangeView,
 } from "./hot/kv-requests.ts";
-export { encodeRaftRequest, RaftOp, RaftRequestView, raftRequestSize } from "./hot/raft-request.ts";
+export { ADDRESS_BYTES_MAX, STAMP_BYTES_MAX, encodeRaftRequest, RaftOp, RaftRequestView, raftRequestSize } from "./hot/raft-request.ts";
 export {
   beginResponseOp,
   finishResponseOp,

@@ -1,6 +1,6 @@
 /**
  * Every method a member serves, as data: path, kind, messages, the JSON gateway's paths, who may call it and whether a learner
- * answers it. A method without a row is not served. methods.test.ts holds the table against proto/.
+ * answers it. A method without a row is not served. methods.test.ts holds the rows of etcd's methods against proto/.
  */
 
 export type MethodKind = "unary" | "serverStream" | "bidi";
@@ -170,8 +170,16 @@ export const METHODS: readonly MethodRow[] = [
   row(HEALTH, "List", [], "none", { request: "HealthListRequest", response: "HealthListResponse" }),
 ];
 
-/** {@link METHODS} by path. */
-export const METHODS_BY_PATH: ReadonlyMap<string, MethodRow> = new Map(METHODS.map((method) => [method.path, method]));
+/** The methods that etcd does not have, with their messages in own/. Its members and earlier releases answer them with UNIMPLEMENTED. */
+export const OWN_METHODS: readonly MethodRow[] = [
+  row("quorate.History", "Stamps", ["/v3/quorate/history/stamps"], "identity"),
+  row("quorate.History", "Moment", ["/v3/quorate/history/moment"], "identity"),
+];
+
+/** {@link METHODS} and {@link OWN_METHODS} by path. */
+export const METHODS_BY_PATH: ReadonlyMap<string, MethodRow> = new Map(
+  [...METHODS, ...OWN_METHODS].map((method) => [method.path, method]),
+);
 
 /** Not a method of etcd, and not served: by this path the gateway asks its own member for the versions of a key that are kept. */
 export const KEY_VERSIONS = "/quorate.KV/Versions";

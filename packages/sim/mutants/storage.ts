@@ -196,4 +196,16 @@ export const STORAGE: readonly KnownFault[] = [
       },
     ],
   },
+  {
+    id: "stamp-goes-early",
+    fault: "A compaction takes the stamps of all older revisions, also of keys that have not changed since.",
+    losesData: false,
+    edits: [{ file: COMPACTOR, find: "this.#stamps.visit(main, isKept);", put: "this.#stamps.visit(main, false);" }],
+  },
+  {
+    id: "stamp-not-flushed",
+    fault: "Stamps reach the database only when their row is full, so a crash loses the newest.",
+    losesData: false,
+    edits: [{ file: "mvcc/src/backend/stamps.ts", find: "if (this.#hasOpenChanged) {", put: "if (false) {" }],
+  },
 ];

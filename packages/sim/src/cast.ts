@@ -20,6 +20,7 @@ import { EqualState } from "./oracles/equal-state.ts";
 import { LeaderRules } from "./oracles/leader-rules.ts";
 import { Liveness } from "./oracles/liveness.ts";
 import { MembershipRules } from "./oracles/membership.ts";
+import { StampRules } from "./oracles/stamps.ts";
 import { UpkeepRules } from "./oracles/upkeep-rules.ts";
 import { Backups } from "./recovery/backups.ts";
 import { Disaster } from "./recovery/disaster.ts";
@@ -36,6 +37,7 @@ export function castOf(cluster: Cluster, stage: Stage): Actor[] {
   return [
     // Oracles
     new EqualState(cluster, cluster.ledger),
+    new StampRules(cluster),
     new Liveness(cluster),
     new DiskAtRest(cluster),
     new UpkeepRules(cluster),

@@ -33,7 +33,7 @@ test(`no promise is broken, and the cluster recovers, in ${SEEDS} worlds`, async
   // A world in which nothing happens would break no promise either.
   const wanted = `elections siegesServed readsAnswered writesAnswered readsAtDeposedLeaders watchResponses watchersCompacted compactions
     leasesRenewed leasesExpired locksHeld fencedOff usersDenied joined replaced leadersMoved upgrades backupsSaved invitationsUsed
-    installations snapshotsAsBbolt snapshotsAsFiles callsCut startsCut callsFailed logsTorn rewrites manifestsReplaced`;
+    installations snapshotsAsBbolt snapshotsAsFiles callsCut startsCut callsFailed logsTorn rewrites manifestsReplaced stampsCompared`;
   assert.deepEqual(
     wanted.split(/\s+/).filter((name) => !happened.has(name)),
     [],

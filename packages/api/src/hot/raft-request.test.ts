@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { property } from "@quorate/world/testing";
 import fc from "fast-check";
+import { InternalRaftRequest } from "../messages/index.ts";
 import { mutated, someBytes, someNumber, someString } from "../testing/arbitrary.ts";
 import {
   attempt,
@@ -12,7 +13,7 @@ import {
   referenceEncode,
   typeOf,
 } from "../testing/reference.ts";
-import { encodeRaftRequest, RaftOp, RaftRequestView, raftRequestSize } from "./raft-request.ts";
+import { ADDRESS_BYTES_MAX, STAMP_BYTES_MAX, encodeRaftRequest, RaftOp, RaftRequestView, raftRequestSize } from "./raft-request.ts";
 
 const type = typeOf("etcdserverpb.InternalRaftRequest");
 const view = new RaftRequestView();
@@ -138,3 +139,18 @@ test("an entry of two operations is refused, and so is encoding one without an i
 function filler(kind: string, length: number): unknown {
   return kind === "bytes" ? Buffer.alloc(length, 1) : "x".repeat(length);
 }
+
+test("a stamp is read back, and a decoder that does not know it reads the rest as before", () => {
+  const user = Buffer.from("deploy");
+  const put = Uint8Array.of(0x0a, 1, 0x61);
+  const plain = encodeRaftRequest(7, 9, user, 3, RaftOp.Put, put, 0, put.length);
+  const address = Buffer.alloc(ADDRESS_BYTES_MAX, "f");
+  const stamped = encodeRaftRequest(7, 9, user, 3, RaftOp.Put, put, 0, put.length, 1_798_000_000_123, address);
+  assert.ok(stamped.length <= plain.length + STAMP_BYTES_MAX);
+  assert.deepEqual(InternalRaftRequest.decode(stamped), InternalRaftRequest.decode(plain));
+  const view = new RaftRequestView();
+  view.decode(stamped, 0, stamped.length);
+  assert.deepEqual([view.timeMs, stamped.subarray(view.addressStart, view.addressEnd)], [1_798_000_000_123, address]);
+  view.decode(plain, 0, plain.length);
+  assert.deepEqual([view.timeMs, view.addressEnd - view.addressStart], [0, 0]);
+});

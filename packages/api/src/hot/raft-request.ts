@@ -1,7 +1,10 @@
 /**
  * InternalRaftRequest, the data of every normal log entry: one operation, and the id and user of the request.
  *
- *     ID=1 (legacy) · one operation = its number in RaftOp · header=100 { ID=1, username=2, auth_revision=3 }
+ *     ID=1 (legacy) · one operation = its number in RaftOp · header=100 { ID=1, username=2, auth_revision=3, stamp=2000 }
+ *
+ * The stamp is Quorate's own, and etcd skips it: the Unix time of the proposal in ms (6 bytes, big-endian), then the client's address
+ * as text, if there is a client.
  *
  * Fields ascend, so operations numbered below 100 stand before the header and the others after it. The operation's bytes
  * are copied as they are: the caller makes sure that they are canonical (a view's isCanonical, or one of our encoders).
@@ -63,6 +66,13 @@ const HEADER = (HEADER_NUMBER << 3) | 2;
 const HEADER_ID = 0x08;
 const HEADER_USERNAME = 0x12;
 const HEADER_AUTH_REVISION = 0x18;
+const HEADER_STAMP = (2000 << 3) | 2;
+
+const TIME_BYTES = 6;
+/** An IPv6 address with a zone is shorter. */
+export const ADDRESS_BYTES_MAX = 64;
+/** A stamp makes an entry longer by at most this: its tag and length, and a byte more for the header's length. */
+export const STAMP_BYTES_MAX: number = 4 + TIME_BYTES + ADDRESS_BYTES_MAX;
 
 const TWO_16 = 0x1_0000;
 const TWO_32 = 0x1_0000_0000;
@@ -70,8 +80,8 @@ const TWO_32 = 0x1_0000_0000;
 const OPERATIONS: ReadonlySet<number> = new Set(Object.values(RaftOp).filter((op) => op !== RaftOp.None));
 
 /**
- * How many bytes the entry's data will take, to be compared with max-request-bytes before it is proposed. `usernameLength` is
- * in UTF-8 bytes.
+ * How many bytes the entry's data takes without a stamp, as at etcd, to be compared with max-request-bytes before it is proposed.
+ * `usernameLength` is in UTF-8 bytes.
  */
 export function raftRequestSize(
   idHigh: number,
@@ -94,7 +104,10 @@ export function raftRequestSize(
 
 /**
  * The entry's data, in a new buffer of exactly its size. `operation[start, end)` is copied. `username` is in UTF-8, and empty
- * if the caller is anonymous. Hot: bench/codec.ts, encode InternalRaftRequest.
+ * if the caller is anonymous. With a `timeMs` above 0, a whole number, the entry has a stamp; `address` is that of the client, at most
+ * {@link ADDRESS_BYTES_MAX} long.
+ *
+ * Hot: bench/codec.ts, encode InternalRaftRequest.
  */
 export function encodeRaftRequest(
   idHigh: number,
@@ -105,9 +118,12 @@ export function encodeRaftRequest(
   operation: Uint8Array,
   start: number,
   end: number,
+  timeMs = 0,
+  address: Uint8Array = NO_BYTES,
 ): Uint8Array {
   assert(idHigh > 0 || idLow > 0, "a request has an id");
-  const header = headerSize(idHigh, idLow, username.length, authRevision);
+  const stampBytes = timeMs > 0 ? varintSize(HEADER_STAMP) + 1 + TIME_BYTES + address.length : 0;
+  const header = headerSize(idHigh, idLow, username.length, authRevision) + stampBytes;
   const length = end - start;
   const out = Buffer.allocUnsafe(
     varintSize(HEADER) + varintSize(header) + header + varintSize(op << 3) + varintSize(length) + length,
@@ -126,6 +142,7 @@ export function encodeRaftRequest(
     out[at++] = HEADER_AUTH_REVISION;
     at = writeVarint(out, at, authRevision);
   }
+  if (timeMs > 0) at = writeStamp(out, at, timeMs, address);
   if (op > HEADER_NUMBER) at = writeOperation(out, at, op, operation, start, end);
   assert(at === out.length, "an entry is as long as it was reckoned");
   return out;
@@ -146,6 +163,11 @@ export class RaftRequestView {
   usernameStart = 0;
   usernameEnd = 0;
   authRevision = 0;
+  /** The stamp's time; 0 if there is no stamp. */
+  timeMs = 0;
+  /** The stamp's address. */
+  addressStart = 0;
+  addressEnd = 0;
   readonly #reader = new Reader();
 
   /** Reads `buffer[start, end)`, borrowed. Throws MalformedMessage, also for an entry of two operations. */
@@ -154,8 +176,8 @@ export class RaftRequestView {
     reader.reset(buffer, start, end);
     this.buffer = buffer;
     this.op = RaftOp.None;
-    this.start = this.end = this.usernameStart = this.usernameEnd = start;
-    this.idHigh = this.idLow = this.authRevision = 0;
+    this.start = this.end = this.usernameStart = this.usernameEnd = this.addressStart = this.addressEnd = start;
+    this.idHigh = this.idLow = this.authRevision = this.timeMs = 0;
     let legacyHigh = 0;
     let legacyLow = 0;
     while (reader.position < reader.end) {
@@ -201,11 +223,26 @@ export class RaftRequestView {
         this.usernameEnd = reader.position += length;
       } else if (tag === HEADER_AUTH_REVISION) {
         this.authRevision = reader.uint64();
+      } else if (tag === HEADER_STAMP) {
+        this.#stamp(reader);
       } else {
         reader.skip(tag);
       }
     }
     reader.leave(outerEnd);
+  }
+
+  /** Members that do not know the field accept any bytes in it, so one that is too short is no error here either. */
+  #stamp(reader: Reader): void {
+    const length = reader.length();
+    const start = reader.position;
+    reader.position += length;
+    if (length < TIME_BYTES) return;
+    let timeMs = 0;
+    for (let i = 0; i < TIME_BYTES; i++) timeMs = timeMs * 256 + this.buffer[start + i]!;
+    this.timeMs = timeMs;
+    this.addressStart = start + TIME_BYTES;
+    this.addressEnd = start + length;
   }
 
   #setId(high: number, low: number): void {
@@ -226,6 +263,12 @@ function headerSize(idHigh: number, idLow: number, usernameLength: number, authR
 function writeRequestId(out: Uint8Array, at: number, idHigh: number, idLow: number): number {
   out[at] = HEADER_ID;
   return writeVarintHalves(out, at + 1, upperHalf(idHigh, idLow), idLow >>> 0);
+}
+
+function writeStamp(out: Buffer, at: number, timeMs: number, address: Uint8Array): number {
+  const lengthAt = writeVarint(out, at, HEADER_STAMP);
+  out[lengthAt] = TIME_BYTES + address.length;
+  return copyBytes(address, 0, address.length, out, out.writeUIntBE(timeMs, lengthAt + 1, TIME_BYTES));
 }
 
 /** Bits 32 to 63 of the id. */

@@ -1,35 +1,28 @@
 /** Message tables by name: methods.ts names the messages of each method, and this finds them. */
-
+import * as own from "../own/index.ts";
 import * as auth from "./auth.ts";
 import * as cluster from "./cluster.ts";
-import * as responseHeader from "./cluster.ts";
 import * as internal from "./internal.ts";
 import * as kv from "./kv.ts";
 import * as lease from "./lease.ts";
-import * as election from "./locks.ts";
-import * as lock from "./locks.ts";
-import * as health from "./maintenance.ts";
+import * as locks from "./locks.ts";
 import * as maintenance from "./maintenance.ts";
 import { MessageType } from "./message-type.ts";
 import * as watch from "./watch.ts";
 
-const FILES = [
-  responseHeader,
-  kv,
-  watch,
-  lease,
-  cluster,
-  maintenance,
-  auth,
-  internal,
-  lock,
-  election,
-  health,
-] as readonly Readonly<Record<string, unknown>>[];
+type ByName = ReadonlyMap<string, MessageType<object>>;
 
-/** Every message by full name, as "etcdserverpb.PutRequest". */
-export const MESSAGE_TYPES: ReadonlyMap<string, MessageType<object>> = new Map(
-  FILES.flatMap((file) => Object.values(file))
-    .filter((value): value is MessageType<object> => value instanceof MessageType)
-    .map((type) => [type.name, type]),
-);
+/** Every message of etcd by full name, as "etcdserverpb.PutRequest". */
+export const MESSAGE_TYPES: ByName = byName([cluster, kv, watch, lease, maintenance, auth, internal, locks]);
+
+/** The messages of Quorate's own methods, as "quorate.StampsRequest". */
+export const OWN_MESSAGE_TYPES: ByName = byName([own]);
+
+function byName(files: readonly Readonly<Record<string, unknown>>[]): ByName {
+  return new Map(
+    files
+      .flatMap((file) => Object.values(file))
+      .filter((value): value is MessageType<object> => value instanceof MessageType)
+      .map((type) => [type.name, type]),
+  );
+}

@@ -2,8 +2,8 @@
  * What the head of a request over HTTP says of the call that it makes: the method, which its path names, perhaps in another spelling,
  * and the metadata and the deadline, which are in its headers.
  */
-import { METHODS, type MethodKind } from "@quorate/api";
-import { MESSAGE_TYPES, type MessageType } from "@quorate/api/messages";
+import { METHODS_BY_PATH, type MethodKind } from "@quorate/api";
+import { MESSAGE_TYPES, type MessageType, OWN_MESSAGE_TYPES } from "@quorate/api/messages";
 import type { HttpRequest } from "@quorate/rpc";
 import { assert } from "@quorate/world";
 
@@ -29,7 +29,7 @@ const END_WITH_CLIENT: ReadonlySet<string> = new Set([
 ]);
 
 const ROUTES: ReadonlyMap<string, Route> = new Map(
-  METHODS.flatMap(({ path, kind, request, response, http }) => {
+  [...METHODS_BY_PATH.values()].flatMap(({ path, kind, request, response, http }) => {
     const route = {
       path,
       kind,
@@ -47,7 +47,7 @@ export function routeOf(path: string): Route | undefined {
 }
 
 function typeOf(name: string): MessageType<object> {
-  const type = MESSAGE_TYPES.get(name);
+  const type = MESSAGE_TYPES.get(name) ?? OWN_MESSAGE_TYPES.get(name);
   assert(type !== undefined, "every method's messages are known");
   return type;
 }

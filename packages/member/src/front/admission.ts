@@ -2,7 +2,7 @@
  * Checks that every call passes before its method sees it. They are wrapped around all methods in one place, so that no method
  * can forget one:
  *
- *   1. a learner serves only its status, snapshots and serializable ranges;
+ *   1. a learner serves only serializable ranges and the few methods whose rows say so, such as its status;
  *   2. the client's version (metadata `client-api-version`) must be text; calls are counted by it ({@link ClientVersions});
  *   3. a call with the metadata `hasleader: true` is refused while no leader is known. A stream with it also ends later, after
  *      three election timeouts without a leader ({@link LeaderMonitor});
@@ -11,7 +11,7 @@
  *
  * Order and error texts are etcd's. On a leader the first three cost one comparison and one count.
  */
-import { RangeView } from "@quorate/api";
+import { METHODS_BY_PATH, RangeView } from "@quorate/api";
 import { MalformedMessage } from "@quorate/protobuf";
 import { NO_NODE } from "@quorate/raft";
 import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
@@ -23,7 +23,6 @@ import { inTurn } from "./unary.ts";
 
 const STATUS = "/etcdserverpb.Maintenance/Status";
 const RANGE = "/etcdserverpb.KV/Range";
-const SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot";
 const REQUIRE_LEADER = "hasleader";
 /** Methods whose every call takes time. Of the reads of keys only some do, so kv-reads.ts decides for each request. */
 const LISTS: ReadonlySet<string> = new Set([
@@ -97,7 +96,7 @@ class Admission {
   #admitsUnary(path: string, call: ServerCall, buffer: Uint8Array, start: number, end: number): boolean {
     const member = this.#member;
     if (member.consensus.isLeader) return this.#isCounted(call, "unary");
-    if (member.isLearner && !this.#isForLearners && path !== STATUS) {
+    if (member.isLearner && !this.#isForLearners && !isServedByLearners(path)) {
       if (path !== RANGE || !this.#isSerializable(buffer, start, end)) {
         failWith(call, "NotSupportedForLearner");
         return false;
@@ -107,7 +106,7 @@ class Admission {
   }
 
   #admitsStream(path: string, call: ServerCall): boolean {
-    if (this.#member.isLearner && !this.#isForLearners && path !== SNAPSHOT) {
+    if (this.#member.isLearner && !this.#isForLearners && !isServedByLearners(path)) {
       failWith(call, "NotSupportedForLearner");
       return false;
     }
@@ -140,6 +139,10 @@ class Admission {
       throw error;
     }
   }
+}
+
+function isServedByLearners(path: string): boolean {
+  return METHODS_BY_PATH.get(path)!.learner === "served";
 }
 
 function requiresLeader(call: ServerCall): boolean {

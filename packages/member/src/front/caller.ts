@@ -2,8 +2,9 @@
  * Keeps the caller's identity with the call. The gate (front/gate.ts) finds it out before a method sees the call; services and
  * proposals ask here for it. While auth is off no caller has an identity.
  */
+import { ADDRESS_BYTES_MAX } from "@quorate/api";
 import type { Identity } from "@quorate/auth";
-import type { ServerCall } from "@quorate/rpc";
+import type { ServerCall, ServerPeer } from "@quorate/rpc";
 
 /** A user's identity; "nobody" for an anonymous caller; "stranger" for one whose token is invalid or has expired. */
 export type Caller = Identity | "nobody" | "stranger";
@@ -29,6 +30,28 @@ export function userOf(call: ServerCall): string | null {
 /** Whose places a call takes where they are limited: its user's, or without users its connection's. */
 export function clientOf(call: ServerCall): unknown {
   return userOf(call) ?? call.connection;
+}
+
+/** Where a client is: its IP address without the port, or "local" for a Unix socket. */
+export interface ClientAddress {
+  readonly text: string;
+  readonly bytes: Uint8Array;
+}
+
+/** It belongs to the process, as sockets do: it only remembers what each has said. */
+const ADDRESSES: WeakMap<ServerPeer, ClientAddress> = new WeakMap();
+
+/** The same object for all calls of a connection. Hot. */
+export function addressOf({ connection }: Pick<ServerCall, "connection">): ClientAddress {
+  let address = ADDRESSES.get(connection);
+  if (address === undefined) {
+    const { remoteAddress = "local" } = connection.socket as { remoteAddress?: string };
+    // A port that listens on IPv6 shows its IPv4 clients with this prefix.
+    const text = remoteAddress.replace(/^::ffff:(?=\d+\.)/, "").slice(0, ADDRESS_BYTES_MAX);
+    address = { text, bytes: new TextEncoder().encode(text) };
+    ADDRESSES.set(connection, address);
+  }
+  return address;
 }
 
 /** True if the caller's token is invalid. */

@@ -108,6 +108,8 @@ const CASES: readonly [string, string, object, Expected][] = [
   ["Auth/RoleDelete", "AuthRoleDeleteRequest", { role: "r" }, ROOT_ONLY],
   ["Auth/RoleGrantPermission", "AuthRoleGrantPermissionRequest", { name: "r", perm: { key: key("x") } }, ROOT_ONLY],
   ["Auth/RoleRevokePermission", "AuthRoleRevokePermissionRequest", { role: "r", key: key("a") }, ROOT_ONLY],
+  ["/quorate.History/Stamps", "StampsRequest", {}, ANY_USER],
+  ["/quorate.History/Moment", "MomentRequest", {}, ANY_USER],
 ];
 
 interface Bench {
@@ -145,7 +147,8 @@ function objectionTo(
   request: object,
   call: FakeCall,
 ): string {
-  const type = messages.MESSAGE_TYPES.get(`etcdserverpb.${typeName}`)! as messages.MessageType<object>;
+  const type = (messages.MESSAGE_TYPES.get(`etcdserverpb.${typeName}`) ??
+    messages.OWN_MESSAGE_TYPES.get(`quorate.${typeName}`))! as messages.MessageType<object>;
   if (METHODS_BY_PATH.get(path)!.kind === "bidi") {
     const stream = simulated.openStream(path, call);
     stream.send(type, request as never);
@@ -166,7 +169,7 @@ function objectionTo(
 test("every method lets exactly those callers in that the table names", async () => {
   const tried = new Set<string>();
   for (const [method, typeName, request, expected] of CASES) {
-    const path = `/etcdserverpb.${method}`;
+    const path = method.startsWith("/") ? method : `/etcdserverpb.${method}`;
     tried.add(path);
     const { simulated, tokens } = await guarded();
     if (!isServed(simulated, path)) continue;
@@ -199,7 +202,8 @@ test("a caller without credentials makes no entry of the log, no read round, and
     ["KV/Range", "RangeRequest", { key: key("b") }],
     ["KV/RangeStream", "RangeRequest", { key: key("a"), rangeEnd: key("c") }],
   ] as const) {
-    const type = messages.MESSAGE_TYPES.get(`etcdserverpb.${typeName}`)! as messages.MessageType<object>;
+    const type = (messages.MESSAGE_TYPES.get(`etcdserverpb.${typeName}`) ??
+      messages.OWN_MESSAGE_TYPES.get(`quorate.${typeName}`))! as messages.MessageType<object>;
     const call = simulated.send(`/etcdserverpb.${method}`, type, request as never);
     assert.equal(call.status?.message, EMPTY, `${method}: at once`);
   }

@@ -17,14 +17,14 @@
  *  - after a stop nothing is accepted and nothing waits.
  */
 
-import { type ErrorKind, encodeRaftRequest, RaftOp, raftRequestSize } from "@quorate/api";
+import { type ErrorKind, encodeRaftRequest, RaftOp, raftRequestSize, STAMP_BYTES_MAX } from "@quorate/api";
 import { type Identity, ROOT } from "@quorate/auth";
 import { encodeChange, type MembershipChange } from "@quorate/membership";
 import type { ConfChange } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
 import { NO_BYTES } from "@quorate/world";
 import type { MemberCounters } from "../counters/member-counters.ts";
-import { callerOf } from "../front/caller.ts";
+import { addressOf, callerOf } from "../front/caller.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { Outcome } from "../state/outcome.ts";
 import type { StateMachine } from "../state/state-machine.ts";
@@ -114,7 +114,11 @@ export class Proposals {
       handler.failed(pending, refused);
       return;
     }
-    pending.data = encodeRaftRequest(ids.high, idLow, username, authRevision, op, bytes, start, end);
+    // The limit of a request is etcd's, which has no stamps. So the very largest entries have no room for one.
+    const isStamped = mayMakeRevision(op) && entryBytes + STAMP_BYTES_MAX <= ENTRY_BYTES;
+    const timeMs = isStamped ? Math.floor(this.#options.clock.wallMs()) : 0;
+    const address = isStamped && call !== null ? addressOf(call).bytes : NO_BYTES;
+    pending.data = encodeRaftRequest(ids.high, idLow, username, authRevision, op, bytes, start, end, timeMs, address);
     this.#pending.add(pending);
     consensus.propose(pending);
   }
@@ -257,4 +261,8 @@ export class Proposals {
     // Without a leader raft never got the proposal. etcd reports that as the caller's own deadline.
     return pending.proposedTerm > 0 ? this.#parts.timeoutOf(pending.startedMs) : "ContextDeadlineExceeded";
   };
+}
+
+function mayMakeRevision(op: RaftOp): boolean {
+  return op === RaftOp.Put || op === RaftOp.Txn || op === RaftOp.DeleteRange || op === RaftOp.LeaseRevoke;
 }

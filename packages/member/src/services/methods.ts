@@ -8,6 +8,7 @@ import type { Counter } from "../counters/instruments.ts";
 import { type AdmissionOptions, admitted } from "../front/admission.ts";
 import type { MemberView } from "../member-view.ts";
 import type { LeaderLink } from "../peers/peer-requests.ts";
+import { historyMethods } from "./history/history.ts";
 import { KvWrites, kvMethods } from "./kv/kv.ts";
 import { KvReads, keyVersions } from "./kv/kv-reads.ts";
 import { leaseMethods } from "./lease/lease.ts";
@@ -36,6 +37,7 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     ...maintenanceMethods(member, health),
     ...authMethods(member),
     ...healthMethods(health),
+    ...historyMethods(member),
   ];
   // Locks and elections call the other services through the same checks, but are not counted as clients.
   const local = new LocalMethods(admitted(member, UNCOUNTED, services), member.options.timers);

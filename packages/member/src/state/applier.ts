@@ -3,7 +3,7 @@
  * because every member must come to the same state: not on the clock, the configuration, the size of the disk, or whether
  * a client still waits here. Callers hear of the outcome afterwards.
  *
- *   entry ─▶ decode ─▶ alarms ─▶ may the caller? ─▶ operation ─▶ backend.applied(index, term) ─▶ outcome to the waiting caller
+ *   entry ─▶ decode ─▶ alarms ─▶ may the caller? ─▶ operation ─▶ stamp ─▶ backend.applied(index, term) ─▶ outcome to the waiting caller
  *
  * An entry that touches very many keys is applied in parts: `apply` returns false, and `goOn` continues in later turns. Until it is
  * complete the next entry waits, and no reader sees any of it.
@@ -53,6 +53,7 @@ import { type AppliedState, CONF_STATE_KEY, confStateJson } from "./applied-stat
 import { AuthApplier, type AuthApplierOwner } from "./auth-applier.ts";
 import { refusalOfDelete, refusalOfLease, refusalOfPut, refusalOfTxn } from "./key-permissions.ts";
 import { Outcome } from "./outcome.ts";
+import { Stamper } from "./stamper.ts";
 
 export interface ApplierOwner extends AuthApplierOwner {
   /** An entry was applied; its request id says which proposal it came from. `outcome` is borrowed until return. */
@@ -91,6 +92,9 @@ export class Applier {
   readonly #delete = new DeleteRangeView();
   readonly #outcome = new Outcome();
   readonly #auth: AuthApplier;
+  readonly #stamper: Stamper;
+  /** The store's revision before the entry that is being applied. */
+  #revision = 0;
   readonly #counters: AppliedCounters;
   #term: number;
 
@@ -113,6 +117,7 @@ export class Applier {
     this.#term = term;
     this.#owner = owner;
     this.#auth = new AuthApplier(parts.auth, owner);
+    this.#stamper = new Stamper(parts.backend.stamps);
   }
 
   /** Term of the last entry applied, 0 before the first one since the start. Response headers show it. */
@@ -143,6 +148,7 @@ export class Applier {
     request.decode(entry.data, 0, entry.data.length);
     const outcome = this.#outcome;
     outcome.reset();
+    this.#revision = this.#parts.store.revision;
     try {
       outcome.error = this.#refusal();
       if (outcome.error === null) this.#work = this.#operate(entry.index);
@@ -178,6 +184,7 @@ export class Applier {
     this.#counters.applied.count(this.#request.op, error === null || error === "Compacted");
     this.#term = term;
     this.#outcome.revision = store.revision;
+    if (store.revision > this.#revision) this.#stamper.stamp(store.revision, this.#request);
     // Lists of users and roles go through the log too, and any entry may have caused permissions to be merged.
     this.#pace.left -= names.length + permissions.length + auth.takeSteps() + store.takeCopied();
     backend.applied(index, term);

@@ -18,6 +18,7 @@
 import { assert, copyBytes } from "@quorate/world";
 import { DropList } from "./drop-list.ts";
 import { RecordLog } from "./record-log.ts";
+import { Stamps } from "./stamps.ts";
 import {
   RecordSpan,
   type RecordVisitor,
@@ -49,6 +50,7 @@ const TERM: Uint8Array = Buffer.from("term");
 
 export class Backend {
   readonly storage: Storage;
+  readonly stamps: Stamps;
   /** True while a transaction is open, perhaps for many turns: nothing may be sealed. Set by the store. */
   isHeld = false;
   readonly #log: RecordLog;
@@ -83,6 +85,7 @@ export class Backend {
 
   constructor(options: BackendOptions) {
     this.storage = options.storage;
+    this.stamps = new Stamps(options.storage);
     this.#log = new RecordLog(options.chunkBytes ?? DEFAULT_CHUNK_BYTES, options.cacheBytes ?? DEFAULT_CACHE_BYTES);
     this.#merging = new MergingVisitor(this);
     this.#flushedIndex = this.#storedNumber(CONSISTENT_INDEX);
@@ -289,6 +292,7 @@ export class Backend {
     const term = this.#appliedTerm;
     const position = this.#sealedPosition;
     const changes = this.#sealedChanges;
+    this.stamps.takeChanges((key, value) => changes.put("stamps", key, value));
     // Without changes the batch is empty, and storage completes it without touching the disk.
     if (this.#sealedRecordCount > 0 || this.#sealedDrops > 0 || changes.count > 0 || this.#isAppliedAhead()) {
       changes.put("meta", CONSISTENT_INDEX, bigEndian64(index));

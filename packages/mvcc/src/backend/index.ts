@@ -28,3 +28,5 @@ export {
   type TableChange,
   TableKeySizeError,
 } from "./storage.ts";
+export type { Stamp, StampedRequest } from "./stamp-row.ts";
+export type { Stamps } from "./stamps.ts";

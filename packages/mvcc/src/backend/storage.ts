@@ -25,7 +25,8 @@ export const TABLES = [
   "cluster",
 ] as const;
 
-export type Table = (typeof TABLES)[number];
+/** The table "stamps" (stamps.ts) is Quorate's own. No bbolt file has it, and it counts neither in sizes nor in hashes. */
+export type Table = (typeof TABLES)[number] | "stamps";
 
 /**
  * The longest key a small table takes. The only keys whose length a client chooses are user and role names; for longer

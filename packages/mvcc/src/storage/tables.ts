@@ -24,11 +24,11 @@ export class Tables {
 
   /**
    * About what the rows take: a row that was replaced or removed counts until the manifest is written anew. The table "meta" is
-   * left out, because every commit replaces some of its few rows.
+   * left out, because every commit replaces some of its few rows, and so is "stamps", which no backup has.
    */
   get sizeBytes(): number {
     let total = 0;
-    for (const [name, table] of this.#tables) if (name !== "meta") total += table.sizeBytes;
+    for (const [name, table] of this.#tables) if (name !== "meta" && name !== "stamps") total += table.sizeBytes;
     return total;
   }
 

@@ -22,6 +22,7 @@
  */
 import { assert } from "@quorate/world";
 import { HISTORY_KEY_BYTES, type Revision, readHistoryKey, writeHistoryKey } from "../backend/history-key.ts";
+import type { StampSweep } from "../backend/stamps.ts";
 import type { RecordVisitor, Storage } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
 import type { KeptAt } from "../key-index/past-nodes.ts";
@@ -231,6 +232,7 @@ class RecordSweep implements RecordVisitor {
   readonly #state: StoreState;
   readonly #revision: number;
   readonly #kept: KeptAt;
+  readonly #stamps: StampSweep;
   readonly #view = new RecordView();
   /** The records to drop after this slice's scan: main, sub, and 1 for a tombstone, one after the other. */
   readonly #doomed: number[] = [];
@@ -243,6 +245,7 @@ class RecordSweep implements RecordVisitor {
     this.#state = state;
     this.#revision = revision;
     this.#kept = state.index.keptAt(revision);
+    this.#stamps = state.backend.stamps.sweep(revision);
     this.hashing = hashing;
   }
 
@@ -260,7 +263,8 @@ class RecordSweep implements RecordVisitor {
     counts.compactedRecords += doomed.length / 3;
     doomed.length = 0;
     // If there is time left, the scan has come to the last record or past the revision.
-    if (this.#hasTime()) this.#isDone = true;
+    this.#isDone = this.#hasTime();
+    if (this.#isDone) this.#stamps.finish();
     return !this.#isDone;
   }
 
@@ -268,7 +272,9 @@ class RecordSweep implements RecordVisitor {
   visit(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): boolean {
     if (main > this.#revision) return false;
     if (this.hashing !== null) this.#left -= this.hashing.take(main, sub, isTombstone, bytes, start, end);
-    if (!this.#keeps(main, sub, isTombstone, bytes, start, end)) this.#doomed.push(main, sub, isTombstone ? 1 : 0);
+    const isKept = this.#keeps(main, sub, isTombstone, bytes, start, end);
+    if (!isKept) this.#doomed.push(main, sub, isTombstone ? 1 : 0);
+    this.#stamps.visit(main, isKept);
     this.#nextMain = main;
     this.#nextSub = sub + 1;
     this.#left -= 1 + (end - start) / BYTES_PER_RECORD;

@@ -31,6 +31,7 @@ export class Calls {
   /** Makes a call to this member without sending it. Every call of every client, streams included, is made here. */
   newCall(at: SimNode, path: string, token: string | null = this.rootTokens.get(at) ?? null): FakeCall {
     const call = new FakeCall(path, token === null ? {} : { token });
+    Object.assign(call.connection, { socket: { remoteAddress: `10.0.0.${path.length % 10}` } });
     this.#made.set(at.process, [...this.openAt(at), call]);
     return call;
   }

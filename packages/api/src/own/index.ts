@@ -1,0 +1,2 @@
+/** The messages of the methods that Quorate has beyond etcd's (OWN_METHODS in ../methods.ts). */
+export * from "./history.ts";

@@ -1,0 +1,146 @@
+/**
+ * The stamps of some hundred revisions, as one row of the table "stamps". A stamp takes two to four bytes, because it has only the
+ * differences from the one before it. All numbers are varints.
+ *
+ *     key     the first revision, 8 bytes, big-endian
+ *     value   last revision − first │ earliest time │ latest time − earliest │ stamp …
+ *     stamp   author × 16 + (8 if revisions are skipped) + request │ [revisions skipped] │ time │ [user │ address]
+ *
+ * Authors are numbered in the order in which they appear in the row, and the first stamp of each has its two texts, with their
+ * lengths. A time is 0 if it is unknown, and otherwise 1 + the zigzag form of its distance from the last known one, in ms.
+ */
+import { Reader, Writer } from "@quorate/protobuf";
+import { assert } from "@quorate/world";
+
+/** The kinds of request that make a revision. A kind is stored as its place in this list, which has room for eight. */
+export const STAMPED_REQUESTS = ["put", "delete", "txn", "lease-revoke", "lease-expiry"] as const;
+export type StampedRequest = (typeof STAMPED_REQUESTS)[number];
+
+/** When a revision was asked for, by whom and how. */
+export interface Stamp {
+  readonly revision: number;
+  /** Unix time in ms, by the clock of the member that took the request; 0: unknown. */
+  readonly timeMs: number;
+  /** "" if nobody was logged in. */
+  readonly user: string;
+  /** The client's IP address, or "local" for a Unix socket; "" if it is unknown or there was no client. */
+  readonly address: string;
+  readonly request: StampedRequest;
+}
+
+export interface StampRow {
+  readonly first: number;
+  readonly last: number;
+  /** The least and the greatest of the known times (ms); both 0 if none is known. */
+  readonly earliestMs: number;
+  readonly latestMs: number;
+  readonly value: Uint8Array;
+}
+
+const SKIPS = 8;
+const AUTHOR_UNIT = 16;
+
+export class StampRowWriter {
+  readonly #stamps = new Writer();
+  readonly #authors = new Map<string, number>();
+  #first = 0;
+  #last = 0;
+  #earliestMs = 0;
+  #latestMs = 0;
+  #timeMs = 0;
+  /** The author of the last stamp, who mostly is that of the next. */
+  #user: string | null = null;
+  #address = "";
+  #author = 0;
+
+  get sizeBytes(): number {
+    return this.#stamps.position;
+  }
+
+  /** Revisions ascend. Hot: once for each write. */
+  add(revision: number, timeMs: number, user: string, address: string, request: StampedRequest): void {
+    assert(revision > this.#last, "stamps ascend");
+    if (this.#first === 0) this.#first = revision;
+    const skipped = revision === this.#first ? 0 : revision - this.#last - 1;
+    const isNew = (user !== this.#user || address !== this.#address) && this.#changeAuthor(user, address);
+    const stamps = this.#stamps;
+    stamps.varint(this.#author * AUTHOR_UNIT + (skipped > 0 ? SKIPS : 0) + STAMPED_REQUESTS.indexOf(request));
+    if (skipped > 0) stamps.varint(skipped);
+    stamps.varint(timeMs === 0 ? 0 : 1 + this.#stepTo(timeMs));
+    if (isNew) for (const text of [user, address]) writeText(stamps, text);
+    this.#last = revision;
+  }
+
+  /** The row as it is now. It needs a stamp, and more may be added afterwards. */
+  row(): StampRow {
+    const value = new Writer(this.sizeBytes + 32);
+    value.varint(this.#last - this.#first);
+    value.varint(this.#earliestMs);
+    value.varint(this.#latestMs - this.#earliestMs);
+    value.raw(this.#stamps.bytes(), 0, this.sizeBytes);
+    return rowOf(this.#first, value.bytes());
+  }
+
+  /** Returns true if the row does not have this author yet. */
+  #changeAuthor(user: string, address: string): boolean {
+    const name = `${address.length} ${address}${user}`;
+    const known = this.#authors.get(name);
+    this.#user = user;
+    this.#address = address;
+    this.#author = known ?? this.#authors.size;
+    if (known === undefined) this.#authors.set(name, this.#author);
+    return known === undefined;
+  }
+
+  #stepTo(timeMs: number): number {
+    const stepMs = timeMs - this.#timeMs;
+    this.#timeMs = timeMs;
+    if (this.#earliestMs === 0 || timeMs < this.#earliestMs) this.#earliestMs = timeMs;
+    if (timeMs > this.#latestMs) this.#latestMs = timeMs;
+    return stepMs >= 0 ? 2 * stepMs : -2 * stepMs - 1;
+  }
+}
+
+/** `value` is copied. */
+export function rowOf(first: number, value: Uint8Array): StampRow {
+  const reader = readerOf(value);
+  const last = first + reader.uint64();
+  const earliestMs = reader.uint64();
+  return { first, last, earliestMs, latestMs: earliestMs + reader.uint64(), value: new Uint8Array(value) };
+}
+
+export function stampsOf({ first, value }: StampRow): Stamp[] {
+  const reader = readerOf(value);
+  for (let i = 0; i < 3; i++) reader.uint64();
+  const authors: Pick<Stamp, "user" | "address">[] = [];
+  const stamps: Stamp[] = [];
+  let revision = first - 1;
+  let knownMs = 0;
+  while (reader.position < reader.end) {
+    const head = reader.uint64();
+    revision += 1 + ((head & SKIPS) === 0 ? 0 : reader.uint64());
+    const step = reader.uint64() - 1;
+    if (step > 0) knownMs += step % 2 === 0 ? step / 2 : -(step + 1) / 2;
+    const author = Math.floor(head / AUTHOR_UNIT);
+    if (author === authors.length) authors.push({ user: readText(reader), address: readText(reader) });
+    const { user, address } = authors[author]!;
+    stamps.push({ revision, timeMs: step < 0 ? 0 : knownMs, user, address, request: STAMPED_REQUESTS[head % SKIPS]! });
+  }
+  return stamps;
+}
+
+function readerOf(bytes: Uint8Array): Reader {
+  const reader = new Reader();
+  reader.reset(bytes, 0, bytes.length);
+  return reader;
+}
+
+function writeText(writer: Writer, text: string): void {
+  const bytes = Buffer.from(text);
+  writer.varint(bytes.length);
+  writer.raw(bytes, 0, bytes.length);
+}
+
+function readText(reader: Reader): string {
+  return Buffer.from(reader.bytes()).toString();
+}

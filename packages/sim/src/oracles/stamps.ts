@@ -1,0 +1,100 @@
+/**
+ * The oracle for the history's names and times: every revision of which a member keeps a record has the stamp that its entry carried,
+ * and at rest no other has one. A database is judged when its member starts, when a snapshot has replaced it, and in the end.
+ *
+ * A snapshot in etcd's form has no stamps. So each one excuses, once, a database that lacks all up to some revision.
+ */
+import { RaftOp, RaftRequestView } from "@quorate/api";
+import type { Stamp, Store } from "@quorate/mvcc";
+import { type Entry, EntryType } from "@quorate/raft";
+import type { Actor } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+
+const REQUESTS: ReadonlyMap<RaftOp, string> = new Map([
+  [RaftOp.Put, "put"],
+  [RaftOp.DeleteRange, "delete"],
+  [RaftOp.Txn, "txn"],
+  [RaftOp.LeaseRevoke, "lease-revoke"],
+]);
+
+export class StampRules implements Actor {
+  readonly #cluster: Cluster;
+  readonly #judged = new Map<SimNode, Store>();
+  /** By index, the entries that were handed to a member. */
+  readonly #entries = new Map<number, Entry>();
+  /** Revisions up to this one were made by an earlier cluster. */
+  readonly #firstRevision: number;
+  /** Revisions up to this one have travelled without their stamps. */
+  #excusedRevision = 0;
+  #excuseCount = 0;
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    this.#firstRevision = cluster.ledger.revision;
+    cluster.observe(this);
+  }
+
+  applying(_node: SimNode, entry: Entry): void {
+    if (entry.type === EntryType.Normal) this.#entries.set(entry.index, entry);
+  }
+
+  ran(node: SimNode): void {
+    const { store } = node.member.state;
+    if (this.#judged.get(node) === store) return;
+    this.#judged.set(node, store);
+    this.#judge(node, false);
+  }
+
+  verify(): void {
+    for (const node of this.#cluster.served()) this.#judge(node, node.member.state.store.pendingCompactions === 0);
+  }
+
+  #judge(node: SimNode, isCompacted: boolean): void {
+    const { ledger, world } = this.#cluster;
+    const { store, backend } = node.member.state;
+    const made = [...ledger.changes()].filter(
+      ({ revision }) => revision > this.#firstRevision && revision <= store.revision,
+    );
+    const live = new Set(ledger.keysAt(store.compactRevision).map(({ modRevision }) => modRevision));
+    const stamps = new Map(backend.stamps.of(made.map(({ revision }) => revision)).map((it) => [it.revision, it]));
+    let isAnyKnown = false;
+    let lastUnknown = 0;
+    for (const { revision, index } of made) {
+      const stamp = stamps.get(revision);
+      const isKept = revision >= store.compactRevision || live.has(revision);
+      if (stamp === undefined) {
+        if (isKept && isAnyKnown) this.#fail("a revision that is kept has its stamp", node, `lacks ${revision}`);
+        if (isKept) lastUnknown = revision;
+        continue;
+      }
+      isAnyKnown = true;
+      if (!isKept && isCompacted) this.#fail("a stamp goes with its last record", node, `still has ${revision}`);
+      const entry = this.#entries.get(index);
+      if (entry === undefined || textOf(stamp) === textIn(entry)) continue;
+      this.#fail("a stamp says what its entry carried", node, `has ${textOf(stamp)} for ${textIn(entry)}`);
+    }
+    if (isAnyKnown) world.count("stampsCompared");
+    if (lastUnknown <= this.#excusedRevision) return;
+    if (++this.#excuseCount > (world.counts.snapshotsAsBbolt ?? 0)) {
+      this.#fail("a revision that is kept has its stamp", node, `lacks all up to ${lastUnknown}`);
+    }
+    this.#excusedRevision = lastUnknown;
+  }
+
+  #fail(rule: string, node: SimNode, detail: string): never {
+    throw this.#cluster.world.verdict.broken("equal-state", rule, `${node.name} ${detail}`);
+  }
+}
+
+function textOf({ request, timeMs, user, address }: Stamp): string {
+  return `${request} at ${timeMs} by "${user}" from "${address}"`;
+}
+
+function textIn({ data }: Entry): string {
+  const view = new RaftRequestView();
+  view.decode(data, 0, data.length);
+  const address = Buffer.from(data.subarray(view.addressStart, view.addressEnd)).toString();
+  if (address === "") return `lease-expiry at ${view.timeMs} by "" from ""`;
+  return `${REQUESTS.get(view.op)} at ${view.timeMs} by "${view.username()}" from "${address}"`;
+}
