@@ -6,25 +6,6 @@ import { MoveLeaderRequest } from "@quorate/api/messages";
 import type { SimNode } from "../cluster/node.ts";
 import type { Fault, Strike } from "./fault.ts";
 
-export const MOVE_LEADER = "/etcdserverpb.Maintenance/MoveLeader";
-
-/** The leader drops all proposals, its own too, until it gives the transfer up. */
-export const VAIN_TRANSFER: Fault = {
-  name: "vainTransfer",
-  themes: ["leases"],
-  strike(strike) {
-    const { cluster, dice, undoLater } = strike;
-    const { trace, scenario } = cluster.world;
-    const [leader, others] = leaderOf(strike);
-    if (leader === null) return false;
-    const to = dice.pick(others);
-    trace.line(leader.name, () => `IS ASKED TO HAND OVER to ${to.name}, which does not hear it`);
-    undoLater(cluster.network.swallow(leader.id, to.id, "swallowsAll"), 1.2 * scenario.electionMs);
-    cluster.calls.call(leader, MOVE_LEADER, MoveLeaderRequest, { targetID: to.id }, scenario.electionMs, () => {});
-    return true;
-  },
-};
-
 export const LEADER_FAULTS: readonly Fault[] = [
   {
     // The others elect a successor without waiting for a timeout, while the leader's clients still reach it.
@@ -53,7 +34,23 @@ export const LEADER_FAULTS: readonly Fault[] = [
       return true;
     },
   },
-  VAIN_TRANSFER,
+  {
+    // The leader drops all proposals, its own too, until it gives the transfer up.
+    name: "vainTransfer",
+    themes: ["leases"],
+    strike(strike) {
+      const { cluster, dice, undoLater } = strike;
+      const { trace, scenario } = cluster.world;
+      const [leader, others] = leaderOf(strike);
+      if (leader === null) return false;
+      const to = dice.pick(others);
+      trace.line(leader.name, () => `IS ASKED TO HAND OVER to ${to.name}, which does not hear it`);
+      undoLater(cluster.network.swallow(leader.id, to.id, "swallowsAll"), 1.2 * scenario.electionMs);
+      const path = "/etcdserverpb.Maintenance/MoveLeader";
+      cluster.calls.call(leader, path, MoveLeaderRequest, { targetID: to.id }, scenario.electionMs, () => {});
+      return true;
+    },
+  },
 ];
 
 /** A leader that is not paused, and the other members if they can do without it. */

@@ -13,14 +13,17 @@ import type { Actor } from "../actor.ts";
 import { LeaseCalls, type LeaseOracles } from "../clients/lease-calls.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
+import type { ClusterObserver } from "../cluster/observers.ts";
 import type { Dice } from "../world/chance.ts";
 import type { Strike } from "./fault.ts";
-import { leaderOf, MOVE_LEADER, VAIN_TRANSFER } from "./leaders.ts";
+import { leaderOf } from "./leaders.ts";
 import type { Nemesis } from "./nemesis.ts";
 
 /** A plot whose lease has just been granted. Nothing else strikes before `end`, and no actor takes a step before `unhush`. */
 interface Plot extends Strike {
   readonly leader: SimNode;
+  /** The leader is asked to hand over to this member. */
+  readonly follower: SimNode;
   readonly leaseId: bigint;
   unhush(): void;
   end(): void;
@@ -30,6 +33,8 @@ interface Plot extends Strike {
 const PATIENCE_TIMEOUTS = 8;
 /** Other faults have so many election timeouts between two handovers. */
 const REST_TIMEOUTS = 4;
+/** A leader notices within this time that a lease has expired. */
+const NOTICED_WITHIN_MS = 600;
 
 export class LeasePlots implements Actor {
   readonly #cluster: Cluster;
@@ -84,17 +89,15 @@ export class LeasePlots implements Actor {
       if (leader === null || !others.every((node) => hasCaughtUp(node, leader))) return wait();
       this.#calls.grant(leader, 0n, 1, (leaseId) => {
         if (leaseId === null) wait();
-        else goOn({ ...strike, leader, leaseId, unhush, end });
+        else goOn({ ...strike, leader, follower: strike.dice.pick(others), leaseId, unhush, end });
       });
     };
     wait();
   }
 
   #handOver(plot: Plot): void {
-    const { cluster, dice, later, leader, leaseId } = plot;
+    const { cluster, dice, later, leader, follower, leaseId } = plot;
     const { electionMs, heartbeatMs } = cluster.world.scenario;
-    const to = dice.pickIfAny(cluster.served().filter((node) => node !== leader));
-    if (to === null) return plot.end();
     let stage: "leads" | "is deaf" | "over" = "leads";
     const end = (): void => {
       stage = "over";
@@ -116,8 +119,8 @@ export class LeasePlots implements Actor {
     this.#calls.hangUp();
     renew();
     later(electionMs * dice.between(0.5, 1), () => {
-      cluster.world.trace.line(leader.name, () => `IS ASKED TO HAND OVER to ${to.name}`);
-      cluster.calls.call(leader, MOVE_LEADER, MoveLeaderRequest, { targetID: to.id }, electionMs, () => {});
+      cluster.world.trace.line(leader.name, () => `IS ASKED TO HAND OVER to ${follower.name}`);
+      askToHandOver(plot);
       later(electionMs, () => stage === "leads" && end());
     });
   }
@@ -132,9 +135,8 @@ export class LeasePlots implements Actor {
     trace.line(leader.name, () => `HEARS NOTHING for ${deafMs.toFixed(0)} ms`);
     for (const { id } of cluster.live()) undoLater(cluster.network.stall(id, leader.id), deafMs);
     if (pauseMs > 0) {
-      const stopsClock = !dice.oneIn(6);
-      trace.line(leader.name, () => `PAUSES for ${pauseMs.toFixed(0)} ms${stopsClock ? ", with its clock" : ""}`);
-      process.suspend(stopsClock);
+      trace.line(leader.name, () => `PAUSES for ${pauseMs.toFixed(0)} ms, with its clock`);
+      process.suspend(true);
       undoLater(() => process.resume(), pauseMs);
     }
     later(scenario.electionMs * dice.between(0.2, 1), () => {
@@ -147,13 +149,30 @@ export class LeasePlots implements Actor {
   }
 }
 
+/** A leader drops all proposals, its own too, until it gives a transfer up. It is asked again until it has noticed the expiry. */
 function dropRevocation(plot: Plot): void {
-  const { cluster, later, leader, leaseId, end } = plot;
+  const { cluster, later, undoLater, leader, follower, leaseId, end } = plot;
+  const { electionMs, heartbeatMs } = cluster.world.scenario;
   const ttlSeconds = leader.member.state.lessor.timeToLive(leaseId)?.grantedTtlSeconds ?? 0;
-  later((ttlSeconds * 1000) / leader.clock.rate, () => {
-    VAIN_TRANSFER.strike(plot);
-    later(1.2 * cluster.world.scenario.electionMs, end);
+  const lastsMs = NOTICED_WITHIN_MS + 1.2 * electionMs;
+  const loseTimeoutNow: ClusterObserver = {
+    sent(node, { type, to }) {
+      if (type === MessageType.TimeoutNow) undoLater(cluster.network.swallow(node.id, to, "swallowsAll"), 0);
+    },
+  };
+  later((ttlSeconds * 1000) / leader.clock.rate - heartbeatMs, () => {
+    cluster.world.trace.line(leader.name, () => `IS ASKED AGAIN AND AGAIN TO HAND OVER to ${follower.name}, in vain`);
+    undoLater(cluster.observe(loseTimeoutNow), lastsMs);
+    for (let afterMs = 0; afterMs < NOTICED_WITHIN_MS; afterMs += heartbeatMs / 4)
+      later(afterMs, () => askToHandOver(plot));
+    later(lastsMs, end);
   });
+}
+
+function askToHandOver({ cluster, leader, follower }: Plot): void {
+  const path = "/etcdserverpb.Maintenance/MoveLeader";
+  const { electionMs } = cluster.world.scenario;
+  cluster.calls.call(leader, path, MoveLeaderRequest, { targetID: follower.id }, electionMs, () => {});
 }
 
 function hasCaughtUp(node: SimNode, leader: SimNode): boolean {
