@@ -1,8 +1,9 @@
 /**
  * Faults that are timed by a lease of their own. Blind faults seldom meet a lease in the few hundred milliseconds in which its
- * leader is wrong about it, and seldom leave that leader in office for long enough to show that it has forgotten one. So each plot
- * begins with a truce, in which the members catch up and the lease is granted.
+ * leader is wrong about it, and seldom leave that leader in office for long enough to show that it has forgotten one. Each plot
+ * takes place in a truce.
  *
+ *   late founder    a founder is cut off ─▶ the lease is due for a checkpoint ─▶ the others start again ─▶ it is renewed
  *   deaf handover   a client renews at the leader ─▶ the leader hands over, and hears nothing from then on ─▶ it may be paused
  *                     ─▶ the client goes on renewing there, and asks it about a lease that the successor has granted
  *   last fault      the lease expires while the leader hands over in vain ─▶ all heals, and the leader stays
@@ -29,11 +30,11 @@ interface Plot extends Strike {
   end(): void;
 }
 
-/** A plot is given up if the members have not caught up within so many election timeouts. */
+/** A plot is given up if it has waited for a leader, or for members to catch up, for so many election timeouts. */
 const PATIENCE_TIMEOUTS = 8;
 /** Other faults have so many election timeouts between two handovers. */
 const REST_TIMEOUTS = 4;
-/** A leader notices within this time that a lease has expired. */
+/** A leader notices within this time that a lease has expired, or that a checkpoint is due. */
 const NOTICED_WITHIN_MS = 600;
 
 export class LeasePlots implements Actor {
@@ -51,6 +52,12 @@ export class LeasePlots implements Actor {
     this.#nemesis = nemesis;
     this.#calls = new LeaseCalls("loyal", cluster, oracles);
     if (scenario.theme !== "leases" || scenario.memberCount < 3) return;
+    const hasLateFounder = chance.trait("late founder", [true, true, false, false, false]);
+    const lateDice = hasLateFounder && scenario.settings.leaseCheckpointMs !== null ? world.step("late") : null;
+    if (lateDice !== null) {
+      const strike = (it: Strike): void => this.#restartWithoutFounder(it);
+      world.time.after(0, () => nemesis.strikeNow({ name: "lateFounder", themes: [], strike }, lateDice));
+    }
     if (!chance.trait("lease plots", [true, true, false, false, false])) return;
     this.#lastDice = world.step("last");
     world.every("handovers", scenario.electionMs, (dice) => {
@@ -71,6 +78,47 @@ export class LeasePlots implements Actor {
     return true;
   }
 
+  /** A new cluster runs at version 3.0.0 until its leader has heard from every founder. */
+  #restartWithoutFounder({ cluster, victim, later, truce }: Strike): void {
+    const { time, trace, scenario } = cluster.world;
+    const { electionMs, heartbeatMs, settings } = scenario;
+    const others = cluster.live().filter((node) => node !== victim);
+    const ends = [
+      truce(),
+      ...others.flatMap(({ id }) => [cluster.network.cut(id, victim.id), cluster.network.cut(victim.id, id)]),
+    ];
+    const end = (): void => {
+      for (const each of ends) each();
+    };
+    const withLeader = (
+      run: (leader: SimNode) => void,
+      untilMs = time.nowMs + PATIENCE_TIMEOUTS * electionMs,
+    ): void => {
+      const leader = cluster.leader();
+      if (leader?.member.state.lessor.isPrimary) run(leader);
+      else if (time.nowMs > untilMs) end();
+      else later(heartbeatMs, () => withLeader(run, untilMs));
+    };
+    const restart = (id: bigint): void => {
+      for (const node of others) cluster.supervisor.stop(node, 0);
+      later(heartbeatMs, () =>
+        withLeader((leader) => {
+          this.#calls.renew(id, leader);
+          later(electionMs, end);
+        }),
+      );
+    };
+    trace.line(victim.name, () => "IS CUT OFF from the start");
+    withLeader((leader) =>
+      this.#calls.grant(leader, 0n, 5, (id) => {
+        if (id === null) return end();
+        // A member that lags would apply the checkpoint only after its start.
+        ends.push(cluster.world.hush());
+        later(settings.leaseCheckpointMs! + NOTICED_WITHIN_MS, () => restart(id));
+      }),
+    );
+  }
+
   #prepare(strike: Strike, goOn: (plot: Plot) => void): void {
     const { world } = this.#cluster;
     const { electionMs } = world.scenario;
@@ -87,9 +135,13 @@ export class LeasePlots implements Actor {
     const grant = (): void => {
       const [leader, others] = leaderOf(strike);
       if (leader === null || !others.every((node) => hasCaughtUp(node, leader))) return wait();
-      this.#calls.grant(leader, 0n, 1, (leaseId) => {
+      // The follower answers the grant before the leader has applied it.
+      const follower = strike.dice.pick(others);
+      world.trace.line(leader.name, () => `DISK HANGS for ${electionMs / 2} ms`);
+      strike.undoLater(leader.process.hangDisk(), electionMs / 2);
+      this.#calls.grant(follower, 0n, 1, (leaseId) => {
         if (leaseId === null) wait();
-        else goOn({ ...strike, leader, follower: strike.dice.pick(others), leaseId, unhush, end });
+        else goOn({ ...strike, leader, follower, leaseId, unhush, end });
       });
     };
     wait();
@@ -153,8 +205,10 @@ export class LeasePlots implements Actor {
 function dropRevocation(plot: Plot): void {
   const { cluster, later, undoLater, leader, follower, leaseId, end } = plot;
   const { electionMs, heartbeatMs } = cluster.world.scenario;
-  const ttlSeconds = leader.member.state.lessor.timeToLive(leaseId)?.grantedTtlSeconds ?? 0;
-  const lastsMs = NOTICED_WITHIN_MS + 1.2 * electionMs;
+  // The leader has begun to count at some time before its disk came back.
+  const asksMs = electionMs / 2 + NOTICED_WITHIN_MS;
+  const lastsMs = asksMs + 1.2 * electionMs;
+  const ttlSeconds = follower.member.state.lessor.timeToLive(leaseId)?.grantedTtlSeconds ?? 0;
   const loseTimeoutNow: ClusterObserver = {
     sent(node, { type, to }) {
       if (type === MessageType.TimeoutNow) undoLater(cluster.network.swallow(node.id, to, "swallowsAll"), 0);
@@ -163,8 +217,7 @@ function dropRevocation(plot: Plot): void {
   later((ttlSeconds * 1000) / leader.clock.rate - heartbeatMs, () => {
     cluster.world.trace.line(leader.name, () => `IS ASKED AGAIN AND AGAIN TO HAND OVER to ${follower.name}, in vain`);
     undoLater(cluster.observe(loseTimeoutNow), lastsMs);
-    for (let afterMs = 0; afterMs < NOTICED_WITHIN_MS; afterMs += heartbeatMs / 4)
-      later(afterMs, () => askToHandOver(plot));
+    for (let afterMs = 0; afterMs < asksMs; afterMs += heartbeatMs / 4) later(afterMs, () => askToHandOver(plot));
     later(lastsMs, end);
   });
 }
