@@ -7,7 +7,7 @@
  */
 import { basename, join } from "node:path";
 import { ignoresHangup, restoreVariables } from "./head.ts";
-import { OFFER, PARTS, SHORT_COMMANDS } from "./parts.ts";
+import { OFFER, OPERATING_COMMANDS, type OperatingCommand, PARTS, SHORT_COMMANDS } from "./parts.ts";
 
 // etcd survives these signals. Node opens its debugger for the first, and ends for the others, such as a `kill -USR2` that is
 // meant to rotate a log. They are ignored here because they may come while the program is being loaded. Node's profiler needs
@@ -136,6 +136,12 @@ switch (command) {
     process.stdout.write(USAGE);
     break;
   default: {
+    if (OPERATING_COMMANDS.includes(command as OperatingCommand)) {
+      const { operate } = await import("./operating/command.ts");
+      const { terminal } = await import("./ctl/terminal.ts");
+      process.exitCode = await operate(command as OperatingCommand, args, terminal({ isAdvised: true }));
+      break;
+    }
     const { suggestionFor } = await import("./suggestion.ts");
     const meant = suggestionFor(command, args[0]);
     const typed = command === "snapshot" ? `snapshot ${args[0]}` : command;

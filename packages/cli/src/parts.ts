@@ -9,11 +9,21 @@ export const PARTS: readonly (readonly [words: string, does: string])[] = [
   ["cluster invite", "print the command by which another machine joins"],
   ["cluster help", "show the commands that replace members, and rescue or restore a cluster"],
   ["cluster status", "show a cluster's members and what is wrong with it"],
+  ["top", "show which clients, methods and prefixes keep the members busy"],
+  ["history", "show when a key was changed, and by whom"],
+  ["diff", "show what has changed under a prefix since some time"],
+  ["undelete", "show who deleted keys and when, and put them back"],
+  ["space", "show which prefixes fill the quota, and free space"],
+  ["backup list", "show the backups that members have made"],
   ["ctl", "talk to a cluster: all of etcdctl's commands"],
   ["exec", "run a command while it holds a lock"],
   ["utl", "work on files: snapshots, hashes, data directories (etcdutl's commands)"],
   ["version", "show the version"],
 ];
+
+/** The parts that operating/command.ts runs. */
+export const OPERATING_COMMANDS = ["top", "history", "undelete", "diff", "space", "backup"] as const;
+export type OperatingCommand = (typeof OPERATING_COMMANDS)[number];
 
 /** Commands of `quorate ctl` that are found without that word, too. */
 export const SHORT_COMMANDS: readonly string[] = [

@@ -81,6 +81,14 @@ export async function accessOf(
   return { addresses, areGiven: given !== undefined, credentials, local };
 }
 
+/** What {@link accessOf} takes when nothing is given, as flags of `quorate ctl`. */
+export async function accessHere(): Promise<string[]> {
+  const endpoints = (await endpointsOfLocalCluster()) ?? "http://127.0.0.1:2379";
+  const { caFile, certFile, keyFile } = tlsFilesOf({});
+  const files = Object.entries({ cacert: caFile, cert: certFile, key: keyFile }).filter(([, path]) => path !== null);
+  return [`--endpoints=${endpoints}`, ...files.map(([name, path]) => `--${name}=${path}`)];
+}
+
 /** All endpoints of the cluster that runs from this directory, or null. A killed member, asked alone, would make it look down. */
 async function endpointsOfLocalCluster(): Promise<string | null> {
   const directory = resolve(DIRECTORY_DEFAULT);

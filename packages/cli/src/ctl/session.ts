@@ -30,6 +30,8 @@ export interface Surroundings {
   out(bytes: Uint8Array): void;
   err(text: string): void;
   askPassword(prompt: string): Promise<string>;
+  /** Flags that lead to the cluster of this machine, for a run in which nothing names endpoints or certificates. Default: none. */
+  accessHere?(): Promise<readonly string[]>;
 }
 
 /** For pages of help, refusals and what shells ask, which need no session. */
@@ -80,6 +82,7 @@ export class Session {
     if (this.#connection !== null) return this.#connection;
     const { err, out } = this.surroundings;
     this.#readSettings();
+    await this.#lookHere();
     if (this.#values.isTrue("debug")) err(variablesOf(SHARED_FLAGS, this.#values));
     const printer = new Printer(this.#values.text("write-out"), this.#values.isTrue("hex"), out);
     this.#user = await this.#askUser();
@@ -133,6 +136,12 @@ export class Session {
     this.#hasEndpointsOfFile = !this.#values.isSet("endpoints");
     const endpoints = `--endpoints=${this.#clientFile.file.endpoints.join()}`;
     this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, [endpoints]).values);
+  }
+
+  async #lookHere(): Promise<void> {
+    const { accessHere } = this.surroundings;
+    if (accessHere === undefined || ["endpoints", "cacert", "cert"].some((name) => this.#values.isSet(name))) return;
+    this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, await accessHere()).values);
   }
 
   #clusterAt(endpoints: string, timeoutMs: number = parseDurationMs(this.#values.text("command-timeout"))!): Cluster {
