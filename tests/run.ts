@@ -6,7 +6,8 @@
  *   node tests/run.ts FILE…       these, by their paths from the repository's root, where all of this runs
  *
  * Tests that start or measure processes have one for each file. The others share one for each package (harness/together.ts), because
- * starting Node and loading the package takes longer than most of their files.
+ * starting Node and loading the package takes longer than most of their files. These only compute, so they run beside the former at a
+ * low priority, in the time that those spend waiting.
  *
  * A file that runs for too long is ended with all that its process has started, and fails under its name, while the other processes go
  * on. A test that waits for ever ends by Node's own limit before that, but a file that waits outside of its tests, or keeps its thread
@@ -17,8 +18,9 @@ import { subscribe } from "node:diagnostics_channel";
 import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join, matchesGlob } from "node:path";
+import { Readable } from "node:stream";
 import { run } from "node:test";
-import { spec } from "node:test/reporters";
+import { spec, type TestEvent } from "node:test/reporters";
 import { pathToFileURL } from "node:url";
 
 const BESIDE_THE_CODE = "packages/*/src/**/*.test.ts";
@@ -36,6 +38,8 @@ const LONG = "tests/{differential,etcdctl-alike,examples,manual,days/*,faults/*,
  */
 const WAITING_FILES = 1;
 const TEST_MINUTES_MAX = 5;
+/** A line at the end of a run, such as "pass 12". */
+const COUNT = /^(\w+) ([\d.]+)$/;
 /** Long enough for a file in which one test has used up its own limit. */
 const FILE_MINUTES_MAX = Number(process.env.QUORATE_TEST_FILE_MINUTES ?? 10);
 /**
@@ -43,6 +47,8 @@ const FILE_MINUTES_MAX = Number(process.env.QUORATE_TEST_FILE_MINUTES ?? 10);
  * last results in it. A write that blocks leaves nothing queued.
  */
 const WAIT_FOR_THE_RUNNER = "process.stdout._handle?.setBlocking?.(true)";
+const GIVE_WAY =
+  'process.getBuiltinModule("os").setPriority(Math.max(10, process.getBuiltinModule("os").getPriority()))';
 
 const words = process.argv.slice(2);
 const isQuick = words.includes("--quick");
@@ -58,29 +64,55 @@ const packages = [...Map.groupBy(sharing, (path) => path.split("/")[1]!)]
   .map(([name, files]) => sharedProcess(name, files));
 
 subscribe("child_process", (message) => watch((message as { process: ChildProcess }).process));
-run({
-  files: inTurn(apart, packages),
-  concurrency: availableParallelism() + (isQuick ? 0 : WAITING_FILES),
-  execArgv: [
-    // As a member has them: packages/server/src/world/main-thread.ts.
-    "--no-concurrent-sparkplug",
-    "--no-maglev-build-code-on-background",
-    "--test-force-exit",
-    `--import=data:text/javascript,${encodeURIComponent(WAIT_FOR_THE_RUNNER)}`,
-    `--test-timeout=${TEST_MINUTES_MAX * 60_000}`,
-  ],
-  env: {
-    // What is compiled starts in a third of the processor time.
-    QUORATE_TEST_NODE: process.execPath,
-    NODE_COMPILE_CACHE: join(process.cwd(), "node_modules/.cache/quorate"),
-    ...process.env,
-  },
-})
-  .on("test:summary", ({ file, success }) => {
-    if (file === undefined && !success) process.exitCode = 1;
-  })
-  .compose(spec)
-  .pipe(process.stdout);
+const cores = availableParallelism();
+const runs = [start(apart, cores + WAITING_FILES, []), start(packages, cores, [GIVE_WAY])];
+Readable.from(asOneRun(runs)).compose(spec).pipe(process.stdout);
+
+/** `first`: scripts that run first in each process. */
+function start(files: readonly string[], concurrency: number, first: readonly string[]): AsyncIterable<TestEvent> {
+  return run({
+    files,
+    concurrency,
+    execArgv: [
+      // As a member has them: packages/server/src/world/main-thread.ts.
+      "--no-concurrent-sparkplug",
+      "--no-maglev-build-code-on-background",
+      "--test-force-exit",
+      ...[WAIT_FOR_THE_RUNNER, ...first].map((script) => `--import=data:text/javascript,${encodeURIComponent(script)}`),
+      `--test-timeout=${TEST_MINUTES_MAX * 60_000}`,
+    ],
+    env: {
+      // What is compiled starts in a third of the processor time.
+      QUORATE_TEST_NODE: process.execPath,
+      NODE_COMPILE_CACHE: join(process.cwd(), "node_modules/.cache/quorate"),
+      ...process.env,
+    },
+  });
+}
+
+/** The events of one run after those of the other, and in the end the sums of their counts. Sets the exit code. */
+async function* asOneRun(runs: readonly AsyncIterable<TestEvent>[]): AsyncGenerator<TestEvent> {
+  const totals = new Map<string, number>();
+  let summary: TestEvent | undefined;
+  for (const events of runs) {
+    for await (const event of events) {
+      const isOfTheRun = (event.data as { file?: string } | undefined)?.file === undefined;
+      const [, name, count] = (event.type === "test:diagnostic" && isOfTheRun && COUNT.exec(event.data.message)) || [];
+      if (name !== undefined) {
+        totals.set(name, name === "duration_ms" ? performance.now() : (totals.get(name) ?? 0) + Number(count));
+      } else if (event.type === "test:summary" && isOfTheRun) {
+        summary = event;
+        if (!event.data.success) process.exitCode = 1;
+      } else {
+        yield event;
+      }
+    }
+  }
+  for (const [name, total] of totals) {
+    yield { type: "test:diagnostic", data: { nesting: 0, level: "info", message: `${name} ${Math.round(total)}` } };
+  }
+  yield summary!;
+}
 
 function mayShare(path: string): boolean {
   return matchesGlob(path, BESIDE_THE_CODE) && !APART.test(readFileSync(path, "utf8"));
@@ -103,12 +135,6 @@ function sharedProcess(name: string, files: readonly string[]): string {
 /** Where a process that runs several files says which of them it is running. */
 function noteOf(path: string): string {
   return `${path}.running`;
-}
-
-/** Both in their order, evenly mixed: tests of one kind wait while those of the other keep a processor busy. */
-function inTurn(some: readonly string[], others: readonly string[]): string[] {
-  const placed = [some, others].flatMap((files) => files.map((file, i) => ({ file, at: i / files.length })));
-  return placed.sort((a, b) => a.at - b.at).map(({ file }) => file);
 }
 
 /** Has the file that `child` is running fail, under its name, if it ends the process or does not end in time. */
