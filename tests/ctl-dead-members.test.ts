@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,8 +11,8 @@ import { freePort } from "@quorate/local-cluster/ports";
 import { MAIN, NODE, ServerProcess } from "./harness/processes.ts";
 
 /** Resolves with the exit code and the errors of a command that has no terminal. */
-function ctl(port: number, ...args: string[]): Promise<{ code: unknown; stderr: string }> {
-  const words = [MAIN, "ctl", `--endpoints=127.0.0.1:${port}`, ...args];
+function ctl(ports: number | readonly number[], ...args: string[]): Promise<{ code: unknown; stderr: string }> {
+  const words = [MAIN, "ctl", `--endpoints=${[ports].flat().map((port) => `127.0.0.1:${port}`)}`, ...args];
   return new Promise((resolve) => {
     execFile(NODE, words, (error, _, stderr) => resolve({ code: error === null ? 0 : error.code, stderr }));
   });
@@ -22,17 +22,12 @@ describe("without a terminal", { concurrency: true }, () => {
   test("errors that say only that time is up are followed by the cause", async () => {
     const port = await freePort();
     const cause = `no member can serve: http://127.0.0.1:${port}: nothing listens there`;
-    for (const args of [
-      ["get", "a"],
-      ["endpoint", "health"],
-      ["endpoint", "status"],
-      ["lease", "grant", "10"],
-      ["defrag"],
-    ]) {
-      const { code, stderr } = await ctl(port, ...args);
-      assert.notEqual(code, 0, args.join(" "));
-      assert.equal(stderr.split(cause).length, 2, `${args.join(" ")}: ${stderr}`);
-    }
+    const tries = ["get a", "endpoint health", "endpoint status", "lease grant 10", "defrag"].map(async (words) => {
+      const { code, stderr } = await ctl(port, ...words.split(" "));
+      assert.notEqual(code, 0, words);
+      assert.equal(stderr.split(cause).length, 2, `${words}: ${stderr}`);
+    });
+    await Promise.all(tries);
   });
 
   test("whoever follows an election at a dead member can be told to stop", { timeout: 60_000 }, async () => {
@@ -67,20 +62,58 @@ describe("without a terminal", { concurrency: true }, () => {
     assert.match(stderr, /could not write snapshot/);
     assert.equal(existsSync(path), false);
   });
+
+  test("a snapshot comes from the next endpoint if one is dead and another breaks off", async (t) => {
+    const server = await ServerProcess.quorate();
+    t.after(() => server.dispose());
+    await fetch(`http://${server.endpoint}/kv/a`, { method: "PUT", body: "v".repeat(1_000_000) });
+    let isBroken = false;
+    const breaking = await gate(t, server.ports.client, (bytes) => {
+      isBroken ||= bytes > 500_000;
+      return !isBroken;
+    });
+    const whole = await gate(t, server.ports.client, () => isBroken);
+    const path = join(server.directory, "a.db");
+    const { code, stderr } = await ctl([await freePort(), breaking, whole], "snapshot", "save", path);
+    assert.equal(code, 0, stderr);
+    assert.match(stderr, new RegExp(`no snapshot from 127.0.0.1:${breaking}: could not write snapshot`));
+    assert.ok(statSync(path).size > 1_000_000);
+  });
+
+  test("a snapshot that takes longer than --command-timeout ends, and says so", async (t) => {
+    const server = await ServerProcess.quorate();
+    t.after(() => server.dispose());
+    await fetch(`http://${server.endpoint}/kv/a`, { method: "PUT", body: "v".repeat(1_000_000) });
+    const port = await silentAfter(t, server.ports.client, 500_000);
+    const { code, stderr } = await ctl(
+      port,
+      "snapshot",
+      "save",
+      "--command-timeout=3s",
+      join(server.directory, "a.db"),
+    );
+    assert.notEqual(code, 0);
+    assert.match(stderr, /context deadline exceeded\ncause: /);
+  });
 });
 
-/** A port that leads to another, until a connection has brought so many bytes: then nothing comes through, as if the machine were gone. */
-async function silentAfter(t: TestContext, port: number, bytes: number): Promise<number> {
-  let left = bytes;
+/** A port that leads to another, until it has brought so many bytes: then nothing comes through, as if the machine were gone. */
+function silentAfter(t: TestContext, port: number, bytes: number): Promise<number> {
+  return gate(t, port, (brought) => brought < bytes);
+}
+
+/** A port that leads to another while it is open. `isOpen` gets the number of bytes that have come back so far. */
+async function gate(t: TestContext, port: number, isOpen: (bytes: number) => boolean): Promise<number> {
+  let bytes = 0;
   const sockets = new Set<Socket>();
   const server = createServer((client) => {
     const member = connect(port, "127.0.0.1");
     sockets.add(client).add(member);
     for (const socket of [client, member]) socket.on("error", () => {});
-    client.on("data", (chunk) => left > 0 && member.write(chunk));
+    client.on("data", (chunk) => isOpen(bytes) && member.write(chunk));
     member.on("data", (chunk) => {
-      left -= chunk.length;
-      if (left > 0) client.write(chunk);
+      bytes += chunk.length;
+      if (isOpen(bytes)) client.write(chunk);
     });
   });
   t.after(() => {

@@ -58,5 +58,8 @@ export async function routes(): Promise<string[]> {
     });
     return `GET ${target}: ${status} ${headers["content-type"]}`;
   });
-  return [...[...METHODS_BY_PATH.values()].map(({ path, kind }) => `gRPC ${path} ${kind}`), ...(await Promise.all(paths))];
+  return [
+    ...[...METHODS_BY_PATH.values()].map(({ path, kind }) => `gRPC ${path} ${kind}`),
+    ...(await Promise.all(paths)),
+  ];
 }

@@ -49,7 +49,6 @@ export class Session {
   #values: FlagValues;
   #user: User | IssuedToken | null = null;
   #clientFile: ClientFileSource | null = null;
-  #hasEndpointsOfFile = false;
   #connection: Connection | null = null;
   #endLooks: () => void = () => {};
 
@@ -67,11 +66,6 @@ export class Session {
   /** Null if there is none. Only after `connect`. */
   get clientFile(): ClientFileSource | null {
     return this.#clientFile;
-  }
-
-  /** Nobody has chosen the endpoints: they are all that the client file has. Only after `connect`. */
-  get hasEndpointsOfFile(): boolean {
-    return this.#hasEndpointsOfFile;
   }
 
   /**
@@ -133,7 +127,6 @@ export class Session {
     this.#values = withEnvironment(SHARED_FLAGS, this.#values, environment, this.#variables, this.surroundings.err);
     if (given === undefined) return;
     this.#clientFile = clientFileAt(given);
-    this.#hasEndpointsOfFile = !this.#values.isSet("endpoints");
     const endpoints = `--endpoints=${this.#clientFile.file.endpoints.join()}`;
     this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, [endpoints]).values);
   }

@@ -42,17 +42,7 @@ export const snapshot: CtlGroup = {
         const [path] = operands;
         if (path === undefined || operands.length > 1)
           throw badArguments("snapshot save expects one argument <filename>");
-        const any = await session.connect();
-        const endpoints = session.values.text("endpoints").split(",");
-        if (endpoints.length > 1 && !session.hasEndpointsOfFile) {
-          const message = `snapshot must be requested to one selected node, not multiple [${endpoints.join(" ")}]`;
-          const advice = `ask one of them, by --endpoints ${endpoints[0]} or in ETCDCTL_ENDPOINTS, whichever names them`;
-          throw new CommandError(EXIT.interrupted, message, { cause: new Error(advice) });
-        }
-        const chosen = endpoints.length > 1 ? await withLeader(session, endpoints) : null;
-        const { cluster } = chosen ?? any;
-        const timeoutMs = session.values.isSet("command-timeout") ? cluster.timeoutMs : Number.POSITIVE_INFINITY;
-        const version = await saveSnapshot(cluster, path, timeoutMs).finally(() => chosen?.cluster.close());
+        const version = await saveFromAny(session, path);
         const server = version === "" ? "" : `Server version ${version}\n`;
         session.surroundings.out(Buffer.from(`Snapshot saved at ${path}\n${server}`));
       },
@@ -60,29 +50,80 @@ export const snapshot: CtlGroup = {
   ],
 };
 
-/** A connection to a voter that has a leader, since one that is cut off may have old data. Null if there is none; the caller closes it. */
-async function withLeader(session: Session, endpoints: readonly string[]): Promise<Connection | null> {
-  const all = await Promise.all(endpoints.map((endpoint) => session.connectTo(endpoint)));
-  const asked = all.map(async (connection) => {
-    const { leader, isLearner } = await connection.call(methods.status, {});
-    if (leader === 0n || isLearner) throw new Error("it has no leader, or no vote");
-    return connection;
+/**
+ * Of several endpoints the best that answers is asked, and the next if it fails. --command-timeout, if it is given, is for all attempts
+ * together. Resolves and rejects as {@link saveSnapshot} does, with the last member's error.
+ */
+async function saveFromAny(session: Session, path: string): Promise<string> {
+  const { cluster } = await session.connect();
+  const limitMs = session.values.isSet("command-timeout") ? cluster.timeoutMs : Number.POSITIVE_INFINITY;
+  const deadlineMs = performance.now() + limitMs;
+  const left = session.values.text("endpoints").split(",");
+  if (left.length === 1) return saveSnapshot(cluster, path, limitMs);
+  let failure: unknown = null;
+  while (left.length > 0 && performance.now() < deadlineMs) {
+    const chosen = await bestOf(session, left);
+    if (chosen === null) break;
+    const { endpoint, connection, hasLeader } = chosen;
+    left.splice(left.indexOf(endpoint), 1);
+    if (!hasLeader) session.surroundings.err(`${endpoint} has no leader or no vote, so its data may be old\n`);
+    try {
+      return await saveSnapshot(connection.cluster, path, deadlineMs - performance.now());
+    } catch (error) {
+      if (!(error instanceof MemberFailure)) throw error;
+      failure = error;
+      if (left.length > 0) session.surroundings.err(`no snapshot from ${endpoint}: ${error.message}\n`);
+    } finally {
+      connection.cluster.close();
+    }
+  }
+  if (failure !== null) throw failure;
+  // A member that is restarted may be back in a moment, and otherwise this tells what is wrong with each.
+  return saveSnapshot(cluster, path, deadlineMs - performance.now());
+}
+
+interface Choice {
+  readonly endpoint: string;
+  /** The caller closes it. */
+  readonly connection: Connection;
+  /** It is a voter that has a leader. One that is cut off may have old data. */
+  readonly hasLeader: boolean;
+}
+
+/** The first voter with a leader that answers, or else the member that has applied most. Null if none answers. */
+async function bestOf(session: Session, endpoints: readonly string[]): Promise<Choice | null> {
+  const connections = await Promise.all(endpoints.map((endpoint) => session.connectTo(endpoint).catch(() => null)));
+  const others: (Choice & { readonly appliedIndex: number })[] = [];
+  const asked = connections.map(async (connection, at): Promise<Choice> => {
+    if (connection === null) throw new Error("it is no address");
+    const { leader, isLearner, raftAppliedIndex } = await connection.call(methods.status, {});
+    const choice = { endpoint: endpoints[at]!, connection, hasLeader: leader !== 0n && !isLearner };
+    if (choice.hasLeader) return choice;
+    others.push({ ...choice, appliedIndex: raftAppliedIndex });
+    throw new Error("it has no leader, or no vote");
   });
-  const chosen = await Promise.any(asked).catch(() => null);
-  for (const each of all) if (each !== chosen) each.cluster.close();
+  const chosen = await Promise.any(asked).catch(
+    () => others.sort((a, b) => b.appliedIndex - a.appliedIndex)[0] ?? null,
+  );
+  for (const each of connections) if (each !== chosen?.connection) each?.cluster.close();
   return chosen;
 }
+
+/** The member has not given a whole snapshot, which another may. */
+class MemberFailure extends CommandError {}
 
 /** How often a member that sends nothing is asked whether it lives. */
 const LOOK_MS = 5_000;
 /** How long a first member is waited for. One that is restarted is back by then. */
 const PATIENCE_MS = 15_000;
+/** How long a member that lives may send nothing. It writes the whole snapshot to its disk before it sends the first piece. */
+const SILENCE_MS = 600_000;
 
 /**
  * Saves a member's snapshot. Each piece is written before the next is taken, so memory stays small.
  *
- * A backup at night has nobody who would end it. So it takes as long as it takes while the member sends, or is busy, but ends if no
- * member is there or the member no longer answers.
+ * A backup at night has nobody who would end it. So it takes as long as it takes while the member sends, but ends if no member is
+ * there, if the member no longer answers, or if it has sent nothing for {@link SILENCE_MS}.
  *
  * Resolves with the cluster's version; "" if the member does not tell it. Rejects with CommandError, and leaves no file then.
  * `timeoutMs`: for the whole snapshot; Infinity for no limit.
@@ -111,7 +152,7 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promi
     const end = (problem: string | null, cause?: unknown): void => {
       stopTimers();
       if (problem === null) resolve(version);
-      else reject(new CommandError(EXIT.interrupted, problem, { cause }));
+      else reject(new MemberFailure(EXIT.interrupted, problem, { cause }));
     };
     const stream = cluster.stream(methods.snapshot, {
       message(buffer, start, stop) {
@@ -119,6 +160,7 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promi
         version = piece.version || version;
         hasBegun = true;
         isSilent = false;
+        silence.refresh();
         checksum.add(piece.blob);
         try {
           file.write(piece.blob);
@@ -133,15 +175,19 @@ function receive(cluster: Cluster, file: SnapshotFile, timeoutMs: number): Promi
         else end(`${hasBegun ? "could not write snapshot: " : ""}${streamText(error)}`, error);
       },
     });
-    const giveUp = (): void => {
-      const { problem } = cluster;
+    const giveUp = (reason: string): void => {
+      const problem = cluster.problem ?? reason;
       stream.cancel();
-      end(LATE, problem === null ? undefined : new UnavailableError(problem, { code: "UNAVAILABLE" }));
+      end(LATE, new UnavailableError(problem, { code: "UNAVAILABLE" }));
     };
-    if (timeoutMs !== Number.POSITIVE_INFINITY) timers.push(setTimeout(giveUp, timeoutMs));
+    if (timeoutMs !== Number.POSITIVE_INFINITY) {
+      timers.push(setTimeout(giveUp, Math.max(0, timeoutMs), "the snapshot takes longer than --command-timeout"));
+    }
+    const silence = setTimeout(giveUp, SILENCE_MS, "the member has sent nothing for ten minutes: look at its disk");
     timers.push(
+      silence,
       setTimeout(() => {
-        if (stream.endpoint === "") giveUp();
+        if (stream.endpoint === "") giveUp("no member has answered");
       }, PATIENCE_MS),
       setInterval(() => {
         // The client gives up a member that answers no call, and the stream ends with it. The answer itself does not matter.
