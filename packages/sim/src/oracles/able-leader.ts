@@ -24,6 +24,8 @@ const LEADS = Number.POSITIVE_INFINITY;
 export class AbleLeader {
   /** The highest term in which any member has led. */
   highestTerm = 0;
+  /** By term, the world's time at which its leader was elected. */
+  readonly electedMs: Map<number, number> = new Map();
   readonly #cluster: Cluster;
   readonly #listeners: ((reign: Reign) => void)[] = [];
   /** The world's time at which each member last stopped leading; infinite while it leads. */
@@ -52,7 +54,11 @@ export class AbleLeader {
   }
 
   ran(node: SimNode): void {
-    if (node.raft.role === Role.Leader) this.highestTerm = Math.max(this.highestTerm, node.raft.term);
+    const { role, term } = node.raft;
+    if (role === Role.Leader && !this.electedMs.has(term)) {
+      this.electedMs.set(term, this.#cluster.world.time.nowMs);
+      this.highestTerm = Math.max(this.highestTerm, term);
+    }
     // The member learns of raft's role in its next turn.
     if (node.member.consensus.isLeader) this.#ledMs.set(node, LEADS);
     else if (this.#ledMs.get(node) === LEADS) this.#ledMs.set(node, this.#cluster.world.time.nowMs);

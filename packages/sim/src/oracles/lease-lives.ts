@@ -30,6 +30,8 @@ export interface Life {
   promisedUntilMs: number;
   /** The latest checkpoint in the log; 0 for none. */
   checkpointSeconds: number;
+  /** No leader that inherits the lease finds less recorded: its TTL, or its smallest checkpoint. */
+  leastMs: number;
   readonly keys: Set<string>;
 }
 
@@ -45,7 +47,8 @@ export class LeaseLives implements Actor {
   readonly #requests: AppliedRequests;
   readonly #leader: AbleLeader;
   readonly #lives = new Map<bigint, Life[]>();
-  readonly #expired: Life[] = [];
+  /** The leases that have expired, each with a time before which its leader cannot have found it due. */
+  readonly #expired: { readonly dueMs: number; readonly life: Life }[] = [];
   /** For each id, how many revocations clients have sent that the log has not shown. */
   readonly #revokesSent = new Map<bigint, number>();
   readonly #leaseOfKey = new Map<string, Life>();
@@ -112,8 +115,9 @@ export class LeaseLives implements Actor {
     const { scenario, verdict } = this.#cluster.world;
     const expired = this.#expired;
     for (let last = EXPIRIES_PER_SWEEP; last < expired.length; last++) {
-      const dueMs = Math.min(...expired.slice(last - EXPIRIES_PER_SWEEP, last + 1).map((it) => it.promisedUntilMs));
-      const tookMs = expired[last]!.endedMs - dueMs;
+      const together = expired.slice(last - EXPIRIES_PER_SWEEP, last + 1);
+      const dueMs = Math.min(...together.map((it) => Math.max(it.dueMs, it.life.promisedUntilMs)));
+      const tookMs = expired[last]!.life.endedMs - dueMs;
       if (tookMs >= SWEEP_MS / (1 + scenario.clockDrift)) continue;
       const detail = `${EXPIRIES_PER_SWEEP + 1} leases are revoked within ${tookMs.toFixed(0)} ms of their time`;
       throw verdict.broken("bounds", "expired leases are revoked at a limited rate", detail);
@@ -127,9 +131,10 @@ export class LeaseLives implements Actor {
     // As in etcd, no lease is shorter than one and a half election timeouts, counted in whole heartbeats.
     const { heartbeatMs, electionMs } = scenario;
     const leastSeconds = Math.ceil((Math.floor((1.5 * electionMs) / heartbeatMs) * heartbeatMs) / 1000);
+    const ttlMs = Math.max(TTL, leastSeconds) * 1000;
     const life: Life = {
       id,
-      ttlMs: Math.max(TTL, leastSeconds) * 1000,
+      ttlMs,
       grantedMs: time.nowMs,
       grantIndex: index,
       endedMs: Number.POSITIVE_INFINITY,
@@ -137,6 +142,7 @@ export class LeaseLives implements Actor {
       hasExpired: false,
       promisedUntilMs: 0,
       checkpointSeconds: 0,
+      leastMs: ttlMs,
       keys: new Set(),
     };
     this.living.set(id, life);
@@ -156,7 +162,7 @@ export class LeaseLives implements Actor {
     life.hasExpired = revokesSent === 0;
     world.trace.line(node.name, () => `lease ${id} ${life.hasExpired ? "expires" : "is revoked"}`);
     world.count(life.hasExpired ? "leasesExpired" : "leasesRevoked");
-    if (life.hasExpired) this.#expired.push(life);
+    if (life.hasExpired) this.#expired.push({ life, dueMs: this.#earliestDueMs(life, node.member.state.appliedTerm) });
     if (life.hasExpired) this.#cluster.moment(node, "lease expires");
     this.#checkEnd(life);
     if (life.keys.size > 0) {
@@ -167,10 +173,20 @@ export class LeaseLives implements Actor {
     }
   }
 
+  /** The leader of this term counts from the grant, or from an election timeout after its election if it has inherited the lease. */
+  #earliestDueMs({ grantedMs, leastMs }: Life, term: number): number {
+    const { electionMs, clockDrift } = this.#cluster.world.scenario;
+    const electedMs = this.#leader.electedMs.get(term) ?? 0;
+    if (grantedMs >= electedMs) return grantedMs + leastMs / (1 + clockDrift);
+    return electedMs + (electionMs + leastMs) / (1 + clockDrift);
+  }
+
   #checkpointed({ decode }: AppliedRequest): void {
     for (const { ID, remainingTTL } of decode(LeaseCheckpointRequest).checkpoints) {
       const life = this.living.get(ID);
-      if (life !== undefined) life.checkpointSeconds = remainingTTL;
+      if (life === undefined) continue;
+      life.checkpointSeconds = remainingTTL;
+      if (remainingTTL > 0) life.leastMs = Math.min(life.leastMs, remainingTTL * 1000);
     }
   }
 
