@@ -31,6 +31,8 @@ export class Disaster implements Actor {
   readonly #firstRevision: number;
   /** When the disaster struck (ms); null before that. */
   #struckMs: number | null = null;
+  /** The dice of a disaster that waits for the next write; null if none does. */
+  #ambush: Dice | null = null;
 
   /** `castOf` makes the cast of the new cluster. */
   constructor(cluster: Cluster, stage: Stage, backups: Backups, castOf: (cluster: Cluster) => Actor[]) {
@@ -45,7 +47,17 @@ export class Disaster implements Actor {
     const timeouts = world.chance.trait("disaster after", theme === "recovery" ? [0, 2, 4, 4, 8] : [0, 0, 0, 10]);
     if (timeouts === 0) return;
     cluster.observe(this);
-    world.every("disaster", timeouts * electionMs, (dice) => this.#step(dice));
+    // Just after a write, followers have it in their logs and do not know that it is committed.
+    const isAfterWrites = world.chance.trait("disaster after a write", [true, false]);
+    world.every("disaster", timeouts * electionMs, (dice) => {
+      if (isAfterWrites) this.#ambush = dice;
+      else this.#strike(dice);
+    });
+    cluster.ledger.onChange(() => {
+      const dice = this.#ambush;
+      this.#ambush = null;
+      if (dice !== null) world.time.after(0, () => this.#strike(dice));
+    });
   }
 
   applying(_node: SimNode, { index, term }: Entry): void {
@@ -60,11 +72,12 @@ export class Disaster implements Actor {
     return this.#struckMs !== null;
   }
 
-  #step(dice: Dice): void {
+  #strike(dice: Dice): void {
     const old = this.#cluster;
     const stage = this.#stage;
     const { world, ledger } = old;
-    const isBusy = world.phase !== "faults" || stage.actors.some((actor) => actor.delaysHealing?.());
+    const isBusy =
+      this.#struckMs !== null || world.phase !== "faults" || stage.actors.some((actor) => actor.delaysHealing?.());
     const wayBack = isBusy || ledger.revision === FIRST_REVISION ? null : this.#chooseWayBack(dice);
     if (wayBack === null) return;
     world.trace.line("", () => `DISASTER at revision ${ledger.revision}: all other faults end`);

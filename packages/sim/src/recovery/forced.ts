@@ -51,10 +51,10 @@ class ForcedCluster implements Actor {
     this.#recovery = recovery;
     this.#node = next.nodes[0]!;
     this.#heldRevision = heldRevision;
-    this.#isFlagForgotten = dice.oneIn(2);
+    this.#isFlagForgotten = !dice.oneIn(4);
     next.ledger.continueFrom(old.ledger, { revision: heldRevision, compactRevision: old.ledger.compactRevision });
     next.observe(this);
-    next.world.every("regrow", next.world.scenario.electionMs, (each) => this.#regrow(each));
+    next.world.every("regrow", next.world.scenario.electionMs / 4, (each) => this.#regrow(each));
   }
 
   opening(node: SimNode): void {
