@@ -1,10 +1,21 @@
-/** What the commands that change a cluster have in common: each shows its plan first, and asks before it begins. */
+/** What the commands that change a cluster or its keys have in common: each shows its plan first, and asks before it begins. */
+import { CommandError, EXIT } from "../commands/command-tree.ts";
+import { type Flag, flag } from "../commands/flags.ts";
+import type { Session } from "../ctl/session.ts";
 import { type OptionTable, type OptionValues, UsageError } from "./usage.ts";
 
 export const CONSENT_OPTIONS: OptionTable = {
   "dry-run": { type: "boolean", help: "Show the plan, and do nothing." },
   yes: { type: "boolean", short: "y", help: "Do not ask." },
 };
+
+/** The same, for commands that have a session. */
+export const CONSENT_FLAGS: readonly Flag[] = [
+  flag("dry-run", "bool", "show the plan, and do nothing", "false"),
+  flag("yes", "bool", "do not ask", "false", "y"),
+];
+
+const NO_TERMINAL = "there is no terminal to ask at: --yes goes on without";
 
 /** The command does not do what was asked, or not all of it. The message is printed, and the process exits with 1. */
 export class Refusal extends Error {
@@ -33,15 +44,33 @@ export function stepsText(steps: readonly string[]): string {
 export async function isToBeDone(values: OptionValues): Promise<boolean> {
   if (values["dry-run"] === true) return false;
   if (values.yes === true) return true;
-  if (process.stdin.isTTY !== true) throw new UsageError("there is no terminal to ask at: --yes goes on without");
+  if (process.stdin.isTTY !== true) throw new UsageError(NO_TERMINAL);
+  await ask(process.stdin, process.stdout);
+  return true;
+}
+
+/**
+ * {@link isToBeDone} for a command with {@link CONSENT_FLAGS}. It asks on standard error, because the output may go to a program, and
+ * rejects with CommandError if there is no terminal.
+ */
+export async function isAgreed({ values, surroundings }: Pick<Session, "values" | "surroundings">): Promise<boolean> {
+  if (values.isTrue("dry-run")) return false;
+  if (values.isTrue("yes")) return true;
+  const { stdin } = surroundings;
+  if ((stdin as NodeJS.ReadStream).isTTY !== true) throw new CommandError(EXIT.error, NO_TERMINAL);
+  await ask(stdin, process.stderr);
+  return true;
+}
+
+/** Rejects with {@link Refusal} unless the answer is yes. */
+async function ask(input: NodeJS.ReadableStream, output: NodeJS.WritableStream): Promise<void> {
   // Only here: completing a command in a shell loads this file, too.
   const { createInterface } = await import("node:readline/promises");
-  const terminal = createInterface({ input: process.stdin, output: process.stdout });
+  const terminal = createInterface({ input, output });
   try {
     const closed = new Promise<string>((resolve) => terminal.once("close", () => resolve("")));
     const answer = await Promise.race([terminal.question("Go on? [y/N] ").catch(() => ""), closed]);
     if (!/^y(es)?$/i.test(answer.trim())) throw new Refusal("nothing was changed");
-    return true;
   } finally {
     terminal.close();
   }
