@@ -17,6 +17,7 @@ import { LEADER_FAULTS } from "./leaders.ts";
 import { NETWORK_FAULTS } from "./links.ts";
 import { openingOf } from "./openings.ts";
 import { PROCESS_FAULTS } from "./processes.ts";
+import { ROT_UNDER_ENTRY } from "./rot.ts";
 import { SIEGE } from "./siege.ts";
 import { WRONG_DISK_FAULTS } from "./wrong-disks.ts";
 
@@ -80,8 +81,9 @@ export class Nemesis implements Actor {
     if (opening && dice) world.time.after(0, () => this.#strike(opening, cluster.nodes[0]!, dice, "the start"));
     if (!scenario.isExtreme) return;
     world.every("extremes", scenario.electionMs, (dice) => {
-      this.#strike(dice.pick(EXTREME_FAULTS), this.#anyVictim(dice), dice, "any time");
+      this.strikeNow(dice.pick(EXTREME_FAULTS), dice);
     });
+    world.every("rot", 3 * scenario.electionMs, (dice) => this.strikeNow(ROT_UNDER_ENTRY, dice));
   }
 
   delaysHealing(): boolean {

@@ -135,6 +135,13 @@ function rotFiles(strike: Strike, pattern: RegExp): boolean {
   return true;
 }
 
+/** Needs a leader, and a member whose older records have left its memory. The nemesis strikes with it in worlds that are otherwise calm. */
+export const ROT_UNDER_ENTRY: Fault = {
+  name: "rotUnderEntry",
+  themes: ["storage"],
+  strike: (strike) => strike.cluster.leader() !== null && writeOff(strike) && rotUnderEntry(strike),
+};
+
 /** Rots every revision file, and writes by a transaction that reads all values. The victim meets the rot while it applies that entry. */
 function rotUnderEntry(strike: Strike): boolean {
   const { cluster, victim } = strike;
