@@ -98,6 +98,7 @@ async function compiled() {
       "test-cluster-keeper": join(ROOT, "packages/local-cluster/src/keeper.ts"),
       "member-worker": join(ROOT, "packages/server/src/running/member-worker.ts"),
       "storage-worker": join(ROOT, "packages/server/src/storage/storage-worker.ts"),
+      "backup-worker": join(ROOT, "packages/server/src/backups/backup-worker.ts"),
       "password-worker": join(ROOT, "packages/server/src/auth/password-worker.ts"),
     },
     splitting: true,

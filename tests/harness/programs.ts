@@ -48,6 +48,7 @@ export type ProgramName =
   | "pwsh"
   | "python3-etcd3gw"
   | "python3-patroni"
+  | "rclone"
   | "script"
   | "tar"
   | "zsh";

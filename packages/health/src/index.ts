@@ -1,3 +1,4 @@
+export type { BackupsReport, LastBackup } from "./backups.ts";
 export {
   type Diagnosis,
   diagnose,

@@ -3,6 +3,8 @@
  * /ui/, and `quorate cluster status`, which has no more than what members tell clients. Ids are hexadecimal, sizes in bytes.
  */
 
+import type { BackupsReport } from "./backups.ts";
+
 export interface ClusterReport {
   /** The member that was asked for the list of members. */
   readonly askedId: string;
@@ -53,6 +55,8 @@ export interface SelfReport {
   /** 0: unknown. */
   readonly quotaBytes: number;
   readonly isDefragmenting: boolean;
+  /** Present if it runs with --backup-to. */
+  readonly backups?: BackupsReport;
   /** Present if it knows of damage in its database. "at revisions 2 to 9", or "" if it cannot say where. */
   readonly damage?: string;
   readonly certificates: readonly Certificate[];

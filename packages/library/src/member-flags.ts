@@ -244,6 +244,12 @@ export interface MemberFlags {
   readonly logRotationConfigJson?: string | undefined;
   /** Slower calls are logged. Default: `"300ms"`. */
   readonly warningUnaryRequestDuration?: Duration | undefined;
+  /** Make backups, in this folder or at s3://BUCKET/PREFIX (with the AWS_* variables). */
+  readonly backupTo?: string | undefined;
+  /** Time between backups, such as 15m or 1d. Default: `"1h"`. */
+  readonly backupEvery?: string | undefined;
+  /** Keep all backups of the first span, then one per unit: 30d is one a day. Default: `"24h,30d"`. */
+  readonly backupKeep?: string | undefined;
   /** Time between corruption checks; 0: off. Default: `"0s"`. */
   readonly corruptCheckTime?: Duration | undefined;
   /** Time between checks, with the gate CompactHashCheck. Default: `"1m0s"`. */

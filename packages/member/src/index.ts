@@ -4,7 +4,7 @@
  */
 export { FairQueue } from "./answers/fair-queue.ts";
 export { CorruptionMonitor, checkBeforeServing } from "./corruption/corruption-monitor.ts";
-export type { AskHash, HashAnswer } from "./corruption/hashes.ts";
+export { type AskHash, type HashAnswer, hashKv } from "./corruption/hashes.ts";
 export {
   Counter,
   exponentialBounds,
@@ -62,6 +62,7 @@ export { Reconfiguration } from "./services/members/cluster.ts";
 export { peerRequestsOf } from "./services/members/peer-answers.ts";
 export { type Reshaped, reshape } from "./services/members/reshaping.ts";
 export { allMethods, gatewayMethods } from "./services/methods.ts";
+export type { BackupListing } from "./services/upkeep/backup-list.ts";
 export {
   type Condition,
   conditionOf,

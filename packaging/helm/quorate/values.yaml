@@ -18,6 +18,8 @@ existingSecret: ""
 
 # Further flags of the members, as variables, such as ETCD_AUTO_COMPACTION_RETENTION: 1h
 env: {}
+# Variables from Secrets, such as the AWS_* for ETCD_BACKUP_TO: [{ secretRef: { name: s3-keys } }]
+envFrom: []
 
 # Members are known by their names in this domain, so it cannot be changed later.
 clusterDomain: cluster.local

@@ -1,2 +1,3 @@
 /** The messages of the methods that Quorate has beyond etcd's (OWN_METHODS in ../methods.ts). */
+export * from "./backups.ts";
 export * from "./history.ts";

@@ -8,7 +8,7 @@ import { CERTIFICATES_OPTIONS } from "./certificates-command.ts";
 import { CLIENT_OPTIONS } from "./client-command.ts";
 import { INVITE_OPTIONS } from "./invite-command.ts";
 import { ADD_OPTIONS, REMOVE_OPTIONS, START_OPTIONS, STOP_OPTIONS } from "./member-commands.ts";
-import { RECOVERY_OPTIONS } from "./recovery-commands.ts";
+import { RECOVERY_OPTIONS, RESTORE_OPTIONS } from "./recovery-commands.ts";
 import { REPLACE_OPTIONS, RESIZE_OPTIONS } from "./reshape-commands.ts";
 import { ROLL_OPTIONS } from "./roll-command.ts";
 import { STATUS_OPTIONS } from "./status-command.ts";
@@ -44,7 +44,7 @@ const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
   replace: REPLACE_OPTIONS,
   resize: RESIZE_OPTIONS,
   rescue: RECOVERY_OPTIONS,
-  restore: RECOVERY_OPTIONS,
+  restore: RESTORE_OPTIONS,
   roll: ROLL_OPTIONS,
 };
 

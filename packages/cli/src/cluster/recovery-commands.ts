@@ -28,11 +28,22 @@ export const RECOVERY_OPTIONS: OptionTable = {
   help: { type: "boolean", short: "h" },
 };
 
-const REST = `    Run it on the machine of one member, which may go on running. Other members that run come along by themselves, and every
+export const RESTORE_OPTIONS: OptionTable = {
+  from: {
+    type: "string",
+    value: "PLACE",
+    help: "The folder or s3://BUCKET/PREFIX that has a BACKUP of that name. Default: the --backup-to of the member here.",
+  },
+  ...RECOVERY_OPTIONS,
+};
+
+const restOf = (
+  options: OptionTable,
+): string => `    Run it on the machine of one member, which may go on running. Other members that run come along by themselves, and every
     member keeps its old files in aside/ of its data directory. Revisions are raised, so that clients' watches read anew.
 
 Flags:
-${optionsText(RECOVERY_OPTIONS)}
+${optionsText(options)}
 Exit codes: 0 the new cluster serves, or is ready to be started; 1 it is not, and it says why; 2 arguments that make no sense.
 `;
 
@@ -41,21 +52,22 @@ const RESCUE_HELP = `Usage:
   quorate cluster rescue [COPY...] [flags]
     Go on after most members are gone for good, with the newest of the data here and the COPYs: data directories of other
     members, and snapshots. Members that return later end, and keep their data.
-${REST}`;
+${restOf(RECOVERY_OPTIONS)}`;
 
 const RESTORE_HELP = `Usage:
 
   quorate cluster restore BACKUP [flags]
-    Put a new cluster with the contents of BACKUP, a snapshot or a data directory, in the place of the one that is there.
-${REST}`;
+    Put a new cluster with the contents of BACKUP in the place of the one that is there. BACKUP is a name from
+    "quorate backup list", an s3:// URL (with the AWS_* variables), a snapshot file, or a data directory.
+${restOf(RESTORE_OPTIONS)}`;
 
 /** Both resolve with the exit code, and reject with {@link UsageError} or Refusal. */
 export function rescueCommand(args: readonly string[]): Promise<number> {
-  return run(args, RESCUE_HELP, () => rescue);
+  return run(args, RECOVERY_OPTIONS, RESCUE_HELP, () => rescue);
 }
 
 export function restoreCommand(args: readonly string[]): Promise<number> {
-  return run(args, RESTORE_HELP, (names) => {
+  return run(args, RESTORE_OPTIONS, RESTORE_HELP, (names) => {
     if (names.length !== 1) throw new UsageError("name one backup");
     return restore;
   });
@@ -65,10 +77,11 @@ type Work = (here: Here, names: readonly string[]) => Promise<void>;
 
 async function run(
   args: readonly string[],
+  options: OptionTable,
   help: string,
   workFor: (names: readonly string[]) => Work,
 ): Promise<number> {
-  const { values, names } = readOptionsAndNames(args, RECOVERY_OPTIONS);
+  const { values, names } = readOptionsAndNames(args, options);
   if (values.help === true) {
     process.stdout.write(help);
     return 0;

@@ -6,13 +6,12 @@ import { Refusal, say } from "./consent.ts";
 import { type Here, readOrTell } from "./recovery-here.ts";
 import { copyText } from "./recovery-plan.ts";
 import { carryOut, foundingOf, refuseSecondSuccessor } from "./refounding.ts";
+import { textOf } from "./usage.ts";
 
 /** Rejects with {@link Refusal}. */
-export async function restore(here: Here, [path]: readonly string[]): Promise<void> {
+export async function restore(here: Here, [given]: readonly string[]): Promise<void> {
   const { site } = here;
-  const copy = await site.read(path).catch((error: Error) => {
-    throw new Refusal(`cannot read ${path}: ${error.message}`, { cause: error });
-  });
+  const copy = await readBackup(here, given!);
   const own = site.hasMember && !here.isRunning ? await readOrTell(site) : null;
   const known = own ?? (here.isRunning ? null : await otherLocalCopy(here));
   const old = own?.roster ?? here.roster;
@@ -32,6 +31,21 @@ export async function restore(here: Here, [path]: readonly string[]): Promise<vo
   if (latest > copy.revision)
     say(`The cluster has come to revision ${latest}. What it has beyond the backup is given up.`);
   await carryOut(here, founding, () => Promise.resolve());
+}
+
+async function readBackup({ site, values, local }: Here, given: string): Promise<Copy> {
+  // Only here: completing a command in a shell loads this file.
+  const { findBackup } = await import("./backup-source.ts");
+  const { path, origin, timeMs } = await findBackup(given, {
+    from: textOf(values, "from"),
+    dataDirectories: [site.config, ...(local?.members.values() ?? [])].map(({ dataDirectory }) => dataDirectory),
+    environment: process.env,
+    downloadPath: () => site.freePath(),
+  });
+  const copy = await site.read(path).catch((error: Error) => {
+    throw new Refusal(`cannot read ${origin}: ${error.message.replaceAll(path, origin)}`, { cause: error });
+  });
+  return { ...copy, path: origin, writtenMs: timeMs ?? copy.writtenMs };
 }
 
 /** The data of any other member of a local cluster that can be read: it tells which revisions clients may have seen. */

@@ -16,7 +16,7 @@ const COMMANDS: Readonly<Partial<Record<OperatingCommand, () => Promise<CtlComma
   // TOP
   // HISTORY
   // SPACE
-  // BACKUP
+  backup: async () => (await import("./backup/command.ts")).backup,
 };
 
 /** `args`: the process's last, those behind the command's name. Resolves with the exit code. */

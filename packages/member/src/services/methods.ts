@@ -16,6 +16,7 @@ import { electionMethods } from "./locks/election.ts";
 import { LocalMethods } from "./locks/local-methods.ts";
 import { lockMethods } from "./locks/lock.ts";
 import { clusterMethods } from "./members/cluster.ts";
+import { backupListMethod, type ListBackups } from "./upkeep/backup-list.ts";
 import { Health, healthMethods } from "./upkeep/health.ts";
 import { maintenanceMethods } from "./upkeep/maintenance.ts";
 import { authMethods } from "./users/auth.ts";
@@ -23,6 +24,8 @@ import { watchMethods } from "./watch/watch.ts";
 
 /** What the services need besides the member. */
 export interface ServiceOptions extends AdmissionOptions {
+  /** Default: the member makes no backups. */
+  readonly listBackups?: ListBackups | undefined;
   readonly leaderLink: LeaderLink;
 }
 
@@ -35,6 +38,7 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     ...leaseMethods(member, options.leaderLink),
     ...clusterMethods(member, options.leaderLink),
     ...maintenanceMethods(member, health),
+    backupListMethod(member, options.listBackups),
     ...authMethods(member),
     ...healthMethods(health),
     ...historyMethods(member),

@@ -8,6 +8,7 @@ import { isTls, VERSIONS } from "@quorate/membership";
 import { parseDurationMs } from "@quorate/world";
 import { type Addresses, addressesOf, localAddressIn, pageHostsOf, reusePortProblem } from "./addresses.ts";
 import { type AuthTokenConfig, parseAuthToken, refusalToIssue } from "./auth-token.ts";
+import { type BackupConfig, backupNotices, backupsOf } from "./backups.ts";
 import { type BootstrapConfig, bootstrapOf, type ClusterMember } from "./bootstrap.ts";
 import {
   type Feature,
@@ -62,6 +63,8 @@ export interface Config extends MemberSettings, OpeningSettings, Addresses, Boot
   readonly log: LogConfig;
   /** null: requests are not traced. */
   readonly tracing: TracingConfig | null;
+  /** null: this member makes no backups. */
+  readonly backups: BackupConfig | null;
   readonly slowRequestMs: number;
   /** Writes of the log and the database are synced to the disk; false only with --unsafe-no-fsync. */
   readonly isSynced: boolean;
@@ -157,6 +160,7 @@ export function configOf(
     peerTls,
     log: logOf(values),
     tracing: tracingOf(values),
+    backups: backupsOf(values),
     heartbeatMs,
     snapshotCount: values.positive("snapshot-count", 10_000),
     snapshotCatchupEntries: values.positive("snapshot-catchup-entries", 5_000),
@@ -291,7 +295,7 @@ function noticesOf(
   { advertisePeerUrls }: Pick<Addresses, "advertisePeerUrls">,
   reusePortProblem: string | null,
 ): string[] {
-  const notices: string[] = [];
+  const notices = backupNotices(values);
   if (values.truth("unsafe-no-fsync")) notices.push(NO_FSYNC);
   if (values.truth("socket-reuse-port") && reusePortProblem !== null) {
     notices.push(`--socket-reuse-port has no effect: ${reusePortProblem}`);

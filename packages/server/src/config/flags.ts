@@ -307,6 +307,10 @@ export const FLAGS: readonly Flag[] = [
     "Size (megabytes) at which logs rotate, and how many days and files to keep (0: all).",
   ),
   flag("warning-unary-request-duration", "duration", "300ms", "Slower calls are logged."),
+  // Backups
+  own("backup-to", "string", "", "Make backups, in this folder or at s3://BUCKET/PREFIX (with the AWS_* variables)."),
+  own("backup-every", "string", "1h", "Time between backups, such as 15m or 1d."),
+  own("backup-keep", "string", "24h,30d", "Keep all backups of the first span, then one per unit: 30d is one a day."),
   // Features
   flag("corrupt-check-time", "duration", "0s", "Time between corruption checks; 0: off."),
   flag("compact-hash-check-time", "duration", "1m0s", "Time between checks, with the gate CompactHashCheck."),

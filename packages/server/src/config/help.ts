@@ -28,6 +28,7 @@ const HEADINGS: Readonly<Record<string, string>> = {
   "auth-token": "Auth",
   "enable-pprof": "Profiling, metrics and tracing",
   logger: "Logging",
+  "backup-to": "Backups",
   "corrupt-check-time": "Features",
   "force-new-cluster": "Unsafe",
   "config-file": "Others",

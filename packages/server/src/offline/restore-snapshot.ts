@@ -47,6 +47,8 @@ export interface RestoreOptions {
   readonly bumpRevision: number;
   /** Size of the log's segments; default: see packages/wal. */
   readonly segmentBytes?: number;
+  /** False for a directory that is only looked at and removed, so that nothing is forced to the disk. Default: true. */
+  readonly isSynced?: boolean;
 }
 
 /**
@@ -55,9 +57,9 @@ export interface RestoreOptions {
  * as no space) for the file. Nothing is left behind then.
  */
 export async function restoreSnapshot(options: RestoreOptions, log: Log): Promise<void> {
-  const { snapshotPath, dataDirectory, walDirectory, segmentBytes } = options;
+  const { snapshotPath, dataDirectory, walDirectory, segmentBytes, isSynced = true } = options;
   const world: World = {
-    disk: new NodeDisk(),
+    disk: new NodeDisk(isSynced ? {} : { durableWriteMethod: "none" }),
     clock: new MachineClock(),
     timers: new MachineTimers(),
     random: new MachineRandom(),
@@ -77,7 +79,7 @@ export async function restoreSnapshot(options: RestoreOptions, log: Log): Promis
     checkDigest(options);
     await buildMember(`${made.directory}/member`, made.walDirectory, options, bootstrap, {
       ...world,
-      storage: storageMachine(),
+      storage: storageMachine(isSynced),
     });
     made.putInPlace();
   } catch (error) {

@@ -102,11 +102,17 @@ export class Site {
     return holdDatabase(`${this.config.dataDirectory}/member`);
   }
 
+  /** A path on the data's own disk at which nothing is yet. Whatever is put there goes when the site is closed. */
+  freePath(): string {
+    const path = `${this.#scratch}/work/copy-${++this.#copyCount}`;
+    makeDurably(dirname(path), this.#world);
+    return path;
+  }
+
   /** Default: the directory here. Rejects with an Error that says what is wrong with the copy. */
   read(path?: string): Promise<Copy> {
     const { dataDirectory, walDirectory } = this.config;
-    const scratch = `${this.#scratch}/work/copy-${++this.#copyCount}`;
-    makeDurably(dirname(scratch), this.#world);
+    const scratch = this.freePath();
     return readCopy(
       path === undefined ? { path: dataDirectory, walDirectory, scratch } : { path, scratch },
       this.#world,

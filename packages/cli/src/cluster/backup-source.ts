@@ -1,0 +1,87 @@
+/** Finds the backup that `quorate cluster restore` was given: a path, an s3:// URL, or a name from `quorate backup list`. */
+import { existsSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { backupOf, notedPlace, openPlace } from "@quorate/server/backups";
+import { Refusal, say } from "./consent.ts";
+import { shellWord } from "./own-command.ts";
+
+export interface BackupSearch {
+  /** What --from says; undefined without it. */
+  readonly from: string | undefined;
+  /** Those of the members on this machine, which have noted where they back up to. */
+  readonly dataDirectories: readonly string[];
+  readonly environment: NodeJS.ProcessEnv;
+  /** A free path for a download, on a disk that has room. */
+  downloadPath(): string;
+}
+
+export interface FoundBackup {
+  /** A file or a data directory on this machine. */
+  readonly path: string;
+  /** Where it has come from, for people. */
+  readonly origin: string;
+  /** The Unix time that its name tells; null if it tells none. */
+  readonly timeMs: number | null;
+}
+
+/** Rejects with an Error for people. A path that does not exist is passed on, for whoever reads it to say so. */
+export async function findBackup(given: string, search: BackupSearch): Promise<FoundBackup> {
+  const { from, dataDirectories, environment } = search;
+  const name = given.slice(given.lastIndexOf("/") + 1);
+  if (from !== undefined) {
+    if (name !== given) throw new Refusal("with --from, name the backup without a folder");
+    return fetched(from, name, search);
+  }
+  if (/^\w+:\/\//.test(given)) {
+    if (!/^s3:\/\/[^/]+\/.*\.\w+$/.test(given)) {
+      const { text } = await openPlace(given, environment);
+      throw new Refusal(`${text} is no single backup: ${choiceIn(text)}`);
+    }
+    return fetched(given.slice(0, -name.length), name, search);
+  }
+  if (existsSync(given) || backupOf(given) === null) {
+    await refusePlace(given);
+    return { path: given, origin: given, timeMs: backupOf(name)?.timeMs ?? null };
+  }
+  const places = new Set(
+    [environment.ETCD_BACKUP_TO || null, ...dataDirectories.map(notedPlace)].filter((place) => place !== null),
+  );
+  const problems: string[] = [];
+  for (const place of places) {
+    try {
+      return await fetched(place, name, search);
+    } catch (error) {
+      problems.push((error as Error).message);
+    }
+  }
+  const why =
+    problems.length === 0 ? `${name} is no file here, and no member here has --backup-to` : problems.join("; ");
+  throw new Refusal(`${why}. --from names another place; a backup in another machine's folder has to be copied here`);
+}
+
+async function fetched(text: string, name: string, search: BackupSearch): Promise<FoundBackup> {
+  const place = await openPlace(text, search.environment);
+  const origin = `${place.text}/${name}`;
+  const timeMs = backupOf(name)?.timeMs ?? null;
+  if (!origin.startsWith("s3://")) {
+    if (statSync(origin, { throwIfNoEntry: false }) === undefined) throw new Refusal(`${place.text} has no ${name}`);
+    return { path: origin, origin, timeMs };
+  }
+  const path = search.downloadPath();
+  say(`Fetching ${origin} ...`);
+  await place.fetch(name, path).catch((error: Error) => {
+    throw new Refusal(`cannot fetch ${origin}: ${error.message}`, { cause: error });
+  });
+  return { path, origin, timeMs };
+}
+
+/** A folder of backups would otherwise be refused as a data directory that lacks its member. */
+async function refusePlace(path: string): Promise<void> {
+  if (path === "" || existsSync(join(path, "member"))) return;
+  const backups = await (await openPlace(path)).list().catch(() => []);
+  if (backups.length > 0) throw new Refusal(`${path} holds backups, of which one has to be named: ${choiceIn(path)}`);
+}
+
+function choiceIn(place: string): string {
+  return `"quorate backup list ${shellWord(place)}" shows them`;
+}

@@ -1,0 +1,101 @@
+/**
+ * One attempt at a backup. Only the second step happens in the member's process.
+ *
+ *   prepare the place ─▶ copy and hash the database ─▶ try a restore ─▶ store, read back ─▶ remove what has expired
+ *
+ * The place comes first, so that one which refuses costs no snapshot. Expired backups are removed at that point too, so that a shorter
+ * --backup-keep mends a place that is full.
+ */
+import { mkdir, mkdtemp, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { type Log, throwIfBroken } from "@quorate/world";
+import type { BackupConfig } from "../config/backups.ts";
+import type { Capture } from "./capture.ts";
+import { type Backup, backupName, backupOf } from "./names.ts";
+import { expiredOf, type Viewpoint } from "./retention.ts";
+import type { Ask } from "./worker-process.ts";
+
+export interface AttemptParts {
+  readonly config: BackupConfig;
+  /** A folder on the member's disk that belongs to backups alone. It is made if it is missing. */
+  readonly scratch: string;
+  readonly ask: Ask;
+  readonly log: Log;
+  viewpoint(): Viewpoint;
+  capture(path: string): Promise<Capture>;
+}
+
+export interface Made {
+  readonly backup: Backup;
+  /** Why expired backups are still there; null if they are gone. */
+  readonly removalProblem: string | null;
+}
+
+/** For a listing or a removal. */
+export const SHORT_WORK_MS = 60_000;
+/** Trying and storing may each take this long, and a second more for each of {@link SLOWEST_BYTES_PER_SECOND}. */
+const LONG_WORK_MS = 5 * 60_000;
+const SLOWEST_BYTES_PER_SECOND = 256 * 1024;
+const CAPTURES_MAX = 5;
+
+/** Rejects with an Error that says which step has failed, and why. */
+export async function attemptBackup(parts: AttemptParts): Promise<Made> {
+  const { config, scratch, ask } = parts;
+  const listed = await ask(SHORT_WORK_MS, "prepare", config.place, parts.viewpoint().clusterId);
+  const { left } = await removeExpired(parts, listed);
+  await mkdir(scratch, { recursive: true, mode: 0o700 });
+  const folder = await mkdtemp(join(scratch, "attempt-"));
+  try {
+    const { path, backup, limitMs } = await triedSnapshot(parts, folder);
+    await ask(limitMs, "put", config.place, path, backup.name);
+    const { problem } = await removeExpired(parts, [...left.filter(({ name }) => name !== backup.name), backup]);
+    return { backup, removalProblem: problem };
+  } finally {
+    // What stays is removed with the scratch folder, when the member stops or starts.
+    await rm(folder, { recursive: true, force: true }).catch(() => {});
+  }
+}
+
+async function triedSnapshot(
+  parts: AttemptParts,
+  folder: string,
+): Promise<{ path: string; backup: Backup; limitMs: number }> {
+  const path = join(folder, "snapshot.db");
+  for (let count = 0; count < CAPTURES_MAX; count++) {
+    const { clusterId, nowMs } = parts.viewpoint();
+    const { revision, sizeBytes, expected } = await parts.capture(path).catch(failedAt("no snapshot could be taken"));
+    const limitMs = LONG_WORK_MS + 1000 * Math.ceil(sizeBytes / SLOWEST_BYTES_PER_SECOND);
+    const verdict = await parts.ask(limitMs, "try", path, expected).catch(failedAt("the trial of the snapshot failed"));
+    const backup = backupOf(backupName({ timeMs: nowMs, revision, clusterId }), sizeBytes)!;
+    if (verdict === "same") return { path, backup, limitMs };
+    await rm(path);
+  }
+  throw new Error(`compactions came between the snapshot and its hash ${CAPTURES_MAX} times in a row`);
+}
+
+/** Goes on after a refusal: one backup that is locked must not keep all later ones there. */
+async function removeExpired(
+  parts: AttemptParts,
+  backups: readonly Backup[],
+): Promise<{ left: Backup[]; problem: string | null }> {
+  const { config, ask, log } = parts;
+  const left = new Set(backups);
+  let problem: string | null = null;
+  for (const backup of expiredOf(backups, parts.viewpoint(), config.keep, config.everyMs)) {
+    try {
+      await ask(SHORT_WORK_MS, "remove", config.place, backup.name);
+      left.delete(backup);
+      log.info("removed an expired backup", { place: config.place, name: backup.name });
+    } catch (error) {
+      problem ??= (error as Error).message;
+    }
+  }
+  return { left: [...left], problem };
+}
+
+function failedAt(step: string): (error: Error) => never {
+  return (error) => {
+    throwIfBroken(error);
+    throw new Error(`${step}: ${error.message}`, { cause: error });
+  };
+}

@@ -1,0 +1,47 @@
+/**
+ * The process that does all work on backups for a member (worker-process.ts): one order at a time, each with one answer. It ends when
+ * its member lets go of it or dies.
+ */
+import { writeFileSync } from "node:fs";
+import { constants, getPriority, setPriority } from "node:os";
+import { workAlone } from "../world/main-thread.ts";
+import { openPlace } from "./index.ts";
+import type { Answer, Order, Works } from "./worker-process.ts";
+
+const WORKS: Works = {
+  list: async (place) => (await openPlace(place)).list(),
+  prepare: async (place, clusterId) => {
+    const opened = await openPlace(place);
+    await opened.prepare(clusterId, Date.now());
+    return opened.list();
+  },
+  try: async (path, expected) => {
+    const { appendDigest, tryRestoring } = await import("./trial.ts");
+    giveWay();
+    await appendDigest(path);
+    return tryRestoring(path, expected);
+  },
+  put: async (place, path, name) => (await openPlace(place)).put(path, name),
+  remove: async (place, name) => (await openPlace(place)).remove(name),
+};
+
+/** Lets the member have the processor first, and has Linux end this process instead of the member when memory runs out. */
+function giveWay(): void {
+  try {
+    setPriority(Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
+    writeFileSync("/proc/self/oom_score_adj", "1000");
+  } catch {
+    // Not every system allows either, and a backup is worth more.
+  }
+}
+
+workAlone();
+// An orderly exit would wait for a thread that hangs in a file server's call.
+process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
+process.on("message", ({ kind, args }: Order) => {
+  const answer = (message: Answer): void => void process.send!(message, () => {});
+  (WORKS[kind] as (...args: readonly unknown[]) => Promise<unknown>)(...args).then(
+    (result) => answer({ result }),
+    (error: Error) => answer({ problem: error.message }),
+  );
+});

@@ -1,0 +1,246 @@
+/**
+ * What a member with --backup-to does about backups. At its start it looks into its place for the latest one. When that is an interval
+ * old it asks the other members, and either hears of a newer one, or waits for whoever's turn it is (rota.ts), or makes one (attempt.ts).
+ *
+ * Invariants:
+ *  - the member's process never touches the place, and its stop never waits for it;
+ *  - only a member whose state a majority has just confirmed makes a backup or removes one;
+ *  - whatever has a backup's name was restored, had the member's hash, and was whole when it got that name.
+ */
+import { rm } from "node:fs/promises";
+import { resolve } from "node:path";
+import { AlarmType } from "@quorate/api";
+import { type BackupsReport, FAR_BEHIND_ENTRIES, type LastBackup } from "@quorate/health";
+import type { BackupListing, MemberView } from "@quorate/member";
+import { idText } from "@quorate/membership";
+import { NO_NODE } from "@quorate/raft";
+import { Intervals, type Log, throwIfBroken } from "@quorate/world";
+import type { BackupConfig } from "../config/backups.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import { attemptBackup, SHORT_WORK_MS } from "./attempt.ts";
+import { capture, isUpToDate } from "./capture.ts";
+import type { Backup } from "./names.ts";
+import { notePlace } from "./note.ts";
+import { latestOf, type Viewpoint } from "./retention.ts";
+import { type Candidate, pauseMsAfter, whoseTurn } from "./rota.ts";
+import { BackupWorkers } from "./worker-process.ts";
+
+export interface BackupDutyOptions {
+  readonly config: BackupConfig;
+  readonly dataDirectory: string;
+  readonly member: MemberView;
+  readonly client: Pick<PeerClient, "report">;
+  readonly log: Log;
+}
+
+const LOOK_MS_MAX = 2000;
+const ANSWER_MS = 2000;
+/** Causes travel in every report. */
+const CAUSE_LENGTH_MAX = 400;
+
+/** Times in its fields are monotonic, so that a clock that is set neither brings a backup about nor holds one back. */
+export class BackupDuty {
+  readonly #options: BackupDutyOptions;
+  readonly #scratch: string;
+  readonly #workers: BackupWorkers;
+  readonly #intervals: Intervals;
+  readonly #stopping = new AbortController();
+  readonly #startedMs: number;
+  #last: { readonly backup: Omit<LastBackup, "ageMs">; readonly atMs: number } | null = null;
+  #failure: { readonly cause: string; readonly count: number; readonly atMs: number } | null = null;
+  #removalProblem: string | null = null;
+  #failureCount = 0;
+  #restsUntilMs = 0;
+  /** The first look into the place counts as work: the others have to wait for what it finds. */
+  #workingSinceMs: number | null = null;
+  #isStarted = false;
+  #isAsking = false;
+  #listing: Promise<BackupListing> | null = null;
+
+  constructor(options: BackupDutyOptions) {
+    const { timers } = options.member.options;
+    this.#options = options;
+    this.#scratch = resolve(options.dataDirectory, "backing-up");
+    this.#workers = new BackupWorkers(timers);
+    this.#intervals = new Intervals(timers);
+    this.#startedMs = this.#nowMs();
+  }
+
+  /** Attempts that have failed since the start. */
+  get failureCount(): number {
+    return this.#failureCount;
+  }
+
+  /** Call when the member has caught up with its cluster. */
+  start(): void {
+    const { config, dataDirectory } = this.#options;
+    this.#isStarted = true;
+    void this.#work(async () => {
+      await this.#removeScratch();
+      notePlace(dataDirectory, config.place);
+      const { clusterId } = this.#viewpoint();
+      const backups = await this.#workers.with((ask) => ask(SHORT_WORK_MS, "prepare", config.place, clusterId));
+      const viewpoint = this.#viewpoint();
+      const latest = latestOf(backups, viewpoint);
+      if (latest !== null) this.#learn({ ...summaryOf(latest), ageMs: Math.max(0, viewpoint.nowMs - latest.timeMs) });
+    }).then(() => this.#look());
+    this.#intervals.every(Math.min(LOOK_MS_MAX, config.everyMs / 4), () => void this.#look());
+  }
+
+  /** Gives up an attempt under way. Resolves when its files on the member's own disk are gone. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    this.#intervals.stop();
+    this.#workers.stop();
+    await this.#removeScratch().catch(() => {});
+  }
+
+  report(): BackupsReport {
+    const { place, everyMs } = this.#options.config;
+    const nowMs = this.#nowMs();
+    const last = this.#last;
+    const failure = this.#failure;
+    const obstacle = this.#obstacle();
+    const workingSinceMs = this.#workingSinceMs;
+    return {
+      place,
+      everyMs,
+      watchedMs: nowMs - this.#startedMs,
+      isReady: obstacle === null && workingSinceMs === null && nowMs >= this.#restsUntilMs,
+      ...(obstacle === null ? {} : { obstacle }),
+      ...(workingSinceMs === null ? {} : { workingMs: nowMs - workingSinceMs }),
+      ...(last === null ? {} : { last: { ...last.backup, ageMs: nowMs - last.atMs } }),
+      ...(failure === null ? {} : { failure: { cause: failure.cause, ageMs: nowMs - failure.atMs } }),
+      ...(this.#removalProblem === null ? {} : { removalProblem: this.#removalProblem }),
+    };
+  }
+
+  /** What the place holds, as this member sees it. Callers who come meanwhile share one listing. Never rejects. */
+  list(): Promise<BackupListing> {
+    const { place } = this.#options.config;
+    this.#listing ??= this.#workers
+      .with((ask) => ask(SHORT_WORK_MS, "list", place))
+      .then(
+        (backups) => ({ place, problem: "", backups }),
+        (error: Error) => ({ place, problem: error.message, backups: [] }),
+      )
+      .finally(() => {
+        this.#listing = null;
+      });
+    return this.#listing;
+  }
+
+  async #look(): Promise<void> {
+    const { config, member } = this.#options;
+    const isDue = this.#last === null || this.#nowMs() - this.#last.atMs >= config.everyMs;
+    if (!isDue || this.#isAsking || this.#workingSinceMs !== null || this.#stopping.signal.aborted) return;
+    this.#isAsking = true;
+    const others = await this.#askOthers();
+    this.#isAsking = false;
+    for (const { backups } of others) if (backups.last !== undefined) this.#learn(backups.last);
+    const id = idText(member.id);
+    if (this.#stopping.signal.aborted || whoseTurn([...others, { id, backups: this.report() }]) !== id) return;
+    await this.#work(() => this.#backUp());
+  }
+
+  /** Members of etcd, of earlier releases and without the flag tell nothing of backups, like those that do not answer. */
+  async #askOthers(): Promise<Candidate[]> {
+    const { member, client } = this.#options;
+    const { membership } = member.state;
+    const others = membership.members().filter(({ id }) => id !== member.id);
+    const answers = await Promise.all(others.map((other) => client.report(other, membership.clusterId, ANSWER_MS)));
+    return answers.flatMap((answer) => {
+      if (answer.kind !== "reported") return [];
+      const { id, backups } = answer.report;
+      return backups === undefined ? [] : [{ id, backups }];
+    });
+  }
+
+  async #backUp(): Promise<void> {
+    const { config, member, log } = this.#options;
+    if (!(await isUpToDate(member))) {
+      // That is no failure of backups. The rest lets another member have its turn.
+      this.#restsUntilMs = this.#nowMs() + pauseMsAfter(1, config.everyMs);
+      return;
+    }
+    const beganMs = this.#nowMs();
+    const { backup, removalProblem } = await this.#workers.with((ask) =>
+      attemptBackup({
+        config,
+        scratch: this.#scratch,
+        ask,
+        log,
+        viewpoint: () => this.#viewpoint(),
+        capture: (path) => capture(member, path, this.#stopping.signal),
+      }),
+    );
+    const tookMs = this.#nowMs() - beganMs;
+    this.#last = { backup: summaryOf(backup), atMs: beganMs };
+    this.#failure = null;
+    this.#removalProblem = removalProblem?.slice(0, CAUSE_LENGTH_MAX) ?? null;
+    log.info("made a backup", {
+      place: config.place,
+      name: backup.name,
+      "total-bytes": backup.sizeBytes,
+      "took-ms": tookMs,
+    });
+  }
+
+  /** Never rejects, except for a broken invariant. */
+  async #work(work: () => Promise<void>): Promise<void> {
+    const { config, log } = this.#options;
+    this.#workingSinceMs = this.#nowMs();
+    try {
+      await work();
+    } catch (error) {
+      throwIfBroken(error);
+      if (this.#stopping.signal.aborted) return;
+      const cause = (error as Error).message.slice(0, CAUSE_LENGTH_MAX);
+      this.#failureCount++;
+      this.#failure = { cause, count: (this.#failure?.count ?? 0) + 1, atMs: this.#nowMs() };
+      this.#restsUntilMs = this.#failure.atMs + pauseMsAfter(this.#failure.count, config.everyMs);
+      log.warn("failed to make a backup", { place: config.place, error: cause });
+    } finally {
+      this.#workingSinceMs = null;
+    }
+  }
+
+  /** A backup that is known already keeps its age, or members that tell each other of it would keep it young. */
+  #learn({ ageMs, ...backup }: LastBackup): void {
+    const atMs = this.#nowMs() - ageMs;
+    if (this.#last === null || (backup.name !== this.#last.backup.name && atMs > this.#last.atMs))
+      this.#last = { backup, atMs };
+  }
+
+  #obstacle(): string | null {
+    const { id, consensus, state, isLearner } = this.#options.member;
+    if (!this.#isStarted) return "it is starting";
+    if (isLearner) return "it is a learner";
+    if (consensus.leader === NO_NODE) return "it knows no leader";
+    if (consensus.commitIndex - consensus.appliedIndex > FAR_BEHIND_ENTRIES) return "it is behind";
+    if (state.damage.text !== null) return "its database is damaged";
+    const isCorrupt = state.alarms.list(AlarmType.CORRUPT).some(({ memberId }) => memberId === id);
+    return isCorrupt ? "its data differ from the others'" : null;
+  }
+
+  #viewpoint(): Viewpoint {
+    const { state, options } = this.#options.member;
+    return {
+      clusterId: idText(state.membership.clusterId),
+      revision: state.store.revision,
+      nowMs: options.clock.wallMs(),
+    };
+  }
+
+  #removeScratch(): Promise<void> {
+    return rm(this.#scratch, { recursive: true, force: true, maxRetries: 2 });
+  }
+
+  #nowMs(): number {
+    return Math.round(this.#options.member.options.clock.monotonicMs());
+  }
+}
+
+function summaryOf({ name, timeMs, revision }: Backup): Omit<LastBackup, "ageMs"> {
+  return { name, timeMs, revision };
+}

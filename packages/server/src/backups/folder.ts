@@ -1,0 +1,122 @@
+/**
+ * Backups in a folder, of this machine or of a file server.
+ *
+ *   NAME.RANDOM.partial: written, synced, read back ──rename──▶ NAME
+ */
+import { randomBytes } from "node:crypto";
+import { constants, createReadStream, createWriteStream } from "node:fs";
+import { access, lstat, mkdir, open, readdir, rename, rm, stat } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { freeBytes } from "../storage/storage-disk.ts";
+import { type Backup, backupOf, byTime } from "./names.ts";
+import { compare, type Place, RESERVE_BYTES } from "./place.ts";
+
+const PARTIAL = /^(.+)\.[0-9a-f]{8}\.partial$/;
+/** An unfinished file that has not grown for so long has no writer any more. */
+const ABANDONED_MS = 60_000;
+/** Each stretch is synced by itself, so that a log on the same disk never waits behind gigabytes. */
+const STRETCH_BYTES = 4 * 1024 * 1024;
+
+export class Folder implements Place {
+  readonly text: string;
+
+  constructor(path: string) {
+    this.text = path;
+  }
+
+  async list(): Promise<Backup[]> {
+    const backups: Backup[] = [];
+    for (const name of await readdir(this.text)) {
+      if (backupOf(name) === null) continue;
+      const status = await lstat(join(this.text, name)).catch(nullIfGone);
+      if (status?.isFile()) backups.push(backupOf(name, status.size)!);
+    }
+    return backups.sort(byTime);
+  }
+
+  async fetch(name: string, path: string): Promise<void> {
+    const source = await open(join(this.text, name));
+    await pipeline(source.createReadStream(), createWriteStream(path, { flags: "wx", mode: 0o600 }));
+  }
+
+  async prepare(clusterId: string, nowMs: number): Promise<void> {
+    const firstMade = await mkdir(this.text, { recursive: true, mode: 0o700 });
+    for (let made = this.text; firstMade !== undefined && made.length >= firstMade.length; made = dirname(made)) {
+      await syncDirectory(dirname(made));
+    }
+    await access(this.text, constants.W_OK);
+    for (const name of await readdir(this.text)) {
+      if (backupOf(PARTIAL.exec(name)?.[1] ?? "")?.clusterId !== clusterId) continue;
+      const status = await lstat(join(this.text, name)).catch(nullIfGone);
+      if (status?.isFile() && nowMs - status.mtimeMs > ABANDONED_MS) await this.remove(name);
+    }
+  }
+
+  async put(path: string, name: string): Promise<void> {
+    await this.#checkRoom(path);
+    const partial = join(this.text, `${name}.${randomBytes(4).toString("hex")}.partial`);
+    try {
+      await copyDurably(path, partial);
+      await compare(createReadStream(path), async () => createReadStream(partial));
+      await rename(partial, join(this.text, name));
+    } catch (error) {
+      // If this fails too, `prepare` removes it.
+      await rm(partial, { force: true }).catch(() => {});
+      throw error;
+    }
+    await syncDirectory(this.text);
+  }
+
+  remove(name: string): Promise<void> {
+    return rm(join(this.text, name), { force: true });
+  }
+
+  /** The file at `path` lies on the member's own disk. If the folder does too, backups must not take the room that the log needs. */
+  async #checkRoom(path: string): Promise<void> {
+    const [file, folder] = await Promise.all([stat(path), stat(this.text)]);
+    if (file.dev === folder.dev) checkRoom(this.text, "the backup", file.size);
+  }
+}
+
+/** Throws unless `neededBytes` can be written in a directory of the member's own disk, with {@link RESERVE_BYTES} left. */
+export function checkRoom(directory: string, purpose: string, neededBytes: number): void {
+  const free = freeBytes(directory);
+  if (free >= neededBytes + RESERVE_BYTES) return;
+  const [needed, reserve, left] = [neededBytes, RESERVE_BYTES, free].map(
+    (bytes) => `${Math.ceil(bytes / 1024 ** 2)} MiB`,
+  );
+  throw new Error(
+    `no space left on the member's disk: ${purpose} needs ${needed} and leaves ${reserve} free, ${left} are free`,
+  );
+}
+
+async function copyDurably(from: string, to: string): Promise<void> {
+  const target = await open(to, "wx", 0o600);
+  try {
+    for await (const stretch of createReadStream(from, { highWaterMark: STRETCH_BYTES })) {
+      await target.writeFile(stretch as Buffer);
+      await target.datasync();
+    }
+  } finally {
+    await target.close();
+  }
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path);
+  try {
+    await directory.sync();
+  } catch (error) {
+    // Some file servers make a rename durable by themselves, and do not know this call.
+    if (!["EINVAL", "ENOTSUP"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
+  } finally {
+    await directory.close();
+  }
+}
+
+/** Another member may remove a file between a listing and a look at it. */
+function nullIfGone(error: NodeJS.ErrnoException): null {
+  if (error.code !== "ENOENT") throw error;
+  return null;
+}

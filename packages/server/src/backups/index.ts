@@ -1,0 +1,19 @@
+/** Backups as commands see them: open a place, list what it holds, and fetch one. */
+import { Folder } from "./folder.ts";
+import { parsePlace } from "./names.ts";
+import type { Place } from "./place.ts";
+
+export { type Backup, backupOf, byTime } from "./names.ts";
+export { notedPlace } from "./note.ts";
+export type { Place };
+
+/**
+ * Opens a folder, or s3://BUCKET/PREFIX with the AWS_* variables of `environment`. Nothing is read yet. Rejects with an Error for people
+ * if `text` names no place, or a variable is missing.
+ */
+export async function openPlace(text: string, environment: NodeJS.ProcessEnv = process.env): Promise<Place> {
+  const address = parsePlace(text);
+  if (address.kind === "folder") return new Folder(address.text);
+  const { openBucket } = await import("./bucket.ts");
+  return openBucket(address, environment);
+}

@@ -1,0 +1,67 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { parseKeep } from "../config/backups.ts";
+import { type Backup, backupName, backupOf } from "./names.ts";
+import { expiredOf, latestOf, type Viewpoint } from "./retention.ts";
+
+const HOUR_MS = 3_600_000;
+const START_MS = Date.UTC(2026, 0, 1);
+
+function at(hour: number, revision = hour + 1, clusterId = "c1"): Backup {
+  return backupOf(backupName({ timeMs: START_MS + hour * HOUR_MS, revision, clusterId }))!;
+}
+
+function seenAt(hour: number, revision = 1e9): Viewpoint {
+  return { clusterId: "c1", revision, nowMs: START_MS + hour * HOUR_MS };
+}
+
+/** What is left after a backup in each of these hours. */
+function after(hours: readonly number[], keep: string, before: readonly Backup[] = []): Backup[] {
+  let kept = [...before];
+  for (const hour of hours) {
+    kept.push(at(hour));
+    const expired = expiredOf(kept, seenAt(hour), parseKeep(keep), HOUR_MS);
+    kept = kept.filter((each) => !expired.includes(each));
+  }
+  return kept;
+}
+
+const hoursOf = (backups: readonly Backup[]): number[] => backups.map(({ timeMs }) => (timeMs - START_MS) / HOUR_MS);
+const range = (first: number, count: number, step = 1): number[] =>
+  Array.from({ length: count }, (_, i) => first + i * step);
+
+test("24h,30d keeps all of the last day, and the last one of each of thirty days", () => {
+  assert.deepEqual(hoursOf(after(range(0, 40 * 24), "24h,30d")), [
+    ...range(10 * 24 + 23, 29, 24),
+    ...range(39 * 24, 24),
+  ]);
+});
+
+test("a third span reaches further back", () => {
+  const hours = hoursOf(after(range(0, 28 * 24), "1h,2d,4w"));
+  assert.deepEqual(hours, [7 * 24 - 1, 14 * 24 - 1, 21 * 24 - 1, 27 * 24 - 1, 28 * 24 - 1]);
+});
+
+test("a year without backups, or a clock that jumps by one, costs as much as one more day", () => {
+  const before = after(range(0, 40 * 24), "24h,30d");
+  const left = after([405 * 24], "24h,30d", before);
+  assert.deepEqual(hoursOf(before.filter((each) => !left.includes(each))), [10 * 24 + 23, 39 * 24]);
+});
+
+test("the latest stays, however little is to be kept and however old it is", () => {
+  assert.deepEqual(hoursOf(expiredOf([at(0), at(1)], seenAt(9999), parseKeep("1s"), HOUR_MS)), [0]);
+});
+
+test("backups of another cluster, of a revision yet to come, or from the future neither count nor expire", () => {
+  const strangers = [at(0, 1, "c2"), at(9, 9, "c2"), at(1, 500), at(99, 3)];
+  const all = [...strangers, at(2), at(3)];
+  assert.deepEqual(expiredOf(all, seenAt(10, 100), parseKeep("1h"), HOUR_MS), [at(2)]);
+  assert.deepEqual(latestOf(all, seenAt(10, 100)), at(3));
+  assert.equal(latestOf(strangers, seenAt(10, 100)), null);
+});
+
+test("after the clock was set back, the latest is that with the latest data", () => {
+  const all = [at(5, 50), at(6, 60), at(4, 70)];
+  assert.deepEqual(latestOf(all, seenAt(6)), at(4, 70));
+  assert.deepEqual(expiredOf(all, seenAt(6), parseKeep("1s"), HOUR_MS), [at(5, 50)]);
+});

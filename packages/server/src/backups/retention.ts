@@ -1,0 +1,59 @@
+/**
+ * Decides which backups count as a cluster's own, which of them is the latest, and which are removed.
+ *
+ * Time in which no backup was made does not count against the older ones: spans are also counted in backups and in days that have one.
+ * So neither a month without backups nor a clock that jumps ahead empties a place.
+ */
+import { type Backup, byTime } from "./names.ts";
+
+/** --backup-keep: `24h,30d` is all of 24 hours, and the last one of each of 30 days. */
+export interface Keep {
+  readonly allMs: number;
+  /** The last backup of each of the latest `count` periods that have one. Periods are counted from 1970, in UTC. */
+  readonly thinned: readonly { readonly periodMs: number; readonly count: number }[];
+}
+
+/** Who looks at a place, and when. */
+export interface Viewpoint {
+  readonly clusterId: string;
+  readonly revision: number;
+  readonly nowMs: number;
+}
+
+/** By so much may the clock of the member that has named a backup be ahead. */
+const CLOCKS_DIFFER_MS = 60_000;
+
+/**
+ * The latest of the cluster's backups; null if it has none. The revision decides before the time, which a clock that was set back has
+ * made ambiguous.
+ */
+export function latestOf(backups: readonly Backup[], viewpoint: Viewpoint): Backup | null {
+  return ownOf(backups, viewpoint).sort((a, b) => b.revision - a.revision || b.timeMs - a.timeMs)[0] ?? null;
+}
+
+/** The backups that `keep` does not cover, the oldest first. `everyMs`: the time between two backups. */
+export function expiredOf(backups: readonly Backup[], viewpoint: Viewpoint, keep: Keep, everyMs: number): Backup[] {
+  const own = ownOf(backups, viewpoint).sort(byTime);
+  const newestFirst = own.toReversed();
+  const kept = new Set([
+    latestOf(own, viewpoint),
+    ...newestFirst.slice(0, Math.max(1, Math.floor(keep.allMs / everyMs))),
+    ...own.filter(({ timeMs }) => viewpoint.nowMs - timeMs < keep.allMs),
+  ]);
+  for (const { periodMs, count } of keep.thinned) {
+    const lastByPeriod = new Map(own.map((backup) => [Math.floor(backup.timeMs / periodMs), backup]));
+    for (const backup of [...lastByPeriod.values()].slice(-count)) kept.add(backup);
+  }
+  return own.filter((backup) => !kept.has(backup));
+}
+
+/**
+ * Those that are plainly the cluster's. One with a revision that the cluster has not reached is of an earlier or another cluster with the
+ * same id, which equal flags give. One from the future has no age that could be trusted.
+ */
+function ownOf(backups: readonly Backup[], { clusterId, revision, nowMs }: Viewpoint): Backup[] {
+  return backups.filter(
+    (backup) =>
+      backup.clusterId === clusterId && backup.revision <= revision && backup.timeMs <= nowMs + CLOCKS_DIFFER_MS,
+  );
+}

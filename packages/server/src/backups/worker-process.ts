@@ -1,0 +1,122 @@
+/**
+ * Starts the process of backup-worker.ts and talks to it. It is a process and no thread, because a call that hangs on a file server cannot
+ * be taken back: it would hold a thread of libuv's pool, where the log's syncs wait, and keep the member from ending.
+ */
+import { type ChildProcess, spawn } from "node:child_process";
+import { fileURLToPath } from "node:url";
+import { formatDuration, type Timers } from "@quorate/world";
+import type { Backup } from "./names.ts";
+import type { ExpectedHash, Verdict } from "./trial.ts";
+
+/** What the worker can be asked. `place` is the text of one; the methods of Place say the rest. */
+export interface Works {
+  list(place: string): Promise<Backup[]>;
+  /** Lists the place afterwards. */
+  prepare(place: string, clusterId: string): Promise<Backup[]>;
+  /** Makes a snapshot file of the database at `path`, and tries it. */
+  try(path: string, expected: ExpectedHash): Promise<Verdict>;
+  put(place: string, path: string, name: string): Promise<void>;
+  remove(place: string, name: string): Promise<void>;
+}
+
+export interface Order {
+  readonly kind: keyof Works;
+  readonly args: readonly unknown[];
+}
+
+export interface Answer {
+  readonly result?: unknown;
+  readonly problem?: string;
+}
+
+/** One order at a time. Rejects with the worker's error, or if it has ended or not answered within `limitMs`. */
+export type Ask = <Kind extends keyof Works>(
+  limitMs: number,
+  kind: Kind,
+  ...args: Parameters<Works[Kind]>
+) => ReturnType<Works[Kind]>;
+
+/** A process that hangs in the kernel does not even end when it is killed. No more than so many pile up. */
+const PROCESSES_MAX = 4;
+
+export class BackupWorkers {
+  readonly #timers: Timers;
+  /** Those that have not ended yet, each with what gives it up. */
+  readonly #alive = new Map<ChildProcess, (reason: string) => void>();
+  #isStopped = false;
+
+  constructor(timers: Timers) {
+    this.#timers = timers;
+  }
+
+  /** Runs `work` with a worker of its own, which is killed afterwards. */
+  async with<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
+    if (this.#isStopped) throw new Error("the member stops");
+    if (this.#alive.size >= PROCESSES_MAX)
+      throw new Error(`${PROCESSES_MAX} earlier attempts still hang, and cannot be ended`);
+    const child = startWorker();
+    const { promise: gone, reject } = rejection();
+    const giveUp = (reason: string): void => {
+      reject(new Error(reason));
+      child.kill("SIGKILL");
+      child.unref();
+      child.channel?.unref();
+    };
+    this.#alive.set(child, giveUp);
+    child.on("error", (error) => {
+      if (child.pid === undefined) this.#alive.delete(child);
+      giveUp(`the process for backups failed: ${error.message}`);
+    });
+    child.on("exit", (code, signal) => {
+      this.#alive.delete(child);
+      reject(new Error(`the process for backups ended ${signal === null ? `with code ${code}` : `by ${signal}`}`));
+    });
+
+    const ask = async (limitMs: number, kind: Order["kind"], ...args: unknown[]): Promise<unknown> => {
+      const timer = this.#timers.after(limitMs, () => giveUp(`no answer within ${formatDuration(limitMs)}`));
+      try {
+        const answered = new Promise<Answer>((resolve) => child.once("message", resolve));
+        // A worker that cannot be written to has ended, and "exit" says why.
+        if (child.connected) child.send({ kind, args } satisfies Order, () => {});
+        const { result, problem } = await Promise.race([gone, answered]);
+        if (problem !== undefined) throw new Error(problem);
+        return result;
+      } finally {
+        timer.cancel();
+      }
+    };
+    try {
+      return await work(ask as Ask);
+    } finally {
+      giveUp("the work is done");
+    }
+  }
+
+  /** Kills the workers without waiting for their end, and starts no more. */
+  stop(): void {
+    this.#isStopped = true;
+    for (const giveUp of this.#alive.values()) giveUp("the member stops");
+  }
+}
+
+function startWorker(): ChildProcess {
+  // Compiled code has the compiled worker beside it.
+  const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
+  const script = fileURLToPath(new URL(`./backup-worker.${extension}`, import.meta.url));
+  return spawn(process.execPath, [script], {
+    // It gets none of the member's outputs, whose readers would wait for a worker that hangs.
+    stdio: ["ignore", "ignore", "ignore", "ipc"],
+    // A program that embeds the member may be Electron, which would start a second time.
+    env: { ...process.env, ELECTRON_RUN_AS_NODE: "1" },
+  });
+}
+
+/** A promise that can only reject, and that nobody has to wait for. */
+function rejection(): { promise: Promise<never>; reject: (error: Error) => void } {
+  let reject!: (error: Error) => void;
+  const promise = new Promise<never>((_, failed) => {
+    reject = failed;
+  });
+  promise.catch(() => {});
+  return { promise, reject };
+}

@@ -1,0 +1,64 @@
+/** The flags about backups that members make by themselves: where to, how often, and which are kept. */
+import { parseDurationMs } from "@quorate/world";
+import { parsePlace } from "../backups/names.ts";
+import type { Keep } from "../backups/retention.ts";
+import { ConfigError, type SettingValues } from "./settings.ts";
+
+export interface BackupConfig {
+  /** An absolute path, or s3://BUCKET/PREFIX. */
+  readonly place: string;
+  readonly everyMs: number;
+  readonly keep: Keep;
+}
+
+const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
+/** Names of backups have whole seconds. */
+const EVERY_MS_MIN = 1000;
+
+/** null: off. Throws {@link ConfigError}. */
+export function backupsOf(values: SettingValues): BackupConfig | null {
+  const to = values.textOrNull("backup-to");
+  const everyMs = everyMsOf(values.text("backup-every"));
+  const keep = parseKeep(values.text("backup-keep"));
+  if (to === null) return null;
+  try {
+    return { place: parsePlace(to).text, everyMs, keep };
+  } catch (error) {
+    throw new ConfigError(`--backup-to: ${(error as Error).message}`, { cause: error });
+  }
+}
+
+/** Warns of settings that promise backups which nobody makes. */
+export function backupNotices(values: SettingValues): string[] {
+  if (values.textOrNull("backup-to") !== null) return [];
+  return ["backup-every", "backup-keep"]
+    .filter((name) => values.isSet(name))
+    .map((name) => `--${name} has no effect without --backup-to`);
+}
+
+function everyMsOf(text: string): number {
+  const everyMs = spanOf(text)?.spanMs ?? parseDurationMs(text);
+  if (everyMs !== null && everyMs >= EVERY_MS_MIN) return everyMs;
+  throw new ConfigError(
+    `--backup-every must be a duration of at least 1s, such as 15m, 1h or 1d (set to ${JSON.stringify(text)})`,
+  );
+}
+
+/** Reads `24h,30d,52w`. Throws {@link ConfigError}. */
+export function parseKeep(text: string): Keep {
+  const spans = text.split(",").map((each) => spanOf(each.trim()));
+  const [all, ...thinned] = spans.filter((span) => span !== null);
+  if (all === undefined || spans.some((span, i) => span === null || span.spanMs <= (spans[i - 1]?.spanMs ?? 0))) {
+    throw new ConfigError(
+      `--backup-keep must be ever longer spans in s, m, h, d or w, such as 24h,30d: all backups of 24 hours, and one a day for 30 days (set to ${JSON.stringify(text)})`,
+    );
+  }
+  return { allMs: all.spanMs, thinned: thinned.map(({ periodMs, count }) => ({ periodMs, count })) };
+}
+
+function spanOf(text: string): { periodMs: number; count: number; spanMs: number } | null {
+  const [, count, unit] = /^(\d{1,6})([smhdw])$/.exec(text) ?? [];
+  if (unit === undefined) return null;
+  const periodMs = UNIT_MS[unit]!;
+  return { periodMs, count: Number(count), spanMs: Number(count) * periodMs };
+}
