@@ -15,7 +15,14 @@ export {
   PutView,
   RangeView,
 } from "./hot/kv-requests.ts";
-export { ADDRESS_BYTES_MAX, STAMP_BYTES_MAX, encodeRaftRequest, RaftOp, RaftRequestView, raftRequestSize } from "./hot/raft-request.ts";
+export {
+  ADDRESS_BYTES_MAX,
+  encodeRaftRequest,
+  RaftOp,
+  RaftRequestView,
+  raftRequestSize,
+  STAMP_BYTES_MAX,
+} from "./hot/raft-request.ts";
 export {
   beginResponseOp,
   finishResponseOp,

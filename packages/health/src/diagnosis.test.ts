@@ -1,66 +1,9 @@
 /** What is said about a cluster, and how grave it is. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Diagnosis, type DiagnosisOptions, diagnose } from "./diagnosis.ts";
-import { type ClusterReport, damageIn, entriesBehind, type ReportedMember, type SelfReport } from "./report.ts";
-
-const NOW_MS = 1_800_000_000_000;
-const DAY_MS = 86_400_000;
-
-/** A member that follows member 1 in term 2, unless said otherwise. */
-function member(n: number, report: Partial<SelfReport> = {}, rest: Partial<ReportedMember> = {}): ReportedMember {
-  return {
-    id: `a${n}`,
-    name: `m${n}`,
-    isLearner: false,
-    peerUrls: [`http://m${n}:2380`],
-    clientUrls: [`http://m${n}:2379`],
-    kind: "reported",
-    report: {
-      id: `a${n}`,
-      version: "3.7.1",
-      leader: "a1",
-      term: 2,
-      committedIndex: 100,
-      appliedIndex: 100,
-      databaseBytes: 50,
-      databaseBytesInUse: 10,
-      quotaBytes: 100,
-      isDefragmenting: false,
-      certificates: [],
-      followers: [],
-      ...report,
-    },
-    etcdVersion: null,
-    roundTripMs: 1,
-    problem: null,
-    ...rest,
-  };
-}
-
-function silent(n: number, rest: Partial<ReportedMember> = {}): ReportedMember {
-  return member(n, {}, { kind: "silent", report: null, problem: "connection refused", ...rest });
-}
-
-function cluster(members: readonly ReportedMember[], rest: Partial<ClusterReport> = {}): ClusterReport {
-  return { askedId: "a1", revision: 42, members, alarms: [], ...rest };
-}
-
-function judge(
-  members: readonly ReportedMember[],
-  rest: Partial<ClusterReport> = {},
-  options?: DiagnosisOptions,
-): Diagnosis {
-  return diagnose(cluster(members, rest), NOW_MS, options);
-}
-
-function kinds({ findings }: Diagnosis): string[] {
-  return findings.map(({ kind }) => kind);
-}
-
-function titles({ findings }: Diagnosis): string[] {
-  return findings.map(({ title }) => title);
-}
+import { type Diagnosis, diagnose } from "./diagnosis.ts";
+import { damageIn, entriesBehind, type ReportedMember, reportText, type SelfReport } from "./report.ts";
+import { cluster, DAY_MS, judge, kinds, member, NOW_MS, silent, titles } from "./testing/reports.ts";
 
 test("nothing is found in three members that follow one of them", () => {
   assert.deepEqual(judge([member(1), member(2), member(3)]), {
@@ -238,7 +181,7 @@ test("a member that stays slow, or far behind, is pointed out", () => {
   const busy = cluster([leader(9000), member(2), member(3)]);
   const later = cluster([leader(9999), member(2, { appliedIndex: 200 }), member(3, { appliedIndex: 9000 })]);
   assert.match(titles(diagnose(later, NOW_MS, { earlier: busy }))[0]!, /^m2 was 8,900 entries behind the leader/);
-  assert.deepEqual(kinds(diagnose(later, NOW_MS, { earlier: busy })), ["behind"]);
+  assert.deepEqual(kinds(diagnose(later, NOW_MS, { earlier: busy })), ["behind", "no-margin"]);
   assert.deepEqual(kinds(diagnose(busy, NOW_MS)), [], "one look tells nothing");
 });
 
@@ -261,4 +204,43 @@ test("a member that tells of damage in its database degrades the cluster", () =>
     "The database of m3 is damaged.",
   ]);
   assert.equal(damageIn("etcdserver: no leader"), undefined);
+});
+
+test("a certificate counts from 30 days before its end, and the advice fits who renews it", () => {
+  const ending = (days: number, renewer: "member" | "auto-tls" | "operator" | "authority") =>
+    judge([member(1, { certificates: [{ shownTo: "clients", untilMs: NOW_MS + days * DAY_MS, renewer }] })]).findings;
+  assert.deepEqual(ending(30, "operator"), []);
+  assert.match(ending(29.9, "operator")[0]!.advice!, /^Put the new files/);
+  assert.deepEqual(ending(182, "member"), [], "a member renews its own at half a year");
+  assert.equal(ending(3, "member")[0]!.clusterCommand, "certificates --renew");
+  assert.match(ending(3, "auto-tls")[0]!.advice!, /delete fixtures/);
+  assert.equal(
+    ending(3, "authority")[0]!.title,
+    "The certificate of an authority that vouches for m1 expires in 3 days.",
+  );
+});
+
+test("memory, descriptors and connections count from four fifths of their limits on", () => {
+  const using = (used: number): Partial<SelfReport> => ({
+    memory: { used: used * 1e7, limit: 1e9, limitedBy: "container" },
+    descriptors: { used, limit: 100 },
+    connections: { used, limit: 100 },
+  });
+  assert.deepEqual(kinds(judge([member(1, using(79))])), []);
+  assert.deepEqual(titles(judge([member(1, using(80))])), [
+    "m1 uses 800 MB of the 1,000 MB of memory that its container has.",
+    "m1 uses 80 of 100 file descriptors.",
+  ]);
+  assert.deepEqual(kinds(judge([member(1, { connections: { used: 9, limit: 10 } })])), ["connections"]);
+});
+
+test("a member that does not sync is a note", () => {
+  const seen = judge([member(1, { isUnsynced: true })]);
+  assert.deepEqual([seen.health, titles(seen)], ["healthy", ["m1 runs with --unsafe-no-fsync."]]);
+});
+
+test("what is for root is left out of a report for others, wherever it stands", () => {
+  const report = cluster([member(1, { later: [{ count: 1, forRoot: { user: "alice" } }] } as Partial<SelfReport>)]);
+  assert.match(reportText(report, true), /alice/);
+  assert.match(reportText(report, false), /"later":\[\{"count":1\}\]/);
 });

@@ -1,13 +1,8 @@
 export type { BackupsReport, LastBackup } from "./backups.ts";
-export {
-  type Diagnosis,
-  diagnose,
-  endsSoon,
-  FAR_BEHIND_ENTRIES,
-  type Finding,
-  type Health,
-  remainingText,
-} from "./diagnosis.ts";
+export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
+export { endsSoon, remainingText } from "./findings/certificates.ts";
+export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
+export { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";
 export {
   arithmetic,
   type Change,
@@ -30,9 +25,12 @@ export {
   damageIn,
   entriesBehind,
   type FollowerProgress,
+  type Link,
   type LogEnd,
   leaderOf,
   nameOf,
   type ReportedMember,
+  reportText,
   type SelfReport,
+  type WriteTimes,
 } from "./report.ts";

@@ -10,7 +10,7 @@
  *  - a voter that answers goes only after its successor votes, unless the successor needs its address;
  *  - a voter that is down goes before another gets a vote, because it would raise the majority without ever being part of one.
  */
-import { FAR_BEHIND_ENTRIES } from "./diagnosis.ts";
+import { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";
 import { type ClusterReport, entriesBehind, leaderOf, nameOf } from "./report.ts";
 
 /** A member, as far as a plan cares. */

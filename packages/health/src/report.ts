@@ -1,6 +1,6 @@
 /**
- * How a cluster is, as far as whoever asked could find out. Two make such a report: a member, which asks the others for the page at
- * /ui/, and `quorate cluster status`, which has no more than what members tell clients. Ids are hexadecimal, sizes in bytes.
+ * How a cluster is, as far as whoever asked could find out. Two make such a report: a member, which asks the others at their peer ports
+ * for its log and the page at /ui/, and `quorate cluster status`, which asks each at its client port. Ids are hexadecimal, sizes in bytes.
  */
 
 import type { BackupsReport } from "./backups.ts";
@@ -36,7 +36,10 @@ export interface ReportedMember {
   readonly problem: string | null;
 }
 
-/** What a member says of itself. Members send it to each other, also to those of earlier and later versions. */
+/**
+ * What a member says of itself. Members send it to each other, also to those of earlier and later versions, so each field that is
+ * added is optional. Keys, and clients' users and addresses, belong below a property named `forRoot`: see {@link reportText}.
+ */
 export interface SelfReport {
   readonly id: string;
   readonly version: string;
@@ -47,7 +50,7 @@ export interface SelfReport {
   readonly appliedIndex: number;
   /** The revision of its keys after the last applied entry. Earlier versions do not tell it. */
   readonly revision?: number;
-  /** The end of its log, committed or not. Earlier versions do not tell it, and neither do members tell clients. */
+  /** The end of its log, committed or not. Earlier versions do not tell it. */
   readonly lastEntry?: LogEnd;
   readonly databaseBytes: number;
   /** What is left after a defragmentation. */
@@ -62,6 +65,51 @@ export interface SelfReport {
   readonly certificates: readonly Certificate[];
   /** Only the leader knows the others' progress. */
   readonly followers: readonly FollowerProgress[];
+  readonly writes?: Readonly<Record<"log" | "database", WriteTimes>>;
+  readonly electionTimeoutMs?: number;
+  /** The other members that it has probed. */
+  readonly links?: readonly Link[];
+  /** Open files and sockets. Absent if there is no limit, or the system does not tell. */
+  readonly descriptors?: Use;
+  /** Clients' connections. */
+  readonly connections?: Use;
+  /** Resident bytes, and those of the machine or the container. */
+  readonly memory?: Use & { readonly limitedBy: "machine" | "container" };
+  /** It runs with --unsafe-no-fsync. */
+  readonly isUnsynced?: boolean;
+}
+
+/** A member's or a cluster's report as JSON. For anybody but root, every property named `forRoot` is left out, at any depth. */
+export function reportText(report: SelfReport | ClusterReport, isForRoot: boolean): string {
+  return JSON.stringify(report, (name, value) => (name === "forRoot" && !isForRoot ? undefined : value));
+}
+
+/** How long durable writes take. */
+export interface WriteTimes {
+  /** The last five, or as many as there were. */
+  readonly lastMs: readonly number[];
+  /** The time since the last one has ended. */
+  readonly idleMs: number;
+  /** How long the one under way has taken so far; 0 if there is none. */
+  readonly pendingMs: number;
+  /** Those of the last five minutes that took a second or more; at most the last 16. */
+  readonly stallsMs: readonly number[];
+}
+
+/** What a member has found out about another by asking it for the time, every few seconds, at its peer port. */
+export interface Link {
+  readonly id: string;
+  /** The last probes have failed, and no connection carries messages either. */
+  readonly isCut: boolean;
+  /** The shortest of the last three, so that a busy moment does not count. Absent until three in a row were answered. */
+  readonly roundTripMs?: number;
+  /** How far the other's clock is ahead at least; negative if it is behind. Absent if the last probe has failed. */
+  readonly clockAheadMs?: number;
+}
+
+export interface Use {
+  readonly used: number;
+  readonly limit: number;
 }
 
 /** {@link SelfReport.damage} from the words in which a member tells of its damage; undefined if `text` is about something else. */
@@ -83,6 +131,11 @@ export function compareEnds(a: LogEnd, b: LogEnd): number {
 export interface Certificate {
   readonly shownTo: "clients" | "members";
   readonly untilMs: number;
+  /**
+   * Who makes the next one: the member itself by the cluster's own authority, a start with --auto-tls, or the operator, which is the
+   * default. "authority": it is not the member's, but that of an authority which vouches for it.
+   */
+  readonly renewer?: "member" | "auto-tls" | "operator" | "authority";
 }
 
 export interface FollowerProgress {

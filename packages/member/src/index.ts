@@ -66,9 +66,9 @@ export type { BackupListing } from "./services/upkeep/backup-list.ts";
 export {
   type Condition,
   conditionOf,
-  selfReportOf,
   versionBody,
 } from "./services/upkeep/member-condition.ts";
+export { type ProcessReport, selfReportOf } from "./services/upkeep/self-report.ts";
 export {
   type PasswordCall,
   type PasswordCheck,

@@ -47,6 +47,7 @@ export interface MemberView {
     | "auth"
     | "backend"
     | "damage"
+    | "flushingSinceMs"
     | "hub"
     | "lessor"
     | "membership"
@@ -70,6 +71,7 @@ export interface MemberView {
     | "progress"
     | "raftStatus"
     | "read"
+    | "savingSinceMs"
     | "term"
   >;
   /** Puts writes into the log and tells the caller what became of them. */

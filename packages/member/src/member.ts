@@ -391,7 +391,10 @@ export class Member implements MemberView {
         return state.isStorageBehind;
       },
       logFailed: (error) => this.#owner.failed(error),
-      saved: (tookMs) => counters.logWriteSeconds.observe(tookMs / 1000),
+      saved: (tookMs) => {
+        counters.logWriteSeconds.observe(tookMs / 1000);
+        counters.logWrites.observe(tookMs);
+      },
       turnEnded: () => {
         this.appliedWaits.release();
         this.options.tokens.applied(this.consensus.appliedIndex);

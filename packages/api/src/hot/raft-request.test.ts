@@ -13,7 +13,14 @@ import {
   referenceEncode,
   typeOf,
 } from "../testing/reference.ts";
-import { ADDRESS_BYTES_MAX, STAMP_BYTES_MAX, encodeRaftRequest, RaftOp, RaftRequestView, raftRequestSize } from "./raft-request.ts";
+import {
+  ADDRESS_BYTES_MAX,
+  encodeRaftRequest,
+  RaftOp,
+  RaftRequestView,
+  raftRequestSize,
+  STAMP_BYTES_MAX,
+} from "./raft-request.ts";
 
 const type = typeOf("etcdserverpb.InternalRaftRequest");
 const view = new RaftRequestView();

@@ -35,15 +35,15 @@ const lasting = (days: number, by = root): BuiltCertificate =>
 test("the table has each certificate once, and of the trusted authorities those that vouch for one", () => {
   const unused = buildCertificate({ name: "unused", extensions, notAfter: inDays(-5) });
   const before = buildCertificate({ name: "root", key: root.key, extensions, notAfter: inDays(-5) });
-  const sights = [sight("a", lasting(21)), sight("a", lasting(21)), { ...sight("a"), shownTo: "members" as const }];
+  const sights = [sight("a", lasting(30)), sight("a", lasting(30)), { ...sight("a"), shownTo: "members" as const }];
   assert.deepEqual(report({ sights, trusted: [unused, before, root].map(x509) }), {
     isWell: true,
     text: `CERTIFICATE OF    SHOWN TO  UNTIL                 DAYS LEFT  RENEWED BY
-a                 clients   2030-01-22 00:00 UTC  21         you
+a                 clients   2030-01-31 00:00 UTC  30         you
 a                 members   no TLS
 authority "root"            2032-09-27 00:00 UTC  1000       you
 
-All are good; the first ends in 21 days.`,
+All are good; the first ends in 30 days.`,
   });
 });
 
@@ -51,7 +51,7 @@ test("whatever ends soon, has ended or was not seen is not well, and comes with 
   const between = buildCertificate({ name: "between", by: root, extensions, notAfter: inDays(3) });
   const held = [{ name: "app.crt", isClientFile: false, shown: [x509(lasting(-1))] }];
   const cases: readonly (readonly [Partial<Seen>, RegExp])[] = [
-    [{ sights: [sight("a", lasting(20))] }, /1 certificate ends soon.\na: have your authority sign.*--cert-file/],
+    [{ sights: [sight("a", lasting(29))] }, /1 certificate ends soon.\na: have your authority sign.*--cert-file/],
     [
       { sights: [sight("a", lasting(-1)), sight("b", lasting(0))] },
       /ended +you\n(.|\n)*2 certificates have ended.\na, b: /,

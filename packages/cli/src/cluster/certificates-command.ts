@@ -42,7 +42,7 @@ const HELP = `Usage:
 
 Flags:
 ${optionsText(CERTIFICATES_OPTIONS)}
-Exit codes: 0 all are good for three more weeks, or were renewed; 1 some end sooner, have ended, were not seen or were not renewed;
+Exit codes: 0 all are good for 30 more days, or were renewed; 1 some end sooner, have ended, were not seen or were not renewed;
 2 arguments that make no sense.
 `;
 

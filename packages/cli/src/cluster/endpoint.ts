@@ -3,6 +3,7 @@
  * it is given or finds.
  */
 import { connect } from "node:net";
+import type { TLSSocket } from "node:tls";
 import { AuthenticateRequest, AuthenticateResponse, type Init, type MessageType } from "@quorate/api/messages";
 import { type Metadata, RpcClient } from "@quorate/rpc";
 import type { ClientTls } from "@quorate/server/client-tls";
@@ -91,6 +92,8 @@ export class Endpoint {
   readonly text: string;
   /** How often it has connected, or tried to. */
   connectionCount = 0;
+  /** When the certificate that the member has shown last ends; null before a handshake, and without TLS. */
+  certificateUntilMs: number | null = null;
   readonly #client: RpcClient;
   readonly #user: Credentials["user"];
   readonly #limitMs: number;
@@ -111,6 +114,9 @@ export class Endpoint {
       connect: () => {
         this.connectionCount++;
         const socket = isTls ? credentials.tls.connect({ host, port }) : connect({ host, port, noDelay: true });
+        socket.prependOnceListener("secureConnect", () => {
+          this.certificateUntilMs = Date.parse((socket as TLSSocket).getPeerCertificate().valid_to) || null;
+        });
         socket.on("error", (error) => {
           this.#connectProblem = problemOf(error);
         });

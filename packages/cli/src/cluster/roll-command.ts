@@ -8,7 +8,7 @@
  * does not come back, no further member is touched, and --undo is run for those that were. Called again, it begins anew.
  */
 import { spawn } from "node:child_process";
-import { arithmetic, hasMajority, leaderOf, nameOf } from "@quorate/health";
+import { arithmetic, type FindingKind, hasMajority, leaderOf, nameOf } from "@quorate/health";
 import { ACCESS_OPTIONS, type Access, ASKING, accessOf } from "./access.ts";
 import { CONSENT_OPTIONS, isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
 import { addressText, Endpoint, parseAddress } from "./endpoint.ts";
@@ -51,8 +51,25 @@ sense.
 const LOOK_EVERY_MS = 1_000;
 /** A member may fail a moment after its start. */
 const LOOKS_IN_A_ROW = 3;
-/** These do not make a restart less safe, and a restart may be what mends them. */
-const HARMLESS: readonly string[] = ["certificate", "database-nearly-full", "silent-endpoint"];
+/** These make a restart less safe. Others, such as certificates, memory or backups, do not, and a restart may be what mends them. */
+const FORBIDDING: readonly FindingKind[] = [
+  "alarm",
+  "behind",
+  "cut-off",
+  "database-damaged",
+  "different-data",
+  "disagreement",
+  "disk-hangs",
+  "foreign-endpoint",
+  "membership-differs",
+  "no-answer",
+  "no-leader",
+  "no-margin",
+  "no-quorum",
+  "not-admitted",
+  "slow",
+  "unreachable",
+];
 
 /** Resolves with the exit code. Rejects with {@link UsageError} or {@link Refusal}. */
 export async function rollCommand(args: readonly string[]): Promise<number> {
@@ -204,7 +221,7 @@ function problemsOf(seen: Survey, excused: readonly SurveyedMember[]): string[] 
   const down = seen.report?.members.filter(({ kind }) => kind === "silent") ?? [];
   const isExcused = down.every(({ id }) => excused.some((each) => each.id === id));
   return diagnoseSurvey(seen, Date.now())
-    .findings.filter(({ severity, kind }) => severity !== "note" && !HARMLESS.includes(kind))
+    .findings.filter(({ severity, kind }) => severity !== "note" && FORBIDDING.includes(kind))
     .filter(({ kind }) => !(kind === "unreachable" && isExcused))
     .map(({ title }) => title);
 }

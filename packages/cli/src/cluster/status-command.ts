@@ -1,22 +1,31 @@
 /** `quorate cluster status`: reads the flags, and prints the survey and its diagnosis. */
 
-import { type Diagnosis, entriesBehind, type Finding, type Health, leaderOf } from "@quorate/health";
+import { type Diagnosis, entriesBehind, type Health, leaderOf, medianOf, nameOf, sentencesOf } from "@quorate/health";
 import { sizeText } from "../commands/printer.ts";
+import { forScreen } from "../ctl/terminal.ts";
 import { ACCESS_OPTIONS, ASKING, accessOf } from "./access.ts";
+import { type Address, addressText, parseAddress } from "./endpoint.ts";
 import { accessFlags, followUp, ownCommand } from "./own-command.ts";
+import { keepShown, type Shown } from "./status-watch.ts";
 import { diagnoseSurvey, type SurveyedMember, type SurveyReport, survey } from "./survey.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
 
 export const STATUS_OPTIONS: OptionTable = {
   ...ACCESS_OPTIONS,
   "write-out": { type: "string", short: "w", value: "table", help: "table or json.", choices: ["table", "json"] },
+  watch: {
+    type: "boolean",
+    help: "Look again every two seconds, until Ctrl-C. Without a terminal, print each change of the findings.",
+  },
   help: { type: "boolean", short: "h" },
 };
 
 const HELP = `Usage:
 
   quorate cluster status [flags]
-    Show every member of a running cluster, Quorate's or etcd's, and say what is wrong with it.
+    Show every member of a running cluster, Quorate's or etcd's, and say what is wrong with it and which command mends it:
+    members that are down or behind, slow disks, certificates that end within 30 days, clocks that differ, slow networks,
+    alarms, a full database, memory, descriptors, clients that ask too much, backups.
 
 Flags:
 ${optionsText(STATUS_OPTIONS)}
@@ -40,18 +49,43 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
     throw new UsageError(`--write-out must be table or json, not ${JSON.stringify(format)}`);
   }
   const { addresses, credentials, local } = await accessOf(values);
-  const seen = await survey({ addresses, credentials, ...ASKING });
-  const diagnosis = diagnoseSurvey(seen, Date.now());
   const typed: Typed = {
+    own: (words) => [ownCommand(), words, ...accessFlags(values, null)].join(" "),
     ctl: (words) => followUp(words, values, local),
     cluster: (words) => clusterFollowUp(words, values),
   };
-  process.stdout.write((format === "json" ? jsonText : text)(seen.report, diagnosis, typed));
-  return EXIT_CODES[diagnosis.health];
+  const isWatching = values.watch === true;
+  let asked = addresses;
+  const look = async (): Promise<Shown & { readonly health: Health }> => {
+    const seen = await survey({ addresses: asked, credentials, ...ASKING });
+    const { report } = seen;
+    // A watch goes on through the others when the member that was given is down.
+    if (report !== null) asked = [...addresses, ...othersOf(report, addresses)];
+    const diagnosis = diagnoseSurvey(seen, Date.now());
+    const { health, findings } = diagnosis;
+    const gist = [report && leaderOf(report)?.id, ...findings.map((each) => [each.kind, each.severity, each.memberId])];
+    const shown =
+      format === "json"
+        ? `${JSON.stringify(jsonOf(report, diagnosis, typed), null, isWatching ? 0 : 2)}\n`
+        : text(report, diagnosis, typed);
+    return { health, text: shown, gist: JSON.stringify(gist) };
+  };
+  if (isWatching) return EXIT_CODES[(await keepShown(look, format === "json")).health];
+  const shown = await look();
+  process.stdout.write(shown.text);
+  return EXIT_CODES[shown.health];
 }
 
-/** What has to be typed for a command of `quorate ctl`, and for one of `quorate cluster`. */
-type Typed = Readonly<Record<"ctl" | "cluster", (words: string) => string>>;
+/** Where the voters have answered that are not at one of the `given` addresses. */
+function othersOf({ members }: SurveyReport, given: readonly Address[]): Address[] {
+  return members.flatMap(({ kind, isLearner, endpoint, clientUrls }) => {
+    if (kind !== "reported" || isLearner || given.some((each) => addressText(each) === endpoint)) return [];
+    return [parseAddress(endpoint, clientUrls.includes(`https://${endpoint}`))];
+  });
+}
+
+/** What has to be typed for a command of `quorate` itself, of `quorate ctl`, and of `quorate cluster`. */
+type Typed = Readonly<Record<"own" | "ctl" | "cluster", (words: string) => string>>;
 
 /** A rescue works on the files of its machine, and takes no endpoints. The commands of `quorate cluster` ask for no password. */
 function clusterFollowUp(words: string, values: OptionValues): string {
@@ -63,24 +97,31 @@ function clusterFollowUp(words: string, values: OptionValues): string {
 function text(report: SurveyReport | null, { health, findings, leadership }: Diagnosis, typed: Typed): string {
   const lines = report === null ? [] : [tableText(report), ""];
   for (const [i, finding] of findings.entries()) {
-    const { severity, commands = [], clusterCommand } = finding;
-    lines.push(`${SEVERITIES[severity]}: ${sentencesOf(finding)}`);
-    if (clusterCommand !== undefined) lines.push(`  ${typed.cluster(clusterCommand)}`);
+    const { severity, ownCommands = [], commands = [], clusterCommand } = finding;
+    const next = findings[i + 1];
+    lines.push(`${SEVERITIES[severity]}: ${printable(sentencesOf(finding))}`);
     // What helps several members is said once, after the last of them.
-    const isSaidNext = String(commands) === String(findings[i + 1]?.commands);
-    if (isSaidNext) continue;
+    if (String(ownCommands) !== String(next?.ownCommands))
+      lines.push(...ownCommands.map((words) => `  ${typed.own(words)}`));
+    if (clusterCommand !== undefined) lines.push(`  ${typed.cluster(clusterCommand)}`);
+    if (String(commands) === String(next?.commands)) continue;
     if (clusterCommand !== undefined && commands.length > 0) lines.push("Or by hand:");
     lines.push(...commands.map((command) => `  ${typed.ctl(command)}`));
   }
+  const brief = report?.members.filter(({ isBrief }) => isBrief).map(nameOf) ?? [];
+  if (brief.length > 0) lines.push(`${UNSEEN} ${printable(brief.join(", "))}.`);
   if (health === "healthy") lines.push(`Everything is well: ${leadership}`);
-  return `${lines.join("\n")}\n`;
+  return `${forScreen(Buffer.from(lines.join("\n")))}\n`;
+}
+
+const UNSEEN = "Members of etcd and of earlier releases tell nothing of their disks, memory and clients:";
+
+/** Names of members, users and keys are any text. None may begin a line of its own. */
+function printable(text: string): string {
+  return text.replaceAll("\n", "\\n");
 }
 
 const SEVERITIES = { note: "Note", degraded: "Degraded", unknown: "Unknown", down: "DOWN" } as const;
-
-function sentencesOf({ title, advice = "" }: Finding): string {
-  return `${title} ${advice}`.trimEnd();
-}
 
 const COLUMNS = [
   "NAME",
@@ -114,7 +155,7 @@ function rowOf(member: SurveyedMember, survey: SurveyReport): string[] {
   const { databaseBytes, databaseBytesInUse } = report;
   return [
     ...start,
-    report.version,
+    member.apiVersion ?? "",
     roleOf(member),
     String(report.term),
     String(report.committedIndex),
@@ -133,7 +174,7 @@ function roleOf({ id, clientUrls, kind, isLearner, report }: SurveyedMember): st
   return report.leader === id ? "leader" : "follower";
 }
 
-function jsonText(report: SurveyReport | null, { health, quorum, findings }: Diagnosis, typed: Typed): string {
+function jsonOf(report: SurveyReport | null, { health, quorum, findings }: Diagnosis, typed: Typed): object {
   const members = report?.members.map((member) => ({
     name: member.name,
     id: member.id,
@@ -142,11 +183,11 @@ function jsonText(report: SurveyReport | null, { health, quorum, findings }: Dia
     isLearner: member.isLearner,
     isReachable: member.report !== null,
     problem: member.problem,
-    lag: entriesBehind(member, report),
+    lag: member.report === null ? null : entriesBehind(member, report),
     ...(member.report === null
       ? {}
       : {
-          version: member.report.version,
+          version: member.apiVersion,
           leader: member.report.leader ?? "0",
           raftTerm: member.report.term,
           raftIndex: member.report.committedIndex,
@@ -155,9 +196,11 @@ function jsonText(report: SurveyReport | null, { health, quorum, findings }: Dia
           dbSizeInUseBytes: member.report.databaseBytesInUse,
           dbSizeQuotaBytes: member.report.quotaBytes,
           errors: member.errors,
+          logWriteMs: medianOf(member.report.writes?.log.lastMs ?? []) ?? null,
+          databaseWriteMs: medianOf(member.report.writes?.database.lastMs ?? []) ?? null,
         }),
   }));
-  const shown = {
+  return {
     health,
     clusterId: report?.clusterId ?? null,
     leader: (report && leaderOf(report)?.id) ?? null,
@@ -167,9 +210,8 @@ function jsonText(report: SurveyReport | null, { health, quorum, findings }: Dia
       kind: finding.kind,
       severity: finding.severity,
       text: sentencesOf(finding),
-      commands: (finding.commands ?? []).map(typed.ctl),
+      commands: [...(finding.ownCommands ?? []).map(typed.own), ...(finding.commands ?? []).map(typed.ctl)],
       clusterCommand: finding.clusterCommand === undefined ? null : typed.cluster(finding.clusterCommand),
     })),
   };
-  return `${JSON.stringify(shown, null, 2)}\n`;
 }

@@ -125,7 +125,7 @@ test("a member that is behind twice is left behind; one that has moved on is not
     [0, 4000, 4000],
   );
   const titles = diagnoseSurvey(seen, Date.now()).findings.map(({ title }) => title);
-  assert.match(titles.join(" "), /^m2 was 4,000 entries behind [^.]*\.$/);
+  assert.match(titles.join(" "), /^m2 was 4,000 entries behind [^.]*\. The cluster has no safety margin: without m2,/);
 });
 
 test("a member that does not answer in time is asked only once, and named with the reason", async (t) => {

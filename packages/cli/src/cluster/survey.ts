@@ -3,13 +3,15 @@
  * member that has not answered yet, at the addresses that it advertises. Calls run at the same time, each with a time limit. An
  * endpoint that does not answer is part of the result, not an error.
  *
- * A member answers these calls (Status and a serializable MemberList) without the others, so they work in a cluster without a
+ * A member answers these calls (Status, a serializable MemberList, and Report if it is one of Quorate) without the others, so they work in a cluster without a
  * quorum, too. Alarms are taken from Status, because listing them is a write in etcd.
  */
 import {
   type Member,
   MemberListRequest,
   MemberListResponse,
+  ReportRequest,
+  ReportResponse,
   StatusRequest,
   StatusResponse,
 } from "@quorate/api/messages";
@@ -25,7 +27,7 @@ import {
   type ReportedMember,
   type SelfReport,
 } from "@quorate/health";
-import { idText } from "@quorate/membership";
+import { idText, VERSIONS } from "@quorate/membership";
 import {
   type Address,
   addressText,
@@ -60,6 +62,10 @@ export interface SurveyedMember extends ReportedMember {
   readonly endpoint: string;
   /** What the member complains of, in its own words. */
   readonly errors: readonly string[];
+  /** The version of etcd that its status names; null without an answer. */
+  readonly apiVersion: string | null;
+  /** It has told no more than its status, as members of etcd and of earlier releases do. */
+  readonly isBrief: boolean;
 }
 
 export interface SurveyOptions {
@@ -96,7 +102,9 @@ export async function survey(options: SurveyOptions): Promise<Survey> {
     if (best === undefined) return { report: null, silent, foreign: [], differing: [] };
     const own = voices.filter((voice) => clusterIdOf(voice) === clusterIdOf(best));
     const looks = await Promise.all(
-      best.members!.members.map((member) => look(member, voices, (address) => reach(address, best.endpoint))),
+      best.members!.members.map((member) =>
+        look(member, voices, (address) => reach(address, best.endpoint)).then(withReport),
+      ),
     );
     return {
       report: await reportOf(best, looks, options.secondLookMs),
@@ -131,6 +139,21 @@ function bestInformed(voices: readonly Voice[]): Voice | undefined {
 interface Look {
   readonly member: Member;
   readonly answer: { readonly at: Endpoint; readonly status: StatusResponse } | { readonly problem: string };
+  /** What it has told beyond its status. */
+  readonly own?: SelfReport;
+}
+
+/** A member that does not know the method, or fails at it, is judged by its status. */
+async function withReport(look: Look): Promise<Look> {
+  if (!("at" in look.answer)) return look;
+  try {
+    const { json } = await look.answer.at.call("/quorate.Diagnosis/Report", ReportRequest, ReportResponse, {});
+    const own = JSON.parse(json) as SelfReport;
+    // Behind a load balancer another member may have answered.
+    return own.id === idText(look.member.ID) ? { ...look, own } : look;
+  } catch {
+    return look;
+  }
 }
 
 /** Takes the answer of a given endpoint if the member answered there, or else asks at the addresses that it advertises. */
@@ -183,7 +206,7 @@ async function reportOf(best: Voice, looks: readonly Look[], secondLookMs: numbe
   return { ...report, later: { ...report, members: (await Promise.all(again)).map(memberOf) } };
 }
 
-function memberOf({ member, answer }: Look): SurveyedMember {
+function memberOf({ member, answer, own }: Look): SurveyedMember {
   const { ID, name, isLearner, peerURLs, clientURLs } = member;
   const listed = { id: idText(ID), name, isLearner, peerUrls: peerURLs, clientUrls: clientURLs };
   const unknown = { etcdVersion: null, roundTripMs: null };
@@ -191,19 +214,40 @@ function memberOf({ member, answer }: Look): SurveyedMember {
     const { problem } = answer;
     const kind = adviceFor(problem) === undefined ? "silent" : "refusing";
     const endpoint = (clientURLs[0] ?? peerURLs[0] ?? "").replace(/^https?:\/\//, "");
-    return { ...listed, ...unknown, kind, report: null, problem, endpoint, errors: [] };
+    return {
+      ...listed,
+      ...unknown,
+      kind,
+      report: null,
+      problem,
+      endpoint,
+      errors: [],
+      apiVersion: null,
+      isBrief: false,
+    };
   }
   const { at, status } = answer;
-  const report = selfReportOf(listed.id, status);
-  return { ...listed, ...unknown, kind: "reported", report, problem: null, endpoint: at.text, errors: status.errors };
+  const report = { id: listed.id, ...(own ?? briefReportOf(status, at)), ...figuresOf(status) };
+  const told = { endpoint: at.text, errors: status.errors, apiVersion: status.version, isBrief: own === undefined };
+  return { ...listed, ...unknown, ...told, kind: "reported", report, problem: null };
 }
 
-/** What a status says of the member, which is less than members tell each other. */
-function selfReportOf(id: string, status: StatusResponse): SelfReport {
+type Brief = Pick<SelfReport, "certificates" | "followers" | "isDefragmenting" | "version">;
+
+/** What stands in for the report of a member that gives none. Its certificate is the one that it has shown to us. */
+function briefReportOf({ version }: StatusResponse, { certificateUntilMs: untilMs }: Endpoint): Brief {
+  return {
+    version: `etcd ${version}${version === VERSIONS.etcd ? " or an earlier Quorate" : ""}`,
+    isDefragmenting: false,
+    certificates: untilMs === null ? [] : [{ shownTo: "clients", untilMs }],
+    followers: [],
+  };
+}
+
+/** These are taken from the status of every member, so that those of Quorate and of etcd mean the same. */
+function figuresOf(status: StatusResponse): Omit<SelfReport, keyof Brief | "id"> {
   const damage = damageIn(status.errors.join("\n"));
   return {
-    id,
-    version: status.version,
     leader: status.leader === 0n ? null : idText(status.leader),
     term: status.raftTerm,
     committedIndex: status.raftIndex,
@@ -212,10 +256,7 @@ function selfReportOf(id: string, status: StatusResponse): SelfReport {
     databaseBytes: status.dbSize,
     databaseBytesInUse: status.dbSizeInUse,
     quotaBytes: status.dbSizeQuota,
-    isDefragmenting: false,
     ...(damage === undefined ? {} : { damage }),
-    certificates: [],
-    followers: [],
   };
 }
 

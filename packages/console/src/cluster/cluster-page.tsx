@@ -14,7 +14,7 @@ import {
 import { shownText } from "../member/bytes.ts";
 import { isUnanswered } from "../member/member.ts";
 import { useLive, usePage, useSession } from "../page.ts";
-import { Command, clusterCommand, ctl, userOfCommands } from "../parts/command.tsx";
+import { Command, clusterCommand, ctl, ownCommand, userOfCommands } from "../parts/command.tsx";
 import { useDeed } from "../parts/dialog.tsx";
 import { Notice, Trouble } from "../parts/notice.tsx";
 import type { PageProps } from "../place.ts";
@@ -111,7 +111,10 @@ function shown(report: ClusterReport): ClusterReport {
 /** All members store the same, so mostly several have the same trouble at once. What helps against it is said once. */
 function cardsOf(findings: readonly Finding[]): readonly (readonly Finding[])[] {
   return [
-    ...Map.groupBy(findings, (each) => `${each.kind} ${each.advice} ${each.commands} ${each.clusterCommand}`).values(),
+    ...Map.groupBy(
+      findings,
+      (each) => `${each.kind} ${each.advice} ${each.ownCommands} ${each.commands} ${each.clusterCommand}`,
+    ).values(),
   ];
 }
 
@@ -131,7 +134,7 @@ interface FindingCardProps {
 }
 
 function FindingCard({ findings, members, user, onAction }: FindingCardProps) {
-  const { severity, advice = "", commands = [], clusterCommand: words } = findings[0]!;
+  const { severity, advice = "", ownCommands = [], commands = [], clusterCommand: words } = findings[0]!;
   const [color, label] = BADGES[severity];
   const alarms = findings.flatMap(({ alarm = [] }) => alarm);
   const others = members.filter(
@@ -152,6 +155,9 @@ function FindingCard({ findings, members, user, onAction }: FindingCardProps) {
         <span class={`badge push ${color}`}>{label}</span>
       </header>
       {advice !== "" && <p>{advice}</p>}
+      {ownCommands.map((each) => (
+        <Command key={each} text={ownCommand(others, each, user)} />
+      ))}
       {words !== undefined && <Command text={clusterCommand(others, words, user)} />}
       {words !== undefined && blocks.length > 0 && <p>Or by hand:</p>}
       {blocks.map((text) => (

@@ -1,6 +1,6 @@
 /** One member: what it is, whether it keeps up, and how full its database is. */
 
-import { nameOf, type ReportedMember, remainingText, type SelfReport } from "@quorate/health";
+import { durationText, medianOf, nameOf, type ReportedMember, remainingText, type SelfReport } from "@quorate/health";
 import { Button, Fact } from "../parts/controls.tsx";
 import { countText, sizeText } from "../parts/figures.ts";
 import type { Action } from "./action-dialog.tsx";
@@ -31,9 +31,10 @@ export function MemberCard({ member, isLeader, isAsked, behind, onAction }: Memb
         {!isSilent && (
           <>
             <Fact name="Log">{behind === null ? "unknown" : <Progress behind={behind} />}</Fact>
-            <Fact name="Round trip">{isAsked ? "this page comes from here" : timeText(roundTripMs ?? 0)}</Fact>
+            <Fact name="Round trip">{isAsked ? "this page comes from here" : durationText(roundTripMs ?? 0)}</Fact>
           </>
         )}
+        {report !== null && <Writes report={report} />}
         {report !== null && <Database report={report} />}
         {!isSilent && (
           <Fact name="Version">{report === null ? `etcd ${member.etcdVersion}` : `Quorate ${report.version}`}</Fact>
@@ -78,6 +79,14 @@ function Progress({ behind }: { behind: number }) {
   return <span class="badge warning">{countText(behind)} entries behind</span>;
 }
 
+function Writes({ report: { writes } }: { report: SelfReport }) {
+  const times = (["log", "database"] as const).flatMap((part) => {
+    const ms = medianOf(writes?.[part].lastMs ?? []);
+    return ms === undefined ? [] : `${part} ${durationText(ms)}`;
+  });
+  return times.length === 0 ? null : <Fact name="Last writes">{times.join(", ")}</Fact>;
+}
+
 /** Less is used up again by the next writes. */
 const WORTH_FREEING_BYTES = 64 * 1024 * 1024;
 
@@ -101,8 +110,4 @@ function Database({ report }: { report: SelfReport }) {
 
 function expiryText(untilMs: number, nowMs: number): string {
   return untilMs <= nowMs ? "has expired" : `expires ${remainingText(untilMs, nowMs)}`;
-}
-
-function timeText(ms: number): string {
-  return `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`;
 }

@@ -10,10 +10,19 @@ import type { LogInState } from "../member/member.ts";
  * {@link userOfCommands}.
  */
 export function ctl(members: readonly ReportedMember[], words: string, user: string | null): string {
+  return `quorate ctl ${accessFlags(members, user)} ${words}`;
+}
+
+/** A command of `quorate` itself, as in "top --since 5m". The arguments are those of {@link ctl}. */
+export function ownCommand(members: readonly ReportedMember[], words: string, user: string | null): string {
+  return `quorate ${words} ${accessFlags(members, user)}`;
+}
+
+function accessFlags(members: readonly ReportedMember[], user: string | null): string {
   const urls = members.flatMap(({ clientUrls, isLearner }) => (isLearner ? [] : clientUrls.slice(0, 1)));
   const authority = urls.some(isSecure) ? " --cacert=CA-FILE" : "";
   const caller = user === null ? "" : ` --user=${quoted(user)}`;
-  return `quorate ctl --endpoints=${urls.map(quoted).join(",")}${authority}${caller} ${words}`;
+  return `--endpoints=${urls.map(quoted).join(",")}${authority}${caller}`;
 }
 
 /**

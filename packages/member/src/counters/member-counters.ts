@@ -11,6 +11,7 @@ import {
   OPERATION_BOUNDS,
   SampledTimes,
 } from "./instruments.ts";
+import { RecentWrites } from "./recent-writes.ts";
 
 export class MemberCounters {
   leaderChanges = 0;
@@ -52,11 +53,13 @@ export class MemberCounters {
 
   /** Each durable write. */
   readonly logWriteSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
+  readonly logWrites: RecentWrites;
   /** Marks of snapshots in the log: the time to encode them, and the whole time until they are durable. */
   readonly markEncodeSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
   readonly markSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
 
   readonly flushSeconds: Histogram = new Histogram(LATENCY_BOUNDS);
+  readonly flushes: RecentWrites;
   readonly defragmentSeconds: Histogram = new Histogram(exponentialBounds(0.1, 2, 13));
   defragmentationCount = 0;
   /** Snapshots for clients, from the request until they were sent, and for members, while they were being sent. */
@@ -70,6 +73,8 @@ export class MemberCounters {
     this.rangeSeconds = new SampledTimes(clock, OPERATION_BOUNDS);
     this.deliveries = new DeliveryTimes(clock);
     this.watchAnswerSeconds = new SampledTimes(clock, LATENCY_BOUNDS);
+    this.logWrites = new RecentWrites(clock);
+    this.flushes = new RecentWrites(clock);
     this.compaction = new CompactionTimes(clock);
   }
 }

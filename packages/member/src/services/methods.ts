@@ -19,6 +19,7 @@ import { clusterMethods } from "./members/cluster.ts";
 import { backupListMethod, type ListBackups } from "./upkeep/backup-list.ts";
 import { Health, healthMethods } from "./upkeep/health.ts";
 import { maintenanceMethods } from "./upkeep/maintenance.ts";
+import { type ProcessReport, reportMethod } from "./upkeep/self-report.ts";
 import { authMethods } from "./users/auth.ts";
 import { watchMethods } from "./watch/watch.ts";
 
@@ -27,6 +28,8 @@ export interface ServiceOptions extends AdmissionOptions {
   /** Default: the member makes no backups. */
   readonly listBackups?: ListBackups | undefined;
   readonly leaderLink: LeaderLink;
+  /** Gives the process's part of the member's report. Default: nothing. */
+  readonly ofProcess?: () => ProcessReport;
 }
 
 /** All methods, with the checks of front/admission.ts around them. */
@@ -41,6 +44,7 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     backupListMethod(member, options.listBackups),
     ...authMethods(member),
     ...healthMethods(health),
+    reportMethod(member, options.ofProcess),
     ...historyMethods(member),
   ];
   // Locks and elections call the other services through the same checks, but are not counted as clients.

@@ -173,6 +173,11 @@ export class StateMachine {
     return this.#writeBehind.isBehind;
   }
 
+  /** The monotonic time at which the flush under way began; null if there is none. */
+  get flushingSinceMs(): number | null {
+    return this.backend.isFlushing ? this.#writeBehind.lastFlushMs : null;
+  }
+
   /**
    * Applies committed entries from `entries[first]` on, as many as one turn has time for, and returns how many of `entries` are
    * applied by now. The next call goes on from there, within an entry if necessary. Every entry must come once, in order.
@@ -328,6 +333,7 @@ export class StateMachine {
       flushed: (tookMs, metadata) => {
         logStorage.flushed(metadata);
         counters.flushSeconds.observe(tookMs / 1000);
+        counters.flushes.observe(tookMs);
         this.#owner.flushed();
       },
       marked: (encodeMs, tookMs) => {

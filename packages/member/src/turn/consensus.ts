@@ -513,6 +513,11 @@ export class Consensus {
     return this.#appends.isSaving;
   }
 
+  /** As {@link LogAppends.savingSinceMs}. */
+  get savingSinceMs(): number | null {
+    return this.#appends.savingSinceMs;
+  }
+
   #schedule(): void {
     if (this.#isTurnScheduled || this.#isInTurn) return;
     this.#isTurnScheduled = true;

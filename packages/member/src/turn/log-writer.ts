@@ -96,6 +96,11 @@ export class LogAppends {
     return this.#saving !== null;
   }
 
+  /** The monotonic time at which the write under way began; null if there is none, or if a snapshot is being installed. */
+  get savingSinceMs(): number | null {
+    return this.#saving?.[0]?.snapshot === null ? this.#savingSinceMs : null;
+  }
+
   /**
    * This member leads, and its log has made no progress for an election timeout. Every heartbeat or entry it still sent would
    * keep the followers from electing a leader whose disk works. So the owner drops these as if the network had lost them.

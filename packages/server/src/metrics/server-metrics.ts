@@ -16,6 +16,7 @@ import type { Feature } from "../config/feature-gates.ts";
 import type { Door } from "../http/door.ts";
 import { callMetrics } from "./call-metrics.ts";
 import { watchConsensus } from "./consensus-metrics.ts";
+import { type DiagnosisSources, watchDiagnosis } from "./diagnosis-metrics.ts";
 import { MetricsRegistry } from "./exposition.ts";
 import { PeerMetrics } from "./peer-metrics.ts";
 import { RUNTIME, watchCollections, watchDoors, watchProcess, watchRuntime } from "./process-metrics.ts";
@@ -64,6 +65,11 @@ export class ServerMetrics {
     watchDoors(registry, doors);
     showIdle(registry);
     this.#watchScrapes();
+  }
+
+  /** Adds the metrics of the diagnosis. Call it once. */
+  watchDiagnosis(sources: DiagnosisSources): void {
+    watchDiagnosis(this.#registry, sources);
   }
 
   /** A health check has finished. */

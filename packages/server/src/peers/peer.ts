@@ -10,6 +10,7 @@
  */
 
 import type { ClientRequest } from "node:http";
+import type { Link } from "@quorate/health";
 import { idText, type ServiceUrl } from "@quorate/membership";
 import { type Message, MessageType, messageTypeName, type NodeId } from "@quorate/raft";
 import type { Timer } from "@quorate/world";
@@ -18,6 +19,7 @@ import { AppendEncoder, type EncodedEntries, MessageEncoder } from "./frames.ts"
 import { CLOCK_DRIFT_MS, PROBE_INTERVAL_MS, PROBE_WARN_MS } from "./limits.ts";
 import { PeerStatus, type PeerSurroundings, UrlPicker } from "./peer-surroundings.ts";
 import { Pipeline } from "./pipeline.ts";
+import { ProbeResults } from "./probe-results.ts";
 import { StreamReader } from "./stream-reader.ts";
 import { StreamWriter } from "./stream-writer.ts";
 
@@ -44,6 +46,11 @@ export class Peer {
     this.#appendReader = new StreamReader("stream MsgApp v2", id, around, this.status, this.picker);
     this.#messageReader = new StreamReader("stream Message", id, around, this.status, this.picker);
     this.#prober = new Prober(id, around, this.picker);
+  }
+
+  /** What the last probes have found. */
+  get link(): Link {
+    return this.#prober.results.link(idText(this.id), this.status.activeSinceMs !== null);
   }
 
   /** Queues any message but a MsgSnap. One that finds the queue full is dropped, and raft learns that it may be lost. */
@@ -126,10 +133,11 @@ function dropped(message: Message, status: PeerStatus, { local, log, metrics, ne
 }
 
 /**
- * Asks another member every few seconds whether it is there and what time it has. The result goes into the log and the
- * metrics and changes nothing else. The round trip is measured from the moment when the connection is established.
+ * Asks another member every few seconds whether it is there and what time it has. The result goes into the log, the metrics and the
+ * member's report, and changes nothing else. The round trip is measured from the moment when the connection is established.
  */
 class Prober {
+  readonly results: ProbeResults = new ProbeResults();
   readonly #peer: NodeId;
   readonly #around: PeerSurroundings;
   readonly #picker: UrlPicker;
@@ -196,13 +204,16 @@ class Prober {
     const nowMs = clock.monotonicMs();
     const mayWarn = nowMs - this.#warnedMs >= PROBE_WARN_MS;
     if (failure !== null) {
+      this.results.failed();
       if (this.#failure !== null && mayWarn) {
         this.#warnedMs = nowMs;
         log.warn("prober detected unhealthy status", { ...fields, error: failure });
       }
     } else {
       metrics.of(this.#peer).roundTripSeconds.observe(roundTripMs / 1000);
-      const driftMs = Math.abs(clock.wallMs() - roundTripMs / 2 - theirMs);
+      const aheadMs = theirMs - (clock.wallMs() - roundTripMs / 2);
+      this.results.answered(roundTripMs, aheadMs);
+      const driftMs = Math.abs(aheadMs);
       if (driftMs > CLOCK_DRIFT_MS && mayWarn) {
         this.#warnedMs = nowMs;
         log.warn("prober found high clock drift", { ...fields, "clock-drift": `${(driftMs / 1000).toFixed(3)}s` });

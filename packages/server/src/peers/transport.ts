@@ -12,6 +12,7 @@
  *  - after {@link stop} the owner is not called any more.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Link } from "@quorate/health";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner, PeerRequests } from "@quorate/member";
 import { idText, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
@@ -230,6 +231,11 @@ export class PeerTransport implements PeerNetwork, PeerNews {
     peer.stop();
     this.#snapshots.cancel(id);
     log.info("removed remote peer", fields);
+  }
+
+  /** What the probes of the other members have found. */
+  get links(): Link[] {
+    return this.#peerList.map(({ link }) => link);
   }
 
   activeSinceMs(id: NodeId): number | null {

@@ -12,7 +12,6 @@
  * An opened server can be stopped at any time, even while it waits for a quorum.
  */
 import { existsSync, readFileSync } from "node:fs";
-import type { Certificate } from "@quorate/health";
 import {
   type AdmissionOptions,
   type AskHash,
@@ -27,6 +26,7 @@ import {
   type LogIdentity,
   Member,
   MemberHalted,
+  type ProcessReport,
   peerRequestsOf,
   selfReportOf,
   type World,
@@ -39,6 +39,9 @@ import { type Passwords, passwordsOf } from "../auth/passwords.ts";
 import type { AuthorityDuties } from "../authority/duties.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
 import type { TlsConfig } from "../config/tls.ts";
+import { askCluster } from "../diagnosis/ask-cluster.ts";
+import { FindingLog } from "../diagnosis/finding-log.ts";
+import { processReportOf } from "../diagnosis/process-report.ts";
 import { debugRoutesOf } from "../http/debug-routes.ts";
 import { type Doors, makeDoors } from "../http/door.ts";
 import { Endpoints } from "../http/endpoints.ts";
@@ -58,7 +61,7 @@ import { PeerTransport } from "../peers/transport.ts";
 import { markPath, removeMark, writeMark } from "../recovery/directories.ts";
 import { answerSuperseded } from "../recovery/lineage-requests.ts";
 import { RecoveryWatch, type Replacement } from "../recovery/watch.ts";
-import { Credentials, expiriesOf, logTls } from "../tls/credentials.ts";
+import { Credentials, logTls } from "../tls/credentials.ts";
 import { ensureSelfSigned } from "../tls/self-signed.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import { loadFaces } from "../web/faces.ts";
@@ -86,6 +89,8 @@ const UNSYNCED_SEGMENT_BYTES = 4 * 1024 * 1024;
 /** A leader that stops waits no longer than this for another member to lead. */
 const HAND_OVER_MS = 1000;
 const VOTE_LOOK_MS = 50;
+/** For the log, another member has as long to tell how it is as for `cluster status`. */
+const REPORT_LIMIT_MS = 2000;
 /** A message has room for a request of the greatest size and what is around it. */
 const MESSAGE_EXTRA_BYTES = 512 * 1024;
 
@@ -107,6 +112,7 @@ interface Opened {
   readonly rpc: RpcServer;
   readonly askHash: AskHash;
   readonly corruption: CorruptionMonitor;
+  readonly findingLog: FindingLog;
   /** Null unless the cluster has an authority of its own. */
   readonly duties: AuthorityDuties | null;
   readonly client: PeerClient;
@@ -187,10 +193,12 @@ export class RunningServer {
       const { id: memberId, isInitialized } = directory.parts;
       const { clusterId } = directory.parts.state.membership;
       const metrics = new ServerMetrics(config.extensiveMetrics, config.slowRequestMs, clock, log.for("rpc"));
-      const certificates = (): Certificate[] => expiriesOf(tls);
       const passwords = passwordsOf(config, { ...world, log: log.for("auth/passwords") });
       // The member makes it while it is built.
       let transport: PeerTransport | null = null;
+      const ofProcess = (): ProcessReport => ({
+        ...processReportOf({ config, tls, clientDoor: doors.client, links: transport?.links ?? [] }),
+      });
       const member: Member = new Member(
         directory.parts,
         memberOptionsOf(config, world, { tokens, passwords }),
@@ -204,7 +212,7 @@ export class RunningServer {
               minClusterVersion: VERSIONS.minCluster,
               peerUrls: config.advertisePeerUrls,
               owner,
-              requests: peerRequestsOf(view, certificates),
+              requests: peerRequestsOf(view, ofProcess),
               timers: world.timers,
               clock,
               log: log.for("rafthttp/transport"),
@@ -235,7 +243,7 @@ export class RunningServer {
 
       const counting: AdmissionOptions = { clientRequests: (type, version) => metrics.clientRequests(type, version) };
       const leaderLink = leaderLinkOf(client, member.requestTimeoutMs);
-      const methods = allMethods(member, { ...counting, leaderLink });
+      const methods = allMethods(member, { ...counting, leaderLink, ofProcess });
       const askHash = askHashOf(client, member.requestTimeoutMs);
       const corruption = new CorruptionMonitor(member, { ...config, askHash, log: log.for("corruption") });
 
@@ -245,9 +253,14 @@ export class RunningServer {
       const maxMessageBytes = config.maxRequestBytes + MESSAGE_EXTRA_BYTES;
       const reports = {
         member,
-        selfReport: () => selfReportOf(member, certificates()),
+        selfReport: () => selfReportOf(member, ofProcess()),
         askReport: (other: ClusterMember, limitMs: number) => client.report(other, clusterId, limitMs),
       };
+      const findingLog = new FindingLog(() => askCluster(reports, REPORT_LIMIT_MS, clock), {
+        ...world,
+        log: log.for("diagnosis"),
+      });
+      metrics.watchDiagnosis({ selfReport: reports.selfReport, findings: () => findingLog.findings });
       const web = new Web({
         endpoints,
         access,
@@ -300,6 +313,7 @@ export class RunningServer {
         rpc,
         askHash,
         corruption,
+        findingLog,
         duties,
         client,
       });
@@ -380,6 +394,7 @@ export class RunningServer {
     duties?.start(member, client, this.#intervals, () => void this.#removed());
     if (config.authority?.gathering) this.#openToNewcomers();
     corruption.start();
+    this.#opened.findingLog.start();
     this.#watch.start(this.#intervals);
     const waiting = new StartWait(member, world.timers, log, (text) => this.onWaiting(text));
     await Promise.all([this.#ready, this.#warmUp()]).finally(() => waiting.end());
@@ -492,6 +507,7 @@ export class RunningServer {
     this.#becameReady();
     this.#intervals.stop();
     corruption.stop();
+    this.#opened.findingLog.stop();
     listeners.stopClients();
     await Promise.all([
       new Promise<void>((resolve) => rpc.drain(DRAIN_MS, resolve)),

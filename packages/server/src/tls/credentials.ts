@@ -18,12 +18,11 @@
  *  - open connections are never touched.
  */
 
-import { X509Certificate } from "node:crypto";
+import type { X509Certificate } from "node:crypto";
 import { statSync } from "node:fs";
 import type { SecureContext, SecureContextOptions } from "node:tls";
 import type { Authorities } from "@quorate/certificates";
 import { SECURITY_LEVEL, SystemTrust } from "@quorate/certificates/machine";
-import type { Certificate } from "@quorate/health";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log } from "@quorate/world";
 import type { Config } from "../config/config.ts";
@@ -52,6 +51,8 @@ export interface LoadedFiles {
   dialAuthorities(): Authorities;
   /** The verified certificates whose sessions can be resumed. */
   readonly verified: VerifiedLeaves;
+  /** The files' certificates: those that we show, each followed by its chain, and those that we trust. */
+  readonly pems: { readonly own: readonly string[]; readonly trusted: string | null };
 }
 
 export class Credentials {
@@ -141,6 +142,7 @@ export class Credentials {
       authorities: () => trusted?.authorities ?? this.#system.accepting,
       dialAuthorities: () => trusted?.authorities ?? this.#system.dialling,
       verified: new VerifiedLeaves(),
+      pems: { own: [shown, dialled].flatMap((pair) => pair?.cert ?? []), trusted: trusted?.pem ?? null },
     };
   }
 }
@@ -236,22 +238,6 @@ class VerifiedLeaves {
   has({ fingerprint256 }: X509Certificate, nowMs: number): boolean {
     return nowMs <= (this.#untilMs.get(fingerprint256) ?? Number.NEGATIVE_INFINITY);
   }
-}
-
-/**
- * Tells when the certificates that a member shows stop being valid, for people who have to renew them in time.
- *
- * Those of the files as they are now. Empty without TLS.
- */
-export function expiriesOf({ client, peer }: Readonly<Record<"client" | "peer", Credentials>>): Certificate[] {
-  const shown = [
-    ["clients", client],
-    ["members", peer],
-  ] as const;
-  return shown.flatMap(([shownTo, credentials]) => {
-    const cert = credentials.current().serverOptions?.cert;
-    return typeof cert === "string" ? [{ shownTo, untilMs: Date.parse(new X509Certificate(cert).validTo) }] : [];
-  });
 }
 
 /** Logs at a member's start, in etcd's words, which TLS files are used, and which TLS settings are ignored. */

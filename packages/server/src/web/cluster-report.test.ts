@@ -5,7 +5,7 @@ import { FakeExchange } from "@quorate/gateway/testing";
 import type { ClusterReport } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import { LocalMethods } from "../../../member/src/services/locks/local-methods.ts";
-import { selfReportOf } from "../../../member/src/services/upkeep/member-condition.ts";
+import { selfReportOf } from "../../../member/src/services/upkeep/self-report.ts";
 import { SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 import { Users } from "../../../member/src/testing/users.ts";
 import type { ReportOutcome } from "../peers/peer-client.ts";
@@ -25,11 +25,11 @@ class Console {
     this.#reports = new ClusterReports(
       {
         member: leader.member,
-        selfReport: () => selfReportOf(leader.member, []),
+        selfReport: () => ({ ...selfReportOf(leader.member), forRoot: "a key" }),
         askReport: async ({ id }) => {
           this.askedCount++;
           const { member } = machines.find((each) => each.id === id)!;
-          return this.outcome ?? { kind: "reported", report: selfReportOf(member, []) };
+          return this.outcome ?? { kind: "reported", report: selfReportOf(member) };
         },
       },
       new LocalMethods([...leader.methods], world),
@@ -90,15 +90,19 @@ test("a member that is silent, or no Quorate, is listed as such", async () => {
   );
 });
 
-test("while authentication is on, only users get a report", async () => {
+test("while authentication is on, only users get a report, and only root all of it", async () => {
   const console = new Console(await SimulatedCluster.serving(1));
   const { cluster } = console;
   const users = new Users({
     send: (path, type, request, call) => cluster.leader.send(path, type, request, call),
     settle: () => cluster.settle(),
   });
+  users.add("u");
   users.enable();
   const refused = await console.ask();
   assert.deepEqual([refused.status, refused.text], [400, '{"code":3,"message":"etcdserver: user name is empty"}']);
-  assert.equal((await console.ask({ authorization: users.token! })).status, 200);
+  assert.match((await console.ask({ authorization: users.token! })).text, /"forRoot":"a key"/);
+  const ofUser = await console.ask({ authorization: users.logIn("u") });
+  assert.equal(ofUser.status, 200);
+  assert.doesNotMatch(ofUser.text, /a key/);
 });

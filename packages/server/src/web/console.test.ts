@@ -11,7 +11,7 @@ import { silentLog } from "@quorate/world";
 import { ManualWorld } from "@quorate/world/simulated";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
 import type { Condition } from "../../../member/src/services/upkeep/member-condition.ts";
-import { selfReportOf } from "../../../member/src/services/upkeep/member-condition.ts";
+import { selfReportOf } from "../../../member/src/services/upkeep/self-report.ts";
 import { peerUrlOf, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 import { Users } from "../../../member/src/testing/users.ts";
 import { Endpoints } from "../http/endpoints.ts";
@@ -99,7 +99,7 @@ test("at a learner users log in to the console, and to read keys as it has them;
       maxMessageBytes: 1000,
       reports: {
         member,
-        selfReport: () => selfReportOf(member, []),
+        selfReport: () => selfReportOf(member),
         askReport: async () => ({ kind: "unreachable", message: "" }),
       },
       world: { clock: world, timers: world, random: { below: () => 7 } },

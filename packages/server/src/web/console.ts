@@ -8,8 +8,9 @@ import { extname, join } from "node:path";
 import type { Services } from "@quorate/gateway";
 import type { HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { Clock, Timer, Timers } from "@quorate/world";
+import type { ClusterReportSources } from "../diagnosis/ask-cluster.ts";
 import { acceptsGzip } from "../http/responses.ts";
-import { type ClusterReportSources, ClusterReports } from "./cluster-report.ts";
+import { ClusterReports } from "./cluster-report.ts";
 import type { Face } from "./web.ts";
 
 const REPORT_PATH = "/ui/cluster.json";

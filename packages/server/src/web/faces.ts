@@ -4,7 +4,7 @@ import type { World } from "@quorate/member";
 import { LocalMethods } from "@quorate/member";
 import type { Method, RpcObserver } from "@quorate/rpc";
 import type { Config } from "../config/config.ts";
-import type { ClusterReportSources } from "./cluster-report.ts";
+import type { ClusterReportSources } from "../diagnosis/ask-cluster.ts";
 import type { Face, Faces } from "./web.ts";
 
 export interface FaceSources {

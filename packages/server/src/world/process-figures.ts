@@ -1,5 +1,6 @@
 /** Figures about this process: file descriptors, memory and traffic. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
+import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import type { Intervals, Log } from "@quorate/world";
 
@@ -41,6 +42,16 @@ export function watchDescriptors(intervals: Intervals, log: Log): void {
     const limit = descriptorLimit();
     if (used >= 0.8 * limit) log.warn("80% of file descriptors are used", { used, limit });
   });
+}
+
+/** The bytes that this process can have at most: those of its control group, or else of the machine. */
+export function memoryLimit(): { readonly limit: number; readonly limitedBy: "machine" | "container" } {
+  // Without a limit this is 0, or more than any machine has.
+  const constrained = process.constrainedMemory();
+  const total = totalmem();
+  return constrained > 0 && constrained < total
+    ? { limit: constrained, limitedBy: "container" }
+    : { limit: total, limitedBy: "machine" };
 }
 
 /** In bytes. */

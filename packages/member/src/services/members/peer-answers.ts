@@ -4,7 +4,6 @@
  */
 
 import { ERRORS, type ErrorKind } from "@quorate/api";
-import type { Certificate } from "@quorate/health";
 import { CompactedError, FutureRevisionError } from "@quorate/mvcc";
 import { EMPTY_CONF_STATE, index, Message, MessageType, term } from "@quorate/raft";
 import { NO_BYTES } from "@quorate/world";
@@ -24,19 +23,17 @@ import type {
 } from "../../peers/peer-requests.ts";
 import { LeaseRenewal } from "../lease/keep-alive.ts";
 import { leaseTimeOf } from "../lease/lease.ts";
-import { selfReportOf, versionBody, versionsOf } from "../upkeep/member-condition.ts";
+import { versionBody, versionsOf } from "../upkeep/member-condition.ts";
+import { type ProcessReport, selfReportOf } from "../upkeep/self-report.ts";
 import { Reconfiguration } from "./cluster.ts";
 
-/** `certificates` says until when those of this member are valid. Default: it has none. */
-export function peerRequestsOf(
-  member: MemberView,
-  certificates: () => readonly Certificate[] = () => [],
-): PeerRequests {
+/** `ofProcess` gives the process's part of this member's report. Default: nothing. */
+export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessReport = () => ({})): PeerRequests {
   const reconfiguration = new Reconfiguration(member);
   return {
     versionBody: () => versionBody(versionsOf(member)),
     members: () => member.state.membership.members(),
-    selfReport: () => selfReportOf(member, certificates()),
+    selfReport: () => selfReportOf(member, ofProcess()),
     promote: (id, token, done) =>
       authorisePromotion(member, token, (refused) => {
         if (refused !== null) return done(failed(refused));

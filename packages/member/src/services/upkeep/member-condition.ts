@@ -1,8 +1,7 @@
-/** What a member says of its own condition: to the HTTP endpoints (health, version, metrics), and to the console. */
+/** What a member says of its own condition: to the HTTP endpoints (health, version, metrics). */
 
 import { AlarmType, ERRORS } from "@quorate/api";
-import { type Certificate, damageIn, type SelfReport } from "@quorate/health";
-import { idText, VERSIONS } from "@quorate/membership";
+import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { MemberView } from "../../member-view.ts";
 
@@ -74,38 +73,4 @@ export function versionBody(condition: Pick<Condition, "versions" | "clusterVers
     storage: condition.storageVersion() ?? "unknown",
     quorate: condition.versions.own,
   });
-}
-
-/**
- * What a member says of itself on the console's page about the cluster. The browser asks one member, which asks the others at
- * their peer ports for this report, as JSON (server/src/web/cluster-report.ts).
- */
-export function selfReportOf(
-  { id, consensus, counters, options, state }: MemberView,
-  certificates: readonly Certificate[],
-): SelfReport {
-  const { leader, term, commitIndex, appliedIndex } = consensus;
-  const followers = consensus.isLeader ? consensus.progress.filter((each) => each.id !== id) : [];
-  const damage = damageIn(state.damage.text ?? "");
-  return {
-    id: idText(id),
-    version: VERSIONS.own,
-    leader: leader === NO_NODE ? null : idText(leader),
-    term,
-    committedIndex: commitIndex,
-    appliedIndex,
-    revision: state.store.revision,
-    lastEntry: consensus.lastEntry,
-    databaseBytes: state.backend.sizeBytes(),
-    databaseBytesInUse: state.backend.sizeInUseBytes(),
-    quotaBytes: options.quotaBytes,
-    isDefragmenting: counters.defragmentationCount > 0,
-    ...(damage === undefined ? {} : { damage }),
-    certificates,
-    followers: followers.map((each) => ({
-      id: idText(each.id),
-      matchedIndex: each.match,
-      isActive: each.recentActive,
-    })),
-  };
 }

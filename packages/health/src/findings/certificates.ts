@@ -1,0 +1,90 @@
+/** Findings about certificates that have ended or soon will, with the way to renew each kind. */
+import type { Certificate, ReportedMember } from "../report.ts";
+import { type Finding, finding, toldBy } from "./finding.ts";
+
+const DAY_MS = 86_400_000;
+/** Leaves time to have an authority sign new ones. The cluster's own are renewed half a year before their end. */
+const CERTIFICATE_WARNING_MS = 30 * DAY_MS;
+const AUDIENCES = { clients: "clients", members: "other members" } as const;
+
+type Renewer = NonNullable<Certificate["renewer"]>;
+
+/** `cluster certificates` lists all certificates, with the files to replace. */
+const RENEWALS: Readonly<Record<Renewer, Required<Pick<Finding, "advice" | "clusterCommand">>>> = {
+  operator: {
+    advice: "Put the new files in place of the old ones. They are read within a second, without a restart.",
+    clusterCommand: "certificates",
+  },
+  member: {
+    advice:
+      "Members renew these themselves, which has failed: look at their clocks and logs, and renew them on the machine of a voter.",
+    clusterCommand: "certificates --renew",
+  },
+  "auto-tls": {
+    advice:
+      "With --auto-tls or --peer-auto-tls, delete fixtures/ in the data directory and restart, one member after the other.",
+    clusterCommand: "certificates",
+  },
+  authority: {
+    advice:
+      "Give the authority a new certificate with the same name and key, and put it wherever the old one is trusted or sent along.",
+    clusterCommand: "certificates",
+  },
+};
+
+/** Certificates are mostly renewed together, so of each kind there is one finding about the expired, and one about those that follow. */
+export function aboutCertificates(members: readonly ReportedMember[], nowMs: number): Finding[] {
+  const ending = toldBy(members)
+    .flatMap(({ name, certificates }) => certificates.map((each) => ({ ...each, name })))
+    .filter(({ untilMs }) => endsSoon(untilMs, nowMs))
+    .sort((a, b) => a.untilMs - b.untilMs);
+  return [true, false].flatMap((haveExpired) =>
+    (Object.keys(RENEWALS) as Renewer[]).flatMap((renewer) => {
+      const those = ending.filter((each) => each.untilMs <= nowMs === haveExpired && renewerOf(each) === renewer);
+      return those.length === 0 ? [] : aboutEnding(those, renewer, nowMs);
+    }),
+  );
+}
+
+function renewerOf({ renewer }: Certificate): Renewer {
+  return renewer !== undefined && renewer in RENEWALS ? renewer : "operator";
+}
+
+/** `those`: at least one, the first to end first. Either all have expired, or none. */
+function aboutEnding(those: readonly (Certificate & { name: string })[], renewer: Renewer, nowMs: number): Finding {
+  const { name, shownTo, untilMs } = those[0]!;
+  const renewal = RENEWALS[renewer];
+  const when = untilMs <= nowMs ? null : remainingText(untilMs, nowMs);
+  const ends = when === null ? "has expired" : `expires ${when}`;
+  if (renewer === "authority") {
+    const names = [...new Set(those.map((each) => each.name))].join(", ");
+    return finding(
+      "degraded",
+      "certificate",
+      `The certificate of an authority that vouches for ${names} ${ends}.`,
+      renewal,
+    );
+  }
+  if (those.length === 1) {
+    const title = `The certificate that ${name} shows to ${AUDIENCES[shownTo]} ${ends}.`;
+    return finding("degraded", "certificate", title, renewal);
+  }
+  const title = `${those.length} certificates ${when === null ? "have expired" : `expire soon, the first ${when}`}.`;
+  const shown = (["clients", "members"] as const).map((audience) => {
+    const names = new Set(those.filter((each) => each.shownTo === audience).map((each) => each.name));
+    return names.size === 0 ? "" : `Shown to ${AUDIENCES[audience]}: ${[...names].join(", ")}. `;
+  });
+  return finding("degraded", "certificate", title, { ...renewal, advice: shown.join("") + renewal.advice });
+}
+
+/** Whether it is time to renew a certificate that ends then, or has ended. */
+export function endsSoon(untilMs: number, nowMs: number): boolean {
+  return untilMs - nowMs < CERTIFICATE_WARNING_MS;
+}
+
+/** "in 12 days". `untilMs` lies ahead. */
+export function remainingText(untilMs: number, nowMs: number): string {
+  const days = Math.floor((untilMs - nowMs) / DAY_MS);
+  if (days === 0) return "within a day";
+  return days === 1 ? "in 1 day" : `in ${days.toLocaleString("en-US")} days`;
+}

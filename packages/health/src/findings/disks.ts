@@ -1,0 +1,104 @@
+/**
+ * Findings about slow disks, from the times of each member's last writes to its log and its database.
+ *
+ *   a write is under way for too long          it hangs
+ *   most of the last writes are slow           slow, whatever the others do
+ *   all of the last writes are noticeable      slow if the others are ten times as fast; else a note
+ *   several stalled lately, but not the last   a note
+ *
+ * A time runs until the member's loop hears of the write's end, so a starved processor shows here as well. That is why no single
+ * write that has ended makes a finding.
+ */
+import { type ClusterReport, leaderOf, type WriteTimes } from "../report.ts";
+import { asWord, durationText, type Finding, finding, medianOf, replacement, type Told, toldBy } from "./finding.ts";
+
+type Part = "log" | "database";
+
+/**
+ * Every write of a client waits for the log, and fails after some five seconds; etcd's own alert warns from half a second on. The
+ * database is written in the background, many megabytes at a time.
+ */
+const LIMITS: Readonly<Record<Part, Readonly<Record<"noticeableMs" | "slowMs" | "hangsMs", number>>>> = {
+  log: { noticeableMs: 100, slowMs: 500, hangsMs: 5000 },
+  database: { noticeableMs: 1000, slowMs: 5000, hangsMs: 30_000 },
+};
+const WRITES_LEAST = 3;
+const WRITES_OF_A_ROW = 5;
+const STALLS_LEAST = 3;
+const SLOWER_FACTOR = 10;
+/** After this long without a write a finding says so, and after an hour it is a note: the disk may be well again. */
+const IDLE_MS = 60_000;
+const STALE_MS = 3_600_000;
+const WHO_WRITES = "top --since 5m";
+
+/** A member's log and database mostly share a disk, so each member has one finding: the gravest, and of equals the log's. */
+export function aboutDisks(report: ClusterReport): Finding[] {
+  const told = toldBy(report.members);
+  return told.flatMap((member) => {
+    const found = (["log", "database"] as const).flatMap((part) => aboutPart(member, part, told, report) ?? []);
+    return found.find(({ severity }) => severity !== "note") ?? found[0] ?? [];
+  });
+}
+
+function aboutPart(member: Told, part: Part, all: readonly Told[], report: ClusterReport): Finding | undefined {
+  const times = member.writes?.[part];
+  if (times === undefined) return undefined;
+  const { lastMs, idleMs, pendingMs, stallsMs } = times;
+  const { noticeableMs, slowMs, hangsMs } = LIMITS[part];
+  const subject = `The ${part} of ${member.name}${leaderOf(report)?.id === member.id && all.length > 1 ? ", the leader," : ""}`;
+  const others = all.filter((each) => each !== member);
+  const remedy = remedyFor(member, others, part, report);
+  if (pendingMs >= hangsMs) {
+    const title = `${subject} has been waiting for its disk for ${durationText(pendingMs)}.`;
+    // A database that hangs holds writes up only when much has gathered.
+    return finding("degraded", part === "log" ? "disk-hangs" : "slow-disk", title, remedy);
+  }
+  const ownMs = usualMs(times) ?? 0;
+  if (ownMs >= slowMs || (lastMs.length >= WRITES_OF_A_ROW && Math.min(...lastMs) >= noticeableMs)) {
+    const othersMs = medianOf(others.flatMap(({ writes }) => usualMs(writes?.[part]) ?? []));
+    const isGrave = ownMs >= slowMs || (othersMs !== undefined && ownMs >= SLOWER_FACTOR * othersMs);
+    const takes =
+      idleMs < IDLE_MS
+        ? `takes ${durationText(ownMs)} for each write`
+        : `took ${durationText(ownMs)} for each of its last writes, ${durationText(idleMs)} ago`;
+    const compared = othersMs === undefined ? "" : `; the other members take ${durationText(othersMs)}`;
+    const title = `${subject} ${takes}${compared}: its disk is slow.`;
+    return finding(isGrave && idleMs < STALE_MS ? "degraded" : "note", "slow-disk", title, remedy);
+  }
+  if (part === "database" || stallsMs.length < STALLS_LEAST) return undefined;
+  const longest = durationText(Math.max(...stallsMs));
+  const title = `${subject} has stalled in the last five minutes, for up to ${longest}; its last writes were faster.`;
+  const advice = "If that comes back, look for what else uses its disk at those times, and at who writes.";
+  return finding("note", "slow-disk", title, { advice, memberId: member.id, ownCommands: [WHO_WRITES] });
+}
+
+/** undefined: too few writes to tell. */
+function usualMs(times: WriteTimes | undefined): number | undefined {
+  return times === undefined || times.lastMs.length < WRITES_LEAST ? undefined : medianOf(times.lastMs);
+}
+
+function remedyFor(
+  { id: memberId }: Told,
+  others: readonly Told[],
+  part: Part,
+  report: ClusterReport,
+): Omit<Finding, "severity" | "kind" | "title"> {
+  const member = report.members.find(({ id }) => id === memberId)!;
+  const timeOf = ({ writes }: Told): number => Math.max(usualMs(writes?.[part]) ?? 0, writes?.[part].pendingMs ?? 0);
+  const [fastest] = others
+    .filter((each) => report.members.some(({ id, isLearner }) => id === each.id && !isLearner))
+    .filter((each) => timeOf(each) < LIMITS[part].noticeableMs)
+    .sort((a, b) => timeOf(a) - timeOf(b));
+  const look = "Look for what else uses that disk";
+  if (fastest === undefined) {
+    const advice = `${look}, and at who writes. A faster disk helps, or one for the log alone (--wal-dir).`;
+    return { memberId, advice, ownCommands: [WHO_WRITES] };
+  }
+  if (member !== leaderOf(report)) {
+    const advice = `${look}, or replace the member by one with a faster disk.`;
+    return { memberId, advice, clusterCommand: replacement(member, report) };
+  }
+  // Only the leader takes this command, and it may not be among the endpoints that were given.
+  const handOver = `move-leader ${fastest.id} --endpoints=${asWord(member.clientUrls[0], "URL")}`;
+  return { memberId, advice: `${look}, and let ${fastest.name} lead meanwhile.`, commands: [handOver] };
+}

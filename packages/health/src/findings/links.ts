@@ -1,0 +1,86 @@
+/** Findings from the members' probes of each other: who cannot reach whom, how long round trips take, and whose clock is off. */
+import { type ClusterReport, type Link, leaderOf, nameOf, type ReportedMember } from "../report.ts";
+import { durationText, type Finding, finding, isReachable, medianOf, ROLL, toldBy } from "./finding.ts";
+
+function linkOf({ report }: ReportedMember, to: ReportedMember): Link | undefined {
+  return report?.links?.find(({ id }) => id === to.id);
+}
+
+function pairsOf(members: readonly ReportedMember[]): (readonly [ReportedMember, ReportedMember])[] {
+  const answering = members.filter(isReachable);
+  return answering.flatMap((a, i) => answering.slice(i + 1).map((b) => [a, b] as const));
+}
+
+/** Both have to say so: to one of them, a member that has just come back looks the same. */
+export function aboutCuts(report: ClusterReport): Finding[] {
+  const leader = leaderOf(report);
+  return pairsOf(report.members)
+    .filter(([a, b]) => linkOf(a, b)?.isCut && linkOf(b, a)?.isCut)
+    .map(([a, b]) => {
+      const title = `${nameOf(a)} and ${nameOf(b)} both run, but cannot reach each other.`;
+      const urls = [...a.peerUrls, ...b.peerUrls].join(" and ");
+      const advice = `Look at firewalls, routes and certificates between ${urls}; their logs have the error.`;
+      // Whoever is cut off from the leader gets no entries.
+      const lost = a === leader ? b : b === leader ? a : undefined;
+      return finding("degraded", "cut-off", title, lost === undefined ? { advice } : { advice, memberId: lost.id });
+    });
+}
+
+/** etcd's advice is an election timeout of ten round trips. With four, one lost packet is enough for an election. */
+const ROUND_TRIPS_ADVISED = 10;
+const ROUND_TRIPS_LEAST = 4;
+/** A busy processor alone can delay probes by this much. */
+const NEAR_MS = 100;
+const ELECTION_MOST_MS = 50_000;
+
+/** One finding, about the two members that are farthest apart: the timeout has to suit them. */
+export function aboutRoundTrips(members: readonly ReportedMember[]): Finding[] {
+  const [farthest] = pairsOf(members)
+    .flatMap(([a, b]) => {
+      const measured = [linkOf(a, b), linkOf(b, a)].flatMap((link) => link?.roundTripMs ?? []);
+      return measured.length === 0 ? [] : { a, b, ms: Math.min(...measured) };
+    })
+    .sort((x, y) => y.ms - x.ms);
+  const electionMs = Math.min(...toldBy(members).flatMap(({ electionTimeoutMs }) => electionTimeoutMs ?? []));
+  if (farthest === undefined || farthest.ms < NEAR_MS || ROUND_TRIPS_ADVISED * farthest.ms <= electionMs) return [];
+  const { a, b, ms } = farthest;
+  const takes = `A round trip between ${nameOf(a)} and ${nameOf(b)} takes ${durationText(ms)}`;
+  const title = `${takes}, too long for the election timeout of ${durationText(electionMs)}.`;
+  const advisedMs = Math.min(ELECTION_MOST_MS, Math.ceil((ROUND_TRIPS_ADVISED * ms) / 1000) * 1000);
+  const advice =
+    "Leaders may change for no reason. Unless the network or a processor is overloaded, restart all members with " +
+    `--heartbeat-interval=${advisedMs / 10} --election-timeout=${advisedMs}.`;
+  const severity = ROUND_TRIPS_LEAST * ms > electionMs ? "degraded" : "note";
+  return [finding(severity, "round-trip", title, { advice, clusterCommand: ROLL })];
+}
+
+/** From this difference on etcd warns, too. */
+const CLOCKS_APART_MS = 1000;
+const CLOCK_ADVICE =
+  "Consensus and leases do not depend on it; certificates, signed tokens and the times in the history do. " +
+  'Let the machines keep their time by NTP: "timedatectl set-ntp true".';
+
+/** The clocks are taken as the member sees them that knows the most. If a majority agrees, the others are wrong. */
+export function aboutClocks(members: readonly ReportedMember[]): Finding[] {
+  const seenBy = (observer: ReportedMember): { readonly member: ReportedMember; readonly aheadMs: number }[] =>
+    members.flatMap((member) => {
+      const aheadMs = member === observer ? 0 : linkOf(observer, member)?.clockAheadMs;
+      return aheadMs === undefined ? [] : { member, aheadMs };
+    });
+  const [clocks = []] = members.map(seenBy).sort((a, b) => b.length - a.length);
+  clocks.sort((a, b) => a.aheadMs - b.aheadMs);
+  const [first, last] = [clocks[0], clocks.at(-1)];
+  if (first === undefined || last === undefined || last.aheadMs - first.aheadMs <= CLOCKS_APART_MS) return [];
+  const usualMs = medianOf(clocks.map(({ aheadMs }) => aheadMs))!;
+  const wrong = clocks.filter(({ aheadMs }) => Math.abs(aheadMs - usualMs) > CLOCKS_APART_MS);
+  if (wrong.length === 0 || 2 * wrong.length >= clocks.length) {
+    const apart = durationText(last.aheadMs - first.aheadMs);
+    const title = `The clock of ${nameOf(last.member)} is ${apart} ahead of that of ${nameOf(first.member)}.`;
+    return [finding("degraded", "clock", title, { advice: CLOCK_ADVICE })];
+  }
+  return wrong.map(({ member, aheadMs }) => {
+    const off = `${durationText(Math.abs(aheadMs - usualMs))} ${aheadMs > usualMs ? "ahead of" : "behind"}`;
+    const title = `The clock of ${nameOf(member)} is ${off} the other members'.`;
+    return finding("degraded", "clock", title, { advice: CLOCK_ADVICE, memberId: member.id });
+  });
+}

@@ -1,0 +1,147 @@
+/** Findings about who answers and who leads: whether the cluster has a majority, and how much more it survives. */
+import { type ClusterReport, leaderOf, nameOf, type ReportedMember } from "../report.ts";
+import { type Finding, type FindingKind, finding, isReachable, replacement, toldBy } from "./finding.ts";
+
+export interface Quorum {
+  readonly voters: number;
+  readonly needed: number;
+  readonly reachable: number;
+  /** How many more voters may fail; 0 without a quorum. */
+  readonly survives: number;
+}
+
+export function quorumOf(members: readonly ReportedMember[]): Quorum {
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  const needed = Math.floor(voters.length / 2) + 1;
+  const reachable = voters.filter(isReachable).length;
+  return { voters: voters.length, needed, reachable, survives: Math.max(0, reachable - needed) };
+}
+
+export function aboutQuorum(members: readonly ReportedMember[], { voters, needed, reachable }: Quorum): Finding[] {
+  if (reachable >= needed) return [];
+  const refusing = members.filter(({ isLearner, kind }) => !isLearner && kind === "refusing").length;
+  if (reachable + refusing >= needed) {
+    const unsure = "so nobody can say from here whether the cluster takes writes";
+    const title = `Only ${reachable} of ${voters} voting members tell us how they are, ${unsure}.`;
+    return [finding("unknown", "not-admitted", title)];
+  }
+  const missing = needed - reachable;
+  const hears = members.some(({ report }) => report !== null && report.leader !== null);
+  const advice =
+    "Nothing can be written, and only serializable reads are answered, until " +
+    `${missing} more ${missing === 1 ? "is" : "are"} back.${hears ? FOLLOWING : ""} ${RESCUE}`;
+  const title = `Only ${reachable} of ${voters} voting members answer; ${needed} are needed.`;
+  return [finding("down", "no-quorum", title, { advice, clusterCommand: "rescue" })];
+}
+
+const RESCUE =
+  "Start the others again if you can: nothing is lost then. If they are gone for good, rescue the cluster on the machine of a " +
+  "member that is left.";
+const REPLACE = "Start it again, or replace it if its machine or its data is gone for good.";
+const FOLLOWING =
+  " Those that answer still follow a leader: either the others have failed just now, or they cannot be reached from here.";
+
+export function aboutSilent(report: ClusterReport, { needed, reachable, survives }: Quorum): Finding[] {
+  const hasQuorum = reachable >= needed;
+  const leader = leaderOf(report);
+  const without = (member: ReportedMember): string => {
+    if (!hasQuorum || member.isLearner) return "";
+    if (member === leader) {
+      return "The others follow it as their leader. If they cannot reach it either, writes wait until they have elected another.";
+    }
+    if (survives === 0) return "The cluster works without it, but survives no further failure.";
+    return `The cluster works without it and survives ${survives} more ${survives === 1 ? "failure" : "failures"}.`;
+  };
+  return report.members
+    .filter((member) => !isReachable(member))
+    .map((member) => {
+      const { id: memberId, isLearner, kind, clientUrls, peerUrls, problem } = member;
+      const place = (clientUrls[0] ?? peerUrls[0] ?? "").replace(/^https?:\/\//, "");
+      if (kind === "refusing") {
+        const title = `${nameOf(member)} at ${place} answers, but tells us nothing: ${problem}.`;
+        return finding(hasQuorum ? "degraded" : "unknown", "not-admitted", title, { memberId });
+      }
+      const name = `${isLearner ? "The learner " : ""}${nameOf(member)}`;
+      if (clientUrls.length > 0) {
+        const title = `${name} at ${place} does not answer: ${problem}.`;
+        // Without a majority no member can be replaced.
+        if (!hasQuorum) return finding("degraded", "unreachable", title, { advice: "", memberId });
+        const advice = `${without(member)} ${REPLACE}`.trim();
+        return finding("degraded", "unreachable", title, {
+          advice,
+          memberId,
+          clusterCommand: replacement(member, report),
+        });
+      }
+      const title = `${name} was added and has never started${isLearner ? "" : "; it counts as a voter that is down"}.`;
+      const start =
+        "Start it with --initial-cluster-state=existing and an empty data directory, unless it is joining by an invitation just now.";
+      return finding("degraded", "unreachable", title, { advice: `${without(member)} ${start}`.trim(), memberId });
+    });
+}
+
+export function aboutLeader(members: readonly ReportedMember[], { needed, reachable }: Quorum): Finding[] {
+  const told = toldBy(members);
+  const leaders = [...new Set(told.map(({ leader }) => leader))].filter((leader) => leader !== null);
+  if (leaders.length === 0) {
+    // Without a quorum there can be no leader, and there is a finding about that already.
+    if (reachable < needed) return [];
+    const advice =
+      "Enough members answer, so an election should be under way; if this stays, the members cannot reach each other's peer " +
+      "addresses.";
+    return [finding("down", "no-leader", "There is no leader: nothing can be written.", { advice })];
+  }
+  const findings: Finding[] = [];
+  const add = (kind: FindingKind, title: string, advice = ""): void =>
+    void findings.push(finding("degraded", kind, title, { advice }));
+  const leaderName = (id: string | null): string => {
+    const leader = members.find((each) => each.id === id);
+    return leader === undefined ? (id ?? "nobody") : nameOf(leader);
+  };
+  if (leaders.length > 1) {
+    const views = told.map(({ name, leader }) => `${name} says ${leaderName(leader)}`).join(", ");
+    add("disagreement", `Members disagree on who leads: ${views}.`);
+  } else {
+    for (const { name, leader } of told) {
+      if (leader !== null) continue;
+      const cause = "it cannot reach them, or an election has just ended";
+      add("disagreement", `${name} knows no leader, while others do: ${cause}.`);
+    }
+  }
+  for (const id of leaders) {
+    if (members.some((member) => member.id === id)) continue;
+    const cause = "the list is out of date; ask again";
+    add("membership-differs", `Members follow ${id}, which is not in the list of members: ${cause}.`);
+  }
+  if (new Set(told.map(({ term }) => term)).size > 1) {
+    const views = told.map(({ name, term }) => `${name} ${term}`).join(", ");
+    add("disagreement", `Members are in different terms (${views}).`, "During an election that is normal; ask again.");
+  }
+  return findings;
+}
+
+/** A member with one of these answers, but would not carry a write in the place of another. */
+const WEAKNESSES: readonly FindingKind[] = ["behind", "cut-off", "disk-hangs"];
+
+/** Voters that answer count for the quorum, but not all of them help it. `found`: the findings about single members. */
+export function aboutMargin(members: readonly ReportedMember[], quorum: Quorum, found: readonly Finding[]): Finding[] {
+  const { voters, needed, reachable } = quorum;
+  const having = (kinds: readonly FindingKind[]): string[] =>
+    members
+      .filter(
+        ({ id, isLearner }) => !isLearner && found.some((each) => each.memberId === id && kinds.includes(each.kind)),
+      )
+      .map(nameOf);
+  if (reachable < needed) return [];
+  const hanging = having(["disk-hangs"]);
+  if (reachable - hanging.length < needed) {
+    const title = `Writes wait for the disk of ${hanging.join(", ")}: the other voting members are no majority.`;
+    return [finding("down", "no-margin", title)];
+  }
+  const weak = having(WEAKNESSES);
+  const sound = reachable - weak.length;
+  if (weak.length === 0 || sound > needed) return [];
+  const left = `without ${weak.join(", ")}, ${sound} of ${voters} voting members keep up, and ${needed} are needed`;
+  const advice = "Restart or remove no other member until that is mended.";
+  return [finding("degraded", "no-margin", `The cluster has no safety margin: ${left}.`, { advice })];
+}

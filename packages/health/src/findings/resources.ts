@@ -1,0 +1,41 @@
+/** Findings about what a member's process runs out of: memory, descriptors, and places for clients' connections. */
+import type { ReportedMember, Use } from "../report.ts";
+import { type Finding, finding, type Told, toldBy } from "./finding.ts";
+
+/** From this share on etcd warns of descriptors, too. */
+const NEARLY_ALL = 0.8;
+const WHO_ASKS = "top --since 5m";
+
+export function aboutResources(members: readonly ReportedMember[]): Finding[] {
+  return toldBy(members).flatMap((member) => [...aboutMemory(member), ...aboutSockets(member)]);
+}
+
+function isNearlyUsedUp<Of extends Use>(use: Of | undefined): use is Of {
+  return use !== undefined && use.used >= NEARLY_ALL * use.limit;
+}
+
+function aboutMemory({ id: memberId, name, memory }: Told): Finding[] {
+  if (!isNearlyUsedUp(memory)) return [];
+  const [used, limit] = [memory.used, memory.limit].map((bytes) => Math.round(bytes / 1e6).toLocaleString("en-US"));
+  const title = `${name} uses ${used} MB of the ${limit} MB of memory that its ${memory.limitedBy} has.`;
+  const advice =
+    "At the limit the system ends it. Memory grows with keys, their history, watchers and large reads: see which it is, or give it more.";
+  return [finding("degraded", "memory", title, { advice, memberId, ownCommands: [WHO_ASKS, "space"] })];
+}
+
+/** Most descriptors are connections, so one finding is enough. */
+function aboutSockets({ id: memberId, name, descriptors, connections }: Told): Finding[] {
+  const of = ({ used, limit }: Use): string => `${used.toLocaleString("en-US")} of ${limit.toLocaleString("en-US")}`;
+  const remedy = (limits: string): Pick<Finding, "advice" | "memberId" | "ownCommands"> => ({
+    advice: `At the limit it turns new clients away. Look for who opens connections and keeps them, or raise ${limits}.`,
+    memberId,
+    ownCommands: [WHO_ASKS],
+  });
+  const files = "the limit of open files (ulimit -n, LimitNOFILE)";
+  if (isNearlyUsedUp(descriptors)) {
+    return [finding("degraded", "descriptors", `${name} uses ${of(descriptors)} file descriptors.`, remedy(files))];
+  }
+  if (!isNearlyUsedUp(connections)) return [];
+  const title = `${name} has ${of(connections)} possible connections of clients.`;
+  return [finding("degraded", "connections", title, remedy(`--max-client-connections and ${files}`))];
+}

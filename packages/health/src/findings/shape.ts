@@ -1,0 +1,40 @@
+/** Notes on how a cluster is set up: its learners, the number of its voters, their flags and their versions. */
+import { nameOf, type ReportedMember } from "../report.ts";
+import { type Finding, failures, finding, isReachable, ROLL, toldBy } from "./finding.ts";
+
+export function aboutShape(members: readonly ReportedMember[], voters: number): Finding[] {
+  const findings = members
+    .filter((member) => member.isLearner && isReachable(member))
+    .map((member) => {
+      const title = `${nameOf(member)} is a learner: it stores everything and has no vote.`;
+      const advice = "Once it has caught up, promote it. One that came by an invitation gets its vote by itself.";
+      return finding("note", "learner", title, {
+        advice,
+        memberId: member.id,
+        commands: [`member promote ${member.id}`],
+      });
+    });
+  if (voters > 0 && voters % 2 === 0) {
+    const survived = failures(Math.ceil(voters / 2) - 1);
+    const title = `${voters} voting members survive ${survived}, the same as ${voters - 1}: use an odd number.`;
+    findings.push(finding("note", "even-voters", title));
+  }
+  const unsynced = toldBy(members).flatMap(({ name, isUnsynced }) => (isUnsynced === true ? name : []));
+  if (unsynced.length > 0) {
+    const title = `${unsynced.join(", ")} ${unsynced.length === 1 ? "runs" : "run"} with --unsafe-no-fsync.`;
+    const advice = "A power failure can lose acknowledged writes. Unless this is a test, restart without that flag.";
+    findings.push(finding("note", "unsynced", title, { advice }));
+  }
+  const versions = members.flatMap(({ id, name, report, etcdVersion }) => {
+    const version = report?.version ?? (etcdVersion === null ? null : `etcd ${etcdVersion}`);
+    return version === null ? [] : { name: nameOf({ id, name }), version };
+  });
+  if (new Set(versions.map(({ version }) => version)).size > 1) {
+    const views = versions.map(({ name, version }) => `${name} ${version}`).join(", ");
+    const advice = "Finish the upgrade: the cluster acts as its oldest member.";
+    findings.push(
+      finding("note", "version-skew", `Members run different versions (${views}).`, { advice, clusterCommand: ROLL }),
+    );
+  }
+  return findings;
+}

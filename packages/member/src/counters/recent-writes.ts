@@ -1,0 +1,46 @@
+/** The times of the last writes to a disk. A histogram has all since the start, and cannot say whether the disk is slow now. */
+import type { WriteTimes } from "@quorate/health";
+import type { Clock } from "@quorate/world";
+
+const LAST_COUNT = 5;
+const STALL_MS = 1000;
+const STALLS_MAX = 16;
+const STALLS_KEPT_MS = 300_000;
+
+export class RecentWrites {
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  /** A ring. */
+  readonly #lastMs = new Float64Array(LAST_COUNT);
+  #count = 0;
+  #endedMs = 0;
+  readonly #stalls: { readonly endedMs: number; readonly tookMs: number }[] = [];
+
+  constructor(clock: Pick<Clock, "monotonicMs">) {
+    this.#clock = clock;
+  }
+
+  /** A write has ended. Runs once for each write of the log. */
+  observe(tookMs: number): void {
+    this.#lastMs[this.#count++ % LAST_COUNT] = tookMs;
+    this.#endedMs = this.#clock.monotonicMs();
+    if (tookMs < STALL_MS) return;
+    if (this.#stalls.push({ endedMs: this.#endedMs, tookMs }) > STALLS_MAX) this.#stalls.shift();
+  }
+
+  /** `pendingSinceMs`: the monotonic time at which the write under way began; null if there is none. */
+  times(pendingSinceMs: number | null): WriteTimes {
+    const nowMs = this.#clock.monotonicMs();
+    return {
+      lastMs: Array.from(this.#lastMs.subarray(0, this.#count), rounded),
+      idleMs: this.#count === 0 ? 0 : rounded(nowMs - this.#endedMs),
+      pendingMs: pendingSinceMs === null ? 0 : rounded(nowMs - pendingSinceMs),
+      stallsMs: this.#stalls.flatMap(({ endedMs, tookMs }) =>
+        nowMs - endedMs < STALLS_KEPT_MS ? rounded(tookMs) : [],
+      ),
+    };
+  }
+}
+
+function rounded(ms: number): number {
+  return Math.round(10 * ms) / 10;
+}

@@ -1,0 +1,124 @@
+/**
+ * Lets a member diagnose its cluster now and then, as `quorate cluster status` does, and logs each finding when it appears and when it
+ * ends.
+ *
+ *   every 30 s: look ── the same findings as logged ──▶ nothing, but a reminder once a day
+ *                 └──── others ── 5 s ──▶ look again ── what both looks agree on is logged
+ *
+ * So an election or a restart leaves no line. A look is one request to each other member, and writes nothing.
+ */
+import { type ClusterReport, diagnose, type Finding } from "@quorate/health";
+import type { Clock, Log, LogFields, Timer, Timers } from "@quorate/world";
+
+const FIRST_MS = 15_000;
+const EVERY_MS = 30_000;
+const AGAIN_MS = 5_000;
+const REMINDER_MS = 86_400_000;
+
+interface Around {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+}
+
+export class FindingLog {
+  readonly #look: () => Promise<ClusterReport>;
+  readonly #around: Around;
+  /** Those that were logged and have not ended, as they were last seen. */
+  readonly #standing = new Map<string, { finding: Finding; loggedMs: number }>();
+  /** The keys in which the last look differed from {@link #standing}. */
+  #doubted: ReadonlySet<string> = new Set();
+  #earlier: ClusterReport | null = null;
+  /** Null before the start and after the end. */
+  #timer: Timer | null = null;
+
+  constructor(look: () => Promise<ClusterReport>, around: Around) {
+    this.#look = look;
+    this.#around = around;
+  }
+
+  /** The findings that were logged and have not ended. */
+  get findings(): readonly Finding[] {
+    return [...this.#standing.values()].map(({ finding }) => finding);
+  }
+
+  start(): void {
+    this.#lookAfter(FIRST_MS);
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = null;
+  }
+
+  #lookAfter(delayMs: number): void {
+    this.#timer = this.#around.timers.after(delayMs, () => void this.#diagnose());
+  }
+
+  async #diagnose(): Promise<void> {
+    const { clock, log } = this.#around;
+    let findings: readonly Finding[] | null = null;
+    try {
+      const report = await this.#look();
+      const earlier = this.#earlier ?? report;
+      this.#earlier = report;
+      findings = diagnose(report, clock.wallMs(), { earlier }).findings;
+    } catch (error) {
+      // Another member's report is taken as it comes. One that makes no sense must not end this member.
+      if (!(error instanceof TypeError)) throw error;
+      log.warn("cannot diagnose the cluster", { error });
+    }
+    if (this.#timer === null) return;
+    if (findings !== null) this.#compare(findings);
+    this.#lookAfter(findings !== null && this.#doubted.size > 0 ? AGAIN_MS : EVERY_MS);
+  }
+
+  #compare(findings: readonly Finding[]): void {
+    const { clock, log } = this.#around;
+    const nowMs = clock.monotonicMs();
+    const found = byKey(findings);
+    const doubted = new Set<string>();
+    for (const [key, { finding }] of this.#standing) {
+      if (found.has(key)) continue;
+      if (!this.#doubted.has(key)) doubted.add(key);
+      else {
+        this.#standing.delete(key);
+        log.info("a finding has ended", { kind: finding.kind, finding: finding.title });
+      }
+    }
+    for (const [key, finding] of found) {
+      const standing = this.#standing.get(key);
+      if (standing === undefined && !this.#doubted.has(key)) doubted.add(key);
+      else if (standing !== undefined && nowMs - standing.loggedMs < REMINDER_MS) standing.finding = finding;
+      else {
+        this.#standing.set(key, { finding, loggedMs: nowMs });
+        log[finding.severity === "note" ? "info" : "warn"]("the diagnosis has a finding", fieldsOf(finding));
+      }
+    }
+    this.#doubted = doubted;
+  }
+}
+
+/** The figures in a title change from look to look, so a finding is known by what it is about. */
+function byKey(findings: readonly Finding[]): ReadonlyMap<string, Finding> {
+  const found = new Map<string, Finding>();
+  for (const finding of findings) {
+    let key = `${finding.kind} ${finding.severity} ${finding.memberId ?? finding.alarm?.memberId ?? ""}`;
+    while (found.has(key)) key += "+";
+    found.set(key, finding);
+  }
+  return found;
+}
+
+function fieldsOf(finding: Finding): LogFields {
+  const { kind, severity, title, advice = "", ownCommands = [], clusterCommand, commands = [] } = finding;
+  const mending =
+    clusterCommand === undefined ? commands.map((words) => `ctl ${words}`) : [`cluster ${clusterCommand}`];
+  return {
+    kind,
+    severity,
+    finding: title,
+    advice,
+    commands: [...ownCommands, ...mending].map((words) => `quorate ${words}`),
+  };
+}

@@ -1,0 +1,30 @@
+/** The part of a member's report that only its process knows: certificates, probes of the others, descriptors and memory. */
+import type { Link } from "@quorate/health";
+import type { ProcessReport } from "@quorate/member";
+import type { Config } from "../config/config.ts";
+import type { Door } from "../http/door.ts";
+import type { PortCredentials } from "../http/listeners.ts";
+import { expiriesOf } from "../tls/expiries.ts";
+import { descriptorLimit, descriptorsUsed, memoryLimit } from "../world/process-figures.ts";
+
+export interface ProcessSources {
+  readonly config: Pick<Config, "authority" | "isSynced">;
+  readonly tls: PortCredentials;
+  readonly clientDoor: Pick<Door, "count" | "places">;
+  readonly links: readonly Link[];
+}
+
+export function processReportOf({ config, tls, clientDoor, links }: ProcessSources): ProcessReport {
+  const descriptors = { used: descriptorsUsed(), limit: descriptorLimit() };
+  return {
+    certificates: expiriesOf(tls, config.authority?.directory ?? null),
+    links,
+    // JSON has no room for NaN and infinity.
+    ...(Number.isFinite(descriptors.used + descriptors.limit) ? { descriptors } : {}),
+    ...(Number.isFinite(clientDoor.places)
+      ? { connections: { used: clientDoor.count, limit: clientDoor.places } }
+      : {}),
+    memory: { used: process.memoryUsage.rss(), ...memoryLimit() },
+    isUnsynced: !config.isSynced,
+  };
+}

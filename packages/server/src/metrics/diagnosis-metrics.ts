@@ -1,0 +1,66 @@
+/** What the diagnosis looks at and etcd has no series for, so that alerts can watch it over time (packaging/monitoring). */
+import type { Finding, SelfReport } from "@quorate/health";
+import type { MetricsRegistry } from "./exposition.ts";
+
+export interface DiagnosisSources {
+  readonly selfReport: () => SelfReport;
+  /** Those that the member has logged, and that have not ended. */
+  readonly findings: () => readonly Finding[];
+}
+
+type Series = readonly (readonly [labels: Readonly<Record<string, string>>, value: number])[];
+
+const GAUGES: readonly (readonly [name: string, help: string, read: (report: SelfReport) => Series])[] = [
+  [
+    "quorate_certificate_expiry_timestamp_seconds",
+    "When a certificate of this member ends, or the first of the authorities that vouch for it.",
+    ({ certificates }) =>
+      certificates.map(({ shownTo, renewer, untilMs }) => [
+        { shown_to: shownTo, of: renewer === "authority" ? "authority" : "member" },
+        untilMs / 1000,
+      ]),
+  ],
+  [
+    "quorate_peer_clock_ahead_seconds",
+    "How far another member's clock is ahead at least; negative if it is behind.",
+    ({ links = [] }) =>
+      links.flatMap(({ id, clockAheadMs: ms }) => (ms === undefined ? [] : [[{ To: id }, ms / 1000]])),
+  ],
+  [
+    "quorate_write_pending_seconds",
+    "How long the write under way has waited for the disk; 0 if there is none.",
+    ({ writes = {} }) =>
+      Object.entries<{ pendingMs: number }>(writes).map(([to, { pendingMs }]) => [{ to }, pendingMs / 1000]),
+  ],
+  [
+    "quorate_election_timeout_seconds",
+    "The election timeout.",
+    ({ electionTimeoutMs: ms }) => (ms === undefined ? [] : [[{}, ms / 1000]]),
+  ],
+  [
+    "quorate_memory_limit_bytes",
+    "The memory of the container, or else of the machine.",
+    ({ memory }) => (memory === undefined ? [] : [[{}, memory.limit]]),
+  ],
+];
+
+export function watchDiagnosis(registry: MetricsRegistry, { selfReport, findings }: DiagnosisSources): void {
+  // A scrape reads all families without a pause, and they share one report.
+  let report: SelfReport | null = null;
+  const reportNow = (): SelfReport => {
+    if (report === null) {
+      report = selfReport();
+      queueMicrotask(() => {
+        report = null;
+      });
+    }
+    return report;
+  };
+  for (const [name, help, read] of GAUGES) registry.sampledFamily("gauge", name, help, () => read(reportNow()));
+  for (const severity of ["note", "degraded", "unknown", "down"] as const) {
+    const count = (): number => findings().filter((each) => each.severity === severity).length;
+    registry.sampled("gauge", "quorate_findings", "Findings of this member's diagnosis of the cluster.", count, {
+      severity,
+    });
+  }
+}

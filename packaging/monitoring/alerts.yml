@@ -1,0 +1,167 @@
+# Alert rules for Prometheus. The members of one job count as one cluster. The limits are those of `quorate cluster status`, which says
+# more about each. etcd's own rules can stay beside these.
+groups:
+  - name: quorate-cluster
+    rules:
+      # `up` has every job, so this keeps the targets that were members within the last day.
+      - alert: QuorateMemberDown
+        expr: up == 0 and on (job, instance) last_over_time(quorate_election_timeout_seconds[1d])
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer."
+          description: "Start it, or replace it: quorate cluster status"
+      - alert: QuorateNoLeader
+        expr: etcd_server_has_leader == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader, and takes no writes."
+          description: quorate cluster status
+      - alert: QuorateLeaderChanges
+        expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m])) > 4
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The leader of {{ $labels.job }} changes again and again."
+          description: "Look for a slow disk or network: quorate cluster status"
+      - alert: QuorateClusterDown
+        expr: max by (job) (quorate_findings{severity="down"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A member of {{ $labels.job }} finds that nothing can be written."
+          description: quorate cluster status
+      # Catches what has no rule of its own, such as a member that is behind or cut off.
+      - alert: QuorateClusterDegraded
+        expr: max by (job) (quorate_findings{severity="degraded"}) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} works, but something is wrong."
+          description: quorate cluster status
+      - alert: QuorateRoundTripsLong
+        expr: >-
+          histogram_quantile(0.5, rate(etcd_network_peer_round_trip_time_seconds_bucket[5m]))
+          > on (job, instance) group_left quorate_election_timeout_seconds / 4
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Round trips from {{ $labels.instance }} to {{ $labels.To }} are too long for the election timeout."
+          description: "The flags that suit them: quorate cluster status"
+      - alert: QuorateClocksDiffer
+        expr: max by (job) (abs(quorate_peer_clock_ahead_seconds)) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clocks of {{ $labels.job }} differ by {{ $value | humanizeDuration }}."
+          description: "Whose is wrong: quorate cluster status"
+
+  - name: quorate-members
+    rules:
+      - alert: QuorateLogSlow
+        expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Writes to the log of {{ $labels.instance }} take up to {{ $value | humanizeDuration }}."
+          description: quorate cluster status
+      - alert: QuorateDatabaseSlow
+        expr: histogram_quantile(0.99, rate(etcd_disk_backend_commit_duration_seconds_bucket[5m])) > 5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Writes to the database of {{ $labels.instance }} take up to {{ $value | humanizeDuration }}."
+          description: quorate cluster status
+      - alert: QuorateDiskHangs
+        expr: quorate_write_pending_seconds > 30
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.to }} of {{ $labels.instance }} has been waiting for its disk for {{ $value | humanizeDuration }}."
+          description: quorate cluster status
+      - alert: QuorateDatabaseDamaged
+        expr: quorate_database_damaged == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The database of {{ $labels.instance }} is damaged, and has not mended itself."
+          description: quorate cluster status
+      - alert: QuorateCertificateEndsSoon
+        expr: min by (job) (quorate_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate of {{ $labels.job }} ends in {{ $value | humanizeDuration }}."
+          description: quorate cluster certificates
+      - alert: QuorateCertificateEnds
+        expr: min by (job) (quorate_certificate_expiry_timestamp_seconds) - time() < 3 * 86400
+        labels: { severity: critical }
+        annotations:
+          summary: "A certificate of {{ $labels.job }} ends within three days, or has ended."
+          description: quorate cluster certificates
+      - alert: QuorateMemoryNearlyFull
+        expr: process_resident_memory_bytes / quorate_memory_limit_bytes >= 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory."
+          description: quorate top --since 15m; quorate space
+      - alert: QuorateDescriptorsNearlyUsedUp
+        expr: os_fd_used / os_fd_limit >= 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
+          description: quorate top --since 15m
+      - alert: QuorateConnectionsNearlyUsedUp
+        expr: quorate_connections{endpoint="client"} / quorate_connections_limit >= 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the connections that it lets in."
+          description: quorate top --since 15m
+      - alert: QuorateGreedyClient
+        expr: quorate_greedy_clients > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A client asks too much of {{ $labels.instance }}."
+          description: quorate top --since 15m
+
+  - name: quorate-data
+    rules:
+      - alert: QuorateQuotaNearlyFull
+        expr: max by (job) (quorate_live_bytes / etcd_server_quota_backend_bytes) >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} has {{ $value | humanizePercentage }} of its quota."
+          description: quorate space
+      - alert: QuorateQuotaFullSoon
+        expr: max by (job) (predict_linear(quorate_live_bytes[4h], 4 * 3600) / etcd_server_quota_backend_bytes) > 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "At this rate {{ $labels.job }} reaches its quota within four hours."
+          description: quorate space
+      - alert: QuorateHistoryNearlyFull
+        expr: max by (job) (quorate_history_bytes / (quorate_history_limit_bytes > 0)) >= 0.9
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The history of {{ $labels.job }} has {{ $value | humanizePercentage }} of its limit."
+          description: quorate space
+      - alert: QuorateBackupOverdue
+        expr: >-
+          time() - max by (job) (quorate_backup_last_success_timestamp_seconds)
+          > 2 * max by (job) (quorate_backup_interval_seconds > 0)
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} has had no good backup for two intervals."
+          description: quorate cluster status; quorate backup list
+      - alert: QuorateBackupFailed
+        expr: sum by (job) (increase(quorate_backup_failures_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A backup of {{ $labels.job }} has failed within the last hour."
+          description: quorate cluster status
