@@ -31,6 +31,11 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
   const lockClients = (isAboutLeases ? ["s1", "s2", "s3"] : ["s1", "s2"]).map(
     (name) => new LockClient(cluster, oracles, queues, { name, queue, everyMs: 2 * everyMs }),
   );
+  // Where the others wait for the lock, it has the election to itself.
+  if (isAboutLeases && queue === LOCK) {
+    const options = { name: "s4", queue: ELECTION, everyMs: 2 * everyMs, isFlighty: true } as const;
+    lockClients.push(new LockClient(cluster, oracles, queues, options));
+  }
   return [
     lives,
     deadlines,

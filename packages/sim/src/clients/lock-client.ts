@@ -34,6 +34,8 @@ export interface LockClientOptions {
   readonly name: string;
   readonly queue: typeof LOCK | typeof ELECTION;
   readonly everyMs: number;
+  /** It resigns soon, campaigns again with the same session, and then repeats the resignation, as a retry that comes late. */
+  readonly isFlighty?: boolean;
 }
 
 interface Holding {
@@ -53,6 +55,7 @@ export class LockClient implements Actor {
   readonly #name: string;
   readonly #queue: string;
   readonly #leases: LeaseCalls;
+  readonly #isFlighty: boolean;
   #lease: bigint | null = null;
   #isGranting = false;
   #isWaiting = false;
@@ -68,6 +71,7 @@ export class LockClient implements Actor {
     this.#queues = queues;
     this.#name = options.name;
     this.#queue = options.queue;
+    this.#isFlighty = options.isFlighty ?? false;
     this.#leases = new LeaseCalls(options.name, cluster, oracles);
     this.#leases.onGone = (id) => {
       if (this.#lease === id) this.#lease = null;
@@ -112,8 +116,8 @@ export class LockClient implements Actor {
     const name = Buffer.from(this.#queue);
     const wait = this.#queues.waiting(`${this.#queue}/${lease.toString(16)}`, at);
     const patienceMs = dice.oneIn(2) ? dice.between(0, 2 * scenario.electionMs) : FOR_EVER_MS;
-    const pauseMs = dice.pick([0, 5000, 5000]);
-    const keepMs = dice.pick([0, 0, 5000]);
+    const pauseMs = this.#isFlighty ? 0 : dice.pick([0, 5000, 5000]);
+    const keepMs = this.#isFlighty ? 0 : dice.pick([0, 0, 5000]);
     const ended = ({ bytes, error }: CallResult): void => {
       this.#isWaiting = false;
       wait.endedMs = time.nowMs;
@@ -133,6 +137,7 @@ export class LockClient implements Actor {
       this.#holding = { key: wait.key, token, lease };
       this.#keepsUntilMs = time.nowMs + keepMs;
       this.#cluster.world.count("locksHeld");
+      if (this.#isFlighty && this.#former?.key === wait.key) this.#release(at, this.#former);
     };
     this.#isWaiting = true;
     const what = `wait with ${wait.key}`;
@@ -143,7 +148,7 @@ export class LockClient implements Actor {
 
   #hold(at: SimNode, holding: Holding, dice: Dice): void {
     const { time, trace } = this.#cluster.world;
-    const choice = dice.below(10);
+    const choice = this.#isFlighty ? 9 : dice.below(10);
     if (choice < 3) this.#write(at, holding);
     else if (choice < 4) {
       const forMs = dice.between(2000, 8000);
