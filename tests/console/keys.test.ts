@@ -131,6 +131,89 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
     });
   });
 
+  it("says when and from where a deleted key was changed, in the browser's time zone, and brings it back", async () => {
+    await put("lost/key", "precious");
+    await call("kv/deleterange", { key: btoa("lost/key") });
+    const { time } = JSON.parse(await stored("lost/key?history&limit=1")) as { time: string };
+    const inIndia = new Date(Date.parse(time) + 5.5 * 3_600_000).toISOString().slice(0, 19).replace("T", " ");
+    await withPage(async (page) => {
+      await page.send("Emulation.setTimezoneOverride", { timezoneId: "Asia/Kolkata" });
+      await openKeys(page);
+      await page.type("Find keys", "lost/key");
+      await page.click("its history", "treeitem");
+      await page.untilText(inIndia);
+      await page.untilText("not logged in delete from 127.0.0.1");
+      await page.click("Bring back", "button");
+      await page.until("the value is back", async () => (await stored("lost/key")) === "precious");
+    });
+  });
+
+  it("shows tree, values and search as they were, changes nothing there, and leads back to now", async () => {
+    await put("then/stays", "old value");
+    await put("then/deep/vanished", "was here");
+    await put("then/stays", "new value");
+    await call("kv/deleterange", { key: btoa("then/deep/vanished") });
+    await withPage(async (page) => {
+      await openKeys(page, "then/stays");
+      await page.click("History", "tab");
+      const { revision } = JSON.parse(await stored("then/stays?history&limit=1")) as { revision: number };
+      await page.click(`All keys as they were at revision ${revision}`, "link");
+      await page.click(`Revision ${revision - 1}`, "link");
+      await page.untilText(`revision ${revision - 1}. Read-only`);
+      await page.untilText("old value");
+      assert.equal(await page.run("location.hash"), `#/keys@${revision - 1}/then/stays`);
+      await page.type("Find keys", "vanish");
+      await page.click("then/deep/vanished", "link");
+      await page.untilText("was here");
+      await page.untilText("Since then deleted");
+      await page.click("History", "tab");
+      await page.untilText("all keys just before");
+      await page.type("Find keys", "");
+      await page.untilText("tree/");
+      const buttons = await page.run<string>(
+        "[...document.querySelectorAll('button')].map((b) => b.textContent).join()",
+      );
+      assert.doesNotMatch(buttons, /New|Edit|Delete|Bring back|Create/);
+      await page.click("Back to now", "link");
+      await page.untilText("There is no key of this name");
+      await page.untilNoText("Read-only");
+    });
+  });
+
+  it("goes to a time, and says from when on history is kept if it cannot", async () => {
+    await put("timed", "early");
+    const { time } = JSON.parse(await stored("timed?history")) as { time: string };
+    await withPage(async (page) => {
+      await page.send("Emulation.setTimezoneOverride", { timezoneId: "Asia/Kolkata" });
+      await openKeys(page, "timed");
+      await page.click("Go back in time", "button");
+      await page.untilText("History is kept since");
+      await page.run(`(field => {
+        field.value = "2001-02-03T09:35:06";
+        field.dispatchEvent(new Event("input"));
+      })(document.querySelector("dialog input"))`);
+      await page.click("Show them", "button");
+      await page.untilText("No change is known to be older than 2001-02-03 09:35:06. History is kept since");
+      assert.equal(await page.run("location.hash"), "#/keys@2001-02-03T04:05:06Z/timed");
+      const openAt = (moment: string) => page.open(`http://${member.endpoint}/ui/#/keys@${moment}/timed`);
+      await openAt("2999-01-01T00:00:00Z");
+      await page.untilText("is yet to come");
+      await put("timed", "late");
+      const justAfter = new Date(Date.parse(time) + 1).toISOString();
+      await openAt(justAfter);
+      await page.untilText("Read-only");
+      await page.untilText("early");
+      await page.click("Back to now", "link");
+      await page.untilText("Text, 4 B");
+      const { revision } = JSON.parse(await stored("timed?history&limit=1")) as { revision: number };
+      await call("kv/compaction", { revision });
+      await openAt(justAfter);
+      await page.untilText(new RegExp(`a compaction has removed it. History is kept since .*revision ${revision}`));
+      await page.click("Show the oldest keys", "link");
+      await page.untilText(`revision ${revision}. Read-only`);
+    });
+  });
+
   it("marks what others change while one looks", async () => {
     await put("live/a", "1");
     await put("live/b", "1");
@@ -186,6 +269,10 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
       await page.click("mine/…", "button");
       await page.click("mine/a", "link");
       await page.untilText("Text, 1 B");
+      await page.click("History", "tab");
+      await page.untilText("only root sees who");
+      await page.click("All keys as they were", "link");
+      await page.untilText("Since then unchanged");
       await openKeys(page, "theirs/a");
       await page.untilText("User ann may not read the key theirs/a");
     });

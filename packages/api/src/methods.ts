@@ -174,7 +174,7 @@ export const METHODS: readonly MethodRow[] = [
 export const OWN_METHODS: readonly MethodRow[] = [
   row("quorate.Backups", "BackupList", ["/v3/quorate/backups/list"], "root", { learner: "served" }),
   row("quorate.Diagnosis", "Report", ["/v3/quorate/diagnosis/report"], "identity", { learner: "served" }),
-  row("quorate.History", "Stamps", ["/v3/quorate/history/stamps"], "identity"),
+  row("quorate.History", "Stamps", ["/v3/quorate/history/stamps"], "identity", { learner: "served" }),
   row("quorate.History", "Moment", ["/v3/quorate/history/moment"], "identity"),
 ];
 

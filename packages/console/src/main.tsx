@@ -14,7 +14,7 @@ import { hrefOf, type PageProps, usePlace } from "./place.ts";
 
 /** The frame around every page: the menu, who is logged in, and the window to log in. */
 function Shell() {
-  const { page: name, place } = usePlace();
+  const { page: name, place, moment } = usePlace();
   const { lastUser, isAsked } = useSession();
   const { member, firstLoads } = usePage();
   const isWaiting = member.longWaits.use() > 0;
@@ -50,7 +50,7 @@ function Shell() {
           </div>
         )}
         {/* Another user sees everything anew. One who only has to log in again keeps what is on the page. */}
-        <page.View key={lastUser} place={page.name === name ? place : ""} />
+        <page.View key={lastUser} place={page.name === name ? place : ""} moment={moment} />
         {isLoading && (
           <p class="loading" role="status">
             Loading…

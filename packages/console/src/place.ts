@@ -1,26 +1,29 @@
 /**
  * The place in the console that the address names: `#/keys//registry/pods` is the page "keys" at "/registry/pods". It stands
- * behind the "#", so that browsers keep it to themselves, and going back and forth works.
+ * behind the "#", so that browsers keep it to themselves, and going back and forth works. `#/keys@17//registry/pods` is the same
+ * place at a moment of the past.
  */
 import { useEffect, useState } from "preact/hooks";
 
-interface Place {
+interface Place extends PageProps {
   readonly page: string;
-  readonly place: string;
 }
 
 /** What every page is given. */
 export interface PageProps {
   /** What the address says behind the page's name, decoded: the key that is open, for instance. */
   readonly place: string;
+  /** What the address says behind "@", decoded: a revision or a time (keys/past.ts). "" is the present. */
+  readonly moment: string;
 }
 
-export function hrefOf(page: string, place = ""): string {
-  return `#/${page}${place === "" ? "" : `/${encodeURIComponent(place).replaceAll("%2F", "/")}`}`;
+export function hrefOf(page: string, place = "", moment = ""): string {
+  const at = moment === "" ? "" : `@${encodeURIComponent(moment).replaceAll("%3A", ":")}`;
+  return `#/${page}${at}${place === "" ? "" : `/${encodeURIComponent(place).replaceAll("%2F", "/")}`}`;
 }
 
-export function goTo(page: string, place = ""): void {
-  location.hash = hrefOf(page, place).slice(1);
+export function goTo(page: string, place = "", moment = ""): void {
+  location.hash = hrefOf(page, place, moment).slice(1);
 }
 
 /** The current place; the component is drawn again when it changes. */
@@ -35,10 +38,14 @@ export function usePlace(): Place {
 }
 
 function readPlace(): Place {
-  const [, page = "", rest = ""] = /^#\/([^/]*)\/?(.*)$/s.exec(location.hash) ?? [];
+  const [, page = "", moment = "", rest = ""] = /^#\/([^/@]*)@?([^/]*)\/?(.*)$/s.exec(location.hash) ?? [];
+  return { page, place: decoded(rest), moment: decoded(moment) };
+}
+
+function decoded(text: string): string {
   try {
-    return { page, place: decodeURIComponent(rest) };
+    return decodeURIComponent(text);
   } catch {
-    return { page, place: rest };
+    return text;
   }
 }

@@ -1,13 +1,16 @@
-/** A key's versions: any two side by side, and an old one brought back. */
+/** A key's versions: when and by whom each was made, any two side by side, and an old one brought back. */
 
 import { useEffect, useState } from "preact/hooks";
-import { bytesOfBase64, pathOfKey, textOfKey } from "../member/bytes.ts";
+import { bytesOfBase64, pathOfKey, shownText, textOfKey } from "../member/bytes.ts";
 import { CallError, type Member, readLines } from "../member/member.ts";
 import { usePage } from "../page.ts";
 import { Button } from "../parts/controls.tsx";
 import { sizeText } from "../parts/figures.ts";
 import { Notice, Trouble } from "../parts/notice.tsx";
+import { hrefOf } from "../place.ts";
 import { type KeyRecord, writeKey } from "./key-calls.ts";
+import type { Past } from "./past.ts";
+import { authorOf, type Stamp, timeText, timeZoneName } from "./stamps.ts";
 import { DifferenceView } from "./value/difference-view.tsx";
 
 interface HistoryViewProps {
@@ -16,11 +19,13 @@ interface HistoryViewProps {
   readonly current: KeyRecord | null;
   /** The revision from which to look back. */
   readonly revision: number;
+  /** The moment that the page shows, at which nothing can be brought back; null: the present. */
+  readonly past: Past | null;
   /** An old version is back, with this revision; null: somebody else was faster. */
   readonly onChanged: (revision: number | null) => void;
 }
 
-export function HistoryView({ keyBytes, current, revision, onChanged }: HistoryViewProps) {
+export function HistoryView({ keyBytes, current, revision, past, onChanged }: HistoryViewProps) {
   const { member } = usePage();
   const [kept, setVersions] = useState<Versions | null>(null);
   const [error, setError] = useState<Error | null>(null);
@@ -39,13 +44,12 @@ export function HistoryView({ keyBytes, current, revision, onChanged }: HistoryV
     void load(revision, [], controller.signal);
     return () => controller.abort();
   }, [revision]);
-  if (kept === null)
-    return error === null ? (
-      <p class="faint">Loading…</p>
-    ) : (
-      <Trouble error={error} action={`change the key ${textOfKey(keyBytes)}`} />
-    );
+  const text = textOfKey(keyBytes);
+  if (kept === null) {
+    return error === null ? <p class="faint">Loading…</p> : <Trouble error={error} action={`read the key ${text}`} />;
+  }
   const { versions, next } = kept;
+  const then = past === null ? undefined : versions.find((each) => each.revision <= past.revision);
   const right = versions.find((each) => each.revision === newer) ?? versions[0];
   const left = versions.find((each) => each.revision === older) ?? versions[versions.indexOf(right!) + 1];
   const bringBack = async ({ value }: Version): Promise<void> => {
@@ -57,7 +61,7 @@ export function HistoryView({ keyBytes, current, revision, onChanged }: HistoryV
       setError(reason as Error);
     }
   };
-  if (right === undefined) return <p class="empty">No version is kept any more.</p>;
+  if (right === undefined) return <p class="empty">No version of it is kept.</p>;
   return (
     <div class="stack">
       <div class="scroll versions-kept">
@@ -65,15 +69,14 @@ export function HistoryView({ keyBytes, current, revision, onChanged }: HistoryV
           <thead>
             <tr>
               <th>Compare</th>
-              <th class="number">Revision</th>
-              <th class="number">Version</th>
-              <th class="number">Size</th>
+              <th>When ({timeZoneName()})</th>
+              <th>By</th>
               <th />
             </tr>
           </thead>
           <tbody>
             {versions.map((each) => {
-              const { revision, version, value } = each;
+              const { revision, version, value, stamp } = each;
               const isDeletion = version === 0;
               return (
                 <tr key={revision} class={each === left || each === right ? "chosen" : ""}>
@@ -93,16 +96,34 @@ export function HistoryView({ keyBytes, current, revision, onChanged }: HistoryV
                       onChange={() => choose([left?.revision ?? null, revision])}
                     />
                   </td>
-                  <td class="number">{revision}</td>
-                  <td class="number">{isDeletion ? "" : version}</td>
-                  <td class="number">{isDeletion ? "" : sizeText(value.length)}</td>
-                  <td>
+                  <td class="version-time">
+                    <a
+                      href={hrefOf("keys", text, `${revision}`)}
+                      title={`All keys as they were at revision ${revision}`}
+                    >
+                      {stamp.time === undefined ? "unknown" : timeText(Date.parse(stamp.time))}
+                    </a>
+                    <small>
+                      revision {revision}
+                      {!isDeletion && `, version ${version}, ${sizeText(value.length)}`}
+                      {isDeletion && (
+                        <>
+                          , <a href={hrefOf("keys", text, `${revision - 1}`)}>all keys just before</a>
+                        </>
+                      )}
+                    </small>
+                  </td>
+                  <td class="version-author">
+                    <Author stamp={stamp} />
+                  </td>
+                  <td class="version-state">
+                    {each === then && <span class="badge warning">then</span>}{" "}
                     {isDeletion ? (
                       <span class="badge bad">deleted</span>
                     ) : revision === current?.modRevision ? (
                       <span class="badge good">current</span>
                     ) : (
-                      <Button text="Bring back" class="quiet" onClick={() => bringBack(each)} />
+                      past === null && <Button text="Bring back" class="quiet" onClick={() => bringBack(each)} />
                     )}
                   </td>
                 </tr>
@@ -111,7 +132,7 @@ export function HistoryView({ keyBytes, current, revision, onChanged }: HistoryV
           </tbody>
         </table>
       </div>
-      <Trouble error={error} action={`change the key ${textOfKey(keyBytes)}`} />
+      <Trouble error={error} action={`change the key ${text}`} />
       {next !== null && (
         <Button text="Show older versions" onClick={() => load(next, versions, new AbortController().signal)} />
       )}
@@ -126,6 +147,16 @@ export function HistoryView({ keyBytes, current, revision, onChanged }: HistoryV
   );
 }
 
+function Author({ stamp }: { stamp: Stamp }) {
+  const { user, note, details } = authorOf(stamp);
+  return (
+    <>
+      {user === null ? <span class="faint">{note}</span> : <bdi>{shownText(user)}</bdi>}
+      <small>{details}</small>
+    </>
+  );
+}
+
 function titleOf({ revision, version }: Version): string {
   return version === 0 ? `Revision ${revision}: deleted` : `Revision ${revision}`;
 }
@@ -137,6 +168,7 @@ interface Version {
   readonly version: number;
   /** Empty if the key was deleted here. */
   readonly value: Uint8Array;
+  readonly stamp: Stamp;
 }
 
 interface Versions {
@@ -149,7 +181,7 @@ interface Versions {
 const VERSIONS = 20;
 const BYTES = 4 * 1024 * 1024;
 
-interface JsonVersion {
+interface JsonVersion extends Stamp {
   readonly type: "put" | "delete";
   readonly revision: number;
   readonly version?: number;
@@ -182,7 +214,7 @@ async function readVersions(member: Member, key: Uint8Array, revision: number, s
   return { versions, next: hasMore && versions.length > 0 ? versions.at(-1)!.revision - 1 : null };
 }
 
-function versionOf({ revision, version = 0, value = "", valueBase64 }: JsonVersion): Version {
+function versionOf({ revision, version = 0, value = "", valueBase64, ...stamp }: JsonVersion): Version {
   const bytes = valueBase64 === undefined ? new TextEncoder().encode(value) : bytesOfBase64(valueBase64);
-  return { revision, version, value: bytes };
+  return { revision, version, value: bytes, stamp };
 }

@@ -11,6 +11,7 @@ import { Notice, Trouble } from "../parts/notice.tsx";
 import { goTo, hrefOf } from "../place.ts";
 import { type ListRequest, listKeys } from "./key-calls.ts";
 import { KeyTree, type Row } from "./key-tree.ts";
+import type { Past } from "./past.ts";
 import { renewShown } from "./shown-keys.ts";
 import { TreeView } from "./tree-view.tsx";
 
@@ -27,18 +28,23 @@ const ROLES_MAX = 20;
 interface KeyBrowserProps {
   /** The text of the key that is open. */
   readonly openKey: string;
+  /** null: the keys as they are. */
+  readonly past: Past | null;
   readonly onNew: (prefix: string) => void;
   readonly onDelete: (prefix: string) => void;
 }
 
-export function KeyBrowser({ openKey, onNew, onDelete }: KeyBrowserProps) {
+export function KeyBrowser({ openKey, past, onNew, onDelete }: KeyBrowserProps) {
   const { session } = useSession();
   const [search, setSearch] = useState("");
   const [separator, setSeparator] = useState<string>("/");
   const [, redraw] = useState({});
   const { member } = usePage();
-  const list = (request: ListRequest, signal?: AbortSignal) => listKeys(member, request, signal);
-  const tree = useMemo(() => new KeyTree(separator, list, () => redraw({})), [separator]);
+  const { moment, revision } = past ?? { moment: "", revision: 0 };
+  const list = (request: ListRequest, signal?: AbortSignal) => listKeys(member, { ...request, revision }, signal);
+  const tree = useMemo(() => new KeyTree(separator, list, () => redraw({})), [separator, revision]);
+  /** What is open stays open on the way to another moment. */
+  const lastTree = useRef(tree);
   const element = useRef<HTMLElement>(null);
 
   useEffect(() => {
@@ -46,6 +52,8 @@ export function KeyBrowser({ openKey, onNew, onDelete }: KeyBrowserProps) {
     const show = async (): Promise<void> => {
       const text = keyOfText(search);
       await tree.showBelow(text, controller.signal);
+      if (lastTree.current !== tree) await tree.openLike(lastTree.current, controller.signal);
+      if (!controller.signal.aborted) lastTree.current = tree;
       if (search === "") return;
       // It costs the member more, so it waits until the user looks at what is there.
       await pause(RESTING_MS, controller.signal);
@@ -78,7 +86,11 @@ export function KeyBrowser({ openKey, onNew, onDelete }: KeyBrowserProps) {
     timer.current = setTimeout(() => setShownIds(`${rows[0]?.id}\n${rows.at(-1)?.id}\n${rows.length}`), SCROLLING_MS);
   }, []);
   const { error } = useFollowed(
-    (_, signal) => renewShown(tree, shown.current, list, signal, () => performance.now()),
+    // The past does not change, so none of its rows is renewed or watched.
+    (_, signal) =>
+      renewShown(tree, past === null ? shown.current.filter(({ level }) => tree.has(level)) : [], list, signal, () =>
+        performance.now(),
+      ),
     [tree, shownIds],
   );
   const { hasMarks } = tree;
@@ -101,7 +113,7 @@ export function KeyBrowser({ openKey, onNew, onDelete }: KeyBrowserProps) {
         onSubmit={(event) => {
           event.preventDefault();
           const isKey = tree.root.entries?.some(({ text, revision }) => text === typed && revision !== null);
-          if (isKey) goTo("keys", typed);
+          if (isKey) goTo("keys", typed, moment);
           else toTree();
         }}
       >
@@ -137,12 +149,13 @@ export function KeyBrowser({ openKey, onNew, onDelete }: KeyBrowserProps) {
       </form>
       {rootError === null && <Trouble error={error} action={action} />}
       {isRefusal(rootError) && user !== null ? (
-        <ReadableKeys user={user} refusal={explain(rootError!).message} onPrefix={setSearch} />
+        <ReadableKeys user={user} moment={moment} refusal={explain(rootError!).message} onPrefix={setSearch} />
       ) : (
         <TreeView
           tree={tree}
           openKey={openKey}
           search={search}
+          moment={moment}
           onShown={onShown}
           onNew={onNew}
           onDelete={onDelete}
@@ -155,13 +168,14 @@ export function KeyBrowser({ openKey, onNew, onDelete }: KeyBrowserProps) {
 
 interface ReadableKeysProps {
   readonly user: string;
+  readonly moment: string;
   /** What the user may not do: "user ann may not list all keys". */
   readonly refusal: string;
   readonly onPrefix: (text: string) => void;
 }
 
 /** Leads a user who may not list everything to what this user may read. */
-export function ReadableKeys({ user, refusal, onPrefix }: ReadableKeysProps) {
+export function ReadableKeys({ user, moment, refusal, onPrefix }: ReadableKeysProps) {
   const { member } = usePage();
   const [readable, setReadable] = useState<readonly Readable[]>([]);
   useEffect(() => {
@@ -181,7 +195,7 @@ export function ReadableKeys({ user, refusal, onPrefix }: ReadableKeysProps) {
                 <bdi>{text}</bdi>…
               </button>
             ) : (
-              <Link class="mono" to={hrefOf("keys", text)} text={text} />
+              <Link class="mono" to={hrefOf("keys", text, moment)} text={text} />
             )}
           </li>
         ))}

@@ -12,6 +12,7 @@ import {
   textOfKey,
 } from "../member/bytes.ts";
 import type { Member } from "../member/member.ts";
+import type { HistoryCalls } from "./past.ts";
 
 export interface KeyRecord {
   readonly key: Uint8Array;
@@ -56,6 +57,8 @@ export interface ListRequest {
   readonly limit: number;
   /** Only names that have this behind the prefix. A page of them may be empty and have a next one. */
   readonly contains?: Uint8Array;
+  /** The keys as they were at this revision. Default 0: as they are. */
+  readonly revision?: number;
 }
 
 interface JsonRecord {
@@ -80,7 +83,7 @@ interface JsonName {
 }
 
 export async function listKeys(member: Member, request: ListRequest, signal?: AbortSignal): Promise<ListPage> {
-  const { prefix, separator, after, limit, contains } = request;
+  const { prefix, separator, after, limit, contains, revision = 0 } = request;
   const path = pathOfKey(prefix);
   // No browser sends these two paths as they are.
   if (path === "." || path === "..") return listByRange(member, request, signal);
@@ -90,6 +93,7 @@ export async function listKeys(member: Member, request: ListRequest, signal?: Ab
     ...(separator === "" ? [] : [`delimiter=${encodeURIComponent(separator)}`]),
     ...(contains === undefined ? [] : [`contains=${pathOfKey(contains)}`]),
     ...(after === null ? [] : [`after=${pathOfKey(after)}`]),
+    ...(revision === 0 ? [] : [`revision=${revision}`]),
   ];
   const answer = await member.readAnyway(
     (isSerializable, signal) =>
@@ -109,11 +113,17 @@ export async function listKeys(member: Member, request: ListRequest, signal?: Ab
 
 async function listByRange(
   member: Member,
-  { prefix, after, limit }: ListRequest,
+  { prefix, after, limit, revision = 0 }: ListRequest,
   signal?: AbortSignal,
 ): Promise<ListPage> {
   const key = after === null ? prefix : keyBehind(after);
-  const range = { key: base64Of(key), range_end: base64Of(prefixEnd(prefix)), limit: `${limit}`, keys_only: true };
+  const range = {
+    key: base64Of(key),
+    range_end: base64Of(prefixEnd(prefix)),
+    limit: `${limit}`,
+    revision: `${revision}`,
+    keys_only: true,
+  };
   const { header, kvs = [], count = "0" } = await member.call<JsonAnswer>("/v3/kv/range", range, signal);
   const entries = kvs.map(({ key, mod_revision }) => entryOf(bytesOfBase64(key), Number(mod_revision)));
   return { revision: Number(header.revision), entries, next: Number(count) > kvs.length ? entries.at(-1)!.name : null };
@@ -136,6 +146,39 @@ export async function readKey(
     signal,
   );
   return { record: kvs[0] === undefined ? null : recordOf(kvs[0]), revision: Number(header.revision) };
+}
+
+interface JsonMoment {
+  readonly header: { readonly revision: string };
+  readonly revision_before?: string;
+  readonly first_revision_since?: string;
+  readonly compact_revision?: string;
+}
+
+interface JsonStamps {
+  readonly stamps?: readonly { readonly revision: string; readonly time_ms?: string }[];
+}
+
+export function historyCalls(member: Member, signal: AbortSignal): HistoryCalls {
+  return {
+    bounds: (timeMs) =>
+      member.readAnyway(async (isAlone, signal) => {
+        if (isAlone) return null;
+        const answer = await member.call<JsonMoment>("/v3/quorate/history/moment", { time_ms: `${timeMs}` }, signal);
+        return {
+          revisionBefore: Number(answer.revision_before ?? 0),
+          firstRevisionSince: Number(answer.first_revision_since ?? 0),
+          oldest: Number(answer.compact_revision ?? 1),
+          newest: Number(answer.header.revision),
+        };
+      }, signal),
+    times: async (revisions) => {
+      const request = { revisions: revisions.map(String) };
+      const { stamps = [] } = await member.call<JsonStamps>("/v3/quorate/history/stamps", request, signal);
+      const timed = stamps.filter(({ time_ms }) => time_ms !== undefined);
+      return new Map(timed.map(({ revision, time_ms }) => [Number(revision), Number(time_ms)]));
+    },
+  };
 }
 
 export async function countKeys(member: Member, prefix: Uint8Array, signal?: AbortSignal): Promise<number> {

@@ -187,3 +187,28 @@ describe("what is watched for a level", () => {
     assert.deepEqual(text(true), ["p/ to p/b/", "p/b0 to p/d/"]);
   });
 });
+
+describe("the tree of another moment", () => {
+  const treeOf = (...keys: string[]): KeyTree => {
+    const store = new Store();
+    store.put(...keys);
+    return new KeyTree("/", store.list, () => {});
+  };
+  const labels = ({ rows }: KeyTree): string[] => rows.map((row) => ("label" in row ? row.label : row.kind));
+
+  it("opens the groups that were open, as far as it has them", async () => {
+    const now = treeOf("a/1", "a/b/1", "c/1", "new/1");
+    await now.showBelow(new Uint8Array(), never);
+    for (const key of ["a/b/1", "new/1"]) await now.reveal(Buffer.from(key));
+    const then = treeOf("a/b/gone", "a/gone", "c/1");
+    await then.showBelow(new Uint8Array(), never);
+    await then.openLike(now, never);
+    assert.deepEqual(labels(then), ["a/", "b/", "gone", "gone", "c/"]);
+  });
+
+  it("has each key once if the search and the open key ask for the same group", async () => {
+    const tree = treeOf("a/1", "a/2");
+    await Promise.all([tree.reveal(Buffer.from("a/1")), tree.showBelow(Buffer.from("a/"), never)]);
+    assert.deepEqual(labels(tree), ["a/1", "a/2"]);
+  });
+});

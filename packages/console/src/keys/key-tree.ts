@@ -109,6 +109,11 @@ export class KeyTree {
     await this.#searchOn(this.#inside, signal);
   }
 
+  /** False for a level of another tree, whose rows may still be on the screen. */
+  has(level: Level): boolean {
+    return this.#levels.get(textOfKey(level.prefix)) === level;
+  }
+
   isOpen(group: string): boolean {
     return this.#open.has(group);
   }
@@ -139,6 +144,15 @@ export class KeyTree {
       if (name.length === key.length) return;
       await this.open({ name, text: textOfKey(name), revision: null });
       at += separator.length - 1;
+    }
+  }
+
+  /** Opens the groups that are open in another tree, as far as this one has them. */
+  async openLike(other: KeyTree, signal: AbortSignal): Promise<void> {
+    // Rows come from top to bottom, so a group is open before those in it are looked for.
+    for (const row of other.rows) {
+      if (signal.aborted) return;
+      if (row.kind === "group" && row.isOpen && this.rows.some(({ id }) => id === row.id)) await this.open(row.entry);
     }
   }
 
@@ -248,7 +262,8 @@ export class KeyTree {
       const contains = search === null ? {} : { contains: search.text };
       const { entries, next } = await this.#list({ prefix, separator, after, limit, ...contains }, signal);
       const shown = search === null ? entries : entries.filter(({ name }) => !beginsWith(name, search.text));
-      level.entries = [...(level.entries ?? []), ...shown];
+      // A search and the way to the open key may ask for a level's first page at once.
+      level.entries = after === null ? shown : [...(level.entries ?? []), ...shown];
       level.hasMore = next !== null;
       if (search !== null) {
         const isAmongOthers = next !== null && beginsWith(next, search.text);

@@ -1,5 +1,6 @@
 /** One key: what is known of it, its value, its history, and what one can do with it. */
 
+import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { readLease } from "../leases/lease-calls.ts";
 import { keyBehind, keyOfText } from "../member/bytes.ts";
@@ -13,16 +14,21 @@ import { type Draft, editedForm } from "./drafts.ts";
 import { EditKey } from "./edit-key.tsx";
 import { HistoryView } from "./history.tsx";
 import { type KeyRecord, readKey } from "./key-calls.ts";
+import type { Past } from "./past.ts";
 import { readKubernetes } from "./value/kubernetes.ts";
 import { KIND_NAMES, readValue } from "./value/value.ts";
 import { ValueView } from "./value/value-view.tsx";
 
 interface Seen {
+  /** At the moment that the page shows. */
   readonly record: KeyRecord | null;
+  /** At `revision`, the newest one. */
+  readonly current: KeyRecord | null;
   readonly revision: number;
 }
 
-export function KeyView({ text }: { text: string }) {
+/** `past` null: the key as it is. Neither the key nor the revision may change while the component lives. */
+export function KeyView({ text, past }: { text: string; past: Past | null }) {
   const { session } = useSession();
   const drafts = usePage().drafts.of(session?.user ?? null);
   const [, redraw] = useState({});
@@ -31,8 +37,10 @@ export function KeyView({ text }: { text: string }) {
   const key = keyOfText(text);
   const { value, error, refresh } = useFollowed(
     async (member, signal) => {
-      const seen: Seen = await readKey(member, key, signal);
-      return { value: seen, revision: seen.revision, ranges: [{ key, end: keyBehind(key) }] };
+      const { record: current, revision } = await readKey(member, key, signal);
+      const record = past === null ? current : (await readKey(member, key, signal, past.revision)).record;
+      const seen: Seen = { record, current, revision };
+      return { value: seen, revision, ranges: [{ key, end: keyBehind(key) }] };
     },
     [text],
   );
@@ -54,7 +62,7 @@ export function KeyView({ text }: { text: string }) {
     refresh();
   };
   const fileName = text.split("/").at(-1) || "value";
-  const draft = drafts.get(text);
+  const draft = past === null ? drafts.get(text) : undefined;
   const record = value?.record ?? null;
   const element = useRef<HTMLElement>(null);
   const wasEditing = useRef(false);
@@ -64,16 +72,19 @@ export function KeyView({ text }: { text: string }) {
     wasEditing.current = isEditing;
   }, [isEditing]);
   const shown = record ?? last.current;
+  const history = value !== undefined && (
+    <HistoryView keyBytes={key} current={value.current} revision={value.revision} past={past} onChanged={own} />
+  );
   return (
     <section ref={element} class="card key-view" aria-label="The open key">
-      <a class="key-back" href={hrefOf("keys")}>
+      <a class="key-back" href={hrefOf("keys", "", past?.moment)}>
         ‹ All keys
       </a>
       <header>
         <h2 class="mono key-name">
           <bdi>{text}</bdi>
         </h2>
-        {record !== null && draft === undefined && (
+        {record !== null && draft === undefined && past === null && (
           <div class="row push">
             <Button
               text="Edit"
@@ -86,8 +97,15 @@ export function KeyView({ text }: { text: string }) {
       </header>
       <Trouble error={error} action={`read the key ${text}`} />
       {value === undefined && error === null && <p class="faint">Loading…</p>}
-      {record !== null && <Facts record={record} hasJustChanged={record.modRevision !== first.current} />}
-      {value !== undefined && record === null && draft === undefined && (
+      {record !== null && (
+        <Facts record={record} hasJustChanged={record.modRevision !== first.current}>
+          {past !== null && <Since text={text} record={record} current={value!.current} />}
+        </Facts>
+      )}
+      {value !== undefined && record === null && past !== null && (
+        <p class="faint">There was no key of this name then.</p>
+      )}
+      {value !== undefined && record === null && past === null && draft === undefined && (
         <Missing
           wasThere={last.current !== null}
           onCreate={() => setDraft({ base: null, edited: { form: "text", text: "" }, file: null, timeToLive: "" })}
@@ -106,43 +124,47 @@ export function KeyView({ text }: { text: string }) {
           }}
           onOutdated={refresh}
         />
+      ) : shown === null ? (
+        // A key that the user has just created is not read yet, and had no history.
+        first.current === null && history
       ) : (
-        shown !== null && (
-          <>
-            <div class="key-tabs" role="tablist">
-              {(["value", "history"] as const).map((each) => (
-                <button
-                  key={each}
-                  type="button"
-                  role="tab"
-                  aria-selected={tab === each}
-                  tabIndex={tab === each ? 0 : -1}
-                  onClick={() => setTab(each)}
-                  onKeyDown={(event) => {
-                    if (event.key !== "ArrowLeft" && event.key !== "ArrowRight") return;
-                    setTab(each === "value" ? "history" : "value");
-                    const { previousElementSibling, nextElementSibling } = event.currentTarget;
-                    ((previousElementSibling ?? nextElementSibling) as HTMLElement).focus();
-                  }}
-                >
-                  {each === "value" ? "Value" : "History"}
-                </button>
-              ))}
-            </div>
-            {tab === "value" ? (
-              <ValueView value={shown.value} fileName={fileName} />
-            ) : (
-              <HistoryView keyBytes={key} current={record} revision={value!.revision} onChanged={own} />
-            )}
-          </>
-        )
+        <>
+          <div class="key-tabs" role="tablist">
+            {(["value", "history"] as const).map((each) => (
+              <button
+                key={each}
+                type="button"
+                role="tab"
+                aria-selected={tab === each}
+                tabIndex={tab === each ? 0 : -1}
+                onClick={() => setTab(each)}
+                onKeyDown={(event) => {
+                  if (event.key !== "ArrowLeft" && event.key !== "ArrowRight") return;
+                  setTab(each === "value" ? "history" : "value");
+                  const { previousElementSibling, nextElementSibling } = event.currentTarget;
+                  ((previousElementSibling ?? nextElementSibling) as HTMLElement).focus();
+                }}
+              >
+                {each === "value" ? "Value" : "History"}
+              </button>
+            ))}
+          </div>
+          {tab === "value" ? <ValueView value={shown.value} fileName={fileName} /> : history}
+        </>
       )}
       {isDeleting && record !== null && <DeleteKey text={text} record={record} onClose={() => setDeleting(false)} />}
     </section>
   );
 }
 
-function Facts({ record, hasJustChanged }: { record: KeyRecord; hasJustChanged: boolean }) {
+interface FactsProps {
+  readonly record: KeyRecord;
+  readonly hasJustChanged: boolean;
+  /** More facts. */
+  readonly children: ComponentChildren;
+}
+
+function Facts({ record, hasJustChanged, children }: FactsProps) {
   const { value, modRevision, createRevision, version, lease } = record;
   const { kind } = readValue(value);
   const object = kind === "kubernetes" ? readKubernetes(value) : null;
@@ -168,7 +190,19 @@ function Facts({ record, hasJustChanged }: { record: KeyRecord; hasJustChanged: 
           <LeaseFact id={lease} />
         </Fact>
       )}
+      {children}
     </dl>
+  );
+}
+
+/** What has become of a version of the past. */
+function Since({ text, record, current }: { text: string; record: KeyRecord; current: KeyRecord | null }) {
+  if (current?.modRevision === record.modRevision) return <Fact name="Since then">unchanged</Fact>;
+  return (
+    <Fact name="Since then">
+      {current === null ? <span class="badge bad">deleted</span> : <span class="badge accent">changed</span>}{" "}
+      <a href={hrefOf("keys", text)}>See it now</a>, where its history can bring this version back
+    </Fact>
   );
 }
 
@@ -177,9 +211,9 @@ function Missing({ wasThere, onCreate }: { wasThere: boolean; onCreate: () => vo
     return <Notice kind="warning">This key has just been deleted. Its history can bring it back.</Notice>;
   }
   return (
-    <div class="empty">
-      <p>There is no key of this name.</p>
-      <Button text="Create it" onClick={onCreate} />
+    <div class="row">
+      <span class="faint">There is no key of this name.</span>
+      <Button text="Create it" class="push" onClick={onCreate} />
     </div>
   );
 }

@@ -1,4 +1,4 @@
-/** Shows the keys as a tree, and one of them with its value. */
+/** Shows the keys as a tree, and one of them with its value: as they are, or as they were at a moment. */
 
 import { useState } from "preact/hooks";
 import { keyOfText, textOfKey } from "../member/bytes.ts";
@@ -7,29 +7,36 @@ import { usePage, useSession } from "../page.ts";
 import { Command, curl, userOfCommands } from "../parts/command.tsx";
 import { Button, TextField } from "../parts/controls.tsx";
 import { Confirmation } from "../parts/dialog.tsx";
-import { Empty, Notice } from "../parts/notice.tsx";
+import { Empty, Notice, Trouble } from "../parts/notice.tsx";
 import { goTo, hrefOf, type PageProps } from "../place.ts";
 import { DeleteBelow } from "./delete-keys.tsx";
 import { KeyBrowser } from "./key-browser.tsx";
 import { readKey } from "./key-calls.ts";
 import { KeyView } from "./key-view.tsx";
+import { BackToNow, ChooseTime, NoPastNotice, PastMark, usePast } from "./past-view.tsx";
 import "./keys.css";
 
-type Asked = { readonly what: "new" | "delete"; readonly prefix: string };
+type Asked = { readonly what: "new" | "delete"; readonly prefix: string } | { readonly what: "time" };
 
-export function KeysPage({ place }: PageProps) {
+/** So long ago is the time that is offered to go back to. */
+const FIRST_OFFER_MS = 5 * 60_000;
+
+export function KeysPage({ place, moment }: PageProps) {
   const { session } = useSession();
   // Each log-in reads and watches the keys anew. What the user writes is kept as a draft.
-  return <Keys key={session?.token} place={place} />;
+  return <Keys key={session?.token} place={place} moment={moment} />;
 }
 
-function Keys({ place }: PageProps) {
-  const logIns = useSession();
-  const { session } = logIns;
+function Keys({ place, moment }: PageProps) {
+  const { session } = useSession();
   const [asked, setAsked] = useState<Asked | null>(null);
   const { member, drafts } = usePage();
   const areOld = member.areReadsOld.use();
   const text = textOfKey(keyOfText(place));
+  const { value: found, error } = usePast(moment);
+  /** null: the present; undefined: there are no keys to show. */
+  const past = found === null || found?.kind === "found" ? found : undefined;
+  const hasKeys = past !== undefined && (error === null || past?.moment === moment);
   const close = (): void => setAsked(null);
   const write = (name: string): void => {
     const draft = { base: null, edited: { form: "text", text: "" }, file: null, timeToLive: "" } as const;
@@ -38,7 +45,7 @@ function Keys({ place }: PageProps) {
     goTo("keys", name);
   };
   return (
-    <div class={`keys-page ${text === "" ? "" : "has-key"}`}>
+    <div class={`keys-page ${text === "" || !hasKeys ? "" : "has-key"} ${hasKeys && past !== null ? "is-past" : ""}`}>
       {areOld && (
         <Notice kind="warning">
           The cluster does not answer, so this is what one member has, and may be old. Changes wait until it does.{" "}
@@ -47,29 +54,64 @@ function Keys({ place }: PageProps) {
       )}
       <header class="row">
         <h1>Keys</h1>
-        <Button text="New key" class="push" onClick={() => setAsked({ what: "new", prefix: "" })} />
+        <Button
+          text={moment === "" ? "Go back in time" : "Choose another time"}
+          class="push"
+          onClick={() => setAsked({ what: "time" })}
+        />
+        {moment === "" && <Button text="New key" onClick={() => setAsked({ what: "new", prefix: "" })} />}
+        {!hasKeys && error !== null && <BackToNow openKey={text} />}
       </header>
-      <KeyBrowser
-        openKey={text}
-        onNew={(prefix) => setAsked({ what: "new", prefix })}
-        onDelete={(prefix) => setAsked({ what: "delete", prefix })}
-      />
-      {text === "" ? (
-        <section class="card key-view none">
-          <Empty>Choose a key to see its value and its history, and to change it.</Empty>
-          <p class="faint">From a shell, a file becomes a key’s value, and a key’s value a file:</p>
-          <Command
-            text={["-T FILE", "-o FILE"]
-              .map((flags) => curl(flags, new URL("../kv/NAME", location.href).href, userOfCommands(logIns)))
-              .join("\n")}
+      {!hasKeys && <Trouble error={error} action="look at the past" />}
+      {found != null && found.kind !== "found" && error === null && <NoPastNotice past={found} openKey={text} />}
+      {hasKeys && (
+        <>
+          {past !== null && <PastMark past={past} openKey={text} />}
+          <KeyBrowser
+            openKey={text}
+            past={past}
+            onNew={(prefix) => setAsked({ what: "new", prefix })}
+            onDelete={(prefix) => setAsked({ what: "delete", prefix })}
           />
-        </section>
-      ) : (
-        <KeyView key={text} text={text} />
+          {text === "" ? (
+            <NoKey isPast={past !== null} />
+          ) : (
+            <KeyView key={`${past?.revision} ${text}`} text={text} past={past} />
+          )}
+        </>
       )}
-      {asked?.what === "new" && <NewKey prefix={asked.prefix} onClose={close} onNamed={write} />}
-      {asked?.what === "delete" && <DeleteBelow prefix={asked.prefix} onClose={close} />}
+      {asked?.what === "time" && (
+        <ChooseTime
+          timeMs={past?.timeMs ?? Date.now() - FIRST_OFFER_MS}
+          onClose={(chosen) => {
+            close();
+            if (chosen !== null) goTo("keys", text, chosen);
+          }}
+        />
+      )}
+      {asked?.what === "new" && moment === "" && <NewKey prefix={asked.prefix} onClose={close} onNamed={write} />}
+      {asked?.what === "delete" && moment === "" && <DeleteBelow prefix={asked.prefix} onClose={close} />}
     </div>
+  );
+}
+
+/** Stands where no key is open. */
+function NoKey({ isPast }: { isPast: boolean }) {
+  const user = userOfCommands(useSession());
+  const url = new URL("../kv/NAME", location.href).href;
+  if (isPast) {
+    return (
+      <section class="card key-view none">
+        <Empty>Choose a key to see the value that it had then, and what has become of it.</Empty>
+      </section>
+    );
+  }
+  return (
+    <section class="card key-view none">
+      <Empty>Choose a key to see its value and its history, and to change it.</Empty>
+      <p class="faint">From a shell, a file becomes a key’s value, and a key’s value a file:</p>
+      <Command text={["-T FILE", "-o FILE"].map((flags) => curl(flags, url, user)).join("\n")} />
+    </section>
   );
 }
 

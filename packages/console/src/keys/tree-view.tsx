@@ -22,7 +22,7 @@ interface TreeViewProps extends Omit<RowProps, "row" | "change"> {
   readonly onShown: (rows: readonly Row[]) => void;
 }
 
-export function TreeView({ tree, openKey, search, onShown, onNew, onDelete, explain }: TreeViewProps) {
+export function TreeView({ tree, openKey, search, moment, onShown, onNew, onDelete, explain }: TreeViewProps) {
   const element = useRef<HTMLDivElement>(null);
   const [{ top, height }, setView] = useState({ top: 0, height: 600 });
   const [activeId, setActive] = useState<string | null>(null);
@@ -64,7 +64,8 @@ export function TreeView({ tree, openKey, search, onShown, onNew, onDelete, expl
     scrollTo(to);
   };
   const use = (row: Row): void => {
-    if (row.kind === "key") goTo("keys", row.entry.text);
+    if (row.kind === "key") goTo("keys", row.entry.text, moment);
+    else if (isNothingFound(row, search)) goTo("keys", search, moment);
     else if (row.kind === "group") void (row.isOpen ? tree.close(row.entry) : tree.open(row.entry));
     else if (row.kind === "more" || row.kind === "error") void tree.loadMore(row.level);
   };
@@ -128,6 +129,7 @@ export function TreeView({ tree, openKey, search, onShown, onNew, onDelete, expl
                 row={row}
                 change={"entry" in row ? tree.changeOf(row.entry.text) : null}
                 search={search}
+                moment={moment}
                 explain={explain}
                 onNew={onNew}
                 onDelete={onDelete}
@@ -146,6 +148,8 @@ interface RowProps {
   readonly change: Change | null;
   /** What the user has typed, which all keys here begin with. */
   readonly search: string;
+  /** As the page's address has it. Nothing can be changed unless it is "", the present. */
+  readonly moment: string;
   readonly explain: (error: Error) => Error;
   /** Both are given the text that the group's keys begin with. */
   readonly onNew: (prefix: string) => void;
@@ -153,8 +157,8 @@ interface RowProps {
 }
 
 /** What stands in one row of the tree. */
-function RowContents({ row, change, search, explain, onNew, onDelete }: RowProps) {
-  if (!("entry" in row)) return <Note row={row} search={search} explain={explain} />;
+function RowContents({ row, change, search, moment, explain, onNew, onDelete }: RowProps) {
+  if (!("entry" in row)) return <Note row={row} search={search} moment={moment} explain={explain} />;
   const { entry, label, kind } = row;
   const { text } = entry;
   const name = (
@@ -165,7 +169,7 @@ function RowContents({ row, change, search, explain, onNew, onDelete }: RowProps
   );
   if (kind === "key") {
     return (
-      <a class="tree-name" href={hrefOf("keys", text)} tabIndex={-1} title={text}>
+      <a class="tree-name" href={hrefOf("keys", text, moment)} tabIndex={-1} title={text}>
         {name}
       </a>
     );
@@ -175,21 +179,23 @@ function RowContents({ row, change, search, explain, onNew, onDelete }: RowProps
       <span class="tree-name" title={text}>
         {name}
       </span>
-      <span class="tree-tools">
-        <Button text="New" class="quiet" title={`New key below ${text}`} onClick={only(() => onNew(text))} />
-        <Button
-          text="Delete"
-          class="quiet"
-          title={`Delete all keys below ${text}`}
-          onClick={only(() => onDelete(text))}
-        />
-      </span>
+      {moment === "" && (
+        <span class="tree-tools">
+          <Button text="New" class="quiet" title={`New key below ${text}`} onClick={only(() => onNew(text))} />
+          <Button
+            text="Delete"
+            class="quiet"
+            title={`Delete all keys below ${text}`}
+            onClick={only(() => onDelete(text))}
+          />
+        </span>
+      )}
     </>
   );
 }
 
 /** A row that is no key: there is more, or nothing, or something went wrong. */
-function Note({ row, search, explain }: Pick<RowProps, "row" | "search" | "explain">) {
+function Note({ row, search, moment, explain }: Pick<RowProps, "row" | "search" | "moment" | "explain">) {
   const { kind, level, depth } = row;
   if (level.search !== null) return <SearchNote kind={kind} level={level} search={level.search} explain={explain} />;
   if (kind === "more") return <span class="tree-action">Show {countText(NEXT_PAGE)} more</span>;
@@ -198,7 +204,17 @@ function Note({ row, search, explain }: Pick<RowProps, "row" | "search" | "expla
     return <Failed message={explain(level.error!).message} />;
   }
   if (depth > 0) return <span class="faint">Nothing here any more</span>;
-  return <span class="faint">{search === "" ? "There are no keys yet" : "No key begins like this"}</span>;
+  if (search === "") return <span class="faint">{moment === "" ? "There are no keys yet" : "There were no keys"}</span>;
+  return (
+    <span class="faint">
+      No key begins like this · <span class="tree-action">its history</span>
+    </span>
+  );
+}
+
+/** This row leads to the key of the name that was typed, which may have been deleted. */
+function isNothingFound({ kind, depth, level }: Row, search: string): boolean {
+  return kind === "empty" && depth === 0 && level.search === null && search !== "";
 }
 
 function Failed({ message }: { message: string }) {

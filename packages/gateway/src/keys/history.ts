@@ -1,15 +1,15 @@
 /**
  * GET /kv/KEY?history: the versions of a key that are still kept, newest first, as lines of JSON:
  *
- *     {"type":"delete","key":"app/config","revision":19}
- *     {"type":"put","key":"app/config","value":"…","revision":18,"createRevision":3,"version":2}
+ *     {"type":"delete","key":"app/config","revision":19,"time":"2026-12-24T17:00:00.000Z","user":"ann","address":"10.0.0.7","request":"txn"}
+ *     {"type":"put","key":"app/config","value":"…","revision":18,"createRevision":3,"version":2,"time":…}
  *
- * The member says which versions there are. Each value is then read by itself, as fast as the client takes them, so that a
- * history of large values is never in memory as a whole.
+ * The member says which versions there are, and when and by whom they were made. Each value is then read by itself, as fast as the
+ * client takes them, so that a history of large values is never in memory as a whole.
  */
 
 import { ERRORS, KEY_VERSIONS } from "@quorate/api";
-import type { KeyValue } from "@quorate/api/messages";
+import { type KeyValue, STAMPS_MAX, type Stamp, StampsRequest, StampsResponse } from "@quorate/api/messages";
 import type { ExchangeOwner, HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { CallFailure, RunningCall } from "../context.ts";
 import { JSON_LINES, type JsonChange, jsonKeyOf, jsonVersionOf } from "./key-json.ts";
@@ -21,10 +21,11 @@ import type { ViewContext } from "./views.ts";
 import { answerHead, learnRevision } from "./views.ts";
 
 const VERSIONS = { ...RANGE, path: KEY_VERSIONS } as const;
+const STAMPS = { path: "/quorate.History/Stamps", request: StampsRequest, response: StampsResponse } as const;
 
 /** Versions on a page: if nothing is said, and at most. */
 const LIMIT = 100;
-const LIMIT_MAX = 1000;
+const LIMIT_MAX = STAMPS_MAX;
 
 /** Throws BadRequest. */
 export function answerHistory(context: ViewContext, request: KeyRequest): void {
@@ -56,11 +57,37 @@ export function answerHistory(context: ViewContext, request: KeyRequest): void {
         ...(next === null ? {} : { link: `<${next}>; rel="next"` }),
       };
       if (exchange.request.method === "HEAD") return answerHead(exchange, headers);
-      exchange.begin(200, headers);
-      new VersionLines(context, request, versions, revision).sendNext();
+      readStamps(context, request, versions, (stamps) => {
+        exchange.begin(200, headers);
+        new VersionLines(context, request, versions, stamps, revision).sendNext();
+      });
     });
     exchange.owner = { cancelled: () => call.abandon() };
   });
+}
+
+/** Passes on the stamps by their revisions, or answers the request with a failure. */
+function readStamps(
+  { services }: ViewContext,
+  request: KeyRequest,
+  versions: readonly KeyValue[],
+  go: (stamps: ReadonlyMap<number, Stamp>) => void,
+): void {
+  const revisions = versions.map(({ modRevision }) => modRevision);
+  const call = services.unary(request, STAMPS, { revisions }, (failure, answer) => {
+    if (failure !== null) answerFailure(request, failure);
+    else go(new Map(answer!.stamps.map((stamp) => [stamp.revision, stamp])));
+  });
+  request.exchange.owner = { cancelled: () => call.abandon() };
+}
+
+/** Leaves out what is unknown, or not for this user to know. */
+function jsonStampOf(stamp: Stamp | undefined): Readonly<Record<string, string>> {
+  if (stamp === undefined) return {};
+  const { timeMs, user, address, request } = stamp;
+  // biome-ignore lint/style/noRestrictedGlobals: it writes a time that is given, and asks for none.
+  const time = timeMs === 0 ? "" : new Date(timeMs).toISOString();
+  return Object.fromEntries(Object.entries({ time, user, address, request }).filter(([, text]) => text !== ""));
 }
 
 function stateOf(newest: number): HeaderFields {
@@ -72,17 +99,25 @@ class VersionLines implements ExchangeOwner {
   readonly #request: KeyRequest;
   readonly #exchange: HttpExchange;
   readonly #versions: readonly KeyValue[];
+  readonly #stamps: ReadonlyMap<number, Stamp>;
   #next = 0;
   /** At this revision the next version is the key's newest. */
   #readAt: number;
   #call: RunningCall | null = null;
 
   /** The versions were found at `revision`. */
-  constructor(context: ViewContext, request: KeyRequest, versions: readonly KeyValue[], revision: number) {
+  constructor(
+    context: ViewContext,
+    request: KeyRequest,
+    versions: readonly KeyValue[],
+    stamps: ReadonlyMap<number, Stamp>,
+    revision: number,
+  ) {
     this.#context = context;
     this.#request = request;
     this.#exchange = request.exchange;
     this.#versions = versions;
+    this.#stamps = stamps;
     this.#readAt = revision;
     request.exchange.owner = this;
   }
@@ -117,7 +152,8 @@ class VersionLines implements ExchangeOwner {
   }
 
   #send(change: JsonChange): void {
-    if (this.#exchange.send(`${JSON.stringify(change)}\n`)) this.sendNext();
+    const line = { ...change, ...jsonStampOf(this.#stamps.get(change.revision)) };
+    if (this.#exchange.send(`${JSON.stringify(line)}\n`)) this.sendNext();
   }
 
   /** A compaction in the meantime has removed this version and all older ones, so the history ends here. */

@@ -273,19 +273,20 @@ test("a list with values has one revision, and is sent as fast as its client rea
 
 test("a history has every version that is kept, newest first, deletions included", async () => {
   const client = await Client.ofNewMember();
+  const stamp = { time: new Date(client.simulated.world.wallMs()).toISOString(), address: "local" };
   client.put("a", "1");
   client.put("b");
   client.deleteBelow("a");
   client.put("a", "2");
   client.put("a", "3");
-  const facts = { createRevision: 5, key: "a", type: "put" };
+  const facts = { createRevision: 5, key: "a", type: "put", ...stamp, request: "put" };
   const newest = [
     { ...facts, value: "3", revision: 6, version: 2 },
     { ...facts, value: "2", revision: 5, version: 1 },
   ];
   assert.deepEqual(lines(client.get("/kv/a?history")), [
     ...newest,
-    { type: "delete", key: "a", revision: 4 },
+    { type: "delete", key: "a", revision: 4, ...stamp, request: "delete" },
     { ...facts, value: "1", revision: 2, createRevision: 2, version: 1 },
   ]);
   const page = client.get("/kv/a?history&limit=2");
@@ -296,6 +297,28 @@ test("a history has every version that is kept, newest first, deletions included
   client.put("b");
   client.compact(7);
   assert.deepEqual(lines(client.get("/kv/a?history")), [newest[0]], "it was alive at the compaction");
+});
+
+test("a history names its users to root, and to others only themselves", async () => {
+  const client = await Client.ofNewMember();
+  const users = new Users(client.simulated);
+  users.enable();
+  users.addRole("writer", [{ key: "a", rangeEnd: "b", permType: PermissionType.READWRITE }]);
+  users.add("alice");
+  users.grant("alice", "writer");
+  const as = (user: string) => ({ authorization: `Basic ${btoa(`${user}:${user}`)}` });
+  for (const user of ["root", "alice"]) {
+    const exchange = client.begin("/kv/a", { ...as(user), "content-length": "1" }, "PUT");
+    exchange.upload("v").uploaded();
+    client.simulated.advance(200);
+  }
+  const told = (user: string) =>
+    (lines(client.get("/kv/a?history", as(user))) as Record<string, string>[]).map((line) => {
+      return [line.user, "address" in line, "time" in line];
+    });
+  const own = ["alice", true, true];
+  assert.deepEqual(told("root"), [own, ["root", true, true]]);
+  assert.deepEqual(told("alice"), [own, [undefined, false, true]]);
 });
 
 test("a feed tells of changes, and only the last of a revision has an id", async () => {

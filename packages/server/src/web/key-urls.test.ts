@@ -347,6 +347,9 @@ test("a learner names the parameter with which it answers", async () => {
   for (const list of ["/kv/?list", "/kv/?list&values"]) {
     assert.deepEqual([client.get(list).status, client.get(`${list}&serializable`).status], [503, 200]);
   }
+  new Client(cluster).put("/kv/a", "x");
+  cluster.advance(2000);
+  assert.match(client.get("/kv/a?history&serializable").text, /"value":"x".*"time":".*"request":"put"/);
 });
 
 test("a full database is no fault of the client's", async () => {

@@ -1,0 +1,134 @@
+/**
+ * Finds the revision that shows the keys as they were at a moment, or why there is none. A moment is text from the page's address: a
+ * revision, or a time with its zone, so that it means the same to whoever is sent the address.
+ *
+ *     17        2026-12-24T17:00:00Z
+ */
+
+/** What quorate.History tells. */
+export interface HistoryCalls {
+  /** null: the cluster does not answer, and one member alone cannot tell. */
+  readonly bounds: (timeMs: number) => Promise<Bounds | null>;
+  /** Unix times (ms) by revision. Those that are unknown are left out. */
+  readonly times: (revisions: readonly number[]) => Promise<ReadonlyMap<number, number>>;
+}
+
+export interface Bounds {
+  /** The last revision that is known to be older than the time; 0 if there is none. */
+  readonly revisionBefore: number;
+  /** Whatever has happened since the time has this revision or a higher one. */
+  readonly firstRevisionSince: number;
+  /** The revisions that can be read. */
+  readonly oldest: number;
+  readonly newest: number;
+}
+
+export interface Past {
+  readonly kind: "found";
+  readonly moment: string;
+  readonly revision: number;
+  /** The time that was asked for, or else that of the revision; null: unknown. */
+  readonly timeMs: number | null;
+  /** False if changes close to the time may lie on its other side, because their times are unknown or out of order. */
+  readonly isExact: boolean;
+  /** Whether the revisions beside this one can be read. */
+  readonly hasEarlier: boolean;
+  readonly hasLater: boolean;
+}
+
+export interface NoPast {
+  /** "unknown": no change is known to be older than the time. */
+  readonly kind: "malformed" | "future" | "compacted" | "unknown";
+  readonly moment: string;
+  readonly kept: Kept;
+}
+
+/** How far one can go back. */
+export interface Kept {
+  readonly oldest: number;
+  /** The oldest change that can be read and whose time is known; null if there is none. */
+  readonly firstTimed: { readonly revision: number; readonly timeMs: number } | null;
+}
+
+/** An empty store is at revision 1. */
+export const FIRST_CHANGE = 2;
+/** Revisions that are asked about at once in the search for the first known time. */
+const PROBES = 32;
+const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
+
+/** Rejects as the calls do, and if the cluster does not answer, unless the moment is a revision. */
+export async function findPast(calls: HistoryCalls, moment: string, nowMs: number): Promise<Past | NoPast> {
+  const askedRevision = revisionOf(moment);
+  const askedMs = timeOf(moment);
+  const bounds = await calls.bounds(Math.max(1, askedMs ?? 1));
+  if (bounds === null) {
+    if (askedRevision === null) throw new Error("the revision of a time can be found only while the cluster answers");
+    return foundAt(calls, moment, askedRevision, { oldest: askedRevision, newest: askedRevision });
+  }
+  const none = async (kind: NoPast["kind"]): Promise<NoPast> => ({ kind, moment, kept: await findKept(calls, bounds) });
+  if (askedRevision !== null) {
+    if (askedRevision > bounds.newest) return none("future");
+    if (askedRevision < bounds.oldest) return none("compacted");
+    return foundAt(calls, moment, askedRevision, bounds);
+  }
+  if (askedMs === null) return none("malformed");
+  if (askedMs > nowMs) return none("future");
+  const { revisionBefore: revision, firstRevisionSince, oldest, newest } = bounds;
+  if (revision < oldest) {
+    // The time is surely among the compacted revisions only if that of the oldest one left is known.
+    return none((await calls.times([oldest])).has(oldest) ? "compacted" : "unknown");
+  }
+  const hasLater = revision < newest;
+  const isNextKnown = !hasLater || (await calls.times([revision + 1])).has(revision + 1);
+  const isExact = isNextKnown && firstRevisionSince > revision;
+  return { kind: "found", moment, revision, timeMs: askedMs, isExact, hasEarlier: revision > oldest, hasLater };
+}
+
+async function foundAt(
+  calls: HistoryCalls,
+  moment: string,
+  revision: number,
+  { oldest, newest }: Pick<Bounds, "oldest" | "newest">,
+): Promise<Past> {
+  const timeMs = (await calls.times([revision])).get(revision) ?? null;
+  const sides = { hasEarlier: revision > oldest, hasLater: revision < newest };
+  return { kind: "found", moment, revision, timeMs, isExact: true, ...sides };
+}
+
+/**
+ * After an upgrade or a restore the older revisions have no time, and the newer ones have. The border is narrowed down by samples, so
+ * among members of both kinds an older time may be missed.
+ */
+export async function findKept(calls: HistoryCalls, bounds: Pick<Bounds, "oldest" | "newest">): Promise<Kept> {
+  let firstTimed: Kept["firstTimed"] = null;
+  let from = Math.max(bounds.oldest, FIRST_CHANGE);
+  let to = bounds.newest;
+  while (from <= to) {
+    const count = Math.min(PROBES, to - from + 1);
+    const step = (to - from) / Math.max(1, count - 1);
+    const probes = Array.from({ length: count }, (_, i) => from + Math.round(i * step));
+    const times = await calls.times(probes);
+    const at = probes.findIndex((revision) => times.has(revision));
+    if (at < 0) break;
+    const revision = probes[at]!;
+    firstTimed = { revision, timeMs: times.get(revision)! };
+    from = at === 0 ? revision : probes[at - 1]! + 1;
+    to = revision - 1;
+  }
+  return { oldest: bounds.oldest, firstTimed };
+}
+
+/** Null if the moment is no revision. */
+export function revisionOf(moment: string): number | null {
+  return /^[1-9]\d{0,14}$/.test(moment) ? Number(moment) : null;
+}
+
+/** Unix time in ms; null if the moment is no time. */
+export function timeOf(moment: string): number | null {
+  const timeMs = TIME.test(moment) ? Date.parse(moment) : Number.NaN;
+  return Number.isNaN(timeMs) ? null : timeMs;
+}
+
+export function momentOfTime(timeMs: number): string {
+  return new Date(timeMs).toISOString().replace(".000Z", "Z");
+}

@@ -1,0 +1,41 @@
+/** When a revision was made, by whom and by which request, in words. Times are shown in the browser's time zone. */
+
+/** What is unknown, or not for this user to know, is left out, as in the lines of `/kv/KEY?history`. */
+export interface Stamp {
+  /** ISO 8601. */
+  readonly time?: string;
+  readonly user?: string;
+  readonly address?: string;
+  readonly request?: string;
+}
+
+interface Author {
+  /** null: `note` says why there is no name. */
+  readonly user: string | null;
+  readonly note: string;
+  /** The address and the request. */
+  readonly details: string;
+}
+
+export function authorOf({ time, user, address, request }: Stamp): Author {
+  if (request === undefined) return { user: null, note: "unknown", details: "" };
+  if (request === "lease-expiry") return { user: null, note: "nobody", details: "its lease ran out" };
+  const how = request === "lease-revoke" ? "lease revoked" : request;
+  const details = `${how} from ${address === "local" ? "a Unix socket" : (address ?? "unknown address")}`;
+  if (user !== undefined) return { user, note: "", details };
+  if (address !== undefined) return { user: null, note: "not logged in", details };
+  // A member that notes the time notes the address too, so it has been withheld.
+  if (time !== undefined) return { user: null, note: "only root sees who", details: how };
+  return { user: null, note: "unknown", details: how };
+}
+
+/** "2026-12-24 18:00:00" for a Unix time in ms. */
+export function timeText(timeMs: number): string {
+  const localMs = timeMs - new Date(timeMs).getTimezoneOffset() * 60_000;
+  return new Date(localMs).toISOString().replace("T", " ").slice(0, -".000Z".length);
+}
+
+/** "Europe/Berlin" */
+export function timeZoneName(): string {
+  return Intl.DateTimeFormat().resolvedOptions().timeZone;
+}
