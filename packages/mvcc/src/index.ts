@@ -3,6 +3,7 @@
  *
  *     store/      revisions, transactions, ranges, compaction, hashes
  *     watch/      watchers of commits and of history
+ *     space/      which keys and revisions take the space
  *     key-index/  which keys there are and at which revisions, in packed memory
  *     backend/    records and small tables: readable at once, durable a little later
  *     storage/    the same on a disk: files of consecutive revisions, in compressed and checked blocks
@@ -10,6 +11,7 @@
  * It knows nothing of lease expiry, of authorisation, or of sockets.
  */
 export * from "./backend/index.ts";
+export * from "./space/index.ts";
 export * from "./storage/index.ts";
 export * from "./store/index.ts";
 export * from "./watch/index.ts";

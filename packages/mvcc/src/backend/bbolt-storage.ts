@@ -87,6 +87,11 @@ export class BboltStorage implements Storage {
     return this.#reader.sizeBytes;
   }
 
+  /** Nothing is written here, so no quota asks. */
+  tableBytes(): number {
+    return 0;
+  }
+
   diskBytes(): number {
     return this.#reader.sizeBytes;
   }

@@ -6,9 +6,12 @@ export { MemoryImage, MemoryStorage, type MemoryStorageOptions } from "./memory-
 export { rowKeyOfName } from "./name-key.ts";
 export type { SnapshotTarget } from "./snapshot-file.ts";
 export { SnapshotKeyError, type SnapshotStatus, statusOfSnapshot } from "./snapshot-status.ts";
+export type { Stamp, StampedRequest } from "./stamp-row.ts";
+export type { Stamps } from "./stamps.ts";
 export {
   type DatabaseCut,
   DefragmentError,
+  RECORD_OVERHEAD_BYTES,
   RecordSpan,
   type RecordVisitor,
   type RevisionRange,
@@ -28,5 +31,3 @@ export {
   type TableChange,
   TableKeySizeError,
 } from "./storage.ts";
-export type { Stamp, StampedRequest } from "./stamp-row.ts";
-export type { Stamps } from "./stamps.ts";

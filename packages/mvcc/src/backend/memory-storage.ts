@@ -108,6 +108,10 @@ export class MemoryStorage implements Storage {
     return this.image.sizeInUseBytes;
   }
 
+  tableBytes(): number {
+    return this.image.tableBytes;
+  }
+
   diskBytes(): number {
     return this.image.sizeBytes;
   }
@@ -206,6 +210,10 @@ export class MemoryImage implements SnapshotTarget {
 
   get sizeInUseBytes(): number {
     return this.#sizeInUseBytes;
+  }
+
+  get tableBytes(): number {
+    return this.records.reduce((left, { bytes }) => left - RECORD_KEY_BYTES - bytes.length, this.#sizeInUseBytes);
   }
 
   /** Entries of a table by the lower-case hex of their keys. */

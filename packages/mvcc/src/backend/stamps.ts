@@ -12,14 +12,7 @@
  *  - a stamp is added when its entry is complete, so a batch has the stamps of its revisions and no others;
  *  - a stamp stays for as long as a record of its revision does: a key that was last written long ago still has it.
  */
-import {
-  rowOf,
-  type Stamp,
-  type StampedRequest,
-  type StampRow,
-  StampRowWriter,
-  stampsOf,
-} from "./stamp-row.ts";
+import { rowOf, type Stamp, type StampedRequest, type StampRow, StampRowWriter, stampsOf } from "./stamp-row.ts";
 import type { Storage } from "./storage.ts";
 
 /** Each batch writes the open row anew, so rows are small. */
@@ -69,11 +62,14 @@ export class Stamps {
     return found;
   }
 
-  /** `timeMs` is Unix time, above 0. */
-  momentOf(timeMs: number): Moment {
+  /**
+   * `timeMs` is Unix time, above 0. A row with a time beyond `credibleUntilMs` has met a wrong clock, and is not taken for proof that
+   * its revisions are new.
+   */
+  momentOf(timeMs: number, credibleUntilMs: number = Number.POSITIVE_INFINITY): Moment {
     const rows = this.#allRows();
     const older = rows.findLast(({ earliestMs }) => earliestMs > 0 && earliestMs < timeMs);
-    const newer = rows.find(({ latestMs }) => latestMs >= timeMs);
+    const newer = rows.find(({ latestMs }) => latestMs >= timeMs && latestMs <= credibleUntilMs);
     const before = older && stampsOf(older).findLast((stamp) => stamp.timeMs > 0 && stamp.timeMs < timeMs);
     const since = newer && stampsOf(newer).find((stamp) => stamp.timeMs >= timeMs);
     const revisionBefore = before?.revision ?? 0;
@@ -161,7 +157,8 @@ export class StampSweep {
   /** Puts a row of these stamps, if there are any, in the place of the next `count` rows, and goes on behind it. */
   #replace(count: number, stamps: readonly Stamp[]): void {
     const writer = new StampRowWriter();
-    for (const { revision, timeMs, user, address, request } of stamps) writer.add(revision, timeMs, user, address, request);
+    for (const { revision, timeMs, user, address, request } of stamps)
+      writer.add(revision, timeMs, user, address, request);
     const rows = stamps.length === 0 ? [] : [writer.row()];
     for (const { first } of this.#rows.splice(this.#at, count, ...rows)) this.#changed.set(first, null);
     for (const row of rows) this.#changed.set(row.first, row);

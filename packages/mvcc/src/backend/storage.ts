@@ -34,6 +34,9 @@ export type Table = (typeof TABLES)[number] | "stamps";
  */
 export const TABLE_KEY_BYTES_MAX = 1024;
 
+/** What a record counts besides its bytes: as much as its key and its place in a page take in etcd's database. */
+export const RECORD_OVERHEAD_BYTES = 32;
+
 export interface Storage {
   /** A value of a small table, copied; undefined if absent. For the start and for tools, not for hot paths. */
   get(table: Table, key: Uint8Array): Uint8Array | undefined;
@@ -66,6 +69,8 @@ export interface Storage {
   sizeBytes(): number;
   /** {@link sizeBytes} without the dropped records. */
   sizeInUseBytes(): number;
+  /** The part of {@link sizeBytes} that is no records: the rows of the small tables, and what an empty database counts. */
+  tableBytes(): number;
   /** Bytes that the files take. */
   diskBytes(): number;
   /**

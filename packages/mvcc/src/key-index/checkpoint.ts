@@ -179,6 +179,7 @@ export class CheckpointReader {
   #footer: Buffer | null = null;
   keyCount = 0;
   liveKeyCount = 0;
+  liveBytes = 0;
 
   constructor(slab: KeySlab, tree: KeyTree, nodes: RevisionNodes, read: (length: number) => Uint8Array) {
     this.#slab = slab;
@@ -215,6 +216,7 @@ export class CheckpointReader {
     this.#tree.append(slot);
     this.keyCount++;
     if (!this.#nodes.isTombstone(newest)) this.liveKeyCount++;
+    this.liveBytes += this.#nodes.putBytes(newest);
     return slot;
   }
 

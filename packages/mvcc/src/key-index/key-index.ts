@@ -51,6 +51,7 @@ export class KeyIndex {
   readonly #past: PastNodes;
   #keyCount = 0;
   #liveKeyCount = 0;
+  #liveBytes = 0;
 
   /**
    * The node from which a compaction goes on whose last slice ran out of budget inside a long chain; NONE: from the
@@ -74,6 +75,16 @@ export class KeyIndex {
   /** Keys whose newest revision is a put. */
   get liveKeyCount(): number {
     return this.#liveKeyCount;
+  }
+
+  /** What the newest records of the live keys count. No compaction changes it. */
+  get liveBytes(): number {
+    return this.#liveBytes;
+  }
+
+  /** What all other records count. A compaction at the newest revision brings it to 0. */
+  get historyBytes(): number {
+    return this.#nodes.totalBytes - this.#liveBytes;
   }
 
   /** Revisions known. */
@@ -187,10 +198,9 @@ export class KeyIndex {
   ): number {
     // The slot is allocated first: the slab refuses a key that is too long, and then nothing has changed.
     const slot = this.#slab.allocate(buffer, start, end, 0);
-    this.#slab.setNewest(
-      slot,
-      this.#nodes.allocate(NONE, main, sub, createRevision, version, position, sizeBytes, flags),
-    );
+    const node = this.#nodes.allocate(NONE, main, sub, createRevision, version, position, sizeBytes, flags);
+    this.#slab.setNewest(slot, node);
+    this.#liveBytes += this.#nodes.putBytes(node);
     this.#tree.insertHere(slot);
     this.#keyCount++;
     if ((flags & TOMBSTONE) === 0) this.#liveKeyCount++;
@@ -211,7 +221,9 @@ export class KeyIndex {
     const newest = this.#slab.newest(slot);
     const newestMain = nodes.main(newest);
     assert(main > newestMain || (main === newestMain && sub > nodes.sub(newest)), "a key's revisions ascend");
-    this.#slab.setNewest(slot, nodes.allocate(newest, main, sub, createRevision, version, position, sizeBytes, flags));
+    const node = nodes.allocate(newest, main, sub, createRevision, version, position, sizeBytes, flags);
+    this.#slab.setNewest(slot, node);
+    this.#liveBytes += nodes.putBytes(node) - nodes.putBytes(newest);
   }
 
   // Reading one key.
@@ -298,6 +310,11 @@ export class KeyIndex {
 
   sizeBytes(node: number): number {
     return this.#nodes.sizeBytes(node);
+  }
+
+  /** A node's share of {@link liveBytes} or {@link historyBytes}. */
+  countedBytes(node: number): number {
+    return this.#nodes.countedBytes(node);
   }
 
   position(node: number): number {
@@ -479,6 +496,7 @@ export class KeyIndex {
     reader.run();
     index.#keyCount = reader.keyCount;
     index.#liveKeyCount = reader.liveKeyCount;
+    index.#liveBytes = reader.liveBytes;
     return index;
   }
 }

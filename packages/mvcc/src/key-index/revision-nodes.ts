@@ -18,6 +18,7 @@
  * after a key's first, but an old revision is answered from one node, whatever compaction has removed around it.
  */
 import { assert } from "@quorate/world";
+import { RECORD_OVERHEAD_BYTES } from "../backend/storage.ts";
 import { KeyIndexLimitError, NONE, REVISION_MAX, VERSION_MAX } from "./limits.ts";
 
 /**
@@ -89,10 +90,16 @@ export class RevisionNodes {
   #firstFree: number = NONE;
   #freshCount = 0;
   #count = 0;
+  #totalBytes = 0;
 
   /** Nodes in use. */
   get count(): number {
     return this.#count;
+  }
+
+  /** The sum of {@link countedBytes} over the nodes in use. */
+  get totalBytes(): number {
+    return this.#totalBytes;
   }
 
   get memoryBytes(): number {
@@ -126,6 +133,7 @@ export class RevisionNodes {
     words[at + 7] = sub;
     words[at + 8] = older;
     words[at + 9] = sizeBytes;
+    this.#totalBytes += this.countedBytes(node);
     return node;
   }
 
@@ -133,6 +141,7 @@ export class RevisionNodes {
     const words = this.#chunks[node >>> NODE_SHIFT]!;
     const at = (node & NODE_MASK) * NODE_WORDS;
     assert((words[at + 3]! & (FREE << HIGH_BITS)) === 0, "a freed node was in use");
+    this.#totalBytes -= this.countedBytes(node);
     words[at + 3] = FREE << HIGH_BITS;
     words[at + 8] = this.#firstFree;
     this.#firstFree = node;
@@ -173,11 +182,26 @@ export class RevisionNodes {
   }
 
   setOlder(node: number, older: number): void {
+    this.#totalBytes -= this.countedBytes(node);
     this.#chunks[node >>> NODE_SHIFT]![(node & NODE_MASK) * NODE_WORDS + 8] = older;
+    this.#totalBytes += this.countedBytes(node);
   }
 
   sizeBytes(node: number): number {
     return this.#chunks[node >>> NODE_SHIFT]![(node & NODE_MASK) * NODE_WORDS + 9]!;
+  }
+
+  /**
+   * What a node's record counts against the limits of space. A tombstone with nothing before it counts nothing. A compaction at its
+   * revision has left it, and none can remove it before the next write: if it could fill the history, that write would never come.
+   */
+  countedBytes(node: number): number {
+    return this.isTombstone(node) && this.older(node) === NONE ? 0 : RECORD_OVERHEAD_BYTES + this.sizeBytes(node);
+  }
+
+  /** {@link countedBytes} of a put; 0 for a tombstone. */
+  putBytes(node: number): number {
+    return this.isTombstone(node) ? 0 : RECORD_OVERHEAD_BYTES + this.sizeBytes(node);
   }
 
   isTombstone(node: number): boolean {
@@ -210,6 +234,7 @@ export class RevisionNodes {
     words[to + 7] = from.readUInt32LE(at + 20);
     words[to + 8] = older;
     words[to + 9] = from.readUInt32LE(at + 24);
+    this.#totalBytes += this.countedBytes(node);
     return node;
   }
 

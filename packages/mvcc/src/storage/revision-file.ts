@@ -8,12 +8,9 @@
  * Bytes beyond the ends that the manifest states belong to a commit that did not complete, and mean nothing.
  */
 import { MalformedMessage, type Reader, type Writer } from "@quorate/protobuf";
-import { StorageDamagedError } from "../backend/storage.ts";
+import { RECORD_OVERHEAD_BYTES, StorageDamagedError } from "../backend/storage.ts";
 import { BLOCK_RECORDS_MAX } from "./block.ts";
 import { DICTIONARY_BYTES_MAX } from "./compression.ts";
-
-/** What a record counts besides its bytes: as much as its key and its place in a page take in etcd's database. */
-const RECORD_OVERHEAD_BYTES = 32;
 
 const FIRST_CAPACITY = 8;
 const NAME = /^[0-9a-f]{16}\.rev$/;

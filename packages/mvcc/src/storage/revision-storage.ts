@@ -96,6 +96,7 @@ export class RevisionStorage implements Storage {
   #manifestBytes: number;
   #sizeBytes = 0;
   #droppedBytes = 0;
+  #tableBytes = 0;
 
   #writer: WriterThread | null = null;
   /** The writer has a request, or is being ended. */
@@ -199,6 +200,10 @@ export class RevisionStorage implements Storage {
 
   sizeInUseBytes(): number {
     return this.#sizeBytes - this.#droppedBytes;
+  }
+
+  tableBytes(): number {
+    return this.#tableBytes;
   }
 
   diskBytes(): number {
@@ -394,7 +399,8 @@ export class RevisionStorage implements Storage {
   }
 
   #measure(): void {
-    this.#sizeBytes = EMPTY_BYTES + this.#catalog.total("sizeBytes") + this.#catalog.tables.sizeBytes;
+    this.#tableBytes = EMPTY_BYTES + this.#catalog.tables.sizeBytes;
+    this.#sizeBytes = this.#tableBytes + this.#catalog.total("sizeBytes");
     this.#droppedBytes = this.#catalog.total("droppedBytes");
   }
 

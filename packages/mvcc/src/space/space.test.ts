@@ -1,0 +1,165 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { RECORD_OVERHEAD_BYTES } from "../backend/storage.ts";
+import { KeyIndex } from "../key-index/key-index.ts";
+import { seededBelow } from "../key-index/testing/naive-index.ts";
+import type { Store } from "../store/store.ts";
+import { bytes, decodeAll, range, TestStore, text } from "../store/testing/harness.ts";
+import { HistoryByAge } from "./history-by-age.ts";
+import { PrefixSurvey } from "./prefix-survey.ts";
+import { HEAVIEST_COUNT, PrefixWeights, Weight } from "./prefix-weights.ts";
+import type { RecordWalk } from "./record-walk.ts";
+
+/** Puts and deletes among few keys, some of which begin with others. */
+function churn(store: TestStore, below: (bound: number) => number, count: number): void {
+  for (let i = 0; i < count; i++) {
+    const key = `${["app/", "app/logs/", "auth/", "k"][below(4)]}${below(12)}`;
+    if (below(4) === 0) store.delete(key);
+    else store.put(key, "v".repeat(below(200)));
+  }
+}
+
+/** What the keys with a prefix count at a revision, from the records that a range reads. */
+function liveBytesAt(store: TestStore, prefix: string, revision: number): number {
+  const { records } = store.store.range(range("\0", "\0", { revision }));
+  const sizes = decodeAll(records).map(({ key }, i) =>
+    key.startsWith(prefix) ? records.toBytes(i).length + RECORD_OVERHEAD_BYTES : 0,
+  );
+  return sizes.reduce((sum, each) => sum + each, 0);
+}
+
+function walked<Walk extends RecordWalk>(store: Store, walk: Walk, budget: number, between = (): void => {}): Walk {
+  store.pin(walk.compactRevision);
+  while (walk.step(budget)) between();
+  store.unpin(walk.compactRevision);
+  return walk;
+}
+
+function loaded(index: KeyIndex): KeyIndex {
+  const chunks: Buffer[] = [];
+  index.save((chunk) => chunks.push(Buffer.from(chunk)));
+  const saved = Buffer.concat(chunks);
+  let end = 0;
+  return KeyIndex.load((length) => {
+    end += length;
+    return saved.subarray(end - length, end);
+  });
+}
+
+const countsOf = ({ liveBytes, historyBytes }: KeyIndex): number[] => [liveBytes, historyBytes];
+
+test("live bytes and history are the same after writes and compactions, from the records, and from a checkpoint", () => {
+  const below = seededBelow(1);
+  let store = new TestStore();
+  for (let round = 0; round < 20; round++) {
+    churn(store, below, 60);
+    if (round % 2 === 0) store.store.compact(store.store.revision - below(20));
+    store.compactAll(1 + below(5));
+    const { index } = store.store;
+    assert.equal(index.liveBytes, liveBytesAt(store, "", 0));
+    assert.deepEqual(countsOf(loaded(index)), countsOf(index));
+    store.flush();
+    store = store.reopen();
+    assert.deepEqual(countsOf(store.store.index), countsOf(index));
+  }
+});
+
+test("a delete turns live bytes into history, and a compaction at its revision leaves none although the tombstones stay", () => {
+  const store = new TestStore();
+  for (let i = 0; i < 10; i++) store.put(`k${i}`, "value");
+  const { index } = store.store;
+  const { liveBytes } = index;
+  assert.equal(index.historyBytes, 0);
+  store.delete("k", "l");
+  assert.ok(index.historyBytes > liveBytes);
+  store.store.compact(store.store.revision);
+  store.compactAll();
+  assert.deepEqual([...countsOf(index), index.revisionCount], [0, 0, 10]);
+});
+
+test("a survey tells the store as it was at its beginning, whatever is written and compacted between its slices", () => {
+  const below = seededBelow(2);
+  for (const budget of [1, 3, 1000]) {
+    const store = new TestStore();
+    churn(store, below, 400);
+    store.store.compact(100);
+    store.compactAll();
+    const { revision, index } = store.store;
+    const before = countsOf(index);
+    const prefixes = ["app/", "app/logs/", "auth/", "k"];
+    const due = prefixes.map((prefix) => [
+      prefix,
+      liveBytesAt(store, prefix, revision),
+      liveBytesAt(store, prefix, 200),
+    ]);
+    const { total, parts } = walked(store.store, new PrefixSurvey(store.store, bytes(""), 200), budget, () => {
+      store.store.compact(store.put(`app/${below(12)}`, "later"));
+      store.store.compactionStep(1000);
+    }).finish();
+    assert.deepEqual([total.liveBytes, total.historyBytes], before);
+    const found = parts.filter(({ isKey }) => !isKey).map((it) => [text(it.prefix), it.liveBytes, it.earlierLiveBytes]);
+    assert.deepEqual(found, due);
+  }
+});
+
+test("a survey leaves out what a compaction under way is about to remove, and keys beyond its prefix", () => {
+  const store = new TestStore();
+  churn(store, seededBelow(3), 300);
+  store.store.compact(200);
+  const weigh = (between?: () => void): Weight =>
+    walked(store.store, new PrefixSurvey(store.store, bytes("app/"), 200), 2, between).finish().total;
+  const meanwhile = weigh(() => void store.store.compactionStep(5));
+  store.compactAll();
+  assert.deepEqual(meanwhile, weigh());
+  assert.equal(meanwhile.liveBytes, liveBytesAt(store, "app/", 0));
+});
+
+test("the revision that frees so many bytes does, and the one before it would not", () => {
+  for (const share of [0.1, 0.5, 1]) {
+    const [store, twin] = [new TestStore(), new TestStore()];
+    for (const each of [store, twin]) churn(each, seededBelow(4), 500);
+    const { historyBytes } = store.store.index;
+    const revision = walked(store.store, new HistoryByAge(store.store), 7).revisionThatFrees(share * historyBytes);
+    const freedAt = (each: TestStore, at: number): number => {
+      each.store.compact(at);
+      each.compactAll();
+      return historyBytes - each.store.index.historyBytes;
+    };
+    assert.ok(freedAt(store, revision) >= share * historyBytes);
+    assert.ok(freedAt(twin, revision - 1) < share * historyBytes);
+  }
+});
+
+/** The prefixes that keys of these live bytes are summed up under. */
+function prefixesOf(sizes: Readonly<Record<string, number>>): { names: string[]; partCount: number } {
+  const weights = new PrefixWeights(0);
+  for (const key of Object.keys(sizes).sort()) {
+    weights.add(bytes(key), key.length, Object.assign(new Weight(), { liveBytes: sizes[key] }));
+  }
+  const { parts } = weights.finish();
+  const names = parts.filter(({ isKey }) => !isKey).map(({ prefix, liveBytes }) => `${text(prefix)} ${liveBytes}`);
+  return { names, partCount: parts.length };
+}
+
+test("prefixes end where people would end them", () => {
+  const namesOf = (...keys: string[]): string[] => prefixesOf(Object.fromEntries(keys.map((key) => [key, 1]))).names;
+  assert.deepEqual(namesOf("/a/pods/web-1", "/a/pods/web-2", "/a/pods/x", "/b"), [
+    "/ 4",
+    "/a/pods/ 3",
+    "/a/pods/web- 2",
+  ]);
+  assert.deepEqual(namesOf("user:17", "user:18", "up"), ["user: 2"]);
+  assert.deepEqual(namesOf("app/x", "auth/y"), []);
+  assert.deepEqual(namesOf("k1", "k10", "k11", "k2", "sessionA", "sessionB"), ["k 4", "session 2"]);
+  assert.deepEqual(namesOf("app/", "app/x"), ["app/ 2"]);
+  assert.deepEqual(namesOf(`${"x".repeat(2000)}1`, `${"x".repeat(2000)}2`), [`${"x".repeat(1024)} 2`]);
+});
+
+test("among any number of prefixes the heavy one is found, and the result stays small", () => {
+  const sizes: Record<string, number> = {};
+  for (let i = 0; i < 5000; i++)
+    for (const key of ["a", "b"]) sizes[`t/${i}/${key}`] = i === 2345 ? 9000 : 1 + (i % 50);
+  const { names, partCount } = prefixesOf(sizes);
+  assert.ok(names.includes("t/2345/ 18000"), String(names));
+  assert.equal(partCount, HEAVIEST_COUNT);
+});
