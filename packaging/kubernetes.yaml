@@ -132,5 +132,5 @@ spec:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        # The database may take 2 GiB (--quota-backend-bytes), as much again for a snapshot, and the log some.
+        # The database may take 4 GiB (--quota-backend-bytes and --history-limit-bytes), as much again for a snapshot, and the log some.
         resources: { requests: { storage: 10Gi } }

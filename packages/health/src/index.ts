@@ -3,6 +3,7 @@ export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export { endsSoon, remainingText } from "./findings/certificates.ts";
 export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";
+export { type Fullness, fullnessOf, NEARLY_FULL, type SpaceUsage } from "./fullness.ts";
 export {
   arithmetic,
   type Change,

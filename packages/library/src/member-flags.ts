@@ -60,8 +60,10 @@ export interface MemberFlags {
   readonly maxWals?: number | undefined;
   /** Keep the database's pages in memory. No effect here: Node cannot lock memory; turn swap off instead. */
   readonly memoryMlock?: boolean | undefined;
-  /** Database size limit in bytes; 0: 2 GiB, negative: none. Default: `0`. */
+  /** Most bytes of live keys and values; 0: 2 GiB, negative: none. Default: `0`. */
   readonly quotaBackendBytes?: number | undefined;
+  /** Most bytes of earlier revisions; 0: as the quota, negative: none. Default: `0`. */
+  readonly historyLimitBytes?: number | undefined;
   /** End the alarm NOSPACE by itself when space was freed. Default: `true`. */
   readonly autoDisarmNospace?: boolean | undefined;
   /** Most connections of clients; 0: as many as there are files for. Default: `32768`. */
@@ -144,7 +146,9 @@ export interface MemberFlags {
   readonly strictReconfigCheck?: boolean | undefined;
   /** Ask before an election whether it could be won. Default: `true`. */
   readonly preVote?: boolean | undefined;
-  /** What to keep: 10h, 30m, 5 (hours), 1000; 0: all. Default: `"0"`. */
+  /**
+   * What to keep: 10h, 30m, 5 (hours), 1000; 0: all. With --address or --join: a day, unless given. Default: `"0"`.
+   */
   readonly autoCompactionRetention?: string | undefined;
   /** periodic (keep a time) or revision (keep a number). Default: `"periodic"`. */
   readonly autoCompactionMode?: "periodic" | "revision" | undefined;

@@ -4,11 +4,13 @@ import type { Tokens } from "@quorate/auth";
 import type { Clock, Log, Random, Timers } from "@quorate/world";
 import type { PasswordHasher } from "./services/users/passwords.ts";
 
-/** null: no automatic compaction. */
-export type AutoCompaction =
+/** The two modes that etcd has. */
+export type EtcdCompaction =
   | { readonly mode: "periodic"; readonly retentionMs: number }
-  | { readonly mode: "revision"; readonly retention: number }
-  | null;
+  | { readonly mode: "revision"; readonly retention: number };
+
+/** "recent": by the times of revisions, and sooner if space is short (leading/recent-history.ts). null: no automatic compaction. */
+export type AutoCompaction = EtcdCompaction | { readonly mode: "recent"; readonly retentionMs: number } | null;
 
 /** What an operator decides about a member. The server reads it from flags, which say more about most of it. */
 export interface MemberSettings {
@@ -24,8 +26,10 @@ export interface MemberSettings {
   readonly maxLearners: number;
   /** The time between two records of a lease's remaining time; null: none are made. */
   readonly leaseCheckpointMs: number | null;
-  /** Negative: none. */
+  /** The limit of what is live. Negative: none. */
   readonly quotaBytes: number;
+  /** The limit of the history. Negative: none; 0: as the quota. */
+  readonly historyLimitBytes: number;
   /** The NOSPACE alarm ends when space is freed. */
   readonly autoDisarmNoSpace: boolean;
   readonly maxTxnOps: number;

@@ -17,6 +17,7 @@ import type { Proposals } from "./proposals/proposals.ts";
 import type { Space } from "./proposals/space.ts";
 import type { ClientSnapshots } from "./snapshots/client-snapshots.ts";
 import type { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
+import type { HeaviestPrefixes } from "./state/heaviest-prefixes.ts";
 import type { StateMachine } from "./state/state-machine.ts";
 import type { Consensus } from "./turn/consensus.ts";
 import type { LogWriter } from "./turn/log-writer.ts";
@@ -76,8 +77,10 @@ export interface MemberView {
   >;
   /** Puts writes into the log and tells the caller what became of them. */
   readonly proposals: Pick<Proposals, "count" | "propose" | "proposeChange">;
-  /** Says whether the database has room for a write. */
-  readonly space: Pick<Space, "admitsWrite">;
+  /** Says whether the database has room for a write, and how full it is. */
+  readonly space: Pick<Space, "admitsWrite" | "hasRoomAgain" | "usage">;
+  /** Knows which prefix fills a database that is nearly full. */
+  readonly heaviest: Pick<HeaviestPrefixes, "live" | "history">;
   /** Lets a caller wait until what is committed is applied here. */
   readonly appliedWaits: Pick<AppliedWaits, "whenApplied" | "whenAppliedOrHeldUp">;
   /** Says whether a leader still leads for certain. */

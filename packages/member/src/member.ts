@@ -31,6 +31,7 @@ import { AutoCompactor } from "./leading/auto-compactor.ts";
 import { LeaderCertainty } from "./leading/leader-certainty.ts";
 import { type AskVersions, LeaderDuties } from "./leading/leader-duties.ts";
 import { Leadership, Succession, type TimeoutReason } from "./leading/leadership.ts";
+import { RecentHistory } from "./leading/recent-history.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { MemberView } from "./member-view.ts";
 import type { MemberParts } from "./opening/open-member.ts";
@@ -42,6 +43,7 @@ import { ClientSnapshots } from "./snapshots/client-snapshots.ts";
 import { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import { SnapshotInstallation } from "./snapshots/snapshot-installation.ts";
 import { MemberHalted } from "./state/damage.ts";
+import { HeaviestPrefixes } from "./state/heaviest-prefixes.ts";
 import { StateMachine, type StateMachineOwner } from "./state/state-machine.ts";
 import { Consensus, type ConsensusOwner } from "./turn/consensus.ts";
 import { LogWriter } from "./turn/log-writer.ts";
@@ -95,6 +97,7 @@ export class Member implements MemberView {
   readonly consensus: Consensus;
   readonly proposals: Proposals;
   readonly space: Space;
+  readonly heaviest: HeaviestPrefixes;
   readonly appliedWaits: AppliedWaits;
   readonly certainty: LeaderCertainty;
   readonly leadership: Leadership;
@@ -114,6 +117,7 @@ export class Member implements MemberView {
   readonly #installation: SnapshotInstallation;
   readonly #publisher: Publisher;
   readonly #autoCompactor: AutoCompactor | null;
+  readonly #recentHistory: RecentHistory | null;
   readonly #intervals: Intervals;
   #lastLeader: NodeId = NO_NODE;
   /**
@@ -250,13 +254,21 @@ export class Member implements MemberView {
     const proposals = new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, counters }, options);
     this.proposals = proposals;
     this.space = new Space({ memberId, state, proposals }, options);
+    this.heaviest = new HeaviestPrefixes({ state, longReads: this.longReads, space: this.space });
     this.#duties = new LeaderDuties(
       { state, consensus, certainty: this.certainty, proposals, counters, longReads: this.longReads },
       { ...options, memberId, askVersions: outward.askVersions },
     );
     const { autoCompaction } = options;
+    this.#recentHistory =
+      autoCompaction?.mode === "recent"
+        ? new RecentHistory(
+            { state, consensus, proposals, longReads: this.longReads, space: this.space },
+            { ...options, retentionMs: autoCompaction.retentionMs },
+          )
+        : null;
     this.#autoCompactor =
-      autoCompaction === null
+      autoCompaction === null || autoCompaction.mode === "recent"
         ? null
         : new AutoCompactor(
             autoCompaction,
@@ -321,6 +333,7 @@ export class Member implements MemberView {
     if (this.consensus.appliedIndex > 0) this.#publisher.begin();
     else this.#isUnknown = true;
     this.#autoCompactor?.start();
+    this.#recentHistory?.start();
     this.state.followClusterVersion();
     this.state.resumeCompaction();
   }
@@ -346,6 +359,7 @@ export class Member implements MemberView {
     this.#isStopping = true;
     this.#intervals.stop();
     this.#autoCompactor?.stop();
+    this.#recentHistory?.stop();
     this.watchReplay.stop();
     this.longReads.stop();
     this.requestTurns.stop();
@@ -400,6 +414,7 @@ export class Member implements MemberView {
         this.options.tokens.applied(this.consensus.appliedIndex);
         // There may have been no time to deliver all events of the entries that were applied.
         if (state.hub.turnEnded()) this.watchReplay.begin();
+        this.#recentHistory?.checkSpace();
         if (this.#isUnknown && this.consensus.appliedIndex > 0) {
           this.#isUnknown = false;
           this.#publisher.begin();
@@ -518,6 +533,8 @@ export class Member implements MemberView {
     this.#wasHeldUp = isHeldUp;
     this.#duties.expireLeases();
     this.space.check();
+    this.heaviest.check();
+    this.#recentHistory?.checkSpace();
     if (this.state.rest(nowMs)) this.#owner.resting();
     this.#owner.flush();
   }

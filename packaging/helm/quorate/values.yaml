@@ -25,7 +25,7 @@ envFrom: []
 clusterDomain: cluster.local
 
 storage:
-  # The database may take 2 GiB (--quota-backend-bytes), as much again for a snapshot, and the log some.
+  # The database may take 4 GiB (--quota-backend-bytes and --history-limit-bytes), as much again for a snapshot, and the log some.
   size: 10Gi
   # Without a name: the default class.
   className: ""

@@ -2,3 +2,4 @@
 export * from "./backups.ts";
 export * from "./diagnosis.ts";
 export * from "./history.ts";
+export * from "./space.ts";

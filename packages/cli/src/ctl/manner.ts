@@ -99,8 +99,7 @@ const ADVICE: Partial<Record<ErrorKind, string>> = {
   NoPasswordUser: "this user has no password: show a certificate for it with --cert and --key",
   PermissionDenied:
     "`quorate ctl user get NAME --detail` shows what a user may do; root can change it with `quorate ctl role grant-permission`",
-  NoSpace:
-    "delete keys, then run `quorate ctl compaction REVISION`, `quorate ctl defrag` and `quorate ctl alarm disarm`",
+  NoSpace: "`quorate space` shows what fills the database, and `quorate space free` makes room",
   LeaseNotFound:
     "`quorate ctl lease grant SECONDS` makes a lease, and `quorate ctl lease list` shows those that are left",
   MemberNotFound: "`quorate ctl member list` shows the members and their IDs",

@@ -15,8 +15,8 @@ import type { OperatingCommand } from "../parts.ts";
 const COMMANDS: Readonly<Partial<Record<OperatingCommand, () => Promise<CtlCommand | CtlGroup>>>> = {
   // TOP
   // HISTORY
-  // SPACE
   backup: async () => (await import("./backup/command.ts")).backup,
+  space: async () => (await import("./space/command.ts")).space,
 };
 
 /** `args`: the process's last, those behind the command's name. Resolves with the exit code. */

@@ -158,8 +158,8 @@ const KNOWN: Partial<Record<ErrorKind, Problem>> = {
   FutureRevision: { status: 400, error: "the store has not come to that revision yet", hint: WITHOUT_REVISION },
   NoSpace: {
     status: 507,
-    error: "the database has reached its quota (--quota-backend-bytes)",
-    hint: "delete keys and compact, then turn the alarm off: quorate ctl alarm disarm",
+    error: "the database has reached its quota (--quota-backend-bytes), or the limit of its history",
+    hint: "quorate space shows what fills it, and quorate space free makes room",
   },
   RequestTooLarge: {
     status: 413,

@@ -112,6 +112,8 @@ const CASES: readonly [string, string, object, Expected][] = [
   ["/quorate.Diagnosis/Report", "ReportRequest", {}, ANY_USER],
   ["/quorate.History/Stamps", "StampsRequest", {}, ANY_USER],
   ["/quorate.History/Moment", "MomentRequest", {}, ANY_USER],
+  ["/quorate.Space/SpaceUsage", "SpaceUsageRequest", {}, ROOT_ONLY],
+  ["/quorate.Space/SpaceByPrefix", "SpaceByPrefixRequest", {}, ROOT_ONLY],
 ];
 
 interface Bench {

@@ -5,7 +5,7 @@ import { CompactionRequest, CompactionResponse, PutRequest, PutResponse } from "
 import { silentLog } from "@quorate/world";
 import { ManualWorld } from "@quorate/world/simulated";
 import { parseAutoCompaction } from "../../../server/src/config/config.ts";
-import type { AutoCompaction } from "../member-options.ts";
+import type { EtcdCompaction } from "../member-options.ts";
 import type { Pending } from "../proposals/pending.ts";
 import { Outcome } from "../state/outcome.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
@@ -25,7 +25,7 @@ class Bench {
   readonly #startMs = this.world.nowMs;
 
   constructor(mode: string, retention: string) {
-    const settings = parseAutoCompaction(mode, retention) as AutoCompaction & {};
+    const settings = parseAutoCompaction(mode, retention) as EtcdCompaction;
     this.compactor = new AutoCompactor(
       settings,
       {

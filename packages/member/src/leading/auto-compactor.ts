@@ -12,7 +12,7 @@
 import { type ErrorKind, RaftOp } from "@quorate/api";
 import { CompactionRequest } from "@quorate/api/messages";
 import type { Timer } from "@quorate/world";
-import type { AutoCompaction, MemberOptions } from "../member-options.ts";
+import type { EtcdCompaction, MemberOptions } from "../member-options.ts";
 import type { ProposalHandler } from "../proposals/pending.ts";
 
 export interface AutoCompactorOwner {
@@ -29,7 +29,7 @@ const LOOKS_PER_PERIOD = 10;
 const REVISION_MODE_MS = 5 * 60 * 1000;
 
 export class AutoCompactor {
-  readonly #settings: AutoCompaction & {};
+  readonly #settings: EtcdCompaction;
   readonly #owner: AutoCompactorOwner;
   readonly #options: AutoCompactorOptions;
   /** Time between two looks at the revision. */
@@ -44,7 +44,7 @@ export class AutoCompactor {
   #hasBegun = false;
   #isCompacting = false;
 
-  constructor(settings: AutoCompaction & {}, owner: AutoCompactorOwner, options: AutoCompactorOptions) {
+  constructor(settings: EtcdCompaction, owner: AutoCompactorOwner, options: AutoCompactorOptions) {
     this.#settings = settings;
     this.#owner = owner;
     this.#options = options;

@@ -33,6 +33,7 @@ import { Space } from "./space.ts";
 const QUOTA = 40_000;
 const SETTINGS = { quotaBytes: QUOTA, compactionSleepMs: 1 };
 const NO_SPACE = "etcdserver: mvcc: database space exceeded";
+const ALL = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
 const ALARM = "/etcdserverpb.Maintenance/Alarm";
 
 /** What drives a machine: a member alone, or the cluster around it. */
@@ -98,12 +99,59 @@ test("the alarm ends by itself when space was freed, and writes go on", async ()
   assert.equal(put(simulated, simulated, "again", 900), "");
 });
 
+/** Overwrites one key until that is refused. */
+function overwrite(simulated: SimulatedMember): void {
+  for (let i = 0; i < 1000; i++) if (put(simulated, simulated, "k0", 900) === NO_SPACE) return;
+  assert.fail("the history's limit is never reached");
+}
+
+test("who overwrites one key meets the alarm when the history is as large as the quota, or as its own limit", async () => {
+  for (const [settings, limitBytes] of [
+    [{}, QUOTA],
+    [{ historyLimitBytes: 100_000 }, 100_000],
+    [{ quotaBytes: -1, historyLimitBytes: 5000 }, 5000],
+  ] as const) {
+    const simulated = await SimulatedMember.serving({ settings: { ...SETTINGS, ...settings } });
+    overwrite(simulated);
+    const { historyBytes } = simulated.member.space.usage;
+    assert.ok(historyBytes >= limitBytes && historyBytes < limitBytes + 1000, `${historyBytes} bytes`);
+    simulated.advance(5000);
+    assert.deepEqual(alarmsOf(simulated), ["own NOSPACE"]);
+    compact(simulated);
+    simulated.advance(2000);
+    assert.equal(put(simulated, simulated, "k0", 900), "");
+  }
+});
+
+test("history does not count against the quota: a delete makes room without a compaction", async () => {
+  const simulated = await SimulatedMember.serving({ settings: SETTINGS });
+  fill(simulated, simulated, 900);
+  simulated.call("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, ALL, DeleteRangeResponse);
+  simulated.advance(2000);
+  assert.deepEqual(alarmsOf(simulated), []);
+  fill(simulated, simulated, 900);
+  const { dbSizeInUse } = simulated.call("/etcdserverpb.Maintenance/Status", StatusRequest, {}, StatusResponse);
+  assert.ok(dbSizeInUse > 1.3 * QUOTA, "and Status counts both");
+});
+
+test("a delete may take the history far beyond its limit, and the tombstones that its compaction leaves hold no alarm", async () => {
+  const simulated = await SimulatedMember.serving({ settings: { ...SETTINGS, historyLimitBytes: 1000 } });
+  fill(simulated, simulated, 10);
+  simulated.call("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, ALL, DeleteRangeResponse);
+  simulated.advance(2000);
+  assert.equal(put(simulated, simulated, "again", 10), NO_SPACE);
+  compact(simulated);
+  simulated.advance(2000);
+  for (let i = 0; i < 3; i++) assert.equal(put(simulated, simulated, "again", 10), "");
+});
+
 test("an alarm that is still on its way when space is looked at ends when space is freed before the next look", () => {
   let usedBytes = QUOTA;
   let isRaised = false;
   let disarmed = 0;
   let raise: () => void = () => assert.fail("no alarm was proposed");
-  const backend = { sizeInUseBytes: () => usedBytes, sizeBytes: () => QUOTA };
+  const backend = { sizeInUseBytes: () => usedBytes, sizeBytes: () => QUOTA, storage: { tableBytes: () => usedBytes } };
+  const store = { index: { liveBytes: 0, historyBytes: 0 } };
   const alarms = { list: () => (isRaised ? [{ memberId: 1n, type: AlarmType.NOSPACE }] : []) };
   const propose: Proposals["propose"] = (_op, _bytes, _start, _end, handler) => {
     raise = () => {
@@ -115,10 +163,10 @@ test("an alarm that is still on its way when space is looked at ends when space 
   const space = new Space(
     {
       memberId: 1n,
-      state: { backend, alarms } as unknown as StateMachine,
+      state: { backend, alarms, store } as unknown as StateMachine,
       proposals: { propose, proposeOwn, pendingBytes: 0 },
     },
-    { quotaBytes: QUOTA, autoDisarmNoSpace: true, log: silentLog },
+    { quotaBytes: QUOTA, historyLimitBytes: 0, autoCompaction: null, autoDisarmNoSpace: true, log: silentLog },
   );
   assert.equal(space.admitsWrite({} as ServerCall, 100), false);
   space.check();
@@ -209,8 +257,7 @@ test("a follower that was full ends its own alarm", async () => {
   assert.deepEqual(alarmsOf(follower), ["own NOSPACE"]);
   assert.deepEqual(alarmsOf(cluster.leader), [`${follower.id} NOSPACE`]);
   assert.equal(put(cluster.leader, cluster, "again", 10), NO_SPACE, "the others have room, and obey the alarm");
-  const all = { key: Buffer.from("k"), rangeEnd: Buffer.from("l") };
-  follower.send("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, all);
+  follower.send("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, ALL);
   cluster.advance(500);
   const revision = cluster.leader.member.state.store.revision;
   follower.send("/etcdserverpb.KV/Compact", CompactionRequest, { revision });

@@ -3,20 +3,25 @@
  * alarm goes through the log, so that from the same entry on every member refuses writes that need space.
  *
  *   room ── a write does not fit ──▶ alarm, through the log ──┬── disarmed by an operator ──▶ room?
- *    ▲                                                        └── freed: at most 9/10 of the quota in use, and the
+ *    ▲                                                        └── freed: at most 9/10 of either limit in use, and the
  *    └───────────────────────────────────────────────────────────  write that did not fit would fit now
  *
- * The space in use counts, together with what is not durable yet and what still waits to be committed. Compacted records don't
- * count: storage gives their space back by itself. (etcd counts the whole file, which only a defragmentation makes smaller.)
+ * There are two limits. The quota is for what is live: the newest record of each key, leases and users, and what still waits to be
+ * committed. The history, which is all other records, has a limit of its own. Compacted records don't count: storage gives their space
+ * back by itself. (etcd has one limit for the whole file, which only a defragmentation makes smaller.)
+ *
+ * A delete turns live bytes into history and is never refused, so the history may exceed its limit. But no other write is admitted
+ * that would bring both together beyond the sum of the limits.
  *
  * Invariants:
  *  - a member ends only its own alarm by itself, and only if it has seen its database full or has started with the alarm. An alarm
  *    that an operator raised on a member with room stays until the operator ends it;
- *  - the limits for raising and for ending the alarm lie a tenth of the quota apart, so that it does not flap.
+ *  - the limits for raising and for ending the alarm lie a tenth apart, so that it does not flap.
  */
 
 import { AlarmAction, AlarmType, RaftOp } from "@quorate/api";
 import { AlarmRequest } from "@quorate/api/messages";
+import type { SpaceUsage } from "@quorate/health";
 import type { ServerCall } from "@quorate/rpc";
 import { failWith } from "../answers/answer.ts";
 import type { MemberOptions } from "../member-options.ts";
@@ -26,17 +31,25 @@ import type { Proposals } from "./proposals.ts";
 
 export interface SpaceParts {
   readonly memberId: bigint;
-  readonly state: Pick<StateMachine, "backend" | "alarms">;
+  readonly state: Pick<StateMachine, "alarms" | "backend" | "store">;
   readonly proposals: Pick<Proposals, "propose" | "proposeOwn" | "pendingBytes">;
 }
 
-export type SpaceOptions = Pick<MemberOptions, "autoDisarmNoSpace" | "log" | "quotaBytes">;
+export type SpaceOptions = Pick<
+  MemberOptions,
+  "autoCompaction" | "autoDisarmNoSpace" | "historyLimitBytes" | "log" | "quotaBytes"
+>;
+
+/** The alarm may end when at most this share of each limit is in use. */
+const DISARM_SHARE = 0.9;
 
 export class Space {
   readonly #parts: SpaceParts;
   readonly #options: SpaceOptions;
-  /** The alarm may end when at most this many bytes are in use. */
-  readonly #disarmBytes: number;
+  /** Infinity for none, as is the next. */
+  readonly #quotaBytes: number;
+  readonly historyLimitBytes: number;
+  readonly #compactsForSpace: boolean;
   /** Cost of the largest write that did not fit; 0 if the database was full without one; null while there seems to be room. */
   #missingBytes: number | null = null;
   #isDisarming = false;
@@ -51,7 +64,25 @@ export class Space {
   constructor(parts: SpaceParts, options: SpaceOptions) {
     this.#parts = parts;
     this.#options = options;
-    this.#disarmBytes = Math.floor(options.quotaBytes * 0.9);
+    this.#quotaBytes = limitOf(options.quotaBytes);
+    this.historyLimitBytes = limitOf(options.historyLimitBytes || options.quotaBytes);
+    this.#compactsForSpace = options.autoCompaction?.mode === "recent";
+  }
+
+  get usage(): SpaceUsage {
+    const { quotaBytes, historyLimitBytes } = this.#options;
+    return {
+      liveBytes: this.#liveBytes(),
+      quotaBytes,
+      historyBytes: this.#parts.state.store.index.historyBytes,
+      historyLimitBytes: historyLimitBytes || quotaBytes,
+      compactsForSpace: this.#compactsForSpace,
+    };
+  }
+
+  /** So much is free that an alarm may end. */
+  get hasRoomAgain(): boolean {
+    return this.#fits(0, DISARM_SHARE);
   }
 
   /**
@@ -59,18 +90,13 @@ export class Space {
    * asks.
    */
   admitsWrite(call: ServerCall, costBytes: number): boolean {
-    const { quotaBytes, log } = this.#options;
-    if (quotaBytes < 0 || this.#usedBytes() + costBytes < quotaBytes) return true;
+    if (this.#fits(costBytes)) return true;
     this.#missingBytes = Math.max(this.#missingBytes ?? 0, costBytes);
     if (this.#isRaised()) {
       failWith(call, "NoSpace");
       return false;
     }
-    log.warn("message exceeded backend quota; raising alarm", {
-      "quota-size-bytes": quotaBytes,
-      "backend-size-bytes": this.#parts.state.backend.sizeBytes(),
-      "backend-size-in-use-bytes": this.#usedBytes(),
-    });
+    this.#options.log.warn("message exceeded backend quota; raising alarm", this.#figures());
     const bytes = this.#alarm(AlarmAction.ACTIVATE);
     this.#raising++;
     this.#parts.proposals.propose(RaftOp.Alarm, bytes, 0, bytes.length, this.#raised, call, null);
@@ -84,23 +110,20 @@ export class Space {
 
   /** Ends the alarm if enough space has been freed. Call about twice a second. */
   check(): void {
-    const { quotaBytes, autoDisarmNoSpace, log } = this.#options;
-    if (!autoDisarmNoSpace || quotaBytes < 0 || this.#isDisarming) return;
-    const usedBytes = this.#usedBytes();
+    const { autoDisarmNoSpace, log } = this.#options;
+    const hasLimit = Number.isFinite(this.#quotaBytes) || Number.isFinite(this.historyLimitBytes);
+    if (!autoDisarmNoSpace || !hasLimit || this.#isDisarming) return;
     if (!this.#isRaised()) {
       // While an alarm is on its way its cause is kept, even if space has been freed meanwhile.
-      if (this.#raising === 0 && usedBytes + (this.#missingBytes ?? 0) < quotaBytes) this.#missingBytes = null;
+      if (this.#raising === 0 && this.#fits(this.#missingBytes ?? 0)) this.#missingBytes = null;
       return;
     }
-    if (usedBytes > this.#disarmBytes) {
+    if (!this.hasRoomAgain) {
       this.#missingBytes ??= 0;
       return;
     }
-    if (this.#missingBytes === null || usedBytes + this.#missingBytes >= quotaBytes) return;
-    log.info("space was freed; disarming the alarm", {
-      "quota-size-bytes": quotaBytes,
-      "backend-size-in-use-bytes": usedBytes,
-    });
+    if (this.#missingBytes === null || !this.#fits(this.#missingBytes)) return;
+    log.info("space was freed; disarming the alarm", this.#figures());
     this.#isDisarming = true;
     const ended = (): void => {
       this.#isDisarming = false;
@@ -117,9 +140,31 @@ export class Space {
     if (pending.call !== null) failWith(pending.call, "NoSpace");
   }
 
-  #usedBytes(): number {
+  /** Whether a write of this cost stays within `share` of the limits. */
+  #fits(costBytes: number, share = 1): boolean {
     const { state, proposals } = this.#parts;
-    return state.backend.sizeInUseBytes() + proposals.pendingBytes;
+    const leftBytes = share * this.#quotaBytes - this.#liveBytes() - proposals.pendingBytes - costBytes;
+    // Where a compaction is on its way, the history may borrow what the quota has left: after a large delete it needs time to act.
+    const borrowedBytes = this.#compactsForSpace ? leftBytes : 0;
+    return leftBytes > 0 && state.store.index.historyBytes < share * this.historyLimitBytes + borrowedBytes;
+  }
+
+  #liveBytes(): number {
+    const { store, backend } = this.#parts.state;
+    return store.index.liveBytes + backend.storage.tableBytes();
+  }
+
+  #figures(): Record<string, number> {
+    const { backend } = this.#parts.state;
+    const { liveBytes, quotaBytes, historyBytes, historyLimitBytes } = this.usage;
+    return {
+      "quota-size-bytes": quotaBytes,
+      "backend-size-bytes": backend.sizeBytes(),
+      "backend-size-in-use-bytes": backend.sizeInUseBytes(),
+      "live-bytes": liveBytes,
+      "history-bytes": historyBytes,
+      "history-limit-bytes": historyLimitBytes,
+    };
   }
 
   #isRaised(): boolean {
@@ -130,4 +175,8 @@ export class Space {
   #alarm(action: number): Uint8Array {
     return AlarmRequest.encode({ action, memberID: this.#parts.memberId, alarm: AlarmType.NOSPACE });
   }
+}
+
+function limitOf(bytes: number): number {
+  return bytes < 0 ? Number.POSITIVE_INFINITY : bytes;
 }

@@ -350,6 +350,7 @@ export const DEFAULT_SETTINGS: MachineSettings = {
   strictReconfigCheck: true,
   stopsServingOnDefrag: false,
   quotaBytes: 2 * 1024 ** 3,
+  historyLimitBytes: 0,
   autoDisarmNoSpace: true,
   maxTxnOps: 128,
   maxRequestBytes: 1.5 * 1024 * 1024,

@@ -175,6 +175,7 @@ export function configOf(
     raftWriteTimeoutMs: Math.max(RAFT_TIMEOUT_MIN_MS, values.duration("raft-write-timeout")),
     preVote: values.truth("pre-vote"),
     quotaBytes: values.number("quota-backend-bytes") || QUOTA_DEFAULT_BYTES,
+    historyLimitBytes: values.number("history-limit-bytes"),
     autoDisarmNoSpace: values.truth("auto-disarm-nospace"),
     flushIntervalMs: values.positiveDuration("backend-batch-interval", FLUSH_INTERVAL_MS),
     flushOperations: values.positive("backend-batch-limit", 10_000),
@@ -205,7 +206,7 @@ export function configOf(
     initialCorruptCheck: gates.InitialCorruptCheck,
     corruptCheckMs: values.duration("corrupt-check-time"),
     compactHashCheckMs: gates.CompactHashCheck ? values.duration("compact-hash-check-time") : 0,
-    autoCompaction: parseAutoCompaction(values.text("auto-compaction-mode"), values.text("auto-compaction-retention")),
+    autoCompaction: autoCompactionOf(values, authority !== null),
     downgradeCheckMs: values.duration("downgrade-check-time"),
     reviewsWatches: values.truth("recheck-watch-permissions"),
     progressNotifyMs: Math.max(100, values.positiveDuration("watch-progress-notify-interval", 600_000)),
@@ -325,6 +326,14 @@ const HOUR_MS = 3_600_000;
 const LONGEST_PERIOD_MS = 2 ** 63 / 1e6;
 /** A tenth of the period is the pause between two looks at the revision, and must not be shorter than a millisecond. */
 const LEAST_PERIOD_MS = 10;
+
+/** `hasOwnAddress`: with --address or --join. Such a member keeps a day unless either flag is given, with whatever value. */
+function autoCompactionOf(values: SettingValues, hasOwnAddress: boolean): AutoCompaction {
+  const [mode, retention] = ["auto-compaction-mode", "auto-compaction-retention"] as const;
+  if (hasOwnAddress && !values.isSet(mode) && !values.isSet(retention))
+    return { mode: "recent", retentionMs: 24 * HOUR_MS };
+  return parseAutoCompaction(values.text(mode), values.text(retention));
+}
 
 /**
  * Parses --auto-compaction-mode and --auto-compaction-retention as etcd does.

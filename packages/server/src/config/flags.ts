@@ -92,7 +92,8 @@ export const FLAGS: readonly Flag[] = [
     "Keep the database's pages in memory.",
     "Node cannot lock memory; turn swap off instead",
   ),
-  flag("quota-backend-bytes", "integer", "0", "Database size limit in bytes; 0: 2 GiB, negative: none."),
+  flag("quota-backend-bytes", "integer", "0", "Most bytes of live keys and values; 0: 2 GiB, negative: none."),
+  own("history-limit-bytes", "integer", "0", "Most bytes of earlier revisions; 0: as the quota, negative: none."),
   own("auto-disarm-nospace", "boolean", "true", "End the alarm NOSPACE by itself when space was freed."),
   own("max-client-connections", "unsigned", "32768", "Most connections of clients; 0: as many as there are files for."),
   inert(
@@ -200,7 +201,12 @@ export const FLAGS: readonly Flag[] = [
   flag("discovery-srv-name", "string", "", "Suffix of the SRV service name."),
   flag("strict-reconfig-check", "boolean", "true", "Refuse membership changes that risk quorum."),
   flag("pre-vote", "boolean", "true", "Ask before an election whether it could be won."),
-  flag("auto-compaction-retention", "string", "0", "What to keep: 10h, 30m, 5 (hours), 1000; 0: all."),
+  flag(
+    "auto-compaction-retention",
+    "string",
+    "0",
+    "What to keep: 10h, 30m, 5 (hours), 1000; 0: all. With --address or --join: a day, unless given.",
+  ),
   flag("auto-compaction-mode", "string", "periodic", "periodic (keep a time) or revision (keep a number)."),
   inert("v2-deprecation", "string", "", "What becomes of data of the v2 API.", "there is no v2 store"),
   // Security

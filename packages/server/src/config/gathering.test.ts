@@ -30,6 +30,20 @@ test("a name as the address is advertised, and the member listens everywhere, in
   assert.deepEqual(config.authority!.gathering!.pod, { set: "db", ordinal: 1 });
 });
 
+test("members with an address keep a day of history, unless a flag of the automatic compaction is given", () => {
+  const day = { mode: "recent", retentionMs: 86_400_000 };
+  for (const [args, kept] of [
+    [["--address=db"], day],
+    [["--address=db", "--join=db", SECRET], day],
+    [["--address=db", "--auto-compaction-retention=0"], null],
+    [["--address=db", "--auto-compaction-mode=revision"], null],
+    [["--address=db", "--auto-compaction-retention=24"], { ...day, mode: "periodic" }],
+    [[], null],
+  ] as const) {
+    assert.deepEqual(configFrom(...args).autoCompaction, kept, args.join(" "));
+  }
+});
+
 test("names, addresses and ports are read as people write them, and a secret without its line end", () => {
   const { places, secret, pod } = configFrom("--join=q1-members, b.:12380,\r\n::1,[::2]:7,", `${SECRET}\r\n`).authority!
     .gathering!;

@@ -43,6 +43,10 @@ const IN_FORCE: Readonly<Record<string, (config: Config) => string>> = {
 /** Flags with a list for which etcd's configuration files have a text. */
 const TEXT_IN_FILES: ReadonlySet<string> = new Set(["cors", "host-whitelist"]);
 
+/** No value of the flag says this, so its default would mislead. */
+const KEEPS_A_DAY =
+  "# Note: a day of history is kept, less if space is short, unless auto-compaction-retention is set.";
+
 export function printedConfig(config: Config, found: FoundSettings): string {
   const values = new SettingValues(found.settings);
   const flags = [...SETTING_BY_NAME.values()].filter(({ name }) => !NOT_SETTINGS.has(name));
@@ -52,6 +56,7 @@ export function printedConfig(config: Config, found: FoundSettings): string {
   return [
     "# What this member would run with, and where it was set. Good as a --config-file, but for what is hidden.",
     ...config.notices.map((notice) => `# Note: ${notice.replaceAll("\n", " ")}`),
+    ...(config.autoCompaction?.mode === "recent" ? [KEEPS_A_DAY] : []),
     ...setLines(set, text, found),
     "",
     "# Defaults (in a file, a dot stands for a section):",

@@ -221,7 +221,7 @@ function rangeSeries({
 }
 
 /** The parts of a member that this file uses. */
-type ServedMember = Pick<MemberView, "counters" | "logWriter" | "options" | "state">;
+type ServedMember = Pick<MemberView, "counters" | "logWriter" | "options" | "space" | "state">;
 
 /** Metrics about the disk: the log, the database, and snapshots. */
 export function watchDatabase(registry: MetricsRegistry, member: ServedMember): void {
@@ -261,6 +261,24 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
     "etcd_server_quota_backend_bytes",
     "Current backend storage quota size in bytes.",
     () => member.options.quotaBytes,
+  );
+  registry.sampled(
+    "gauge",
+    "quorate_live_bytes",
+    "What counts against the quota: live keys and their values, leases and users.",
+    () => member.space.usage.liveBytes,
+  );
+  registry.sampled(
+    "gauge",
+    "quorate_history_bytes",
+    "Earlier revisions, which a compaction would free.",
+    () => member.space.usage.historyBytes,
+  );
+  registry.sampled(
+    "gauge",
+    "quorate_history_limit_bytes",
+    "The limit of the history; negative: none.",
+    () => member.space.usage.historyLimitBytes,
   );
   registry.sampled("gauge", "quorate_database_damaged", "1 if this member knows of damage in its database.", () =>
     member.state.damage.text === null ? 0 : 1,

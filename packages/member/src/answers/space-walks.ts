@@ -1,0 +1,38 @@
+/** Runs a walk over the sizes of records (mvcc/src/space) as a long read, and holds compactions back meanwhile. */
+import type { RecordWalk } from "@quorate/mvcc";
+import type { ServerCall } from "@quorate/rpc";
+import type { StateMachine } from "../state/state-machine.ts";
+import { type LongReads, SLICE_KEYS } from "./long-reads.ts";
+
+export interface WalkParts {
+  readonly longReads: LongReads;
+  readonly state: Pick<StateMachine, "store" | "unpin">;
+}
+
+/** Why a walk has not come to its end: as for any long read, or a snapshot from the leader has replaced the store. */
+export type WalkObstacle = "gone" | "tooMuch" | "stopped" | "replaced";
+
+/** `walk` was made in this turn, from bytes that stay as they are. `done` is called once, in a later turn unless the walk is refused. */
+export function runWalk(
+  { longReads, state }: WalkParts,
+  walk: RecordWalk,
+  caller: ServerCall | null,
+  done: (obstacle: WalkObstacle | null) => void,
+): void {
+  const { store } = state;
+  const end = (obstacle: WalkObstacle | null): false => {
+    if (state.store === store) state.unpin(walk.compactRevision);
+    done(obstacle);
+    return false;
+  };
+  store.pin(walk.compactRevision);
+  longReads.add({
+    caller,
+    get isWanted() {
+      return caller?.isOpen ?? true;
+    },
+    heldBytes: 0,
+    step: () => (state.store === store ? walk.step(SLICE_KEYS) || end(null) : end("replaced")),
+    abandon: end,
+  });
+}

@@ -1,0 +1,65 @@
+/** The methods of quorate.Space: how full this member's database is, and which prefixes fill it. */
+import {
+  type Init,
+  SpaceByPrefixRequest,
+  SpaceByPrefixResponse,
+  SpaceUsageRequest,
+  SpaceUsageResponse,
+} from "@quorate/api/messages";
+import { PrefixSurvey } from "@quorate/mvcc";
+import type { Method, ServerCall } from "@quorate/rpc";
+import { failWith } from "../../answers/answer.ts";
+import { runWalk } from "../../answers/space-walks.ts";
+import { afterRead, answer, headerOf, unary } from "../../front/unary.ts";
+import type { MemberView } from "../../member-view.ts";
+
+type Parts = Pick<MemberView, "consensus" | "id" | "longReads" | "requestTurns" | "space" | "state">;
+
+const REFUSALS = { tooMuch: "TooManyRequests", stopped: "Stopped", replaced: "LeaderChanged" } as const;
+
+export function spaceMethods(member: Parts): [string, Method][] {
+  return [
+    unary("/quorate.Space/SpaceUsage", SpaceUsageRequest, (call) =>
+      answer(call, SpaceUsageResponse, { header: headerOf(member), ...usageOf(member) }),
+    ),
+    unary("/quorate.Space/SpaceByPrefix", SpaceByPrefixRequest, (call, request) => {
+      const prefix = Buffer.from(request.prefix);
+      // `quorate space free` shows this answer as what it would delete, so it must not be stale.
+      afterRead(member, call, () => survey(member, call, prefix, Math.max(1, request.sinceMs)));
+    }),
+  ];
+}
+
+function usageOf({ space, state: { store } }: Parts): Init<SpaceUsageResponse> {
+  return {
+    ...space.usage,
+    compactRevision: Math.max(0, store.compactRevision),
+    isCompacting: store.pendingCompactions > 0,
+    hasRoom: space.hasRoomAgain,
+  };
+}
+
+function survey(member: Parts, call: ServerCall, prefix: Uint8Array, timeMs: number): void {
+  const since = beginningOf(member, timeMs);
+  const usage = usageOf(member);
+  const walk = new PrefixSurvey(member.state.store, prefix, since.sinceRevision);
+  runWalk(member, walk, call, (obstacle) => {
+    if (obstacle === "gone") return;
+    if (obstacle !== null) return failWith(call, REFUSALS[obstacle]);
+    const { total, parts } = walk.finish();
+    const header = headerOf(member, walk.revision);
+    answer(call, SpaceByPrefixResponse, { header, usage, total: { prefix, ...total }, parts, ...since });
+  });
+}
+
+/** The state from which growth since a time is measured: the one at that time, or the oldest that is kept. */
+function beginningOf({ state }: Parts, timeMs: number): Pick<SpaceByPrefixResponse, "sinceRevision" | "sinceMs"> {
+  const { store, backend } = state;
+  const timeOf = (revision: number): number => backend.stamps.of([revision])[0]?.timeMs ?? 0;
+  const revisionThen = Math.max(1, backend.stamps.momentOf(timeMs).firstRevisionSince - 1);
+  const sinceRevision = Math.max(revisionThen, store.compactRevision);
+  if (sinceRevision > revisionThen) return { sinceRevision, sinceMs: timeOf(sinceRevision) };
+  // A revision without a time may have come before that moment as well as after it.
+  const isKnown = sinceRevision === store.revision || timeOf(sinceRevision + 1) > 0;
+  return { sinceRevision, sinceMs: isKnown ? timeMs : 0 };
+}
