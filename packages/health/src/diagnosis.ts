@@ -2,6 +2,7 @@
  * Makes findings of a report: what is wrong with a cluster, or soon will be, and what to do about it. `quorate cluster status`, the
  * page at /ui/ and the members' logs show these same findings. Asks nobody; the result depends on the arguments alone.
  */
+import { aboutBackups } from "./findings/backups.ts";
 import { aboutCertificates } from "./findings/certificates.ts";
 import { aboutAlarm, aboutDamage, aboutData } from "./findings/data.ts";
 import { aboutDisks } from "./findings/disks.ts";
@@ -58,6 +59,7 @@ export function diagnose(
     ...aboutSpace(report),
     ...aboutResources(members),
     ...aboutCertificates(members, nowMs),
+    ...aboutBackups(members),
     ...aboutShape(members, quorum.voters),
   ];
   const findings = [...found, ...aboutMargin(members, quorum, found)].sort(

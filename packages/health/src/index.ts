@@ -1,5 +1,6 @@
 export type { BackupsReport, LastBackup } from "./backups.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
+export { backupsText } from "./findings/backups.ts";
 export { endsSoon, remainingText } from "./findings/certificates.ts";
 export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";

@@ -1,6 +1,15 @@
 /** `quorate cluster status`: reads the flags, and prints the survey and its diagnosis. */
 
-import { type Diagnosis, entriesBehind, type Health, leaderOf, medianOf, nameOf, sentencesOf } from "@quorate/health";
+import {
+  backupsText,
+  type Diagnosis,
+  entriesBehind,
+  type Health,
+  leaderOf,
+  medianOf,
+  nameOf,
+  sentencesOf,
+} from "@quorate/health";
 import { sizeText } from "../commands/printer.ts";
 import { forScreen } from "../ctl/terminal.ts";
 import { ACCESS_OPTIONS, ASKING, accessOf } from "./access.ts";
@@ -110,6 +119,8 @@ function text(report: SurveyReport | null, { health, findings, leadership }: Dia
   }
   const brief = report?.members.filter(({ isBrief }) => isBrief).map(nameOf) ?? [];
   if (brief.length > 0) lines.push(`${UNSEEN} ${printable(brief.join(", "))}.`);
+  const backups = backupsText(report?.members ?? []);
+  if (backups !== "") lines.push(printable(backups));
   if (health === "healthy") lines.push(`Everything is well: ${leadership}`);
   return `${forScreen(Buffer.from(lines.join("\n")))}\n`;
 }

@@ -2,6 +2,7 @@
 import { Button } from "../parts/controls.tsx";
 import "./cluster.css";
 import {
+  backupsText,
   type ClusterReport,
   diagnose,
   entriesBehind,
@@ -60,7 +61,7 @@ export function ClusterPage(_: PageProps) {
       {error === null ? (
         <section class={`card verdict ${health}`} aria-live="polite">
           <h1>{HEADLINES[health]}</h1>
-          {health !== "down" && <p>{leadership}</p>}
+          {health !== "down" && <p>{`${leadership} ${backupsText(report.members)}`.trim()}</p>}
         </section>
       ) : isUnanswered(error) ? (
         <LostMember report={report} />

@@ -6,6 +6,9 @@ import { type Alarm, type ClusterReport, nameOf, type ReportedMember, type SelfR
 
 export type FindingKind =
   | "alarm"
+  | "backup-fails"
+  | "backup-overdue"
+  | "backups-pile-up"
   | "behind"
   | "certificate"
   | "clock"

@@ -5,6 +5,7 @@
 import { type IncomingMessage, request as plainRequest } from "node:http";
 import { request as secureRequest } from "node:https";
 import { Readable } from "node:stream";
+import { text } from "node:stream/consumers";
 
 /** A server that neither takes nor sends a byte for so long is given up. */
 const SILENCE_MS = 25_000;
@@ -27,6 +28,11 @@ export function fetchWith(authorities: Buffer | undefined): typeof fetch {
     });
     const status = answer.statusCode!;
     const fields = Object.entries(answer.headers).map(([name, value]): [string, string] => [name, String(value)]);
+    if (method === "POST" && url.searchParams.has("uploads")) {
+      // rclone's server leaves "Result" out of this element's name, and s3mini finds the upload's id by that name.
+      const xml = (await text(answer)).replace(/(<\/?InitiateMultipartUpload)\b/g, "$1Result");
+      return new Response(xml, { status });
+    }
     const hasBody = !STATUSES_WITHOUT_BODY.includes(status) && answer.headers["content-length"] !== "0";
     if (!hasBody) answer.resume();
     return new Response(hasBody ? (Readable.toWeb(answer) as ReadableStream) : null, { status, headers: fields });

@@ -1,4 +1,4 @@
-/** What a real server does not do on demand. */
+/** What a real server does not do on demand. tests/backups.test.ts has a real one. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type IncomingMessage } from "node:http";

@@ -115,8 +115,8 @@ export class BackupDuty {
     };
   }
 
-  /** What the place holds, as this member sees it. Callers who come meanwhile share one listing. Never rejects. */
-  list(): Promise<BackupListing> {
+  /** What the place holds, as this member sees it. Callers who come meanwhile share one listing. */
+  readonly list = (done: (listing: BackupListing) => void): void => {
     const { place } = this.#options.config;
     this.#listing ??= this.#workers
       .with((ask) => ask(SHORT_WORK_MS, "list", place))
@@ -127,8 +127,8 @@ export class BackupDuty {
       .finally(() => {
         this.#listing = null;
       });
-    return this.#listing;
-  }
+    void this.#listing.then(done);
+  };
 
   async #look(): Promise<void> {
     const { config, member } = this.#options;
@@ -152,7 +152,7 @@ export class BackupDuty {
     return answers.flatMap((answer) => {
       if (answer.kind !== "reported") return [];
       const { id, backups } = answer.report;
-      return backups === undefined ? [] : [{ id, backups }];
+      return isUnderstood(backups) ? [{ id, backups }] : [];
     });
   }
 
@@ -243,4 +243,10 @@ export class BackupDuty {
 
 function summaryOf({ name, timeMs, revision }: Backup): Omit<LastBackup, "ageMs"> {
   return { name, timeMs, revision };
+}
+
+/** Reports come from other releases too. One that makes no sense must neither end this member nor keep it from its turn. */
+function isUnderstood(backups: BackupsReport | undefined): backups is BackupsReport {
+  if (typeof backups?.everyMs !== "number") return false;
+  return [backups.last, backups.failure].every((each) => each === undefined || typeof each?.ageMs === "number");
 }

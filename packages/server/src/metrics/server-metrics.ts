@@ -12,8 +12,10 @@ import { idText, VERSIONS } from "@quorate/membership";
 import type { NodeId } from "@quorate/raft";
 import type { RpcObserver, RpcServer } from "@quorate/rpc";
 import type { Clock, Log } from "@quorate/world";
+import type { BackupDuty } from "../backups/duty.ts";
 import type { Feature } from "../config/feature-gates.ts";
 import type { Door } from "../http/door.ts";
+import { watchBackups } from "./backup-metrics.ts";
 import { callMetrics } from "./call-metrics.ts";
 import { watchConsensus } from "./consensus-metrics.ts";
 import { type DiagnosisSources, watchDiagnosis } from "./diagnosis-metrics.ts";
@@ -70,6 +72,11 @@ export class ServerMetrics {
   /** Adds the metrics of the diagnosis. Call it once. */
   watchDiagnosis(sources: DiagnosisSources): void {
     watchDiagnosis(this.#registry, sources);
+  }
+
+  /** Call it once, for a member with --backup-to. */
+  watchBackups(duty: BackupDuty): void {
+    watchBackups(this.#registry, duty);
   }
 
   /** A health check has finished. */

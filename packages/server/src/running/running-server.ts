@@ -37,6 +37,7 @@ import { assert, type Clock, Intervals, type Log } from "@quorate/world";
 import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
 import type { AuthorityDuties } from "../authority/duties.ts";
+import type { BackupDuty } from "../backups/duty.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
 import type { TlsConfig } from "../config/tls.ts";
 import { askCluster } from "../diagnosis/ask-cluster.ts";
@@ -113,6 +114,8 @@ interface Opened {
   readonly askHash: AskHash;
   readonly corruption: CorruptionMonitor;
   readonly findingLog: FindingLog;
+  /** Null without --backup-to. */
+  readonly backups: BackupDuty | null;
   /** Null unless the cluster has an authority of its own. */
   readonly duties: AuthorityDuties | null;
   readonly client: PeerClient;
@@ -198,6 +201,7 @@ export class RunningServer {
       let transport: PeerTransport | null = null;
       const ofProcess = (): ProcessReport => ({
         ...processReportOf({ config, tls, clientDoor: doors.client, links: transport?.links ?? [] }),
+        ...(backups === null ? {} : { backups: backups.report() }),
       });
       const member: Member = new Member(
         directory.parts,
@@ -240,10 +244,12 @@ export class RunningServer {
       );
 
       recallDamage(member, config, log);
+      const backups: BackupDuty | null = await backupDutyOf(config, member, client, log.for("backups"));
+      if (backups !== null) metrics.watchBackups(backups);
 
       const counting: AdmissionOptions = { clientRequests: (type, version) => metrics.clientRequests(type, version) };
       const leaderLink = leaderLinkOf(client, member.requestTimeoutMs);
-      const methods = allMethods(member, { ...counting, leaderLink, ofProcess });
+      const methods = allMethods(member, { ...counting, leaderLink, listBackups: backups?.list, ofProcess });
       const askHash = askHashOf(client, member.requestTimeoutMs);
       const corruption = new CorruptionMonitor(member, { ...config, askHash, log: log.for("corruption") });
 
@@ -314,6 +320,7 @@ export class RunningServer {
         askHash,
         corruption,
         findingLog,
+        backups,
         duties,
         client,
       });
@@ -405,6 +412,7 @@ export class RunningServer {
     listeners.openToClients(handlers);
     if (!config.authority?.gathering) this.#openToNewcomers();
     duties?.serve(member, client, this.#intervals);
+    this.#opened.backups?.start();
     logReady(config, log);
     nowServing();
     return true;
@@ -510,6 +518,7 @@ export class RunningServer {
     this.#opened.findingLog.stop();
     listeners.stopClients();
     await Promise.all([
+      this.#opened.backups?.stop(),
       new Promise<void>((resolve) => rpc.drain(DRAIN_MS, resolve)),
       new Promise<void>((resolve) => member.prepareStop(HAND_OVER_MS, resolve)),
     ]);
@@ -599,6 +608,18 @@ function openTls(config: Config, world: World, log: Log): PortCredentials {
     return new Credentials(tls, clock, log);
   };
   return { client: open(config.tls), peer: open(config.peerTls) };
+}
+
+/** Null, and nothing loaded, without --backup-to. */
+async function backupDutyOf(
+  { backups, dataDirectory }: Config,
+  member: Member,
+  client: PeerClient,
+  log: Log,
+): Promise<BackupDuty | null> {
+  if (backups === null) return null;
+  const { BackupDuty } = await import("../backups/duty.ts");
+  return new BackupDuty({ config: backups, dataDirectory, member, client, log });
 }
 
 /** Null, and nothing loaded, unless the configuration asks for tracing. */

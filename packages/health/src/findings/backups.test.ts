@@ -1,0 +1,56 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { BackupsReport } from "../backups.ts";
+import type { ReportedMember } from "../report.ts";
+import { judge, kinds, member } from "../testing/reports.ts";
+import { backupsText } from "./backups.ts";
+import { sentencesOf } from "./finding.ts";
+
+const HOUR_MS = 3_600_000;
+
+/** Three members, of which the first ones have --backup-to. */
+function members(...told: readonly Partial<BackupsReport>[]): ReportedMember[] {
+  const usual = { place: "/b", everyMs: HOUR_MS, watchedMs: 0, isReady: true };
+  return [0, 1, 2].map((i) => member(i + 1, told[i] === undefined ? {} : { backups: { ...usual, ...told[i] } }));
+}
+
+const last = (hours: number): Partial<BackupsReport> => ({
+  last: { name: `b${hours}`, timeMs: 0, revision: 1, ageMs: hours * HOUR_MS },
+});
+
+test("nothing is said of backups that nobody has asked for", () => {
+  assert.equal(backupsText(members()), "");
+});
+
+test("the last good backup is the youngest that any member knows of", () => {
+  const all = members(last(9), last(1));
+  assert.equal(backupsText(all), "The last good backup is 60 min old: b1.");
+  assert.deepEqual(kinds(judge(all)), []);
+});
+
+test("backups are overdue after two intervals, with what keeps each member", () => {
+  assert.deepEqual(kinds(judge(members(last(2)))), []);
+  const { health, findings } = judge(members({ ...last(3), workingMs: HOUR_MS }, { obstacle: "it is behind" }));
+  assert.equal(health, "degraded");
+  assert.equal(
+    sentencesOf(findings[0]!),
+    "Backups are overdue: one should be made every 60 min. The last good backup is 3 h old: b3. m1 has been working on one for 60 min. m2 makes none, because it is behind.",
+  );
+});
+
+test("a first backup that never comes is overdue too", () => {
+  assert.deepEqual(kinds(judge(members({ watchedMs: HOUR_MS }))), []);
+  assert.deepEqual(kinds(judge(members({ watchedMs: 3 * HOUR_MS }))), ["backup-overdue"]);
+});
+
+test("a failure is named with its cause, and degrades the cluster until another member has stood in", () => {
+  const failed = { ...last(1), failure: { cause: "ENOSPC", ageMs: 1000 } };
+  const { health, findings } = judge(members(failed));
+  assert.deepEqual([health, findings[0]!.title], ["degraded", "m1 cannot back up to /b: ENOSPC."]);
+  const covered = judge(members(failed, last(0)));
+  assert.deepEqual([covered.health, kinds(covered)], ["healthy", ["backup-fails"]]);
+});
+
+test("expired backups that cannot be removed are worth a note", () => {
+  assert.deepEqual(kinds(judge(members({ ...last(0), removalProblem: "403" }))), ["backups-pile-up"]);
+});

@@ -1,0 +1,78 @@
+/** Findings about the backups that members make by themselves: attempts that fail, and backups that are overdue. */
+import type { BackupsReport, LastBackup } from "../backups.ts";
+import type { ReportedMember } from "../report.ts";
+import { durationText, type Finding, finding, toldBy } from "./finding.ts";
+
+interface Maker extends BackupsReport {
+  readonly id: string;
+  readonly name: string;
+}
+
+/** A backup is overdue when the one after it should have begun, and this much later. */
+const GRACE_MS = 60_000;
+const LIST = ["backup list"];
+
+export function aboutBackups(members: readonly ReportedMember[]): Finding[] {
+  const makers = makersAmong(members);
+  if (makers.length === 0) return [];
+  const last = lastOf(makers);
+  return [
+    ...aboutOverdue(makers, last),
+    ...makers.flatMap((maker) => [...aboutFailure(maker, last), ...aboutRemoval(maker)]),
+  ];
+}
+
+/** When the last good backup was, in a sentence; "" if no member that answers has --backup-to. */
+export function backupsText(members: readonly ReportedMember[]): string {
+  const makers = makersAmong(members);
+  return makers.length === 0 ? "" : lastText(lastOf(makers));
+}
+
+function makersAmong(members: readonly ReportedMember[]): Maker[] {
+  return toldBy(members).flatMap(({ id, name, backups }) => (backups === undefined ? [] : { ...backups, id, name }));
+}
+
+function lastOf(makers: readonly Maker[]): LastBackup | undefined {
+  return makers.flatMap(({ last }) => last ?? []).sort((a, b) => a.ageMs - b.ageMs)[0];
+}
+
+function lastText(last: LastBackup | undefined): string {
+  if (last === undefined) return "There is no good backup yet.";
+  return `The last good backup is ${durationText(last.ageMs)} old: ${last.name}.`;
+}
+
+function aboutOverdue(makers: readonly Maker[], last: LastBackup | undefined): Finding[] {
+  const everyMs = Math.min(...makers.map((maker) => maker.everyMs));
+  const waitedMs = last?.ageMs ?? Math.max(...makers.map(({ watchedMs }) => watchedMs));
+  if (waitedMs <= 2 * everyMs + GRACE_MS) return [];
+  const causes = makers.flatMap(({ name, obstacle, workingMs }) => {
+    if (workingMs !== undefined) return `${name} has been working on one for ${durationText(workingMs)}.`;
+    return obstacle === undefined ? [] : `${name} makes none, because ${obstacle}.`;
+  });
+  const title = `Backups are overdue: one should be made every ${durationText(everyMs)}.`;
+  return [
+    finding("degraded", "backup-overdue", title, { advice: [lastText(last), ...causes].join(" "), ownCommands: LIST }),
+  ];
+}
+
+/** It is only a note once another member has stood in. */
+function aboutFailure({ id, name, place, failure }: Maker, last: LastBackup | undefined): Finding[] {
+  if (failure === undefined) return [];
+  const isCovered = last !== undefined && last.ageMs <= failure.ageMs;
+  const title = `${name} cannot back up to ${place}: ${failure.cause}.`;
+  const advice = isCovered
+    ? "Another member has stood in, and this one tries again when the next backup is due."
+    : `${lastText(last)} Mend the place, or restart the members with another --backup-to; they try again by themselves.`;
+  return [finding(isCovered ? "note" : "degraded", "backup-fails", title, { advice, memberId: id, ownCommands: LIST })];
+}
+
+function aboutRemoval({ id, name, place, removalProblem }: Maker): Finding[] {
+  if (removalProblem === undefined) return [];
+  const title = `${name} cannot remove expired backups from ${place}: ${removalProblem}.`;
+  return [
+    finding("note", "backups-pile-up", title, {
+      advice: "They pile up unless something else removes them.",
+      memberId: id,
+    }),
+  ];
+}
