@@ -207,6 +207,7 @@ function jsonOf(report: SurveyReport | null, { health, quorum, findings }: Diagn
           dbSizeInUseBytes: member.report.databaseBytesInUse,
           dbSizeQuotaBytes: member.report.quotaBytes,
           errors: member.errors,
+          backups: member.report.backups,
           logWriteMs: medianOf(member.report.writes?.log.lastMs ?? []) ?? null,
           databaseWriteMs: medianOf(member.report.writes?.database.lastMs ?? []) ?? null,
         }),
