@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Cluster } from "./harness/cluster.ts";
-import { type CommandEnd, runQuorate, ServerProcess } from "./harness/processes.ts";
+import { type CommandEnd, runQuorate, ServerProcess, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 
@@ -31,6 +31,10 @@ test("the commands name what fills the quota and the history, and free it", asyn
   await calls.put("app/config", "small");
   await calls.put("tmp/1", "small");
   await fill(calls, (i) => `app/logs/${i}`);
+  const status = async (): Promise<string> => (await quorate("cluster", "status")).stdout;
+  await until("the status names the prefix", async () =>
+    /NOSPACE.*under "app\/logs\/".*space free app\/logs\//s.test(await status()),
+  );
   assertEnd(await quorate("space"), 0, /\n3\.9 MB +0 B +\+3\.9 MB +3\.9 MB +39 +app\/logs\/\n/);
 
   assertEnd(await quorate("space", "free", "", "--yes"), 128, /the prefix is empty/);

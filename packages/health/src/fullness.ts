@@ -13,6 +13,19 @@ export interface SpaceUsage {
   readonly compactsForSpace: boolean;
 }
 
+export interface SpaceReport extends SpaceUsage {
+  /** Where the weight of each part lies. Absent while there is room, and if it lies under no prefix in particular. */
+  readonly forRoot?: Readonly<Partial<Record<keyof Fullness, HeavyPrefix>>>;
+}
+
+export interface HeavyPrefix {
+  /** As UTF-8. A long one is cut, and ends in "…". */
+  readonly prefix: string;
+  /** It is one key. */
+  readonly isKey: boolean;
+  readonly bytes: number;
+}
+
 /** Shares of the two limits; 0 where there is none, and for a history that makes room by itself. */
 export interface Fullness {
   readonly live: number;

@@ -4,7 +4,14 @@ export { backupsText } from "./findings/backups.ts";
 export { endsSoon, remainingText } from "./findings/certificates.ts";
 export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";
-export { type Fullness, fullnessOf, NEARLY_FULL, type SpaceUsage } from "./fullness.ts";
+export {
+  type Fullness,
+  fullnessOf,
+  type HeavyPrefix,
+  NEARLY_FULL,
+  type SpaceReport,
+  type SpaceUsage,
+} from "./fullness.ts";
 export {
   arithmetic,
   type Change,

@@ -4,6 +4,7 @@
  */
 
 import type { BackupsReport } from "./backups.ts";
+import type { SpaceReport } from "./fullness.ts";
 
 export interface ClusterReport {
   /** The member that was asked for the list of members. */
@@ -57,6 +58,8 @@ export interface SelfReport {
   readonly databaseBytesInUse: number;
   /** 0: unknown. */
   readonly quotaBytes: number;
+  /** Absent at members that have one limit for the whole database. */
+  readonly space?: SpaceReport;
   readonly isDefragmenting: boolean;
   /** Present if it runs with --backup-to. */
   readonly backups?: BackupsReport;

@@ -80,7 +80,7 @@ export interface MemberView {
   /** Says whether the database has room for a write, and how full it is. */
   readonly space: Pick<Space, "admitsWrite" | "hasRoomAgain" | "usage">;
   /** Knows which prefix fills a database that is nearly full. */
-  readonly heaviest: Pick<HeaviestPrefixes, "live" | "history">;
+  readonly heaviest: Pick<HeaviestPrefixes, "found">;
   /** Lets a caller wait until what is committed is applied here. */
   readonly appliedWaits: Pick<AppliedWaits, "whenApplied" | "whenAppliedOrHeldUp">;
   /** Says whether a leader still leads for certain. */

@@ -1,10 +1,12 @@
 /** Asks for a second look before something is done to the cluster: says what it does, and to whom. */
+
 import { type Alarm, type ClusterReport, leaderOf, nameOf, type ReportedMember } from "@quorate/health";
 import type { Member } from "../member/member.ts";
 import { Confirmation } from "../parts/dialog.tsx";
 import { sizeText } from "../parts/figures.ts";
 import { ChangeDialog } from "./change-dialog.tsx";
 import { decimalOf, OnlyAt } from "./only-at.tsx";
+import { usageText } from "./usage.ts";
 
 export type Action =
   | { readonly kind: "lead" | "defragment" | "promote" | "remove"; readonly member: ReportedMember }
@@ -128,6 +130,5 @@ function Disarm({ alarms, report, onClose }: DisarmProps) {
 }
 
 function usedText(member: ReportedMember): string {
-  const { databaseBytesInUse = 0, quotaBytes = 0 } = member.report ?? {};
-  return `${nameOf(member)} has ${sizeText(databaseBytesInUse)} of its ${sizeText(quotaBytes)} in use`;
+  return `${nameOf(member)} ${member.report === null ? "does not say how full it is" : `has ${usageText(member.report)}`}`;
 }

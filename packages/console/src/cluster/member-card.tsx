@@ -1,9 +1,19 @@
 /** One member: what it is, whether it keeps up, and how full its database is. */
 
-import { durationText, medianOf, nameOf, type ReportedMember, remainingText, type SelfReport } from "@quorate/health";
+import {
+  durationText,
+  fullnessOf,
+  medianOf,
+  NEARLY_FULL,
+  nameOf,
+  type ReportedMember,
+  remainingText,
+  type SelfReport,
+} from "@quorate/health";
 import { Button, Fact } from "../parts/controls.tsx";
 import { countText, sizeText } from "../parts/figures.ts";
 import type { Action } from "./action-dialog.tsx";
+import { usageText } from "./usage.ts";
 
 interface MemberCardProps {
   readonly member: ReportedMember;
@@ -91,13 +101,14 @@ function Writes({ report: { writes } }: { report: SelfReport }) {
 const WORTH_FREEING_BYTES = 64 * 1024 * 1024;
 
 function Database({ report }: { report: SelfReport }) {
-  const { databaseBytes, databaseBytesInUse, quotaBytes, isDefragmenting } = report;
+  const { databaseBytes, databaseBytesInUse, quotaBytes, space, isDefragmenting } = report;
   const free = Math.max(0, databaseBytes - databaseBytesInUse);
-  const share = Math.min(1, databaseBytesInUse / quotaBytes);
+  const shares = space === undefined ? [databaseBytesInUse / quotaBytes] : Object.values(fullnessOf(space));
+  const share = Math.min(1, Math.max(0, ...shares));
   return (
     <Fact name="Database">
-      {sizeText(databaseBytesInUse)} in use, quota {sizeText(quotaBytes)}
-      <div class={`gauge ${share >= 0.8 ? "full" : ""}`} aria-hidden="true">
+      {usageText(report)}
+      <div class={`gauge ${share >= NEARLY_FULL ? "full" : ""}`} aria-hidden="true">
         <div style={{ width: `${100 * share}%` }} />
       </div>
       {isDefragmenting && <span class="faint">is being defragmented</span>}

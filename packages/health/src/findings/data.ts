@@ -1,7 +1,7 @@
 /** Findings about what members store: data that differs or is damaged, and the alarms. */
 import { type Alarm, type ClusterReport, nameOf, type ReportedMember } from "../report.ts";
 import { asWord, type Finding, finding, replacement, toldBy } from "./finding.ts";
-import { compaction, DEFRAGMENT } from "./space.ts";
+import { DISARM, noSpaceRemedy } from "./space.ts";
 
 /**
  * If members have applied the same entries and are at different revisions, the data of one of them is wrong. While they are
@@ -30,20 +30,13 @@ export function aboutDamage(members: readonly ReportedMember[]): Finding[] {
 }
 
 const HASHES = "endpoint hashkv --cluster";
-const DISARM = "alarm disarm";
 
 export function aboutAlarm(alarm: Alarm, report: ClusterReport): Finding {
   const { memberId, type } = alarm;
   const member = report.members.find(({ id }) => id === memberId);
   const unlisted = memberId === "0" ? "a member that nobody can name" : `member ${memberId}`;
   const title = `Alarm ${type} at ${member === undefined ? unlisted : nameOf(member)}.`;
-  if (type === "NOSPACE") {
-    const advice =
-      "Its database has reached the quota and the whole cluster refuses writes but deletes. Compact; only members of etcd's " +
-      "need a defragmentation too. If you delete keys first, ask for the status again: the revision has changed. The alarm ends by " +
-      "itself; at a member of etcd's, or after a restart with a larger --quota-backend-bytes, disarm it.";
-    return finding("down", "alarm", title, { advice, commands: [compaction(report), DEFRAGMENT, DISARM], alarm });
-  }
+  if (type === "NOSPACE") return finding("down", "alarm", title, noSpaceRemedy(alarm, member?.report ?? null, report));
   if (type !== "CORRUPT") return finding("degraded", "alarm", title, { commands: ["alarm list"], alarm });
   const advice =
     "Its data differs from the others' and the cluster refuses every write. Compare the members' hashes and replace " +

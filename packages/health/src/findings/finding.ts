@@ -22,6 +22,7 @@ export type FindingKind =
   | "disk-hangs"
   | "even-voters"
   | "foreign-endpoint"
+  | "history-nearly-full"
   | "learner"
   | "membership-differs"
   | "memory"

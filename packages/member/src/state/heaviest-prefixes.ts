@@ -2,7 +2,7 @@
  * Knows which prefix fills a database that is nearly full, so that the member's report can name it without a walk over all keys. A
  * database with room costs nothing here. One that is nearly full is weighed again whenever it has changed by a twentieth of a limit.
  */
-import { type Fullness, fullnessOf, NEARLY_FULL } from "@quorate/health";
+import { type Fullness, fullnessOf, type HeavyPrefix, NEARLY_FULL, type SpaceReport } from "@quorate/health";
 import { PrefixSurvey, type PrefixWeight } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/world";
 import { runWalk, type WalkParts } from "../answers/space-walks.ts";
@@ -13,11 +13,12 @@ export interface HeaviestParts extends WalkParts {
 }
 
 const CHANGED_SHARE = 0.05;
+/** A prefix has to fit into a sentence. */
+const TEXT_BYTES_MAX = 120;
 
 export class HeaviestPrefixes {
-  /** Null while there is room, and if the weight lies under no prefix in particular. */
-  live: PrefixWeight | null = null;
-  history: PrefixWeight | null = null;
+  /** Nothing while there is room, or if the weight lies under no prefix in particular. */
+  found: NonNullable<SpaceReport["forRoot"]> = {};
   readonly #parts: HeaviestParts;
   /** How full the database was when the last walk began. */
   #weighed: Fullness | null = null;
@@ -34,7 +35,8 @@ export class HeaviestPrefixes {
     const now = fullnessOf(space.usage);
     const before = this.#weighed;
     if (Math.max(now.live, now.history) < NEARLY_FULL) {
-      this.#weighed = this.live = this.history = null;
+      if (before !== null) this.found = {};
+      this.#weighed = null;
       return;
     }
     if (before !== null && Math.abs(now.live - before.live) + Math.abs(now.history - before.history) < CHANGED_SHARE)
@@ -46,8 +48,9 @@ export class HeaviestPrefixes {
       if (obstacle !== null) return;
       const { total, parts } = walk.finish();
       this.#weighed = now;
-      this.live = heaviestOf(parts, "liveBytes", total.liveBytes);
-      this.history = heaviestOf(parts, "historyBytes", total.historyBytes);
+      const live = heaviestOf(parts, "liveBytes", total.liveBytes);
+      const history = heaviestOf(parts, "historyBytes", total.historyBytes);
+      this.found = { ...(live && { live }), ...(history && { history }) };
     });
   }
 }
@@ -57,9 +60,11 @@ function heaviestOf(
   parts: readonly PrefixWeight[],
   measure: "liveBytes" | "historyBytes",
   totalBytes: number,
-): PrefixWeight | null {
+): HeavyPrefix | undefined {
   const heavy = parts.filter((each) => each[measure] > totalBytes / 10);
-  return (
-    heavy.findLast((each) => each[measure] > totalBytes / 2) ?? heavy.sort((a, b) => b[measure] - a[measure])[0] ?? null
-  );
+  const part =
+    heavy.findLast((each) => each[measure] > totalBytes / 2) ?? heavy.sort((a, b) => b[measure] - a[measure])[0];
+  if (part === undefined) return undefined;
+  const text = Buffer.from(part.prefix.subarray(0, TEXT_BYTES_MAX)).toString();
+  return { prefix: part.prefix.length > TEXT_BYTES_MAX ? `${text}…` : text, isKey: part.isKey, bytes: part[measure] };
 }

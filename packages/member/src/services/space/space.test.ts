@@ -60,8 +60,8 @@ test("a member that is nearly full knows which prefix fills it, and forgets it w
   const simulated = await SimulatedMember.serving({ settings: { quotaBytes: 100_000, historyLimitBytes: 20_000 } });
   const heaviest = (): string[] => {
     simulated.advance(1000);
-    const { live, history } = simulated.member.heaviest;
-    return [live, history].map((each) => String(Buffer.from(each?.prefix ?? [])));
+    const { live, history } = simulated.member.heaviest.found;
+    return [live, history].map((each) => each?.prefix ?? "");
   };
   for (let i = 0; i < 10; i++) put(simulated, `app/users/${i}`);
   assert.deepEqual(heaviest(), ["", ""]);

@@ -31,6 +31,7 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
     databaseBytes: state.backend.sizeBytes(),
     databaseBytesInUse: state.backend.sizeInUseBytes(),
     quotaBytes: options.quotaBytes,
+    space: { ...member.space.usage, forRoot: member.heaviest.found },
     isDefragmenting: counters.defragmentationCount > 0,
     ...(damage === undefined ? {} : { damage }),
     certificates: [],
