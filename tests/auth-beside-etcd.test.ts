@@ -24,7 +24,7 @@ import {
 } from "@quorate/api/messages";
 import { RpcError } from "@quorate/rpc";
 import { Etcdctl } from "./harness/clients.ts";
-import { freeSeats, ServerProcess } from "./harness/processes.ts";
+import { freeSeats, runQuorate, ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
 
@@ -130,6 +130,44 @@ describe("auth in one cluster with etcd", { skip: without("etcd 3.6", "etcdctl")
       hashes.add((await ask(member, "Maintenance/HashKV", HashKVRequest, HashKVResponse, request, root)).hash);
     }
     assert.equal(hashes.size, 1, "nobody applied what another refused");
+  });
+
+  it("stamps leave the hashes equal, and of a write through etcd only the user and the request are known", async () => {
+    const token = await logIn(0, "u");
+    const key = Buffer.from("a/stamped");
+    await ask(0, "KV/Put", PutRequest, PutResponse, { key, value: Buffer.from("v") }, token);
+    const { revision } = (await ask(2, "KV/DeleteRange", DeleteRangeRequest, DeleteRangeResponse, { key }, token))
+      .header!;
+    const quorate = async (member: number, words: string): Promise<string> => {
+      const end = await runQuorate([
+        ...words.split(" "),
+        "--user=root:root",
+        `--endpoints=${servers[member]!.endpoint}`,
+      ]);
+      assert.equal(end.code, 0, end.stderr);
+      return end.stdout;
+    };
+    const ours = await quorate(1, "history a/stamped");
+    assert.match(
+      ours,
+      /\n\d+ +unknown +u +unknown +delete +deleted\n\d+ +[\d-]+ [\d:]+ +u +127.0.0.1 +put +created +v\n$/,
+    );
+    // etcd's own member has no stamps, and serves the rest.
+    assert.match(
+      await quorate(2, "history a/stamped"),
+      /\n\d+( +unknown){4} +deleted\n\d+( +unknown){4} +created +v\n$/,
+    );
+    assert.match(await quorate(2, `undelete a/ --since ${revision} --yes`), /Put back 1 key/);
+    const root = await logIn(0, "root");
+    const hashes = new Set<number>();
+    for (const member of [0, 1, 2]) {
+      // The read waits until the member has the last write.
+      await ask(member, "KV/Range", RangeRequest, RangeResponse, { key }, root);
+      hashes.add(
+        (await ask(member, "Maintenance/HashKV", HashKVRequest, HashKVResponse, { revision: revision + 1 }, root)).hash,
+      );
+    }
+    assert.equal(hashes.size, 1);
   });
 
   it("a password changed on etcd ends the user's tokens here", async () => {

@@ -176,6 +176,7 @@ export const OWN_METHODS: readonly MethodRow[] = [
   row("quorate.Diagnosis", "Report", ["/v3/quorate/diagnosis/report"], "identity", { learner: "served" }),
   row("quorate.History", "Stamps", ["/v3/quorate/history/stamps"], "identity", { learner: "served" }),
   row("quorate.History", "Moment", ["/v3/quorate/history/moment"], "identity"),
+  row("quorate.History", "Versions", ["/v3/quorate/history/versions"], "keys"),
   row("quorate.Space", "SpaceUsage", ["/v3/quorate/space/usage"], "root", { learner: "served" }),
   row("quorate.Space", "SpaceByPrefix", ["/v3/quorate/space/by-prefix"], "root"),
 ];

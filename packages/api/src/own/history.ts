@@ -1,6 +1,17 @@
 /** The messages of quorate.History, which tells when revisions were made and by whom. */
 import { ResponseHeader } from "../messages/cluster.ts";
-import { bound, embedded, int64, type MessageType, message, repeated, string } from "../messages/message-type.ts";
+import { KeyValue } from "../messages/kv.ts";
+import {
+  bool,
+  bound,
+  bytes,
+  embedded,
+  int64,
+  type MessageType,
+  message,
+  repeated,
+  string,
+} from "../messages/message-type.ts";
 
 /** The most revisions of one request. */
 export const STAMPS_MAX = 1000;
@@ -58,10 +69,42 @@ export interface MomentResponse {
   readonly firstRevisionSince: number;
   /** Revisions below this one cannot be read or watched any more; 0 if nothing was compacted. */
   readonly compactRevision: number;
+  /** The first revision that is known to be as new as the time or newer. 0 if there is none. */
+  readonly revisionAfter: number;
 }
 export const MomentResponse: MessageType<MomentResponse> = message("quorate.MomentResponse", {
   header: embedded(1, () => ResponseHeader),
   revisionBefore: int64(2, "revision_before"),
   firstRevisionSince: int64(3, "first_revision_since"),
   compactRevision: int64(4, "compact_revision"),
+  revisionAfter: int64(5, "revision_after"),
+});
+
+/** The most versions of one answer. Finding so many takes a fraction of a millisecond. */
+export const VERSIONS_MAX = 1000;
+
+export interface VersionsRequest {
+  readonly key: Uint8Array;
+  /** The newest revision to look at; 0 means now. */
+  readonly revision: number;
+  /** 0, or more than {@link VERSIONS_MAX}, means that many. */
+  readonly limit: number;
+}
+export const VersionsRequest: MessageType<VersionsRequest> = message("quorate.VersionsRequest", {
+  key: bytes(1),
+  revision: bound(2),
+  limit: bound(3),
+});
+
+export interface VersionsResponse {
+  readonly header: ResponseHeader | undefined;
+  /** Newest first, with revisions and version alone; version 0 is a deletion. The last may be older than the compacted revision. */
+  readonly versions: readonly KeyValue[];
+  /** Older ones are kept, too. */
+  readonly more: boolean;
+}
+export const VersionsResponse: MessageType<VersionsResponse> = message("quorate.VersionsResponse", {
+  header: embedded(1, () => ResponseHeader),
+  versions: repeated(embedded(2, () => KeyValue)),
+  more: bool(3),
 });

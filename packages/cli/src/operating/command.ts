@@ -14,7 +14,9 @@ import type { OperatingCommand } from "../parts.ts";
 
 const COMMANDS: Readonly<Partial<Record<OperatingCommand, () => Promise<CtlCommand | CtlGroup>>>> = {
   // TOP
-  // HISTORY
+  history: async () => (await import("./history/history-command.ts")).history,
+  diff: async () => (await import("./history/diff-command.ts")).diff,
+  undelete: async () => (await import("./history/undelete-command.ts")).undelete,
   backup: async () => (await import("./backup/command.ts")).backup,
   space: async () => (await import("./space/command.ts")).space,
 };

@@ -112,6 +112,8 @@ const CASES: readonly [string, string, object, Expected][] = [
   ["/quorate.Diagnosis/Report", "ReportRequest", {}, ANY_USER],
   ["/quorate.History/Stamps", "StampsRequest", {}, ANY_USER],
   ["/quorate.History/Moment", "MomentRequest", {}, ANY_USER],
+  ["/quorate.History/Versions", "VersionsRequest", { key: key("b") }, WHO_MAY_KEYS],
+  ["/quorate.History/Versions", "VersionsRequest", { key: key("x") }, ROOT_ONLY],
   ["/quorate.Space/SpaceUsage", "SpaceUsageRequest", {}, ROOT_ONLY],
   ["/quorate.Space/SpaceByPrefix", "SpaceByPrefixRequest", {}, ROOT_ONLY],
 ];

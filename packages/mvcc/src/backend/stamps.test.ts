@@ -75,8 +75,9 @@ test("stamps are those of a plain list, through gaps, clocks that go back, compa
       assert.deepEqual(stamps.of(upTo(revision + 1)), list, `seed ${seed}`);
       const timeMs = NOON + random.below(5 * revision);
       const revisionBefore = list.findLast((each) => each.timeMs > 0 && each.timeMs < timeMs)?.revision ?? 0;
-      const since = list.find((each) => each.timeMs >= timeMs)?.revision ?? Number.MAX_VALUE;
-      assert.deepEqual(stamps.momentOf(timeMs), { revisionBefore, firstRevisionSince: Math.min(revisionBefore + 1, since) });
+      const since = list.find((each) => each.timeMs >= timeMs)?.revision;
+      const firstRevisionSince = Math.min(revisionBefore + 1, since ?? Number.MAX_VALUE);
+      assert.deepEqual(stamps.momentOf(timeMs), { revisionBefore, firstRevisionSince, revisionAfter: since ?? 0 });
     }
   }
 });
@@ -84,7 +85,7 @@ test("stamps are those of a plain list, through gaps, clocks that go back, compa
 test("a revision of unknown time may be newer than any time after the last known one", () => {
   const stamps = new Table().open();
   for (const stamp of [put(2, NOON), put(3, 0), put(4, NOON + 2000)]) add(stamps, stamp);
-  assert.deepEqual(stamps.momentOf(NOON + 1000), { revisionBefore: 2, firstRevisionSince: 3 });
+  assert.deepEqual(stamps.momentOf(NOON + 1000), { revisionBefore: 2, firstRevisionSince: 3, revisionAfter: 4 });
 });
 
 test("a write a second takes less than four bytes, although each has a batch of its own", () => {

@@ -24,6 +24,8 @@ export interface Moment {
   readonly revisionBefore: number;
   /** No revision below this one is known to be as new as the time or newer. At most `revisionBefore` + 1. */
   readonly firstRevisionSince: number;
+  /** The first revision that is known to be as new as the time or newer; 0 if there is none. */
+  readonly revisionAfter: number;
 }
 
 export class Stamps {
@@ -73,7 +75,8 @@ export class Stamps {
     const before = older && stampsOf(older).findLast((stamp) => stamp.timeMs > 0 && stamp.timeMs < timeMs);
     const since = newer && stampsOf(newer).find((stamp) => stamp.timeMs >= timeMs);
     const revisionBefore = before?.revision ?? 0;
-    return { revisionBefore, firstRevisionSince: Math.min(revisionBefore + 1, since?.revision ?? Number.MAX_VALUE) };
+    const firstRevisionSince = Math.min(revisionBefore + 1, since?.revision ?? Number.MAX_VALUE);
+    return { revisionBefore, firstRevisionSince, revisionAfter: since?.revision ?? 0 };
   }
 
   /** Begins to follow a compaction at this revision. One at a time; one that is given up takes nothing away that it should not. */

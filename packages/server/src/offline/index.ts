@@ -9,5 +9,6 @@ export { consoleLog, FileError } from "./errors.ts";
 export { exportEtcd } from "./export-etcd.ts";
 export { type ExchangeSummary, importEtcd } from "./import-etcd.ts";
 export { restoreSnapshot } from "./restore-snapshot.ts";
+export { visitSnapshotRecords } from "./snapshot-records.ts";
 export { keysHashOf, snapshotStatus } from "./snapshot-source.ts";
 export { defragmentDirectory, migrateDirectory } from "./stopped-member.ts";

@@ -1,9 +1,21 @@
-/** The methods of quorate.History: the stamps of revisions, and the revisions of a time. Keys and values come from etcd's methods. */
-import { MomentRequest, MomentResponse, STAMPS_MAX, StampsRequest, StampsResponse } from "@quorate/api/messages";
+/** The methods of quorate.History: the stamps of revisions, the revisions of a time, and those of a key. Values come from etcd's methods. */
+import {
+  MomentRequest,
+  MomentResponse,
+  STAMPS_MAX,
+  StampsRequest,
+  StampsResponse,
+  VERSIONS_MAX,
+  VersionsRequest,
+  VersionsResponse,
+} from "@quorate/api/messages";
 import { type Method, type ServerCall, StatusCode } from "@quorate/rpc";
+import { NO_BYTES } from "@quorate/world";
+import { failWith } from "../../answers/answer.ts";
 import { callerOf } from "../../front/caller.ts";
 import { afterRead, answer, headerOf, inTurn, unary } from "../../front/unary.ts";
 import type { MemberView } from "../../member-view.ts";
+import { refusalOfWatch } from "../../state/key-permissions.ts";
 
 type Parts = Pick<MemberView, "consensus" | "id" | "requestTurns" | "state">;
 
@@ -28,7 +40,25 @@ export function historyMethods(member: Parts): [string, Method][] {
         answer(call, MomentResponse, { header: headerOf(member), ...moment, compactRevision });
       }),
     ),
+    unary("/quorate.History/Versions", VersionsRequest, (call, request) => {
+      // The request's bytes are borrowed.
+      const key = Buffer.from(request.key);
+      if (key.length === 0) failWith(call, "EmptyKey");
+      else afterRead(member, call, () => answerVersions(member, call, { ...request, key }));
+    }),
   ];
+}
+
+/** A watch of the key would tell the same, after reading the whole history, so the same permission is needed. */
+function answerVersions(member: Parts, call: ServerCall, { key, revision, limit }: VersionsRequest): void {
+  const { auth, store } = member.state;
+  const refused = refusalOfWatch(auth, call, key, NO_BYTES);
+  if (refused !== null) {
+    failWith(call, refused);
+    return;
+  }
+  const found = store.versions({ key, revision, limit: limit > 0 ? Math.min(limit, VERSIONS_MAX) : VERSIONS_MAX });
+  answer(call, VersionsResponse, { header: headerOf(member), ...found });
 }
 
 /** Every user may know when the store was written to. The names and addresses of other users are for root. */

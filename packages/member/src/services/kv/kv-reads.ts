@@ -21,7 +21,7 @@ import {
   writeRangeKv,
   writeRangeTail,
 } from "@quorate/api";
-import { RangeResponse } from "@quorate/api/messages";
+import { RangeResponse, VERSIONS_MAX } from "@quorate/api/messages";
 import { isSerializableTxn, type RangeScan, RecordSpan, type Store } from "@quorate/mvcc";
 import type { CallOwner, Method, ServerCall } from "@quorate/rpc";
 import { NO_BYTES } from "@quorate/world";
@@ -342,9 +342,6 @@ class WaitingRead implements ReadWaiter, WaitingRequest, CallOwner {
     }
   }
 }
-
-/** Finding so many takes a fraction of a millisecond. */
-const VERSIONS_MAX = 1000;
 
 /**
  * Tells the gateway which versions of a key are kept, for the key's history. etcd's API has no request for that: a watch from the

@@ -1,0 +1,58 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { readFlags } from "../../commands/flags.ts";
+import { coveringOf } from "./backups.ts";
+import { endsOf, PERIOD_FLAGS, periodOf, placeOf } from "./period.ts";
+
+const NOON = Date.parse("2026-12-24T12:00:00Z");
+const ends = (...args: string[]) => endsOf(readFlags(PERIOD_FLAGS, args).values, NOON + 3_600_000);
+
+/** Seconds after noon, from revision 2 on; null is a write through etcd. One member's clock is behind. */
+const STAMPS = [-9, null, -5, null, 3, -1, null, 10.5, null, 20].map((second, i) => {
+  return { revision: i + 2, timeMs: second === null ? 0 : NOON + second * 1000, user: "", address: "", request: "put" };
+});
+
+const past = {
+  async moment(timeMs: number) {
+    const revisionBefore = STAMPS.findLast((each) => each.timeMs > 0 && each.timeMs < timeMs)?.revision ?? 0;
+    const revisionAfter = STAMPS.find((each) => each.timeMs >= timeMs)?.revision ?? 0;
+    const firstRevisionSince = Math.min(revisionBefore + 1, revisionAfter || Number.MAX_VALUE);
+    return { header: undefined, compactRevision: 0, revisionBefore, revisionAfter, firstRevisionSince };
+  },
+};
+
+async function places(...args: string[]): Promise<string> {
+  const period = await periodOf(past, ends(...args), 11);
+  const signs = { inside: "+", outside: ".", unsure: "?" };
+  return STAMPS.map((stamp) => signs[placeOf(period, stamp.revision, stamp)]).join("");
+}
+
+test("a revision lies in a period by its own time, or without one by the times around it", async () => {
+  assert.equal(await places("--since=11:59:57Z"), "...?++++++");
+  assert.equal(await places("--since=12:00:01Z", "--until=12:00:10Z"), "....+.++?.");
+  assert.equal(await places("--since=12:30Z"), "..........");
+  assert.equal(await places("--since=3", "--until=5"), ".+++......");
+  assert.equal(await places("--revision=5"), "...+......");
+});
+
+test("periods that cannot be meant are refused", async () => {
+  assert.throws(() => ends(), /say from when on/);
+  assert.throws(() => ends("--since=0200"), /takes a time/);
+  assert.throws(() => ends("--since=1m", "--until=1h"), /ends before it begins/);
+  assert.throws(() => ends("--revision=9-7"), /ends before it begins/);
+  assert.throws(() => ends("--revision=7", "--since=1h"), /takes the place/);
+  await assert.rejects(places("--since=13"), /yet to come: the store is at 11/);
+  await assert.rejects(periodOf({ moment: async () => null }, ends("--since=1h"), 11), /keeps no times/);
+});
+
+test("backups are read from the last before the period to the first that has all that is compacted", async () => {
+  const backups = [1, 2, 4, 6, 8, 10].map((revision) => ({ revision, timeMs: 0 }));
+  const covering = async (compactRevision: number, ...args: string[]): Promise<number[]> => {
+    const period = await periodOf(past, ends(...args), 11);
+    const extent = { clusterId: "", compactRevision, revision: 11 };
+    return coveringOf(backups, { period, extent }).map(({ revision }) => revision);
+  };
+  assert.deepEqual(await covering(7, "--since=4"), [2, 4, 6, 8]);
+  assert.deepEqual(await covering(11, "--revision=5"), [4, 6]);
+  assert.deepEqual(await covering(11, "--since=11"), [10]);
+});

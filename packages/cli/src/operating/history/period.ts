@@ -1,0 +1,116 @@
+/**
+ * The part of the history that --since and --until name, by times or by revisions. Both ends belong to it.
+ *
+ * A time does not cut the revisions in two: some have no time, and members' clocks differ. So a period has the revisions that may lie in
+ * it, and {@link placeOf} judges each by its stamp.
+ */
+import type { Stamp } from "@quorate/api/messages";
+import { CommandError, EXIT } from "../../commands/command-tree.ts";
+import { type Flag, type FlagValues, flag } from "../../commands/flags.ts";
+import { badArguments } from "../../ctl/command.ts";
+import { pastTimeOf, timeText } from "../times.ts";
+import type { Past } from "./past.ts";
+
+export const PERIOD_FLAGS: readonly Flag[] = [
+  flag("since", "string", 'from this time or revision on: 02:00, yesterday, "2026-12-24 18:00", 1h, 5120'),
+  flag("until", "string", "up to this time or revision (default: now)"),
+  flag("revision", "string", "only this revision, or these: 5120, 5120-5300"),
+];
+
+/** A Unix time (ms) or a revision; the other is missing. */
+interface End {
+  readonly timeMs?: number;
+  readonly revision?: number;
+}
+
+export interface Ends {
+  readonly since: End;
+  /** Empty for now. */
+  readonly until: End;
+}
+
+export interface Period extends Ends {
+  /** No revision outside these two lies in the period. */
+  readonly firstRevision: number;
+  readonly lastRevision: number;
+  /** Every revision between these two that has no time lies in it. */
+  readonly firstSureRevision: number;
+  readonly lastSureRevision: number;
+}
+
+/** Throws CommandError. */
+export function endsOf(values: FlagValues, nowMs: number): Ends {
+  const ends = values.isSet("revision") ? endsOfRevisions(values) : endsOfFlags(values, nowMs);
+  const { since, until } = ends;
+  if ((since.timeMs ?? 0) > (until.timeMs ?? Infinity) || (since.revision ?? 0) > (until.revision ?? Infinity)) {
+    throw badArguments(`${periodText(ends)} ends before it begins`);
+  }
+  return ends;
+}
+
+/** With a leading zero it is rather a time without its colon. */
+const REVISION = /^[1-9]\d{0,14}$/;
+
+function endsOfRevisions(values: FlagValues): Ends {
+  if (values.isSet("since") || values.isSet("until"))
+    throw badArguments("--revision takes the place of --since and --until");
+  const [first = "", last = first, ...more] = values.text("revision").split("-");
+  if (!REVISION.test(first) || !REVISION.test(last) || more.length > 0) {
+    throw badArguments(`--revision takes 5120 or 5120-5300, and not ${JSON.stringify(values.text("revision"))}`);
+  }
+  return { since: { revision: Number(first) }, until: { revision: Number(last) } };
+}
+
+function endsOfFlags(values: FlagValues, nowMs: number): Ends {
+  if (!values.isSet("since")) throw badArguments("say from when on, as in --since 02:00 or --since 1h");
+  const endOf = (name: string): End => {
+    const text = values.text(name);
+    return REVISION.test(text) ? { revision: Number(text) } : { timeMs: pastTimeOf(name, text, nowMs) };
+  };
+  const until = values.isSet("until") ? endOf("until") : {};
+  // Times are shown in whole seconds, and what is shown as 02:13:05 belongs to --until 02:13:05.
+  const isWhole = until.timeMs !== undefined && until.timeMs % 1000 === 0;
+  return { since: endOf("since"), until: isWhole ? { timeMs: until.timeMs + 999 } : until };
+}
+
+/** `revision`: the store's. Rejects with CommandError for a revision that is yet to come, and for a time if the member keeps none. */
+export async function periodOf(past: Pick<Past, "moment">, ends: Ends, revision: number): Promise<Period> {
+  const { since, until } = ends;
+  if ((since.revision ?? 0) > revision + 1) {
+    throw new CommandError(EXIT.error, `revision ${since.revision} is yet to come: the store is at ${revision}`);
+  }
+  const momentOf = async (timeMs: number) => {
+    const moment = await past.moment(timeMs);
+    if (moment !== null) return { ...moment, revisionAfter: moment.revisionAfter || revision + 1 };
+    const cause = new Error("give a revision in place of the time, as in --since 5120, or ask a member of Quorate");
+    throw new CommandError(EXIT.error, "this member keeps no times: it is etcd's, or of an earlier release", { cause });
+  };
+  const start = since.timeMs === undefined ? null : await momentOf(since.timeMs);
+  const end = until.timeMs === undefined ? null : await momentOf(until.timeMs + 1);
+  const last = end === null ? (until.revision ?? revision) : Math.max(end.revisionBefore, end.revisionAfter - 1);
+  return {
+    ...ends,
+    // Revision 1 is the empty store.
+    firstRevision: Math.max(2, start?.firstRevisionSince ?? since.revision!),
+    lastRevision: Math.min(last, revision),
+    firstSureRevision: start?.revisionAfter ?? since.revision!,
+    lastSureRevision: end?.revisionBefore ?? last,
+  };
+}
+
+/** "unsure": the revision has no time, and those around it lie on both sides of an end. */
+export function placeOf(period: Period, revision: number, stamp: Stamp | undefined): "inside" | "outside" | "unsure" {
+  const { since, until, firstRevision, lastRevision, firstSureRevision, lastSureRevision } = period;
+  if (revision < firstRevision || revision > lastRevision) return "outside";
+  const timeMs = stamp?.timeMs ?? 0;
+  if (timeMs > 0) return timeMs >= (since.timeMs ?? 0) && timeMs <= (until.timeMs ?? Infinity) ? "inside" : "outside";
+  return revision >= firstSureRevision && revision <= lastSureRevision ? "inside" : "unsure";
+}
+
+/** "since 2026-12-24 02:00:00", "from revision 7 to revision 9", "at revision 7" */
+export function periodText({ since, until }: Ends): string {
+  const text = ({ timeMs, revision }: End): string =>
+    timeMs === undefined ? `revision ${revision}` : timeText(timeMs);
+  if (until.timeMs === undefined && until.revision === undefined) return `since ${text(since)}`;
+  return text(since) === text(until) ? `at ${text(since)}` : `from ${text(since)} to ${text(until)}`;
+}

@@ -1,0 +1,202 @@
+/** `quorate history`, `diff` and `undelete` at one member, each test under a prefix of its own. The tests that compact come last. */
+import assert from "node:assert/strict";
+import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { prefixEnd } from "@quorate/api";
+import type { Init, KeyValue } from "@quorate/api/messages";
+import * as messages from "@quorate/api/messages";
+import { CHEAP_PASSWORDS, type CommandEnd, runQuorate, ServerProcess } from "./harness/processes.ts";
+import { Calls } from "./harness/rpc.ts";
+
+describe("the history of keys", { timeout: 300_000 }, () => {
+  let server: ServerProcess;
+  let calls: Calls;
+
+  before(async () => {
+    // The commands have to find the limit by themselves.
+    server = await ServerProcess.quorate({ flags: [CHEAP_PASSWORDS, "--max-txn-ops=100"] });
+    calls = new Calls(server.ports.client);
+  });
+  after(async () => {
+    calls.close();
+    await server.dispose();
+  });
+
+  const run = (words: string): Promise<CommandEnd> =>
+    runQuorate([...words.split(" "), `--endpoints=${server.endpoint}`]);
+
+  async function ok(words: string): Promise<string> {
+    const { code, stdout, stderr } = await run(words);
+    assert.equal(code, 0, stdout + stderr);
+    return stdout;
+  }
+
+  async function jsonLines(words: string): Promise<Record<string, unknown>[]> {
+    return (await ok(`${words} -w json`))
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line));
+  }
+
+  const rangeOf = (prefix: string) => ({ key: Buffer.from(prefix), rangeEnd: prefixEnd(Buffer.from(prefix)) });
+
+  async function txn(success: Init<messages.RequestOp>[]): Promise<messages.TxnResponse> {
+    return calls.unary("etcdserverpb.KV/Txn", messages.TxnRequest, messages.TxnResponse, { success });
+  }
+
+  /** Resolves with the revision. */
+  async function remove(prefix: string): Promise<number> {
+    return (await txn([{ requestDeleteRange: rangeOf(prefix) }])).header!.revision;
+  }
+
+  /** In the order of creation. */
+  async function keysOf(prefix: string): Promise<KeyValue[]> {
+    const { responses } = await txn([{ requestRange: rangeOf(prefix) }]);
+    return responses[0]!.responseRange!.kvs.toSorted((a, b) => a.createRevision - b.createRevision);
+  }
+
+  async function pairsOf(prefix: string): Promise<string[]> {
+    return (await keysOf(prefix)).map(({ key, value }) =>
+      Buffer.concat([key, Buffer.from("="), value]).toString("latin1"),
+    );
+  }
+
+  async function call(method: string, name: string, request: object): Promise<void> {
+    const [asked, answered] = ["Request", "Response"].map(
+      (end) => messages.MESSAGE_TYPES.get(`etcdserverpb.${name}${end}`)!,
+    );
+    await calls.unary(`etcdserverpb.${method}`, asked!, answered!, request as never);
+  }
+
+  test("ten thousand deleted keys: the command says when and from where, and puts them back in order", async () => {
+    await Promise.all(Array.from({ length: 10_000 }, (_, i) => calls.put(`app/${(i * 7919) % 10_000}`, `v${i}`)));
+    const pairs = await pairsOf("app/");
+    const revision = await remove("app/");
+    await calls.put("app/7", "newer");
+
+    const asked = await run("undelete app/ --since 1h");
+    assert.match(
+      asked.stdout,
+      RegExp(`\n  ${revision} +\\d{4}-\\d\\d-\\d\\d [\\d:]{8} +- +127.0.0.1 +txn +10,000 +app/0\n`),
+    );
+    assert.match(asked.stdout, /1 key that somebody has written since\n.*\n.* put +app\/7\n/);
+    assert.deepEqual([asked.code, asked.stderr], [1, "Error: there is no terminal to ask at: --yes goes on without\n"]);
+    assert.deepEqual(await pairsOf("app/"), ["app/7=newer"]);
+
+    assert.match(await ok("undelete app/ --since 1h --yes"), /Put back 9,999 keys/);
+    assert.deepEqual(await pairsOf("app/"), ["app/7=newer", ...pairs.filter((pair) => !pair.startsWith("app/7="))]);
+    const [again] = await jsonLines("undelete app/ --since 1h --yes");
+    assert.deepEqual([again!.plan, again!.done], [{ "back-already": 9999, "written-since": 1 }, null]);
+  });
+
+  test("history and diff show each change, and keys and values stay text", async () => {
+    await calls.put("d/same", "1");
+    await calls.put("d/gone", "1");
+    const first = await calls.put("d/a", "one");
+    await remove("d/a");
+    await calls.put("d/a", "two\n\x1b[2J");
+    await calls.put("d/same", "1");
+    await remove("d/gone");
+    await txn([{ requestPut: { key: Buffer.from("d/\xff", "latin1"), value: Buffer.of(0xfe) } }]);
+
+    const [, ...lines] = (await ok("history d/a")).trimEnd().split("\n");
+    assert.deepEqual(
+      lines.map((line) => line.split(/ +/).toSpliced(1, 2).join(" ")),
+      [
+        `${first + 2} - 127.0.0.1 put created "two\\n\\x1b[2J"`,
+        `${first + 1} - 127.0.0.1 txn deleted`,
+        `${first} - 127.0.0.1 put created one`,
+      ],
+    );
+    const differences = await jsonLines(`diff d/ --since ${first + 1} --values`);
+    assert.deepEqual(
+      differences.map(({ time, user, address, request, ...rest }) => rest),
+      [
+        { key: "d/a", change: "changed", revision: first + 2, before: "one", after: "two\n\x1b[2J" },
+        { key: "d/gone", change: "deleted", revision: first + 4, before: "1" },
+        { keyBase64: "ZC//", change: "added", revision: first + 5, afterBase64: "/g==" },
+      ],
+    );
+  });
+
+  test("only a key's last deletion is taken back, and none that was not chosen", async () => {
+    await calls.put("t/twice", "first");
+    await txn([{ requestPut: { key: Buffer.from("t/\xff\0", "latin1"), value: Buffer.of(0xfe) } }]);
+    const revision = await remove("t/");
+    await calls.put("t/twice", "second");
+    await remove("t/twice");
+    assert.match(await ok(`undelete t/ --revision ${revision} --yes`), /1 key that somebody has written since/);
+    assert.deepEqual(await pairsOf("t/"), ["t/\xff\0=\xfe"]);
+    await ok("undelete t/ --since 1h --yes");
+    assert.deepEqual(await pairsOf("t/"), ["t/\xff\0=\xfe", "t/twice=second"]);
+  });
+
+  test("a key comes back with its lease; one whose lease has ended, and a lock, only when asked for", async () => {
+    for (const ID of [0xa1n, 0xa2n]) await call("Lease/LeaseGrant", "LeaseGrant", { ID, TTL: 3600 });
+    await calls.put("l/service", "", { lease: 0xa1n });
+    await calls.put("l/lock/a1", "", { lease: 0xa1n });
+    await calls.put("l/dead", "", { lease: 0xa2n });
+    await call("Lease/LeaseRevoke", "LeaseRevoke", { ID: 0xa2n });
+    await remove("l/");
+    const leases = async (): Promise<string[]> =>
+      (await keysOf("l/")).map(({ key, lease }) => `${Buffer.from(key)} ${lease}`);
+    const [report] = await jsonLines("undelete l/ --since 1h --yes");
+    assert.deepEqual(report!.plan, { "lease-ended": 1, lock: 1, "put-back": 1 });
+    assert.deepEqual(await leases(), ["l/service 161"]);
+    await ok("undelete l/ --since 1h --yes --leased all");
+    assert.deepEqual(await leases(), ["l/service 161", "l/lock/a1 161", "l/dead 0"]);
+  });
+
+  test("over a compaction it says what is gone, and goes on from a backup", async () => {
+    for (const name of ["b", "a", "early", "kept", "late"]) await calls.put(`c/${name}`, "saved");
+    const since = (await remove("c/early")) + 1;
+    const file = join(server.directory, "saved.db");
+    await ok(`snapshot save ${file}`);
+    await calls.put("c/late", "newest");
+    await remove("c/a");
+    await call("KV/Compact", "Compaction", { revision: await remove("c/b") });
+    await remove("c/late");
+
+    writeFileSync(`${file}.bad`, "no snapshot");
+    const damaged = await run(`undelete c/ --since ${since} --yes --from ${file}.bad`);
+    assert.match(damaged.stderr, /the backup saved.db.bad cannot be read/);
+    assert.deepEqual(await pairsOf("c/"), ["c/kept=saved"]);
+
+    const without = await run(`undelete c/ --since ${since} --yes`);
+    assert.equal(without.code, 1);
+    assert.match(without.stderr, RegExp(`deleted up to revision ${since + 2} is not back: no member has --backup-to`));
+    assert.deepEqual(await pairsOf("c/"), ["c/kept=saved", "c/late=newest"]);
+
+    const { clusterId } = (await txn([])).header!;
+    const folder = join(server.directory, "backups");
+    const name = `quorate-20261224T180000Z-rev${since - 1}-${clusterId.toString(16)}.db`;
+    mkdirSync(folder);
+    copyFileSync(file, join(folder, name));
+    const said = await ok(`undelete c/ --since ${since} --yes --from ${folder}`);
+    assert.match(said, RegExp(`${name} .* 2\nA key from a backup may be older than what was deleted`));
+    assert.deepEqual(await pairsOf("c/"), ["c/kept=saved", "c/late=newest", "c/b=saved", "c/a=saved"]);
+    assert.match(await ok("history c/kept"), /127.0.0.1 +put +created +saved\n$/);
+  });
+
+  test("root is told who deleted and takes back one user's deletions; who may only read changes nothing", async () => {
+    for (const name of ["u/a", "u/b"]) await calls.put(name);
+    for (const name of ["root", "deploy", "reader"]) {
+      await call("Auth/UserAdd", "AuthUserAdd", { name, password: "p" });
+      await call("Auth/RoleAdd", "AuthRoleAdd", { name });
+      const perm = { ...rangeOf("u/"), permType: name === "reader" ? 0 : 2 };
+      await call("Auth/RoleGrantPermission", "AuthRoleGrantPermission", { name, perm });
+      await call("Auth/UserGrantRole", "AuthUserGrantRole", { user: name, role: name });
+    }
+    await call("Auth/AuthEnable", "AuthEnable", {});
+    const since = (await jsonLines("history u/b --user root:p"))[0]!.revision;
+    await ok("del u/a --user deploy:p");
+    await ok("del u/b --user root:p");
+
+    const reader = await run(`undelete u/ --since ${since} --yes --user reader:p`);
+    assert.doesNotMatch(reader.stdout, /deploy|127.0.0.1/);
+    assert.match(reader.stderr, /only root is told.*0 of 2 keys are back.*permission denied/s);
+    const said = await ok(`undelete u/ --since ${since} --by deploy --yes --list --user root:p`);
+    assert.match(said, /^put-back +u\/a\n.* deploy +127.0.0.1 +delete +1 +u\/a\n.*Put back 1 key\./s);
+  });
+});
