@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. The members of one job count as one cluster. The limits are those of `quorate cluster status`, which says
+# Alert rules for Prometheus. The members of one job count as one cluster. Most limits are those of `quorate cluster status`, which says
 # more about each. etcd's own rules can stay beside these.
 groups:
   - name: quorate-cluster

@@ -89,7 +89,7 @@ export function reportText(report: SelfReport | ClusterReport, isForRoot: boolea
 
 /** How long durable writes take. */
 export interface WriteTimes {
-  /** The last five, or as many as there were. */
+  /** The last five, or as many as there were; the oldest first. */
   readonly lastMs: readonly number[];
   /** The time since the last one has ended. */
   readonly idleMs: number;

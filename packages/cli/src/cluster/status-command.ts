@@ -16,7 +16,7 @@ import { ACCESS_OPTIONS, ASKING, accessOf } from "./access.ts";
 import { type Address, addressText, parseAddress } from "./endpoint.ts";
 import { accessFlags, followUp, ownCommand } from "./own-command.ts";
 import { keepShown, type Shown } from "./status-watch.ts";
-import { diagnoseSurvey, type SurveyedMember, type SurveyReport, survey } from "./survey.ts";
+import { diagnoseSurvey, type Survey, type SurveyedMember, type SurveyReport, survey } from "./survey.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
 
 export const STATUS_OPTIONS: OptionTable = {
@@ -58,18 +58,18 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
     throw new UsageError(`--write-out must be table or json, not ${JSON.stringify(format)}`);
   }
   const { addresses, credentials, local } = await accessOf(values);
-  const typed: Typed = {
-    own: (words) => [ownCommand(), words, ...accessFlags(values, null)].join(" "),
-    ctl: (words) => followUp(words, values, local),
-    cluster: (words) => clusterFollowUp(words, values),
-  };
   const isWatching = values.watch === true;
-  let asked = addresses;
+  let others: readonly Address[] = [];
+  let session: Survey["session"];
   const look = async (): Promise<Shown & { readonly health: Health }> => {
-    const seen = await survey({ addresses: asked, credentials, ...ASKING });
+    const seen = await survey({ addresses: [...addresses, ...others], credentials, session, ...ASKING });
     const { report } = seen;
-    // A watch goes on through the others when the member that was given is down.
-    if (report !== null) asked = [...addresses, ...othersOf(report, addresses)];
+    session = seen.session;
+    // A watch goes on through the others when the members that were given are down, and so must the commands that it advises.
+    if (report !== null) others = othersOf(report, addresses);
+    const areDown = addresses.every((each) => seen.silent.some(({ endpoint }) => endpoint === addressText(each)));
+    const endpoints = others.map((each) => `${each.isTls ? "https" : "http"}://${addressText(each)}`).join();
+    const typed = typedWith(areDown && endpoints !== "" ? { ...values, endpoints } : values, local);
     const diagnosis = diagnoseSurvey(seen, Date.now());
     const { health, findings } = diagnosis;
     const gist = [report && leaderOf(report)?.id, ...findings.map((each) => [each.kind, each.severity, each.memberId])];
@@ -95,6 +95,14 @@ function othersOf({ members }: SurveyReport, given: readonly Address[]): Address
 
 /** What has to be typed for a command of `quorate` itself, of `quorate ctl`, and of `quorate cluster`. */
 type Typed = Readonly<Record<"own" | "ctl" | "cluster", (words: string) => string>>;
+
+function typedWith(values: OptionValues, local: string | null): Typed {
+  return {
+    own: (words) => [ownCommand(), words, ...accessFlags(values, null)].join(" "),
+    ctl: (words) => followUp(words, values, local),
+    cluster: (words) => clusterFollowUp(words, values),
+  };
+}
 
 /** A rescue works on the files of its machine, and takes no endpoints. The commands of `quorate cluster` ask for no password. */
 function clusterFollowUp(words: string, values: OptionValues): string {

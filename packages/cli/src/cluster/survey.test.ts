@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
 import { type AddressInfo, createServer } from "node:net";
 import { type TestContext, test } from "node:test";
-import { type Init, type Member, MemberListResponse, StatusResponse } from "@quorate/api/messages";
+import {
+  AuthenticateResponse,
+  type Init,
+  type Member,
+  MemberListResponse,
+  StatusResponse,
+} from "@quorate/api/messages";
 import { entriesBehind } from "@quorate/health";
 import { type Method, RpcServer, StatusCode } from "@quorate/rpc";
 import { ClientTls } from "@quorate/server/client-tls";
@@ -18,6 +24,8 @@ interface Played {
   clusterId?: bigint;
   status?: (call: number) => Init<StatusResponse> | "silence";
   members?: () => readonly Init<Member>[];
+  /** With this, calls need the last of the tokens; a log-in adds one. */
+  tokens?: string[];
 }
 
 /** A member that answers Status and MemberList as it is told; resolves with its port. */
@@ -27,6 +35,9 @@ async function play(t: TestContext, member: Played): Promise<number> {
   const answering = (encode: () => Uint8Array | "silence" | undefined): Method => ({
     kind: "unary",
     handle(call) {
+      if (member.tokens !== undefined && call.metadata("token") !== member.tokens.at(-1)) {
+        return call.fail(StatusCode.Unauthenticated, "etcdserver: invalid auth token");
+      }
       const answer = encode();
       if (answer === undefined) call.fail(StatusCode.Unavailable, "etcdserver: rpc not supported for learner");
       else if (answer !== "silence") call.respond(answer, 0, answer.length);
@@ -37,8 +48,17 @@ async function play(t: TestContext, member: Played): Promise<number> {
     return given === undefined || given === "silence" ? given : StatusResponse.encode({ header, ...given });
   });
   const members = answering(() => member.members && MemberListResponse.encode({ header, members: member.members() }));
+  const logIn: Method = {
+    kind: "unary",
+    handle(call) {
+      member.tokens!.push(`t${member.tokens!.length}`);
+      const answer = AuthenticateResponse.encode({ token: member.tokens!.at(-1)! });
+      call.respond(answer, 0, answer.length);
+    },
+  };
   const server = new RpcServer({
     methods: new Map([
+      ["/etcdserverpb.Auth/Authenticate", logIn],
       ["/etcdserverpb.Maintenance/Status", status],
       ["/etcdserverpb.Cluster/MemberList", members],
     ]),
@@ -94,6 +114,17 @@ test("the list of the member that has applied the most entries counts, and endpo
   const seen = await ask([old, recent]);
   assert.deepEqual(seen.differing, [`127.0.0.1:${old}`]);
   assert.equal(seen.report!.members.length, 2);
+});
+
+test("the next survey keeps the log-in, and makes a new one when that has ended", async (t) => {
+  const [members, tokens]: [Init<Member>[], string[]] = [[], []];
+  const port = await play(t, { id: 1n, status: () => ({ leader: 1n }), members: () => members, tokens });
+  members.push(listed(1n, port));
+  const credentials = { ...CREDENTIALS, user: { name: "u", password: "p" } };
+  const { session } = await ask([port], { credentials });
+  assert.deepEqual([(await ask([port], { credentials, session })).silent, tokens], [[], ["t0"]]);
+  tokens.push("another");
+  assert.deepEqual([(await ask([port], { credentials, session })).silent, tokens.length], [[], 3]);
 });
 
 test("an endpoint of another cluster is left out and named", async (t) => {

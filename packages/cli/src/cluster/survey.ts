@@ -28,6 +28,7 @@ import {
   type SelfReport,
 } from "@quorate/health";
 import { idText, VERSIONS } from "@quorate/membership";
+import type { Metadata } from "@quorate/rpc";
 import {
   type Address,
   addressText,
@@ -47,6 +48,8 @@ export interface Survey {
   readonly foreign: readonly string[];
   /** Given endpoints whose list of members differs from the report's. */
   readonly differing: readonly string[];
+  /** The log-in with which the members were listed, for the next survey. */
+  readonly session?: Metadata | undefined;
 }
 
 export interface SurveyReport extends ClusterReport {
@@ -76,6 +79,8 @@ export interface SurveyOptions {
   readonly limitMs: number;
   /** The pause before a member that seems far behind is asked again. */
   readonly secondLookMs: number;
+  /** That of an earlier survey. A log-in is an entry of the log and a password's hash, which a watch should not cost at each look. */
+  readonly session?: Metadata | undefined;
 }
 
 /** A given endpoint and its answers. */
@@ -87,9 +92,19 @@ interface Voice {
 }
 
 export async function survey(options: SurveyOptions): Promise<Survey> {
+  const seen = await surveyOnce(options);
+  const problems = [...seen.silent, ...(seen.report?.members ?? [])].map(({ problem }) => problem ?? "");
+  const hasEnded = options.session !== undefined && problems.some((problem) => SESSION_ENDED.test(problem));
+  return hasEnded ? surveyOnce({ ...options, session: undefined }) : seen;
+}
+
+const SESSION_ENDED = /invalid auth token|revision of auth store is old/;
+
+async function surveyOnce(options: SurveyOptions): Promise<Survey> {
+  const session = options.session === undefined ? null : Promise.resolve(options.session);
   const open: Endpoint[] = [];
   const reach = (address: Address, like?: Endpoint): Endpoint => {
-    const endpoint = new Endpoint(address, options.credentials, options.limitMs, like?.session() ?? null);
+    const endpoint = new Endpoint(address, options.credentials, options.limitMs, like?.session() ?? session);
     open.push(endpoint);
     return endpoint;
   };
@@ -108,6 +123,7 @@ export async function survey(options: SurveyOptions): Promise<Survey> {
     );
     return {
       report: await reportOf(best, looks, options.secondLookMs),
+      session: await best.endpoint.session().catch(() => undefined),
       silent,
       foreign: voices.filter((voice) => clusterIdOf(voice) !== null && !own.includes(voice)).map(textOf),
       differing: own.filter((voice) => voice.members !== null && idsOf(voice) !== idsOf(best)).map(textOf),

@@ -40,8 +40,17 @@ test("a disk that is only noticeable degrades the cluster if the others are ten 
 });
 
 test("a few slow writes, as at a start on a busy machine, are no finding", () => {
-  for (const lastMs of [[], [3000, 3000], [900, 900, 3, 3, 3], [300, 300, 300, 300, 3]]) {
+  for (const lastMs of [[], [3000, 3000], [900, 900, 3], [900, 900, 3, 900, 3], [300, 300, 300, 300, 3]]) {
     assert.deepEqual(kinds(judge([writing(1), writing(2), writing(3, { lastMs })])), [], String(lastMs));
+  }
+});
+
+test("a disk is slow from its third slow write on, and one fast write does not clear it", () => {
+  for (const lastMs of [
+    [3, 3, 900, 900, 900],
+    [900, 900, 900, 900, 3],
+  ]) {
+    assert.equal(judge([writing(1, { lastMs })]).health, "degraded", String(lastMs));
   }
 });
 
@@ -59,7 +68,7 @@ test("an idle member is judged by its last writes, and after an hour that is a n
 
 test("the database has wider limits than the log, and a member has one finding for both", () => {
   assert.deepEqual(kinds(judge([writing(1, {}, each(900))])), []);
-  assert.match(titles(judge([writing(1, each(100), each(6000))])).join(), /^The database of m1 takes 6.0 s[^,]*$/);
+  assert.match(titles(judge([writing(1, each(100), each(12_000))])).join(), /^The database of m1 takes 12.0 s[^,]*$/);
 });
 
 test("a log that hangs takes the margin, and the cluster is down if the others are no majority", () => {

@@ -2,25 +2,35 @@
  * Findings about slow disks, from the times of each member's last writes to its log and its database.
  *
  *   a write is under way for too long          it hangs
- *   most of the last writes are slow           slow, whatever the others do
- *   all of the last writes are noticeable      slow if the others are ten times as fast; else a note
+ *   the last three, or four of five, are slow  slow, whatever the others do
+ *   the last five are noticeable               slow if the others are ten times as fast; else a note
  *   several stalled lately, but not the last   a note
  *
  * A time runs until the member's loop hears of the write's end, so a starved processor shows here as well. That is why no single
  * write that has ended makes a finding.
  */
 import { type ClusterReport, leaderOf, type WriteTimes } from "../report.ts";
-import { asWord, durationText, type Finding, finding, medianOf, replacement, type Told, toldBy } from "./finding.ts";
+import {
+  asWord,
+  durationText,
+  type Finding,
+  finding,
+  medianOf,
+  RECENT_LOAD,
+  replacement,
+  type Told,
+  toldBy,
+} from "./finding.ts";
 
 type Part = "log" | "database";
 
 /**
  * Every write of a client waits for the log, and fails after some five seconds; etcd's own alert warns from half a second on. The
- * database is written in the background, many megabytes at a time.
+ * database is written in the background, many megabytes at a time, by a thread that may have to start first.
  */
 const LIMITS: Readonly<Record<Part, Readonly<Record<"noticeableMs" | "slowMs" | "hangsMs", number>>>> = {
   log: { noticeableMs: 100, slowMs: 500, hangsMs: 5000 },
-  database: { noticeableMs: 1000, slowMs: 5000, hangsMs: 30_000 },
+  database: { noticeableMs: 2000, slowMs: 10_000, hangsMs: 30_000 },
 };
 const WRITES_LEAST = 3;
 const WRITES_OF_A_ROW = 5;
@@ -29,7 +39,6 @@ const SLOWER_FACTOR = 10;
 /** After this long without a write a finding says so, and after an hour it is a note: the disk may be well again. */
 const IDLE_MS = 60_000;
 const STALE_MS = 3_600_000;
-const WHO_WRITES = "top --since 5m";
 
 /** A member's log and database mostly share a disk, so each member has one finding: the gravest, and of equals the log's. */
 export function aboutDisks(report: ClusterReport): Finding[] {
@@ -54,9 +63,11 @@ function aboutPart(member: Told, part: Part, all: readonly Told[], report: Clust
     return finding("degraded", part === "log" ? "disk-hangs" : "slow-disk", title, remedy);
   }
   const ownMs = usualMs(times) ?? 0;
-  if (ownMs >= slowMs || (lastMs.length >= WRITES_OF_A_ROW && Math.min(...lastMs) >= noticeableMs)) {
+  const countSlow = (those: readonly number[]): number => those.filter((ms) => ms >= slowMs).length;
+  const isSlow = countSlow(lastMs.slice(-WRITES_LEAST)) === WRITES_LEAST || countSlow(lastMs) > WRITES_LEAST;
+  if (isSlow || (lastMs.length >= WRITES_OF_A_ROW && Math.min(...lastMs) >= noticeableMs)) {
     const othersMs = medianOf(others.flatMap(({ writes }) => usualMs(writes?.[part]) ?? []));
-    const isGrave = ownMs >= slowMs || (othersMs !== undefined && ownMs >= SLOWER_FACTOR * othersMs);
+    const isGrave = isSlow || (othersMs !== undefined && ownMs >= SLOWER_FACTOR * othersMs);
     const takes =
       idleMs < IDLE_MS
         ? `takes ${durationText(ownMs)} for each write`
@@ -69,7 +80,7 @@ function aboutPart(member: Told, part: Part, all: readonly Told[], report: Clust
   const longest = durationText(Math.max(...stallsMs));
   const title = `${subject} has stalled in the last five minutes, for up to ${longest}; its last writes were faster.`;
   const advice = "If that comes back, look for what else uses its disk at those times, and at who writes.";
-  return finding("note", "slow-disk", title, { advice, memberId: member.id, ownCommands: [WHO_WRITES] });
+  return finding("note", "slow-disk", title, { advice, memberId: member.id, ownCommands: [RECENT_LOAD] });
 }
 
 /** undefined: too few writes to tell. */
@@ -92,7 +103,7 @@ function remedyFor(
   const look = "Look for what else uses that disk";
   if (fastest === undefined) {
     const advice = `${look}, and at who writes. A faster disk helps, or one for the log alone (--wal-dir).`;
-    return { memberId, advice, ownCommands: [WHO_WRITES] };
+    return { memberId, advice, ownCommands: [RECENT_LOAD] };
   }
   if (member !== leaderOf(report)) {
     const advice = `${look}, or replace the member by one with a faster disk.`;

@@ -86,6 +86,8 @@ export function toldBy(members: readonly ReportedMember[]): readonly Told[] {
   return members.flatMap((member) => (member.report === null ? [] : { ...member.report, name: nameOf(member) }));
 }
 
+/** The command that shows which clients have kept members busy. */
+export const RECENT_LOAD = "top --since 5m";
 /** The command that restarts all members, one after the other. */
 export const ROLL = "roll --run COMMAND";
 

@@ -1,6 +1,6 @@
 /** Findings about members that do not keep up, which take two reports to tell. */
 import { type ClusterReport, entriesBehind, nameOf } from "../report.ts";
-import { type Finding, finding, isReachable } from "./finding.ts";
+import { type Finding, finding, isReachable, RECENT_LOAD } from "./finding.ts";
 
 /** A smaller difference can come from writes of a busy cluster between two answers. */
 export const FAR_BEHIND_ENTRIES = 1000;
@@ -16,10 +16,14 @@ export function aboutPace(report: ClusterReport, earlier: ClusterReport): Findin
     if (lag >= FAR_BEHIND_ENTRIES && entriesBehind(member, report, earlier) !== 0) {
       const was = `${nameOf(member)} was ${lag.toLocaleString("en-US")} entries behind the leader and has not caught up with that`;
       const causes = "its disk, its processor or its network is too slow, or it has just come back";
-      return finding("degraded", "behind", `${was}: ${causes}.`, { memberId: member.id });
+      return finding("degraded", "behind", `${was}: ${causes}.`, { memberId: member.id, ownCommands: [RECENT_LOAD] });
     }
     if (Math.min(member.roundTripMs ?? 0, before.roundTripMs ?? 0) < SLOW_ANSWER_MS) return [];
     const advice = "If it stays so, its disk, its processor or its network is too slow.";
-    return finding("degraded", "slow", `${nameOf(member)} answers slowly.`, { advice, memberId: member.id });
+    return finding("degraded", "slow", `${nameOf(member)} answers slowly.`, {
+      advice,
+      memberId: member.id,
+      ownCommands: [RECENT_LOAD],
+    });
   });
 }

@@ -1,10 +1,9 @@
 /** Findings about what a member's process runs out of: memory, descriptors, and places for clients' connections. */
 import type { ReportedMember, Use } from "../report.ts";
-import { type Finding, finding, type Told, toldBy } from "./finding.ts";
+import { type Finding, finding, RECENT_LOAD, type Told, toldBy } from "./finding.ts";
 
 /** From this share on etcd warns of descriptors, too. */
 const NEARLY_ALL = 0.8;
-const WHO_ASKS = "top --since 5m";
 
 export function aboutResources(members: readonly ReportedMember[]): Finding[] {
   return toldBy(members).flatMap((member) => [...aboutMemory(member), ...aboutSockets(member)]);
@@ -20,7 +19,7 @@ function aboutMemory({ id: memberId, name, memory }: Told): Finding[] {
   const title = `${name} uses ${used} MB of the ${limit} MB of memory that its ${memory.limitedBy} has.`;
   const advice =
     "At the limit the system ends it. Memory grows with keys, their history, watchers and large reads: see which it is, or give it more.";
-  return [finding("degraded", "memory", title, { advice, memberId, ownCommands: [WHO_ASKS, "space"] })];
+  return [finding("degraded", "memory", title, { advice, memberId, ownCommands: [RECENT_LOAD, "space"] })];
 }
 
 /** Most descriptors are connections, so one finding is enough. */
@@ -29,7 +28,7 @@ function aboutSockets({ id: memberId, name, descriptors, connections }: Told): F
   const remedy = (limits: string): Pick<Finding, "advice" | "memberId" | "ownCommands"> => ({
     advice: `At the limit it turns new clients away. Look for who opens connections and keeps them, or raise ${limits}.`,
     memberId,
-    ownCommands: [WHO_ASKS],
+    ownCommands: [RECENT_LOAD],
   });
   const files = "the limit of open files (ulimit -n, LimitNOFILE)";
   if (isNearlyUsedUp(descriptors)) {

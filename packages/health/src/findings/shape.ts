@@ -17,13 +17,13 @@ export function aboutShape(members: readonly ReportedMember[], voters: number): 
   if (voters > 0 && voters % 2 === 0) {
     const survived = failures(Math.ceil(voters / 2) - 1);
     const title = `${voters} voting members survive ${survived}, the same as ${voters - 1}: use an odd number.`;
-    findings.push(finding("note", "even-voters", title));
+    findings.push(finding("note", "even-voters", title, { clusterCommand: "resize ADDRESSES" }));
   }
   const unsynced = toldBy(members).flatMap(({ name, isUnsynced }) => (isUnsynced === true ? name : []));
   if (unsynced.length > 0) {
     const title = `${unsynced.join(", ")} ${unsynced.length === 1 ? "runs" : "run"} with --unsafe-no-fsync.`;
     const advice = "A power failure can lose acknowledged writes. Unless this is a test, restart without that flag.";
-    findings.push(finding("note", "unsynced", title, { advice }));
+    findings.push(finding("note", "unsynced", title, { advice, clusterCommand: ROLL }));
   }
   const versions = members.flatMap(({ id, name, report, etcdVersion }) => {
     const version = report?.version ?? (etcdVersion === null ? null : `etcd ${etcdVersion}`);

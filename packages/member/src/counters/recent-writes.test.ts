@@ -6,9 +6,9 @@ test("the last five writes are kept, stalls for five minutes, and the write unde
   let nowMs = 1000;
   const writes = new RecentWrites({ monotonicMs: () => nowMs });
   assert.deepEqual(writes.times(null), { lastMs: [], idleMs: 0, pendingMs: 0, stallsMs: [] });
-  for (const tookMs of [1500, 2, 2, 2, 2, 2]) writes.observe(tookMs);
+  for (const tookMs of [1500, 1, 2, 3, 4, 5]) writes.observe(tookMs);
   nowMs += 700;
-  assert.deepEqual(writes.times(1200), { lastMs: [2, 2, 2, 2, 2], idleMs: 700, pendingMs: 500, stallsMs: [1500] });
+  assert.deepEqual(writes.times(1200), { lastMs: [1, 2, 3, 4, 5], idleMs: 700, pendingMs: 500, stallsMs: [1500] });
   nowMs += 300_000;
   assert.deepEqual(writes.times(null).stallsMs, []);
   for (let i = 0; i < 100; i++) writes.observe(1000);

@@ -30,8 +30,9 @@ export class RecentWrites {
   /** `pendingSinceMs`: the monotonic time at which the write under way began; null if there is none. */
   times(pendingSinceMs: number | null): WriteTimes {
     const nowMs = this.#clock.monotonicMs();
+    const length = Math.min(this.#count, LAST_COUNT);
     return {
-      lastMs: Array.from(this.#lastMs.subarray(0, this.#count), rounded),
+      lastMs: Array.from({ length }, (_, i) => rounded(this.#lastMs[(this.#count - length + i) % LAST_COUNT]!)),
       idleMs: this.#count === 0 ? 0 : rounded(nowMs - this.#endedMs),
       pendingMs: pendingSinceMs === null ? 0 : rounded(nowMs - pendingSinceMs),
       stallsMs: this.#stalls.flatMap(({ endedMs, tookMs }) =>

@@ -401,7 +401,6 @@ export class RunningServer {
     duties?.start(member, client, this.#intervals, () => void this.#removed());
     if (config.authority?.gathering) this.#openToNewcomers();
     corruption.start();
-    this.#opened.findingLog.start();
     this.#watch.start(this.#intervals);
     const waiting = new StartWait(member, world.timers, log, (text) => this.onWaiting(text));
     await Promise.all([this.#ready, this.#warmUp()]).finally(() => waiting.end());
@@ -413,6 +412,7 @@ export class RunningServer {
     if (!config.authority?.gathering) this.#openToNewcomers();
     duties?.serve(member, client, this.#intervals);
     this.#opened.backups?.start();
+    this.#opened.findingLog.start();
     logReady(config, log);
     nowServing();
     return true;
