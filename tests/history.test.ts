@@ -165,7 +165,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
 
     const without = await run(`undelete c/ --since ${since} --yes`);
     assert.equal(without.code, 1);
-    assert.match(without.stderr, RegExp(`deleted up to revision ${since + 2} is not back: no member has --backup-to`));
+    assert.match(without.stderr, RegExp(`deleted up to revision ${since + 2}, if any, are not back: no member has --backup-to`));
     assert.deepEqual(await pairsOf("c/"), ["c/kept=saved", "c/late=newest"]);
 
     const { clusterId } = (await txn([])).header!;

@@ -63,11 +63,12 @@ export async function* changesOf(past: Past, stretch: Stretch): AsyncGenerator<K
 
 /** The answers of one watch, and last the error of its stream, if there is one. The member is held back while they are not taken. */
 async function* responsesOf({ cluster, range }: Past, stretch: Stretch): AsyncGenerator<WatchResponse | StoreError> {
-  const waiting: (WatchResponse | StoreError | null)[] = [];
+  // Answers wait as bytes: decoded, one of many short keys is many times as large.
+  const waiting: (Buffer | StoreError | null)[] = [];
   let wake = (): void => {};
   const stream = cluster.stream(methods.watch, {
     message(buffer, start, end) {
-      waiting.push(WatchResponse.decode(Buffer.from(buffer.subarray(start, end))));
+      waiting.push(Buffer.from(buffer.subarray(start, end)));
       stream.pause();
       wake();
     },
@@ -87,7 +88,7 @@ async function* responsesOf({ cluster, range }: Past, stretch: Stretch): AsyncGe
       if (next !== undefined) {
         isCreated = true;
         silentMs = 0;
-        yield next;
+        yield next instanceof Error ? next : WatchResponse.decode(next);
         continue;
       }
       if (!isCreated && silentMs > cluster.timeoutMs) return;

@@ -124,7 +124,7 @@ export class Output {
 }
 
 /** Wider cells push the rest of their own line aside, and no other. */
-const COLUMN_MAX = 48;
+const COLUMN_MAX = 64;
 
 /** Lines in columns, for rows that come in batches. A column widens when a later batch needs it. */
 export class Columns {

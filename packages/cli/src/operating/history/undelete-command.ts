@@ -132,7 +132,7 @@ async function finish(session: Session, past: Past, plan: Plan, output: Output):
   if (tooLarge > 0) throw new CommandError(EXIT.error, `too large to put back: ${counted(tooLarge)}`);
   const lack = plan.backups?.lack ?? null;
   if (lack === null || session.values.isTrue("dry-run") || session.values.text("from") === "none") return;
-  const text = `what was deleted up to revision ${plan.extent.compactRevision} is not back: ${lack}`;
+  const text = `keys that were deleted up to revision ${plan.extent.compactRevision}, if any, are not back: ${lack}`;
   throw new CommandError(EXIT.error, text);
 }
 
@@ -161,7 +161,10 @@ async function carryOut({ cluster }: Past, plan: Plan, done: Tallies, again: str
   } catch (error) {
     output.remark(`Stopped: ${state()}, perhaps a few more. ${again}`);
     if (!(error instanceof NoSpaceError)) throw error;
-    const cause = new Error("`quorate space` shows what fills the quota, and frees space");
+    const cause = new Error(
+      "`quorate space` shows what fills the quota. Freeing space compacts the history that has the other keys, so first run\n" +
+        "`quorate snapshot save FILE`, and go on with --from FILE",
+    );
     throw new CommandError(EXIT.error, error.message, { cause });
   } finally {
     for (const signal of SIGNALS) process.off(signal, stop);
