@@ -138,26 +138,27 @@ describe("auth in one cluster with etcd", { skip: without("etcd 3.6", "etcdctl")
     await ask(0, "KV/Put", PutRequest, PutResponse, { key, value: Buffer.from("v") }, token);
     const { revision } = (await ask(2, "KV/DeleteRange", DeleteRangeRequest, DeleteRangeResponse, { key }, token))
       .header!;
-    const quorate = async (member: number, words: string): Promise<string> => {
+    const quorate = async (members: number[], words: string): Promise<string> => {
       const end = await runQuorate([
         ...words.split(" "),
         "--user=root:root",
-        `--endpoints=${servers[member]!.endpoint}`,
+        "--command-timeout=60s",
+        `--endpoints=${members.map((member) => servers[member]!.endpoint)}`,
       ]);
       assert.equal(end.code, 0, end.stderr);
       return end.stdout;
     };
-    const ours = await quorate(1, "history a/stamped");
+    const ours = await quorate([2, 1], "history a/stamped");
     assert.match(
       ours,
       /\n\d+ +unknown +u +unknown +delete +deleted\n\d+ +[\d-]+ [\d:]+ +u +127.0.0.1 +put +created +v\n$/,
     );
     // etcd's own member has no stamps, and serves the rest.
     assert.match(
-      await quorate(2, "history a/stamped"),
+      await quorate([2], "history a/stamped"),
       /\n\d+( +unknown){4} +deleted\n\d+( +unknown){4} +created +v\n$/,
     );
-    assert.match(await quorate(2, `undelete a/ --since ${revision} --yes`), /Put back 1 key/);
+    assert.match(await quorate([2], `undelete a/ --since ${revision} --yes`), /Put back 1 key/);
     const root = await logIn(0, "root");
     const hashes = new Set<number>();
     for (const member of [0, 1, 2]) {

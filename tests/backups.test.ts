@@ -200,6 +200,14 @@ test("a server that speaks S3 takes backups, small and in parts, and gives them 
   const name = await until("a backup has the key", () =>
     madeBy(member).find((each) => each.includes(`-rev${revision}-`)),
   );
+  await t.test("undelete finds the backup that has a key whose deletion is compacted", async () => {
+    await http(member, "/v3/kv/deleterange", { key: btoa("a") });
+    await http(member, "/v3/kv/compaction", { revision: revision + 1 });
+    const words = ["undelete", "a", `--since=${revision + 1}`, "--yes", `--endpoints=${member.endpoint}`, PATIENT];
+    const { stdout, stderr } = await runQuorate(words, { environment });
+    assert.match(stdout, /1 key from backups\nPut back 1 key/, stderr);
+    await untilValue(member, "good");
+  });
   await put(member, "bad");
   const restoring = ["cluster", "restore", `s3://vault/a/b/${name}`, "--yes", `--data-dir=${member.directory}/data`];
   const restored = await runQuorate(restoring, { environment });

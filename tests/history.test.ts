@@ -6,7 +6,7 @@ import { after, before, describe, test } from "node:test";
 import { prefixEnd } from "@quorate/api";
 import type { Init, KeyValue } from "@quorate/api/messages";
 import * as messages from "@quorate/api/messages";
-import { CHEAP_PASSWORDS, type CommandEnd, runQuorate, ServerProcess } from "./harness/processes.ts";
+import { CHEAP_PASSWORDS, type CommandEnd, PATIENCE_MS, runQuorate, ServerProcess } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
 
 describe("the history of keys", { timeout: 300_000 }, () => {
@@ -24,7 +24,7 @@ describe("the history of keys", { timeout: 300_000 }, () => {
   });
 
   const run = (words: string): Promise<CommandEnd> =>
-    runQuorate([...words.split(" "), `--endpoints=${server.endpoint}`]);
+    runQuorate([...words.split(" "), `--endpoints=${server.endpoint}`, `--command-timeout=${PATIENCE_MS}ms`]);
 
   async function ok(words: string): Promise<string> {
     const { code, stdout, stderr } = await run(words);
@@ -70,7 +70,9 @@ describe("the history of keys", { timeout: 300_000 }, () => {
   }
 
   test("ten thousand deleted keys: the command says when and from where, and puts them back in order", async () => {
-    await Promise.all(Array.from({ length: 10_000 }, (_, i) => calls.put(`app/${(i * 7919) % 10_000}`, `v${i}`)));
+    for (let at = 0; at < 10_000; at += 500) {
+      await Promise.all(Array.from({ length: 500 }, (_, i) => calls.put(`app/${((at + i) * 7919) % 10_000}`, `v${i}`)));
+    }
     const pairs = await pairsOf("app/");
     const revision = await remove("app/");
     await calls.put("app/7", "newer");
@@ -165,7 +167,10 @@ describe("the history of keys", { timeout: 300_000 }, () => {
 
     const without = await run(`undelete c/ --since ${since} --yes`);
     assert.equal(without.code, 1);
-    assert.match(without.stderr, RegExp(`deleted up to revision ${since + 2}, if any, are not back: no member has --backup-to`));
+    assert.match(
+      without.stderr,
+      RegExp(`deleted up to revision ${since + 2}, if any, are not back: no member has --backup-to`),
+    );
     assert.deepEqual(await pairsOf("c/"), ["c/kept=saved", "c/late=newest"]);
 
     const { clusterId } = (await txn([])).header!;

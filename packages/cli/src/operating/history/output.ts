@@ -32,7 +32,7 @@ export const STAMP_HEADINGS: readonly string[] = ["TIME", "USER", "ADDRESS", "RE
 const UNKNOWN = "unknown";
 
 /** The cells under {@link STAMP_HEADINGS}. "-" says that there was none: nobody was logged in, or no client asked. */
-export function stampCells(stamp: Stamp | undefined): string[] {
+function stampCells(stamp: Stamp | undefined): string[] {
   if (stamp === undefined) return STAMP_HEADINGS.map(() => UNKNOWN);
   const { timeMs, user, address, request } = stamp;
   const missing = request === "lease-expiry" ? "-" : UNKNOWN;
