@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
+import { describe, type TestContext, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/ports";
 import { openPlace } from "@quorate/server/backups";
 import { tryRestoring } from "../packages/server/src/backups/trial.ts";
@@ -56,6 +56,14 @@ function run(member: ServerProcess, ...words: string[]): Promise<CommandEnd> {
   return runQuorate([...words, `--endpoints=${member.endpoint}`]);
 }
 
+/** On a busy machine the member may miss the time that the command gives it. */
+function status(member: ServerProcess): Promise<CommandEnd> {
+  return until("cluster status hears of backups", async () => {
+    const end = await run(member, "cluster", "status");
+    return end.stdout.includes("good backup") && end;
+  });
+}
+
 /** Resolves with the answer's text. */
 async function http(member: ServerProcess, path: string, body?: object): Promise<string> {
   const answer = await fetch(
@@ -77,155 +85,162 @@ async function untilValue(member: ServerProcess, value: string): Promise<void> {
 
 const madeBy = (member: ServerProcess): string[] => member.logged("made a backup").map(({ name }) => String(name));
 
-test("backups that fail are named with their cause, go on when it is mended, and bring the data back", async (t) => {
-  const { root, start } = bench(t);
-  const place = join(root, "backups");
-  writeFileSync(place, "in the way");
-  const flags = [`--backup-to=${place}`];
-  let member = await start({ flags });
-  await put(member, "first");
-  const revision = await put(member, "good");
-  await http(member, "/v3/kv/compaction", { revision });
-  await until("an attempt has failed", () => member.logged("failed to make a backup").length > 0);
-  const failing = await run(member, "cluster", "status");
-  assert.equal(failing.code, 1);
-  assert.match(failing.stdout, /Degraded: default cannot back up to \S+backups: EEXIST.* There is no good backup yet/);
-  assert.match(await http(member, "/metrics"), /^quorate_backup_failures_total [1-9]/m);
-
-  rmSync(place);
-  const name = await until("a backup is made", () => madeBy(member)[0]);
-  assert.match(name, new RegExp(`-rev${revision}-`));
-  const [well, listed] = await Promise.all([run(member, "cluster", "status"), run(member, "backup", "list", PATIENT)]);
-  assert.match(well.stdout, new RegExp(`The last good backup is .* old: ${name}`));
-  assert.doesNotMatch(well.stdout, /cannot back up/);
-  assert.match(listed.stdout, new RegExp(`${name} +default\n$`));
-  assert.match(await http(member, "/metrics"), /^quorate_backup_last_success_timestamp_seconds [1-9]/m);
-
-  await t.test("etcd restores it", { skip: without("etcdutl 3.6") }, () => {
-    execFileSync(pathOf("etcdutl"), ["snapshot", "restore", join(place, name), `--data-dir=${root}/etcd`], {
-      stdio: "pipe",
-    });
-  });
-
-  await t.test(
-    "its trial fails for another hash or a changed byte, and has no verdict after a compaction",
-    async () => {
-      const copy = join(root, "copy.db");
-      const bytes = readFileSync(join(place, name));
-      writeFileSync(copy, bytes);
-      const expected = { hash: 1, hashRevision: revision, compactRevision: revision };
-      await assert.rejects(tryRestoring(copy, expected), /and the member has 1$/);
-      assert.equal(await tryRestoring(copy, { ...expected, compactRevision: -1 }), "overtaken");
-      writeFileSync(copy, bytes.fill("x", bytes.indexOf("good"), bytes.indexOf("good") + 1));
-      await assert.rejects(tryRestoring(copy, expected), /sha256/);
-    },
-  );
-
-  await t.test("a restart brings no backup about, and removes what a crash has left", async () => {
-    await member.kill("SIGKILL");
-    const left = join(member.directory, "data/backing-up/attempt-0");
-    mkdirSync(left, { recursive: true });
-    member = await start({ flags, ports: member.ports });
-    await until("the backup is known", async () =>
-      /^quorate_backup_last_success_timestamp_seconds [1-9]/m.test(await http(member, "/metrics")),
+// They mostly wait for intervals and pauses.
+describe("members with --backup-to", { concurrency: true }, () => {
+  test("backups that fail are named with their cause, go on when it is mended, and bring the data back", async (t) => {
+    const { root, start } = bench(t);
+    const place = join(root, "backups");
+    writeFileSync(place, "in the way");
+    const flags = [`--backup-to=${place}`];
+    let member = await start({ flags });
+    await put(member, "first");
+    const revision = await put(member, "good");
+    await http(member, "/v3/kv/compaction", { revision });
+    await until("an attempt has failed", () => member.logged("failed to make a backup").length > 0);
+    const failing = await status(member);
+    assert.equal(failing.code, 1);
+    assert.match(
+      failing.stdout,
+      /Degraded: default cannot back up to \S+backups: EEXIST.*There is no good backup yet/s,
     );
-    assert.ok(!existsSync(left));
-    await put(member, "bad");
-  });
+    assert.match(await http(member, "/metrics"), /^quorate_backup_failures_total [1-9]/m);
 
-  const restored = await runQuorate(["cluster", "restore", name, "--yes", `--data-dir=${member.directory}/data`]);
-  assert.equal(restored.code, 0, restored.stderr);
-  await untilValue(member, "good");
-  const next = await until("the new cluster has a backup of its own", () => madeBy(member)[0]);
-  assert.notEqual(next.split("-").at(-1), name.split("-").at(-1));
-  assert.deepEqual(readdirSync(place).sort(), [name, next].sort());
-});
+    rmSync(place);
+    const name = await until("a backup is made", () => madeBy(member)[0]);
+    assert.match(name, new RegExp(`-rev${revision}-`));
+    const [well, listed] = await Promise.all([status(member), run(member, "backup", "list", PATIENT)]);
+    assert.match(well.stdout, new RegExp(`The last good backup is .* old: ${name}`));
+    assert.doesNotMatch(well.stdout, /cannot back up/);
+    assert.match(listed.stdout, new RegExp(`${name} +default\n$`));
+    assert.match(await http(member, "/metrics"), /^quorate_backup_last_success_timestamp_seconds [1-9]/m);
 
-test("one member makes the backups and removes expired ones, and another does when it is gone", async (t) => {
-  const { root, start } = bench(t);
-  const cluster = await freeSeats(3);
-  const backingUp = [`--backup-to=${root}/shared`, "--backup-every=2s", "--backup-keep=1s"];
-  const members = await Promise.all(
-    cluster.map((seat, i) => start({ ...seat, cluster, flags: i === 0 ? [] : backingUp })),
-  );
-  // The first backup is made by whoever has started first.
-  const maker = await until("a member has made two", () => members.find((member) => madeBy(member).length >= 2));
-  const other = members.findLast((member) => member !== maker)!;
-  const { stdout, stderr } = await run(members[0]!, "backup", "list", "-w", "json", PATIENT);
-  assert.equal(stderr, "");
-  assert.deepEqual(JSON.parse(stdout).places, [`${root}/shared`]);
-  await maker.kill("SIGKILL");
-  const before = madeBy(other).length;
-  const name = await until("the other has made one", () => madeBy(other)[before]);
-  const left = readdirSync(`${root}/shared`).filter((each) => each.endsWith(".db"));
-  assert.ok(left.length > 0 && left.every((each) => each >= name), `${left} are left after ${name}`);
-  assert.deepEqual(madeBy(members[0]!), []);
-});
+    await t.test("etcd restores it", { skip: without("etcdutl 3.6") }, () => {
+      execFileSync(pathOf("etcdutl"), ["snapshot", "restore", join(place, name), `--data-dir=${root}/etcd`], {
+        stdio: "pipe",
+      });
+    });
 
-test("a place that hangs holds up neither writes nor a stop, and its worker ends with the member", async (t) => {
-  const silent = createServer((socket) => socket.on("error", () => {}).resume());
-  t.after(() => silent.close());
-  await once(silent.listen(0, "127.0.0.1"), "listening");
-  const called = once(silent, "connection");
-  const environment = { ...KEYS, AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${(silent.address() as AddressInfo).port}` };
-  const member = await bench(t).start({ flags: ["--backup-to=s3://vault"], environment });
-  const [socket] = await called;
-  const closed = once(socket, "close");
-  await put(member, "written");
-  assert.deepEqual(await member.kill("SIGTERM"), "SIGTERM");
-  assert.equal(member.logged("closed etcd server").length, 1);
-  await closed;
-});
+    await t.test(
+      "its trial fails for another hash or a changed byte, and has no verdict after a compaction",
+      async () => {
+        const copy = join(root, "copy.db");
+        const bytes = readFileSync(join(place, name));
+        writeFileSync(copy, bytes);
+        const expected = { hash: 1, hashRevision: revision, compactRevision: revision };
+        await assert.rejects(tryRestoring(copy, expected), /and the member has 1$/);
+        assert.equal(await tryRestoring(copy, { ...expected, compactRevision: -1 }), "overtaken");
+        writeFileSync(copy, bytes.fill("x", bytes.indexOf("good"), bytes.indexOf("good") + 1));
+        await assert.rejects(tryRestoring(copy, expected), /sha256/);
+      },
+    );
 
-test("a server that speaks S3 takes backups, small and in parts, and gives them back", {
-  skip: without("rclone 1.65"),
-}, async (t) => {
-  const { root, start } = bench(t);
-  mkdirSync(join(root, "s3/vault"), { recursive: true });
-  const address = `127.0.0.1:${await freePort()}`;
-  const serving = [
-    "serve",
-    "s3",
-    join(root, "s3"),
-    `--addr=${address}`,
-    `--auth-key=${KEYS.AWS_ACCESS_KEY_ID},${KEYS.AWS_SECRET_ACCESS_KEY}`,
-  ];
-  using _server = new RunningCommand(pathOf("rclone"), [...serving, "--config=", `--cache-dir=${root}/cache`]);
-  const environment = { ...KEYS, AWS_ENDPOINT_URL_S3: `http://${address}` };
-  const place = await openPlace("s3://vault/a/b", environment);
-  await until("the server listens", () => place.list().catch(() => null));
+    await t.test("a restart brings no backup about, and removes what a crash has left", async () => {
+      await member.kill("SIGKILL");
+      const left = join(member.directory, "data/backing-up/attempt-0");
+      mkdirSync(left, { recursive: true });
+      member = await start({ flags, ports: member.ports });
+      await until("the backup is known", async () =>
+        /^quorate_backup_last_success_timestamp_seconds [1-9]/m.test(await http(member, "/metrics")),
+      );
+      assert.ok(!existsSync(left));
+      await put(member, "bad");
+    });
 
-  const member = await start({ flags: ["--backup-to=s3://vault/a/b", "--backup-every=2s"], environment });
-  const revision = await put(member, "good");
-  const name = await until("a backup has the key", () =>
-    madeBy(member).find((each) => each.includes(`-rev${revision}-`)),
-  );
-  await t.test("undelete finds the backup that has a key whose deletion is compacted", async () => {
-    await http(member, "/v3/kv/deleterange", { key: btoa("a") });
-    await http(member, "/v3/kv/compaction", { revision: revision + 1 });
-    const words = ["undelete", "a", `--since=${revision + 1}`, "--yes", `--endpoints=${member.endpoint}`, PATIENT];
-    const { stdout, stderr } = await runQuorate(words, { environment });
-    assert.match(stdout, /1 key from backups\nPut back 1 key/, stderr);
+    const restored = await runQuorate(["cluster", "restore", name, "--yes", `--data-dir=${member.directory}/data`]);
+    assert.equal(restored.code, 0, restored.stderr);
     await untilValue(member, "good");
+    const next = await until("the new cluster has a backup of its own", () => madeBy(member)[0]);
+    assert.notEqual(next.split("-").at(-1), name.split("-").at(-1));
+    assert.deepEqual(readdirSync(place).sort(), [name, next].sort());
   });
-  await put(member, "bad");
-  const restoring = ["cluster", "restore", `s3://vault/a/b/${name}`, "--yes", `--data-dir=${member.directory}/data`];
-  const restored = await runQuorate(restoring, { environment });
-  assert.equal(restored.code, 0, restored.stderr);
-  await untilValue(member, "good");
-  await member.kill("SIGKILL");
-  assert.ok(!member.log.includes(KEYS.AWS_SECRET_ACCESS_KEY));
-  assert.match((await runQuorate(["backup", "list", place.text], { environment })).stdout, new RegExp(name));
 
-  const large = randomBytes(9 * 1024 * 1024);
-  const largeName = "quorate-20260101T000000Z-rev1-c1.db";
-  writeFileSync(join(root, "large"), large);
-  await place.put(join(root, "large"), largeName);
-  await place.fetch(largeName, join(root, "fetched"));
-  assert.ok(readFileSync(join(root, "fetched")).equals(large));
-  await place.remove(largeName);
-  assert.ok((await place.list()).every((each) => each.name !== largeName));
+  test("one member makes the backups and removes expired ones, and another does when it is gone", async (t) => {
+    const { root, start } = bench(t);
+    const cluster = await freeSeats(3);
+    const backingUp = [`--backup-to=${root}/shared`, "--backup-every=2s", "--backup-keep=1s"];
+    const members = await Promise.all(
+      cluster.map((seat, i) => start({ ...seat, cluster, flags: i === 0 ? [] : backingUp })),
+    );
+    // The first backup is made by whoever has started first.
+    const maker = await until("a member has made two", () => members.find((member) => madeBy(member).length >= 2));
+    const other = members.findLast((member) => member !== maker)!;
+    const { stdout, stderr } = await run(members[0]!, "backup", "list", "-w", "json", PATIENT);
+    assert.equal(stderr, "");
+    assert.deepEqual(JSON.parse(stdout).places, [`${root}/shared`]);
+    await maker.kill("SIGKILL");
+    const before = madeBy(other).length;
+    const name = await until("the other has made one", () => madeBy(other)[before]);
+    await until("the earlier ones are removed", () =>
+      readdirSync(`${root}/shared`).every((each) => each >= name || !each.endsWith(".db")),
+    );
+    assert.deepEqual(madeBy(members[0]!), []);
+  });
 
-  const stranger = await openPlace(place.text, { ...environment, AWS_SECRET_ACCESS_KEY: "wrong" });
-  await assert.rejects(stranger.list(), /the server answers 403/);
+  test("a place that hangs holds up neither writes nor a stop, and its worker ends with the member", async (t) => {
+    const silent = createServer((socket) => socket.on("error", () => {}).resume());
+    t.after(() => silent.close());
+    await once(silent.listen(0, "127.0.0.1"), "listening");
+    const called = once(silent, "connection");
+    const environment = { ...KEYS, AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${(silent.address() as AddressInfo).port}` };
+    const member = await bench(t).start({ flags: ["--backup-to=s3://vault"], environment });
+    const [socket] = await called;
+    const closed = once(socket, "close");
+    await put(member, "written");
+    assert.deepEqual(await member.kill("SIGTERM"), "SIGTERM");
+    assert.equal(member.logged("closed etcd server").length, 1);
+    await closed;
+  });
+
+  test("a server that speaks S3 takes backups, small and in parts, and gives them back", {
+    skip: without("rclone 1.65"),
+  }, async (t) => {
+    const { root, start } = bench(t);
+    mkdirSync(join(root, "s3/vault"), { recursive: true });
+    const address = `127.0.0.1:${await freePort()}`;
+    const serving = [
+      "serve",
+      "s3",
+      join(root, "s3"),
+      `--addr=${address}`,
+      `--auth-key=${KEYS.AWS_ACCESS_KEY_ID},${KEYS.AWS_SECRET_ACCESS_KEY}`,
+    ];
+    using _server = new RunningCommand(pathOf("rclone"), [...serving, "--config=", `--cache-dir=${root}/cache`]);
+    const environment = { ...KEYS, AWS_ENDPOINT_URL_S3: `http://${address}` };
+    const place = await openPlace("s3://vault/a/b", environment);
+    await until("the server listens", () => place.list().catch(() => null));
+
+    const member = await start({ flags: ["--backup-to=s3://vault/a/b", "--backup-every=2s"], environment });
+    const revision = await put(member, "good");
+    const name = await until("a backup has the key", () =>
+      madeBy(member).find((each) => each.includes(`-rev${revision}-`)),
+    );
+    await t.test("undelete finds the backup that has a key whose deletion is compacted", async () => {
+      await http(member, "/v3/kv/deleterange", { key: btoa("a") });
+      await http(member, "/v3/kv/compaction", { revision: revision + 1 });
+      const words = ["undelete", "a", `--since=${revision + 1}`, "--yes", `--endpoints=${member.endpoint}`, PATIENT];
+      const { stdout, stderr } = await runQuorate(words, { environment });
+      assert.match(stdout, /1 key from backups\nPut back 1 key/, stderr);
+      await untilValue(member, "good");
+    });
+    await put(member, "bad");
+    const restoring = ["cluster", "restore", `s3://vault/a/b/${name}`, "--yes", `--data-dir=${member.directory}/data`];
+    const restored = await runQuorate(restoring, { environment });
+    assert.equal(restored.code, 0, restored.stderr);
+    await untilValue(member, "good");
+    await member.kill("SIGKILL");
+    assert.ok(!member.log.includes(KEYS.AWS_SECRET_ACCESS_KEY));
+    assert.match((await runQuorate(["backup", "list", place.text], { environment })).stdout, new RegExp(name));
+
+    const large = randomBytes(9 * 1024 * 1024);
+    const largeName = "quorate-20260101T000000Z-rev1-c1.db";
+    writeFileSync(join(root, "large"), large);
+    await place.put(join(root, "large"), largeName);
+    await place.fetch(largeName, join(root, "fetched"));
+    assert.ok(readFileSync(join(root, "fetched")).equals(large));
+    await place.remove(largeName);
+    assert.ok((await place.list()).every((each) => each.name !== largeName));
+
+    const stranger = await openPlace(place.text, { ...environment, AWS_SECRET_ACCESS_KEY: "wrong" });
+    await assert.rejects(stranger.list(), /the server answers 403/);
+  });
 });

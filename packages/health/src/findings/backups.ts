@@ -62,7 +62,7 @@ function aboutFailure({ id, name, place, failure }: Maker, last: LastBackup | un
   const title = `${name} cannot back up to ${place}: ${failure.cause}.`;
   const advice = isCovered
     ? "Another member has stood in, and this one tries again when the next backup is due."
-    : `${lastText(last)} Mend the place, or restart the members with another --backup-to; they try again by themselves.`;
+    : "Mend the place, or restart the members with another --backup-to. They try again by themselves while a backup is due.";
   return [finding(isCovered ? "note" : "degraded", "backup-fails", title, { advice, memberId: id, ownCommands: LIST })];
 }
 

@@ -6,7 +6,7 @@
  * The place comes first, so that one which refuses costs no snapshot. Expired backups are removed at that point too, so that a shorter
  * --backup-keep mends a place that is full.
  */
-import { mkdir, mkdtemp, rm } from "node:fs/promises";
+import { mkdir, mkdtemp, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { type Log, throwIfBroken } from "@quorate/world";
 import type { BackupConfig } from "../config/backups.ts";
@@ -66,7 +66,7 @@ async function triedSnapshot(
     const { revision, sizeBytes, expected } = await parts.capture(path).catch(failedAt("no snapshot could be taken"));
     const limitMs = LONG_WORK_MS + 1000 * Math.ceil(sizeBytes / SLOWEST_BYTES_PER_SECOND);
     const verdict = await parts.ask(limitMs, "try", path, expected).catch(failedAt("the trial of the snapshot failed"));
-    const backup = backupOf(backupName({ timeMs: nowMs, revision, clusterId }), sizeBytes)!;
+    const backup = backupOf(backupName({ timeMs: nowMs, revision, clusterId }), (await stat(path)).size)!;
     if (verdict === "same") return { path, backup, limitMs };
     await rm(path);
   }

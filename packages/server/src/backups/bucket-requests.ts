@@ -4,7 +4,6 @@
  */
 import { type IncomingMessage, request as plainRequest } from "node:http";
 import { request as secureRequest } from "node:https";
-import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 
 /** A server that neither takes nor sends a byte for so long is given up. */
@@ -15,14 +14,18 @@ const STATUSES_WITHOUT_BODY = [204, 205, 304];
 export function fetchWith(authorities: Buffer | undefined): typeof fetch {
   return async (input, { method = "GET", headers, body } = {}) => {
     const url = new URL(String(input));
-    const bytes = Buffer.from(await new Response(body).arrayBuffer());
+    const bytes = Buffer.from(body instanceof ArrayBuffer ? body : await new Response(body).arrayBuffer());
     const options = { method, headers: Object.fromEntries(new Headers(headers)), ca: authorities, timeout: SILENCE_MS };
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {
       const request = (url.protocol === "https:" ? secureRequest : plainRequest)(url, options, resolve);
       request.on("timeout", () => request.destroy(new Error(`no answer for ${SILENCE_MS / 1000} s`)));
       request.on("error", (error: NodeJS.ErrnoException) => {
-        const advice = /certificate/.test(error.message) ? "; AWS_CA_BUNDLE names the authority to trust" : "";
-        reject(new Error(`${url.origin}: ${error.message || error.code}${advice}`));
+        // Node's own advice, behind a semicolon, is about flags of its command line.
+        const cause = error.message.split(";")[0] || error.code;
+        const advice = /SELF_SIGNED|UNABLE_TO/.test(error.code ?? "")
+          ? "; AWS_CA_BUNDLE names the authority to trust"
+          : "";
+        reject(new Error(`${url.origin}: ${cause}${advice}`));
       });
       request.end(bytes);
     });
@@ -35,6 +38,7 @@ export function fetchWith(authorities: Buffer | undefined): typeof fetch {
     }
     const hasBody = !STATUSES_WITHOUT_BODY.includes(status) && answer.headers["content-length"] !== "0";
     if (!hasBody) answer.resume();
-    return new Response(hasBody ? (Readable.toWeb(answer) as ReadableStream) : null, { status, headers: fields });
+    // Readable.toWeb would read ahead of a slow disk: some versions of Node take its limit of bytes for one of chunks.
+    return new Response(hasBody ? ReadableStream.from(answer) : null, { status, headers: fields });
   };
 }

@@ -27,9 +27,9 @@ see, as root if authentication is on. With PLACE it looks there itself, and need
 AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION, AWS_ENDPOINT_URL and AWS_CA_BUNDLE.
 
 ${HOW}`,
-      examples: `  quorate backup list
-  quorate backup list /var/backups/quorate
-  quorate backup list s3://backups/quorate -w json`,
+      examples: `quorate backup list
+quorate backup list /var/backups/quorate
+quorate backup list s3://backups/quorate -w json`,
       async run(session, operands) {
         if (operands.length > 1) throw badArguments("backup list takes one place, or none");
         const { environment, err, out } = session.surroundings;

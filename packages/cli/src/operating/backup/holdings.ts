@@ -39,6 +39,11 @@ const BACKUP_LIST: Method<BackupListRequest, BackupListResponse> = {
   isLocal: true,
 };
 
+const REFUSALS: Readonly<Record<string, string>> = {
+  UNIMPLEMENTED: "it is etcd, or an older Quorate",
+  PERMISSION_DENIED: "it tells them only to a user with the role root",
+};
+
 /** Rejects with CommandError. */
 export async function holdingsOfPlace(text: string, environment: NodeJS.ProcessEnv): Promise<Holdings> {
   const place = await openPlace(text, environment).catch((error: Error) => {
@@ -67,10 +72,7 @@ export async function holdingsOfMembers(session: Session): Promise<Holdings> {
       };
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      return {
-        member: name,
-        answer: error.code === "UNIMPLEMENTED" ? "it is etcd, or an older Quorate" : error.message,
-      };
+      return { member: name, answer: REFUSALS[error.code] ?? error.message };
     } finally {
       own?.cluster.close();
     }
