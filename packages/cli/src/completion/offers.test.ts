@@ -95,7 +95,7 @@ test("each part of the program tells a shell its flags", async () => {
     [() => exec([OFFER, "--lock", "a", "--endp"], surroundings), "--endpoints"],
     [() => utl([OFFER, "snapshot", "restore", "--bump"], output), "--bump-revision"],
     [() => ctl([OFFER, "get", "--endp"], "quorate ctl", surroundings), "--endpoints"],
-    [() => ctl([OFFER, "s"], "quorate", surroundings), "serve snapshot"],
+    [() => ctl([OFFER, "s"], "quorate", surroundings), "serve snapshot space"],
   ];
   for (const [answer, offers] of cases) assert.equal(await offeredBy(answer), offers);
 });
