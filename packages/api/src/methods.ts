@@ -179,6 +179,7 @@ export const OWN_METHODS: readonly MethodRow[] = [
   row("quorate.History", "Versions", ["/v3/quorate/history/versions"], "keys"),
   row("quorate.Space", "SpaceUsage", ["/v3/quorate/space/usage"], "root", { learner: "served" }),
   row("quorate.Space", "SpaceByPrefix", ["/v3/quorate/space/by-prefix"], "root"),
+  row("quorate.Traffic", "Top", ["/v3/quorate/traffic/top"], "root", { learner: "served" }),
 ];
 
 /** {@link METHODS} and {@link OWN_METHODS} by path. */

@@ -26,6 +26,8 @@ export interface ConnectOptions {
   readonly timeout?: Duration | undefined;
   /** Learn from the cluster which members it has, beside those given. Default: true. */
   readonly discover?: boolean | undefined;
+  /** The name under which `quorate top` shows this program. Default: that of its script. */
+  readonly program?: string | undefined;
 }
 
 const OPTIONS: Readonly<Record<keyof ConnectOptions, true>> = {
@@ -36,6 +38,7 @@ const OPTIONS: Readonly<Record<keyof ConnectOptions, true>> = {
   tls: true,
   timeout: true,
   discover: true,
+  program: true,
 };
 
 const TIMEOUT = "10s";
@@ -93,7 +96,7 @@ function storeAt(
 ): Store {
   const { namespace = "", user, password = "", timeout = TIMEOUT, discover = true } = options;
   const tls = source === null ? options.tls : (): TlsOptions => source.tls(options.tls);
-  const cluster = new Cluster(machineWorld(tls), {
+  const cluster = new Cluster(machineWorld(tls, options.program), {
     // As etcdctl does: who says whom to trust means TLS.
     endpoints: readEndpoints(endpoints, tls === undefined ? "http" : "https"),
     user: user === undefined ? null : { name: user, password },

@@ -4,6 +4,7 @@
  */
 import { aboutBackups } from "./findings/backups.ts";
 import { aboutCertificates } from "./findings/certificates.ts";
+import { aboutClients } from "./findings/clients.ts";
 import { aboutAlarm, aboutDamage, aboutData } from "./findings/data.ts";
 import { aboutDisks } from "./findings/disks.ts";
 import { type Finding, failures, isReachable } from "./findings/finding.ts";
@@ -58,6 +59,7 @@ export function diagnose(
     ...aboutClocks(members),
     ...aboutSpace(report),
     ...aboutResources(members),
+    ...aboutClients(members),
     ...aboutCertificates(members, nowMs),
     ...aboutBackups(members),
     ...aboutShape(members, quorum.voters),

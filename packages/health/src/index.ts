@@ -34,6 +34,7 @@ export {
   damageIn,
   entriesBehind,
   type FollowerProgress,
+  type GreedyClient,
   type Link,
   type LogEnd,
   leaderOf,

@@ -70,6 +70,7 @@ export interface SelfReport {
   readonly followers: readonly FollowerProgress[];
   readonly writes?: Readonly<Record<"log" | "database", WriteTimes>>;
   readonly electionTimeoutMs?: number;
+  readonly greedyClients?: readonly GreedyClient[];
   /** The other members that it has probed. */
   readonly links?: readonly Link[];
   /** Open files and sockets. Absent if there is no limit, or the system does not tell. */
@@ -139,6 +140,15 @@ export interface Certificate {
    * default. "authority": it is not the member's, but that of an authority which vouches for it.
    */
   readonly renewer?: "member" | "auto-tls" | "operator" | "authority";
+}
+
+/** A client that asks too much of a member. */
+export interface GreedyClient {
+  /** What is too much: bytes that it reads or writes, keys that its ranges go through, or calls. */
+  readonly excess: "reads" | "writes" | "scans" | "calls";
+  readonly perSecond: number;
+  /** Who it is, and the method and prefix that have most of that amount. Printable text; "" for what is unknown. */
+  readonly forRoot?: Readonly<Record<"user" | "address" | "program" | "method" | "prefix", string>>;
 }
 
 export interface FollowerProgress {

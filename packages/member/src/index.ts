@@ -80,6 +80,7 @@ export {
 export { AppliedState, CONF_STATE_KEY, confStateJson } from "./state/applied-state.ts";
 export { damageText, MemberHalted } from "./state/damage.ts";
 export type { Databases, OutgoingFile } from "./state/databases.ts";
+export { Traffic } from "./traffic/traffic.ts";
 export type { Consensus } from "./turn/consensus.ts";
 export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "./turn/peer-network.ts";
 export type { StoredLog } from "./turn/stored-log.ts";

@@ -3,6 +3,7 @@ import type { ErrorKind } from "@quorate/api";
 import type { Tokens } from "@quorate/auth";
 import type { Clock, Log, Random, Timers } from "@quorate/world";
 import type { PasswordHasher } from "./services/users/passwords.ts";
+import type { Traffic } from "./traffic/traffic.ts";
 
 /** The two modes that etcd has. */
 export type EtcdCompaction =
@@ -88,6 +89,8 @@ export interface MemberOptions extends MemberSettings {
   /** The memory for the newest records, and its pieces. Default: those of the backend. */
   readonly recordMemory?: RecordMemory | undefined;
   readonly watchLimits?: WatchLimits;
+  /** Counts what clients use. It comes from the server, which sees all their calls. Default: nothing is counted. */
+  readonly traffic?: Traffic;
   readonly tokens: Tokens;
   /** What a log-in is told that gets no token. */
   readonly refusalToIssue: ErrorKind;

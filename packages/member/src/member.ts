@@ -535,6 +535,7 @@ export class Member implements MemberView {
     this.space.check();
     this.heaviest.check();
     this.#recentHistory?.checkSpace();
+    this.options.traffic?.sweep(nowMs);
     if (this.state.rest(nowMs)) this.#owner.resting();
     this.#owner.flush();
   }

@@ -3,3 +3,4 @@ export * from "./backups.ts";
 export * from "./diagnosis.ts";
 export * from "./history.ts";
 export * from "./space.ts";
+export * from "./traffic.ts";

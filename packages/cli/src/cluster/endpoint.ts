@@ -123,6 +123,7 @@ export class Endpoint {
         return socket;
       },
       authority: this.text,
+      userAgent: "quorate cluster",
       scheme: isTls ? "https" : "http",
       clock,
       timers,

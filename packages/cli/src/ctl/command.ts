@@ -16,12 +16,12 @@ export interface CtlGroup extends Omit<CommandGroup, "commands"> {
   readonly commands: readonly CtlCommand[];
 }
 
-/** The command for the tree of commands. */
-export function inSession(command: CtlCommand, surroundings: Surroundings): Command {
+/** The command for the tree of commands. `words` are those that name it, behind "quorate". */
+export function inSession(command: CtlCommand, surroundings: Surroundings, words: string = command.name): Command {
   return {
     ...command,
     async run(values, operands, dashAt) {
-      const session = new Session(values, surroundings, command.variables);
+      const session = new Session(values, surroundings, command.variables, words);
       try {
         await command.run(session, operands, dashAt);
       } catch (error) {
@@ -36,7 +36,10 @@ export function inSession(command: CtlCommand, surroundings: Surroundings): Comm
 }
 
 export function groupInSession(group: CtlGroup, surroundings: Surroundings): CommandGroup {
-  return { ...group, commands: group.commands.map((command) => inSession(command, surroundings)) };
+  return {
+    ...group,
+    commands: group.commands.map((command) => inSession(command, surroundings, `${group.name} ${command.name}`)),
+  };
 }
 
 /** What etcdctl says if there was no answer in time, whatever the cause. */

@@ -15,6 +15,7 @@ import { messageResult, Printer, type Result } from "../commands/printer.ts";
 import { chooseClientFile } from "./client-file.ts";
 import type { Screen } from "./commands/progress-bar.ts";
 import { SHARED_FLAGS } from "./global-flags.ts";
+import { programNameOf } from "./program-name.ts";
 import { clientFileAt, clusterAt, inFlags } from "./transport.ts";
 
 /** The outside of a command. */
@@ -46,13 +47,16 @@ export class Session {
   readonly surroundings: Surroundings;
   /** Variables that belong to the command itself. */
   readonly #variables: readonly string[];
+  /** The words that name the command. */
+  readonly #words: string;
   #values: FlagValues;
   #user: User | IssuedToken | null = null;
   #clientFile: ClientFileSource | null = null;
   #connection: Connection | null = null;
   #endLooks: () => void = () => {};
 
-  constructor(values: FlagValues, surroundings: Surroundings, variables: readonly string[] = []) {
+  constructor(values: FlagValues, surroundings: Surroundings, variables: readonly string[] = [], words = "ctl") {
+    this.#words = words;
     this.#values = values;
     this.surroundings = surroundings;
     this.#variables = variables;
@@ -143,6 +147,7 @@ export class Session {
       user: this.#user,
       timeoutMs,
       clientFile: this.#clientFile,
+      program: programNameOf(this.#words),
     });
   }
 

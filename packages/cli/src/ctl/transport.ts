@@ -22,6 +22,8 @@ export interface ClusterAccess {
   readonly flagPrefix: FlagPrefix;
   readonly user: User | IssuedToken | null;
   readonly timeoutMs: number;
+  /** The name that `quorate top` shows. */
+  readonly program: string;
   /** Has the certificates that no flag names. Default: none. */
   readonly clientFile?: ClientFileSource | null;
 }
@@ -44,7 +46,7 @@ export function clusterAt(endpoints: string, values: FlagValues, access: Cluster
     const text = `gRPC message recv limit (${answerBytesMax} bytes) must be greater than send limit (${requestBytesMax} bytes)`;
     throw new CommandError(EXIT.badConnection, text);
   }
-  return new Cluster(worldOf(values, flagPrefix, clientFile), {
+  return new Cluster(worldOf(values, flagPrefix, clientFile, access.program), {
     endpoints: endpointsIn(endpoints, scheme),
     user,
     discovers: false,
@@ -100,14 +102,19 @@ export function tlsOf(values: FlagValues, prefix: FlagPrefix): TlsOptions | unde
 }
 
 /** The machine, with connections as the flags want them. Throws CommandError for flags and files that cannot be used. */
-function worldOf(values: FlagValues, prefix: FlagPrefix, clientFile: ClientFileSource | null): ClientWorld {
+function worldOf(
+  values: FlagValues,
+  prefix: FlagPrefix,
+  clientFile: ClientFileSource | null,
+  program: string,
+): ClientWorld {
   for (const name of ["cert", "key", "cacert"]) {
     if (prefix === "" && values.isSet(name) && values.text(name) === "") {
       throw new CommandError(EXIT.badArguments, `empty string is passed to --${name} option`);
     }
   }
   const given = tlsOf(values, prefix);
-  if (given === undefined && clientFile === null) return machineWorld();
+  if (given === undefined && clientFile === null) return machineWorld(undefined, program);
   const tls = given ?? {};
   const [cert = "", key = "", ca = ""] = [tls.cert, tls.key, tls.ca] as (string | undefined)[];
   if ((cert === "") !== (key === "")) {
@@ -118,7 +125,7 @@ function worldOf(values: FlagValues, prefix: FlagPrefix, clientFile: ClientFileS
   checkPair(textIn(cert, `${prefix}cert`), textIn(key, `${prefix}key`), prefix);
   textIn(ca, `${prefix}cacert`);
   try {
-    return machineWorld(clientFile === null ? tls : () => clientFile.tls(tls));
+    return machineWorld(clientFile === null ? tls : () => clientFile.tls(tls), program);
   } catch (error) {
     if (error instanceof UnusableClientFile) throw new CommandError(EXIT.badArguments, error.message, { cause: error });
     if (!(error instanceof TypeError)) throw error;

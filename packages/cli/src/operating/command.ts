@@ -12,18 +12,18 @@ import { ctlManner } from "../ctl/manner.ts";
 import { outputOf, type Surroundings } from "../ctl/session.ts";
 import type { OperatingCommand } from "../parts.ts";
 
-const COMMANDS: Readonly<Partial<Record<OperatingCommand, () => Promise<CtlCommand | CtlGroup>>>> = {
-  // TOP
+const COMMANDS: Readonly<Record<OperatingCommand, () => Promise<CtlCommand | CtlGroup>>> = {
   history: async () => (await import("./history/history-command.ts")).history,
   diff: async () => (await import("./history/diff-command.ts")).diff,
   undelete: async () => (await import("./history/undelete-command.ts")).undelete,
+  top: async () => (await import("./top/command.ts")).topCommand,
   backup: async () => (await import("./backup/command.ts")).backup,
   space: async () => (await import("./space/command.ts")).space,
 };
 
 /** `args`: the process's last, those behind the command's name. Resolves with the exit code. */
 export async function operate(name: OperatingCommand, args: readonly string[], given: Surroundings): Promise<number> {
-  const command = await COMMANDS[name]!();
+  const command = await COMMANDS[name]();
   const output = outputOf(given);
   const [first = "", ...words] = args;
   const offered = { name: "quorate", summary: "", commands: [command] };

@@ -66,7 +66,7 @@ export class Member {
         keepaliveTimeoutMs: PING_ANSWER_MS,
         maxMessageBytes: ANSWER_BYTES_MAX,
       },
-      userAgent: "quorate-client",
+      userAgent: world.program ?? "quorate-client",
     });
     this.pulse = new Pulse(world, this.rpc, (problem) => {
       this.#socket?.destroy(new Error(problem));

@@ -4,6 +4,8 @@ import type { Clock, Random, Timers } from "@quorate/world";
 import type { Endpoint } from "./endpoints.ts";
 
 export interface ClientWorld {
+  /** How the program names itself to members: printable ASCII. Default: it does not. */
+  readonly program?: string;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;

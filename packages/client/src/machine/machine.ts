@@ -11,12 +11,16 @@ import { TlsDialler, type TlsOptions, type TlsSource } from "./tls.ts";
 
 export { TlsDialler, type TlsOptions, type TlsSource } from "./tls.ts";
 
-/** Throws TypeError if `tls` cannot be used. */
-export function machineWorld(tls?: TlsSource): ClientWorld {
+/** Throws TypeError if `tls` cannot be used. `program` is the name that `quorate top` shows. */
+export function machineWorld(tls?: TlsSource, program: string = scriptNameOf(process.argv[1])): ClientWorld {
   const secure = new TlsDialler(tls ?? {});
   // Mistakes are told at once, not as a member that cannot be reached.
   if (tls !== undefined) secure.read();
   return {
+    program: program
+      .slice(0, PROGRAM_LENGTH_MAX)
+      .replace(/[^ -~]/g, "?")
+      .trim(),
     // The program's own time of day, even if a test has set it: deadlines that the program computes are in that.
     clock: { monotonicMs, wallMs: () => Date.now() },
     timers: {
@@ -38,6 +42,17 @@ export function machineWorld(tls?: TlsSource): ClientWorld {
       }
     },
   };
+}
+
+const PROGRAM_LENGTH_MAX = 80;
+
+/** The script's file, and where that says little, the folder of its project too: "billing/index.js". */
+export function scriptNameOf(path: string | undefined): string {
+  const [file = "", ...folders] = (path ?? "").split(/[/\\]/).reverse();
+  if (file === "") return "node";
+  if (!/^(index|main|app|server|cli)\.\w+$/.test(file)) return file;
+  const project = folders.find((folder) => !/^(dist|build|out|src|lib|bin|)$/.test(folder));
+  return project === undefined ? file : `${project}/${file}`;
 }
 
 /**

@@ -46,6 +46,7 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
   readonly peerCommonName = null;
   owner: CallOwner | null = null;
   state: unknown = undefined;
+  usage: unknown = undefined;
   trace: unknown = undefined;
   isRead = false;
   isCarriedOut = false;

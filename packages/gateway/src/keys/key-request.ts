@@ -48,8 +48,9 @@ export class KeyRequest implements CallOrigin {
     return path.length <= SHOWN_MAX ? path : `${path.slice(0, SHOWN_MAX)}...`;
   }
 
-  /** Services see the token alone. Other headers have no meaning for them, though they may be called like gRPC's metadata. */
+  /** Services see the token and the program's name alone. Other headers have no meaning for them, though they may be called like gRPC's metadata. */
   metadata(name: string): string | undefined {
+    if (name === "user-agent") return this.exchange.request.header(name);
     return name === "authorization" ? this.exchange.request.header(name)?.replace(/^bearer +/i, "Bearer ") : undefined;
   }
 

@@ -22,6 +22,7 @@ export type FindingKind =
   | "disk-hangs"
   | "even-voters"
   | "foreign-endpoint"
+  | "greedy-client"
   | "history-nearly-full"
   | "learner"
   | "membership-differs"

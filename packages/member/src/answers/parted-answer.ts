@@ -118,6 +118,7 @@ class PartedBody implements BodySource {
   readonly #call: ServerCall;
   readonly #written: PartedWriter;
   readonly #pin: ReadPin;
+  readonly #beganMs: number;
   readonly #piece = new Writer(PIECE_BYTES);
   /** How many bytes of the piece were handed to the connection. */
   #sent = 0;
@@ -133,6 +134,7 @@ class PartedBody implements BodySource {
     this.#member = member;
     this.#call = call;
     this.#written = written;
+    this.#beganMs = member.options.clock.monotonicMs();
     this.heldBytes = written.lists.reduce((sum, { records }) => sum + records.heldBytes, 0);
     // The answer's length has been announced, so an error can't take the place of the rest.
     this.#pin = new ReadPin(member, revision, () => call.cutOff());
@@ -173,6 +175,9 @@ class PartedBody implements BodySource {
   /** Called when everything was read, the client has gone, or the answer was cut off. */
   released(): void {
     this.isReleased = true;
+    // The call counts as ended when its answer begins, but copying the records is most of the work.
+    const { clock, traffic } = this.#member.options;
+    traffic?.charge(this.#call, "timeMicros", (clock.monotonicMs() - this.#beganMs) * 1000);
     this.#pin.release();
   }
 

@@ -17,13 +17,13 @@ export function rememberCaller(call: ServerCall, caller: Caller): void {
  * The caller's identity, or null for an anonymous caller. Unary calls with an invalid token never get here; streams check
  * {@link isStranger} themselves.
  */
-export function callerOf(call: ServerCall): Identity | null {
+export function callerOf(call: Pick<ServerCall, "state">): Identity | null {
   const { state } = call;
   return typeof state === "object" ? (state as Identity | null) : null;
 }
 
 /** The name of the user who calls; null if it is not known. */
-export function userOf(call: ServerCall): string | null {
+export function userOf(call: Pick<ServerCall, "state">): string | null {
   return callerOf(call)?.user ?? null;
 }
 

@@ -116,6 +116,7 @@ const CASES: readonly [string, string, object, Expected][] = [
   ["/quorate.History/Versions", "VersionsRequest", { key: key("x") }, ROOT_ONLY],
   ["/quorate.Space/SpaceUsage", "SpaceUsageRequest", {}, ROOT_ONLY],
   ["/quorate.Space/SpaceByPrefix", "SpaceByPrefixRequest", {}, ROOT_ONLY],
+  ["/quorate.Traffic/Top", "TopRequest", {}, ROOT_ONLY],
 ];
 
 interface Bench {

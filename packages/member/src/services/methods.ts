@@ -17,6 +17,7 @@ import { LocalMethods } from "./locks/local-methods.ts";
 import { lockMethods } from "./locks/lock.ts";
 import { clusterMethods } from "./members/cluster.ts";
 import { spaceMethods } from "./space/space.ts";
+import { trafficMethods } from "./traffic/top.ts";
 import { backupListMethod, type ListBackups } from "./upkeep/backup-list.ts";
 import { Health, healthMethods } from "./upkeep/health.ts";
 import { maintenanceMethods } from "./upkeep/maintenance.ts";
@@ -48,6 +49,7 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     reportMethod(member, options.ofProcess),
     ...historyMethods(member),
     ...spaceMethods(member),
+    ...trafficMethods(member),
   ];
   // Locks and elections call the other services through the same checks, but are not counted as clients.
   const local = new LocalMethods(admitted(member, UNCOUNTED, services), member.options.timers);

@@ -24,6 +24,7 @@ export class FakeCall implements ServerCall {
   readonly deadlineMs: number = Number.POSITIVE_INFINITY;
   owner: CallOwner | null = null;
   state: unknown = undefined;
+  usage: unknown = undefined;
   isRead = false;
   isCarriedOut = false;
   /** Whole messages, in order. */

@@ -33,6 +33,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed 
   declare readonly connection: RequestConnection;
   owner: CallOwner | null = null;
   state: unknown = undefined;
+  usage: unknown = undefined;
   trace: unknown = undefined;
   isRead = false;
   isCarriedOut = false;

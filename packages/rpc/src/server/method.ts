@@ -50,6 +50,8 @@ export interface ServerCall {
   owner: CallOwner | null;
   /** For the service's own use. */
   state: unknown;
+  /** For whoever counts what clients use, as a service or as an observer. */
+  usage: unknown;
   /** Set by the service, for observers, if this call changes nothing although its method can. */
   isRead: boolean;
   /** Set by the service once the call has changed something, so that its client is never led to repeat it. */
@@ -146,7 +148,7 @@ export interface AcceptedSocket {
 }
 
 /** A call as an observer sees it. */
-export interface ObservedCall {
+export interface ObservedCall extends Pick<ServerCall, "state" | "usage"> {
   readonly path: string;
   readonly connection: ServerPeer;
   /** The clock's time at which it began. */

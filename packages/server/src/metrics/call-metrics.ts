@@ -1,9 +1,9 @@
 /**
- * Counts clients' calls by method: how many begin, how they end, how long they take, and their messages and bytes. A
- * call costs one Map lookup. Calls that take too long are logged.
+ * Counts clients' calls by method: how many begin, how they end, how long they take, and their messages and bytes. Calls that take too
+ * long are logged. The record of traffic hears of all calls from here, so that both share one reading of the clock.
  */
 import { METHODS, StatusCode } from "@quorate/api";
-import { type Counter, Histogram, LATENCY_BOUNDS } from "@quorate/member";
+import { type Counter, Histogram, LATENCY_BOUNDS, type Traffic } from "@quorate/member";
 import type { ObservedCall, RpcObserver } from "@quorate/rpc";
 import { type Clock, formatDuration, type Log } from "@quorate/world";
 import { remoteOf } from "../world/sockets.ts";
@@ -14,6 +14,7 @@ interface CallMetricsOptions {
   readonly isExtensive: boolean;
   /** Calls that take longer are logged. */
   readonly slowRequestMs: number;
+  readonly traffic: Traffic;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -36,7 +37,7 @@ interface MethodCounters {
 
 /** An observer that counts the calls it is told of in the registry's series. */
 export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptions): RpcObserver {
-  const { slowRequestMs, clock, log } = options;
+  const { slowRequestMs, traffic, clock, log } = options;
   const requests = new RequestTimes(registry);
   const streamFailures = new StreamFailures(registry);
   const byPath = new Map<string, MethodCounters>();
@@ -45,6 +46,14 @@ export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptio
     if (path.startsWith("/v3lockpb.") || path.startsWith("/v3electionpb.")) continue;
     byPath.set(path, countersOf(registry, requests, path, kind, options.isExtensive));
   }
+  // Calls come in runs of one method.
+  let lastPath = "";
+  let lastCounters: MethodCounters | undefined;
+  const countersAt = (path: string): MethodCounters | undefined => {
+    if (path !== lastPath) lastCounters = byPath.get(path);
+    lastPath = path;
+    return lastCounters;
+  };
   const receivedBytes = registry.counter(
     "etcd_network_client_grpc_received_bytes_total",
     "The total number of bytes received from grpc clients.",
@@ -55,25 +64,28 @@ export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptio
   );
   return {
     callStarted(call) {
-      byPath.get(call.path)?.started.add();
+      countersAt(call.path)?.started.add();
     },
     callEnded(call, code) {
-      const counters = byPath.get(call.path);
+      const tookMs = clock.monotonicMs() - call.openedMs;
+      traffic.ended(call, code, tookMs);
+      const counters = countersAt(call.path);
       if (counters === undefined) return;
       counters.handled[code]?.add();
-      const tookMs = clock.monotonicMs() - call.openedMs;
       counters.seconds?.observe(tookMs / 1000);
       if (!counters.isUnary) return streamFailures.ended(call.path, code);
       if (counters.request !== null) requests.ended(counters.request, call.isRead, code, tookMs / 1000);
       if (tookMs > slowRequestMs) logStats("warn", log, call, code, tookMs, clock);
       else if (log.isEnabled("debug")) logStats("debug", log, call, code, tookMs, clock);
     },
-    messageReceived(path, bytes) {
-      byPath.get(path)?.received.add();
+    messageReceived(path, bytes, call, buffer, start) {
+      traffic.received(call, buffer, start, bytes);
+      countersAt(path)?.received.add();
       receivedBytes.add(bytes);
     },
-    messageSent(path, bytes) {
-      byPath.get(path)?.sent.add();
+    messageSent(path, bytes, call) {
+      traffic.sent(call, bytes);
+      countersAt(path)?.sent.add();
       sentBytes.add(bytes);
     },
   };

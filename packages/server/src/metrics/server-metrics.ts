@@ -7,7 +7,7 @@
  *   member ─▶ MemberCounters, and what the rooms keep themselves ─▶ consensus-metrics, store-metrics, read at the scrape
  *   process ─▶ process-metrics
  */
-import type { Counter, Gauge, MemberView } from "@quorate/member";
+import { type Counter, type Gauge, type MemberView, Traffic } from "@quorate/member";
 import { idText, VERSIONS } from "@quorate/membership";
 import type { NodeId } from "@quorate/raft";
 import type { RpcObserver, RpcServer } from "@quorate/rpc";
@@ -31,8 +31,12 @@ export interface ServerParts {
   readonly features: readonly Feature[];
 }
 
+const GREEDY_HELP = "Clients that ask too much of this member, five at most. `quorate top` names them.";
+
 export class ServerMetrics {
   readonly observer: RpcObserver;
+  /** What the observer has seen, by client. Give it to the member. */
+  readonly traffic: Traffic;
   readonly #registry = new MetricsRegistry();
   readonly #health = new HealthMetrics(this.#registry);
   readonly #closed = new Map<string, Counter>();
@@ -43,8 +47,9 @@ export class ServerMetrics {
   /** Calls that take longer than `slowRequestMs` are logged. */
   constructor(isExtensive: boolean, slowRequestMs: number, clock: Clock, log: Log) {
     this.#clock = clock;
+    this.traffic = new Traffic(clock);
     this.observer = {
-      ...callMetrics(this.#registry, { isExtensive, slowRequestMs, clock, log }),
+      ...callMetrics(this.#registry, { isExtensive, slowRequestMs, traffic: this.traffic, clock, log }),
       connectionClosed: (reason, protocol) => {
         if (protocol === "http2") this.#connectionClosed(reason);
       },
@@ -61,6 +66,7 @@ export class ServerMetrics {
     this.#showFeatures(features);
     registry.sampled("gauge", "quorate_rpc_connections", "Client connections.", () => rpc.connectionCount);
     registry.sampled("gauge", "quorate_rpc_streams", "Open streams of all clients.", () => rpc.streamCount);
+    registry.sampled("gauge", "quorate_greedy_clients", GREEDY_HELP, () => this.traffic.greedyClients.length);
     watchProcess(registry, this.#clock);
     watchRuntime(registry);
     watchCollections(registry);

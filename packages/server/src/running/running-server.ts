@@ -205,7 +205,7 @@ export class RunningServer {
       });
       const member: Member = new Member(
         directory.parts,
-        memberOptionsOf(config, world, { tokens, passwords }),
+        { ...memberOptionsOf(config, world, { tokens, passwords }), traffic: metrics.traffic },
         {
           askVersions: askVersionsOf(client),
           network: (owner, view) => {

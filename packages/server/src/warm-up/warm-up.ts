@@ -190,7 +190,8 @@ class Actor {
     const metrics = new ServerMetrics(CONFIG.extensiveMetrics, CONFIG.slowRequestMs, world, silentLog);
     const credentials = { tokens: new NoTokens(), passwords: NO_PASSWORDS };
     const outward = { network: (owner: PeerNetworkOwner) => network.join(parts.id, owner), askVersions: () => {} };
-    this.member = new Member(parts, memberOptionsOf(CONFIG, worldOf(world), credentials), outward, {
+    const options = { ...memberOptionsOf(CONFIG, worldOf(world), credentials), traffic: metrics.traffic };
+    this.member = new Member(parts, options, outward, {
       flush: () => this.rpc.flush(),
       failed: (error) => {
         throw error;

@@ -57,7 +57,12 @@ export const makeMirror: CtlCommand = {
     const ask = (): Promise<string> => surroundings.askPassword("Destination Password: ");
     const user = await userOf(values.text("dest-user"), values.text("dest-password"), ask);
     const timeoutMs = parseDurationMs(values.text("command-timeout"))!;
-    const destination = clusterAt(operands[0]!, values, { flagPrefix: "dest-", user, timeoutMs });
+    const destination = clusterAt(operands[0]!, values, {
+      flagPrefix: "dest-",
+      user,
+      timeoutMs,
+      program: "quorate make-mirror",
+    });
     const { cluster } = await session.connect();
     const [prefix, given] = [values.text("prefix"), values.text("dest-prefix")];
     const isAtRoot = values.isTrue("no-dest-prefix");

@@ -32,6 +32,7 @@ export function respondRange(
   result: RangeResult,
 ): void {
   const { records, readRevision } = result;
+  member.options.traffic?.charge(call, "scannedKeys", result.count);
   if (records.length <= TURN_RECORDS && records.framedBytes() <= WHOLE_BYTES_MAX) {
     answerWriter.reset();
     writeRangeAnswer(answerWriter, member, result);
@@ -58,6 +59,7 @@ const DELETE_PREV_KVS = 0x1a;
 
 /** Answers a transaction. All its records can be read at `revision` or later. Large answers are sent in pieces. */
 export function respondTxn(member: ServedMember, call: ServerCall, result: TxnResult, revision: number): void {
+  chargeTxn(member, call, result);
   respondRecords(member, call, recordsOf(result), revision, (writer) => {
     member.header.write(writer, result.revision, member.state.appliedTerm);
     writeSucceeded(writer, result.succeeded);
@@ -78,6 +80,7 @@ export function respondDeleted(
   result: DeleteRangeResult,
 ): void {
   const { deleted, prevKvs } = result;
+  member.options.traffic?.charge(call, "changes", deleted);
   const lists = prevKvs === null ? [] : [prevKvs];
   respondRecords(member, call, lists, readableNow(member, revision - 1), (writer) => {
     member.header.write(writer, revision, member.state.appliedTerm);
@@ -89,6 +92,25 @@ export function respondDeleted(
 /** `revision`, or the compacted revision if that is higher: an entry finds nothing that can't be read there. */
 function readableNow(member: ServedMember, revision: number): number {
   return Math.max(revision, member.state.store.compactRevision);
+}
+
+/** Tells the record of traffic how many keys the operations have changed and gone through. */
+function chargeTxn({ options: { traffic } }: ServedMember, call: ServerCall, { responses }: TxnResult): void {
+  if (traffic === undefined) return;
+  let changes = 0;
+  let scannedKeys = 0;
+  let nested: (readonly OpResult[])[] | undefined;
+  for (let ops: readonly OpResult[] | undefined = responses; ops !== undefined; ops = nested?.pop()) {
+    for (const { responsePut, responseDeleteRange, responseRange, responseTxn } of ops) {
+      changes += responsePut === null ? (responseDeleteRange?.deleted ?? 0) : 1;
+      scannedKeys += responseRange?.count ?? 0;
+      if (responseTxn === null) continue;
+      nested ??= [];
+      nested.push(responseTxn.responses);
+    }
+  }
+  traffic.charge(call, "changes", changes);
+  traffic.charge(call, "scannedKeys", scannedKeys);
 }
 
 /** All lists of records in the answer, those of nested transactions included. */

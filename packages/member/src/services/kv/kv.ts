@@ -23,6 +23,7 @@ import {
   PutView,
   RaftOp,
   TXN_PARTS_MAX,
+  type TxnRequest,
   writePutPrevKv,
   writePutResponse,
 } from "@quorate/api";
@@ -76,6 +77,12 @@ type ServedMember = Pick<MemberView, "header" | "longReads" | "options" | "propo
 
 /** etcd's estimate of what a put adds to the database besides its key and value. */
 const PUT_OVERHEAD_BYTES = 256;
+
+/** The keys under which a transaction is counted: those of its first operation, or else of its first comparison. */
+function firstKeysOf(txn: TxnRequest): { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array } | undefined {
+  const op = txn.success[0] ?? txn.failure[0];
+  return op === undefined || op.kind === "txn" || op.kind === "none" ? txn.compare[0] : op.request;
+}
 
 export class KvWrites {
   readonly #member: ServedMember;
@@ -168,6 +175,8 @@ export class KvWrites {
       const { maxTxnOps } = this.#member.options;
       const partsMax = Math.max(TXN_PARTS_MAX, 3 * maxTxnOps);
       const { txn, isCanonical } = decodeTxnRequest(buffer, start, end, DEPTH_IN_ENTRY, partsMax);
+      const keys = firstKeysOf(txn);
+      if (keys !== undefined) this.#member.options.traffic?.concerns(call, keys.key, keys.rangeEnd ?? NO_BYTES);
       const costBytes = txnCost(txn);
       if (costBytes > 0 && !this.#member.space.admitsWrite(call, costBytes)) return;
       checkTxn(txn, maxTxnOps);

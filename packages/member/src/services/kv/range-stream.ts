@@ -203,6 +203,9 @@ class RangeStream implements CallOwner, LongRead, Reviewed {
     // Each part counts from its own first key to the end of the range.
     if (isLast) writeRangeTail(writer, more, this.#sentBefore + count);
     writer.finish(start);
+    // The last part has counted the rest of the range, also where a limit has kept it from being sent.
+    const scannedKeys = isLast ? Math.max(count, records.length) - from : to - from;
+    this.#member.options.traffic?.charge(this.#call, "scannedKeys", scannedKeys);
     const mayGoOn = sendWith(this.#call, writer);
     this.#nextRecord = to;
     this.#recordsLeft -= copyingCost(to - from, writer.position);

@@ -42,7 +42,9 @@ export function leaseMethods(member: MemberView, leaderLink: LeaderLink): [strin
       });
     }),
     unary("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest, (call, request) => {
+      const keyCount = member.state.lessor.keyCount(request.ID);
       proposeFor(member, call, RaftOp.LeaseRevoke, LeaseRevokeRequest, request, () => {
+        member.options.traffic?.charge(call, "changes", keyCount);
         answer(call, LeaseRevokeResponse, { header: headerOf(member) });
       });
     }),

@@ -164,6 +164,7 @@ export class LocalCall implements ServerCall, ObservedCall {
   readonly deadlineMs: number;
   owner: CallOwner | null = null;
   state: unknown = undefined;
+  usage: unknown = undefined;
   isRead = false;
   isCarriedOut = false;
   /** 0 if nobody is told of the call. */

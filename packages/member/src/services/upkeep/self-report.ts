@@ -45,6 +45,7 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
       database: counters.flushes.times(state.flushingSinceMs),
     },
     electionTimeoutMs: options.electionTicks * options.heartbeatMs,
+    greedyClients: options.traffic?.greedyClients ?? [],
     ...ofProcess,
   };
 }

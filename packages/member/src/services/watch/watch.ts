@@ -177,6 +177,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
         prevKv: request.prevKv,
       });
       watcher.notes = (request.progressNotify ? WANTS_PROGRESS : 0) | (request.fragment ? WANTS_FRAGMENTS : 0);
+      this.#member.options.traffic?.watches(this.#call, watcher.group);
       this.#control(watcher.id, { created: true });
       this.#reviewFromNowOn();
       if (request.progressNotify) this.#notifications ??= new ProgressNotifications(this.#member, this.#stream, this);
@@ -304,6 +305,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   deliver(watcher: Watcher, revision: number, events: SharedEvents): boolean {
     if (!this.#hasRoom(events.sizeBytes)) return false;
     watcher.notes |= HAD_EVENTS;
+    this.#member.options.traffic?.watches(this.#call, watcher.group);
     if ((watcher.notes & WANTS_FRAGMENTS) === 0 || !this.#deliverFragments(watcher, revision, events)) {
       this.#send(watcher, revision, events, 0, events.count, false);
     }

@@ -1,0 +1,13 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { machineWorld, scriptNameOf } from "./machine.ts";
+
+test("a program is named after its script, and after its project if the script's name says nothing", () => {
+  const paths = ["/srv/jobs/report.js", "/srv/billing/dist/index.js", "C:\\shop\\main.mjs", "/app.js", undefined];
+  assert.deepEqual(paths.map(scriptNameOf), ["report.js", "billing/index.js", "shop/main.mjs", "app.js", "node"]);
+});
+
+test("a name that a header cannot carry is made fit", () => {
+  assert.equal(machineWorld(undefined, " zähler\n ").program, "z?hler?");
+  assert.equal(machineWorld(undefined, "x".repeat(10_000)).program!.length, 80);
+});
