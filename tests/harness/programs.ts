@@ -45,6 +45,7 @@ export type ProgramName =
   | "openssl"
   | "pgrep"
   | "pkill"
+  | "promtool"
   | "pwsh"
   | "python3-etcd3gw"
   | "python3-patroni"

@@ -1,0 +1,199 @@
+/**
+ * `quorate cluster status` on real members with real troubles: certificates that end in twenty hours, a leader whose log takes 1.5 s
+ * for each write, and a wrong clock. Also holds the rules and the dashboard in packaging/monitoring to what members serve.
+ */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, describe, it, test } from "node:test";
+import { parse } from "yaml";
+import {
+  alternativeNames,
+  basicConstraints,
+  buildCertificate,
+  ecKey,
+} from "../packages/certificates/src/testing/certificate-builder.ts";
+import { type ClusterReport, diagnose } from "../packages/health/src/index.ts";
+import {
+  type CommandEnd,
+  freeSeats,
+  MAIN,
+  NODE,
+  RunningCommand,
+  runQuorate,
+  ServerProcess,
+  until,
+} from "./harness/processes.ts";
+import { pathOf, without } from "./harness/programs.ts";
+import { Calls } from "./harness/rpc.ts";
+
+const HOUR_MS = 3_600_000;
+const MONITORING = join(import.meta.dirname, "../packaging/monitoring");
+
+/** Is loaded before a member. While the file $TROUBLES.disk is there its durable writes end late, and with $TROUBLES.clock its clock is ahead. */
+const TROUBLES = `
+const fs = require("node:fs");
+const has = (trouble) => fs.existsSync(process.env.TROUBLES + "." + trouble);
+const [write, now] = [fs.write, Date.now];
+fs.write = (...args) => (has("disk") ? void setTimeout(write, 1500, ...args) : write(...args));
+Date.now = () => now() + (has("clock") ? 300_000 : 0);
+`;
+
+describe("three members", () => {
+  const directory = mkdtempSync(join(tmpdir(), "quorate-diagnosis-"));
+  const fileOf = (name: string): string => join(directory, name);
+  const authority = buildCertificate({ name: "ours", extensions: [basicConstraints(true)] });
+  const key = ecKey();
+  const members: ServerProcess[] = [];
+
+  const certify = (hours: number): void => {
+    const notAfter = new Date(Date.now() + hours * HOUR_MS);
+    const own = buildCertificate({
+      name: "member",
+      by: authority,
+      key,
+      notAfter,
+      extensions: [alternativeNames("IP:7f000001")],
+    });
+    writeFileSync(fileOf("new.pem"), own.pem + own.keyPem);
+    renameSync(fileOf("new.pem"), fileOf("own.pem"));
+  };
+  const status = (...flags: string[]): Promise<CommandEnd> =>
+    runQuorate(["cluster", "status", `--endpoints=${members[0]!.endpoint}`, ...flags]);
+  /** The titles of the findings that the console shows. It costs no process. */
+  const found = async (): Promise<string> => {
+    const report = (await (await fetch(`http://${members[0]!.endpoint}/ui/cluster.json`)).json()) as ClusterReport;
+    return diagnose(report, Date.now())
+      .findings.map(({ title }) => title)
+      .join("\n");
+  };
+  const untilWell = (): Promise<unknown> => until("status finds all well", async () => (await status()).code === 0);
+
+  before(async () => {
+    certify(20);
+    writeFileSync(fileOf("ca.pem"), authority.pem);
+    writeFileSync(fileOf("troubles.cjs"), TROUBLES);
+    const cluster = await freeSeats(3);
+    const flags = [
+      ...["cert-file", "key-file"].map((flag) => `--peer-${flag}=${fileOf("own.pem")}`),
+      `--peer-trusted-ca-file=${fileOf("ca.pem")}`,
+      // A leader whose log takes longer than this gives way by itself.
+      "--election-timeout=3000",
+    ];
+    for (const { name, ports } of cluster) {
+      const environment = {
+        NODE_OPTIONS: `--require ${JSON.stringify(fileOf("troubles.cjs"))}`,
+        TROUBLES: fileOf(name),
+      };
+      members.push(
+        await ServerProcess.quorate({
+          name,
+          ports,
+          cluster,
+          flags,
+          environment,
+          hasPeerTls: true,
+          waitUntilReady: false,
+        }),
+      );
+    }
+    await Promise.all(members.map((member) => member.untilReady()));
+  });
+  after(async () => {
+    await Promise.all(members.map((member) => member.dispose()));
+    rmSync(directory, { recursive: true });
+  });
+
+  it("certificates that end in twenty hours are named, and a watch sees new files mend that", async () => {
+    const { code, stdout } = await status();
+    assert.equal(code, 1, stdout);
+    assert.match(
+      stdout,
+      /^Degraded: 3 certificates expire soon, the first within a day\. .*m1, m2, m3\. Put the new files/m,
+    );
+    assert.match(stdout, /^ {2}.* cluster certificates --endpoints=/m);
+    const watch = new RunningCommand(NODE, [
+      MAIN,
+      "cluster",
+      "status",
+      "--watch",
+      `--endpoints=${members[0]!.endpoint}`,
+    ]);
+    try {
+      await watch.said("Degraded: 3 certificates");
+      certify(31 * 24);
+      await watch.said("Everything is well");
+      assert.ok(!watch.output.includes("\x1b"), "a pipe gets plain text");
+      assert.equal((await watch.stop("SIGINT")).code, 0, "it ends with the code of its last look");
+    } finally {
+      await watch.stop();
+    }
+  });
+
+  it("a leader with a slow log and a wrong clock are named, and the advised command takes the lead away", async (t) => {
+    const leaderNow = (): Promise<ServerProcess> =>
+      until("one leads", async () => {
+        const seen: { name: string; role: string }[] = JSON.parse((await status("-w", "json")).stdout).members;
+        return members.find(({ name }) => seen.some((each) => each.name === name && each.role === "leader"));
+      });
+    const slow = await leaderNow();
+    const calls = new Calls(slow.ports.client);
+    t.after(() => calls.close());
+    const troubles = [fileOf(`${slow.name}.disk`), fileOf("m2.clock")];
+    for (const file of troubles) writeFileSync(file, "");
+    const isFoundWhileWriting = async (isIt: (titles: string) => boolean): Promise<boolean> => {
+      await calls.put("k");
+      return isIt(await found());
+    };
+    await until("the console has both", () =>
+      isFoundWhileWriting((titles) => /The log of .* takes \d\.\d s(.|\n)*The clock/.test(titles)),
+    );
+
+    const { code, stdout } = await status();
+    assert.equal(code, 1, stdout);
+    assert.match(
+      stdout,
+      new RegExp(`^Degraded: The log of ${slow.name}, the leader, takes \\d+\\.\\d s for each write; the other`, "m"),
+    );
+    assert.match(stdout, /^Degraded: The clock of m2 is 5 min ahead of the other members'/m);
+    rmSync(troubles[1]!);
+    const [, advised] = / (ctl .*move-leader .*)$/m.exec(stdout)!;
+    assert.match(
+      (await runQuorate([...advised!.split(" "), "--command-timeout=30s"])).stdout,
+      /^Leadership transferred/,
+    );
+    assert.notEqual(await leaderNow(), slow);
+
+    rmSync(troubles[0]!);
+    await until("the console has neither", () => isFoundWhileWriting((titles) => !/takes|clock/.test(titles)));
+    await untilWell();
+  });
+
+  it("every series in the alert rules and the dashboard is served", async (t) => {
+    const rules: { expr: string }[] = parse(readFileSync(join(MONITORING, "alerts.yml"), "utf8")).groups.flatMap(
+      (group: { rules: unknown[] }) => group.rules,
+    );
+    const queries: { expr: string }[] = JSON.parse(
+      readFileSync(join(MONITORING, "dashboard.json"), "utf8"),
+    ).panels.flatMap(({ targets = [] }) => targets);
+    const named = new Set(
+      [...rules, ...queries].flatMap(({ expr }) => expr.match(/\b(quorate|etcd|grpc_server|process|os)_\w+/g) ?? []),
+    );
+    assert.ok(named.has("quorate_findings"));
+    const metrics = async (at = members[0]!): Promise<string> => (await fetch(`http://${at.endpoint}/metrics`)).text();
+    await until("a probe was answered", async () => (await metrics()).includes("quorate_peer_clock_ahead_seconds"));
+    const backingUp = await ServerProcess.quorate({ flags: [`--backup-to=${fileOf("backups")}`, "--unsafe-no-fsync"] });
+    t.after(() => backingUp.dispose());
+    const served = new Set(`${await metrics()}${await metrics(backingUp)}`.match(/^\w+/gm));
+    assert.deepEqual(
+      [...named].filter((name) => !served.has(name)),
+      [],
+    );
+  });
+});
+
+test("promtool takes the alert rules", { skip: without("promtool") }, () => {
+  execFileSync(pathOf("promtool"), ["check", "rules", "--lint-fatal", join(MONITORING, "alerts.yml")]);
+});
