@@ -1,6 +1,7 @@
 /**
  * A client with large values. They make saves of many sectors, which a power failure can tear, fill segments and files, and leave
- * memory, so that its reads go to the disk and meet rot. In some worlds they also fill a tiny quota.
+ * memory, so that its reads go to the disk and meet rot. In some worlds they also fill a tiny quota, or a tiny history,
+ * which the leader compacts in a few of them.
  */
 import { AlarmType } from "@quorate/api";
 import { DeleteRangeRequest, PutRequest, PutResponse, RangeRequest, RangeResponse } from "@quorate/api/messages";
@@ -18,10 +19,15 @@ const PATIENCE_MS = 3000;
 const WRITES_FOR_MS = 15_000;
 /** An empty database counts as 20 kB. */
 const QUOTAS_BYTES = [0, 0, 0, 45_000];
+const HISTORY_LIMIT_BYTES = 20_000;
+/** So small that the leader mostly comes before the client that compacts. */
+const SHORT_HISTORY_BYTES = 2000;
+const A_DAY = { mode: "recent", retentionMs: 86_400_000 } as const;
 
 export class BulkClient implements Actor {
   readonly #cluster: Cluster;
   readonly #quotaBytes: number;
+  readonly #compactsForSpace: boolean;
   #isAlarmed = false;
   #waitingPuts = 0;
 
@@ -30,18 +36,34 @@ export class BulkClient implements Actor {
     const { theme } = world.scenario;
     this.#cluster = cluster;
     this.#quotaBytes = theme === "storage" ? world.chance.trait("quota", QUOTAS_BYTES) : 0;
+    this.#compactsForSpace = this.#quotaBytes > 0 && world.chance.trait("compacts for space", [false, false, true]);
     if (theme !== "storage" && (theme !== "everything" || world.chance.trait("small values", [true, false]))) return;
     cluster.observe({ opening: (node) => this.#setQuota(node) });
     world.every("bulk", world.chance.trait("large values every", [100, 300]), (dice) => this.#call(dice));
   }
 
   awaitedToRest(): Awaited | null {
-    if (this.#waitingPuts === 0) return null;
+    if (this.#waitingPuts === 0) return this.#awaitedRoom();
     return { oracle: "liveness", rule: "large puts end once all is well", detail: `${this.#waitingPuts} wait` };
   }
 
   #setQuota({ machine }: SimNode): void {
-    if (this.#quotaBytes > 0) machine.settings = { ...machine.settings, quotaBytes: this.#quotaBytes };
+    if (this.#quotaBytes === 0) return;
+    const history = this.#compactsForSpace
+      ? { historyLimitBytes: SHORT_HISTORY_BYTES, autoCompaction: A_DAY }
+      : { historyLimitBytes: HISTORY_LIMIT_BYTES };
+    machine.settings = { ...machine.settings, quotaBytes: this.#quotaBytes, ...history };
+  }
+
+  #awaitedRoom(): Awaited | null {
+    const leader = this.#compactsForSpace ? this.#cluster.leader() : null;
+    const historyBytes = leader?.member.state.store.index.historyBytes ?? 0;
+    if (historyBytes < SHORT_HISTORY_BYTES) return null;
+    return {
+      oracle: "bounds",
+      rule: "a leader compacts a history that nears its limit",
+      detail: `${historyBytes} bytes are kept`,
+    };
   }
 
   #call(dice: Dice): void {

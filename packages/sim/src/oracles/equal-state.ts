@@ -11,7 +11,7 @@
 import { AlarmType, RaftOp, RaftRequestView } from "@quorate/api";
 import { KeyValue } from "@quorate/api/messages";
 import type { Member } from "@quorate/member/testing";
-import { RecordSpan, StorageDamagedError, type Store } from "@quorate/mvcc";
+import { RECORD_OVERHEAD_BYTES, RecordSpan, StorageDamagedError, type Store } from "@quorate/mvcc";
 import { type Entry, EntryType } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
 import type { SimNode } from "../cluster/node.ts";
@@ -181,6 +181,7 @@ export class EqualState implements Actor {
       this.#compareKeys(node, store.revision);
       this.#compareKeys(node, store.compactRevision > 0 ? store.compactRevision : Math.ceil(store.revision / 2));
       this.#compareHistory(node);
+      this.#compareLiveBytes(node);
       this.#cluster.world.count("statesReadBack");
     } catch (error) {
       // The member has been told of the damage by this read, as by any other.
@@ -215,6 +216,18 @@ export class EqualState implements Actor {
       );
     const detail = `has [${without(own, due)}] at revision ${revision}, due is [${without(due, own)}]`;
     throw this.#broken("a database holds the keys that were applied", node, detail);
+  }
+
+  #compareLiveBytes(node: SimNode): void {
+    const { revision, index } = node.member.state.store;
+    let dueBytes = 0;
+    for (const state of this.#ledger.keysAt(revision)) {
+      const record = { ...state, key: Buffer.from(state.key, "latin1"), value: Buffer.from(state.value, "latin1") };
+      dueBytes += KeyValue.encode(record).length + RECORD_OVERHEAD_BYTES;
+    }
+    if (index.liveBytes === dueBytes) return;
+    const detail = `counts ${index.liveBytes} at revision ${revision}, due is ${dueBytes}`;
+    throw this.#broken("the quota counts the bytes of the live keys", node, detail);
   }
 
   /** Compares every revision that can still be watched. */
