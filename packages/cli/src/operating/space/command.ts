@@ -1,4 +1,5 @@
 /** `quorate space`: shows what fills the database, and frees space. */
+import { StoreError } from "@quorate/client";
 import { CONSENT_FLAGS } from "../../cluster/consent.ts";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { flag } from "../../commands/flags.ts";
@@ -61,16 +62,22 @@ export const space: CtlCommand = {
     if (!isFreeing) {
       const misplaced = FREE_FLAGS.find(({ name }) => values.isSet(name));
       if (misplaced !== undefined) throw badArguments(`--${misplaced.name} is for quorate space free`);
-      return show(session, bytesOf(prefix ?? ""), sinceMs);
+      return show(session, bytesOf(prefix ?? ""), sinceMs).catch(forRootAlone);
     }
     // Perhaps a shell variable that is not set.
     if (prefix === "") throw badArguments("the prefix is empty, which would delete all keys");
     if ((prefix === undefined) !== values.isTrue("history")) {
       throw badArguments("space free takes either a prefix to delete, or --history to delete no keys");
     }
-    return free(session, prefix === undefined ? null : bytesOf(prefix), sinceMs);
+    return free(session, prefix === undefined ? null : bytesOf(prefix), sinceMs).catch(forRootAlone);
   },
 };
+
+/** The usual advice, to grant a permission, would not help. */
+function forRootAlone(error: unknown): never {
+  if (!(error instanceof StoreError) || error.code !== "PERMISSION_DENIED") throw error;
+  throw new CommandError(EXIT.error, "permission denied: quorate space is for users with the role root");
+}
 
 async function show(session: Session, prefix: Uint8Array, sinceMs: number): Promise<void> {
   const connection = await session.connect();
