@@ -135,7 +135,7 @@ export function aboutMargin(members: readonly ReportedMember[], quorum: Quorum, 
   if (reachable < needed) return [];
   const hanging = having(["disk-hangs"]);
   if (reachable - hanging.length < needed) {
-    const title = `Writes wait for the disk of ${hanging.join(", ")}: the other voting members are no majority.`;
+    const title = `Writes wait for the disk of ${hanging.join(", ")}${voters === 1 ? "" : ": the other voting members are no majority"}.`;
     return [finding("down", "no-margin", title)];
   }
   const weak = having(WEAKNESSES);

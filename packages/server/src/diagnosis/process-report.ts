@@ -16,14 +16,14 @@ export interface ProcessSources {
 
 export function processReportOf({ config, tls, clientDoor, links }: ProcessSources): ProcessReport {
   const descriptors = { used: descriptorsUsed(), limit: descriptorLimit() };
+  // Short visits are let in beyond the places.
+  const connections = { used: Math.min(clientDoor.count, clientDoor.places), limit: clientDoor.places };
   return {
     certificates: expiriesOf(tls, config.authority?.directory ?? null),
     links,
     // JSON has no room for NaN and infinity.
     ...(Number.isFinite(descriptors.used + descriptors.limit) ? { descriptors } : {}),
-    ...(Number.isFinite(clientDoor.places)
-      ? { connections: { used: clientDoor.count, limit: clientDoor.places } }
-      : {}),
+    ...(Number.isFinite(clientDoor.places) ? { connections } : {}),
     memory: { used: process.memoryUsage.rss(), ...memoryLimit() },
     isUnsynced: !config.isSynced,
   };
