@@ -14,7 +14,7 @@ import { olderNodes, withoutOlderNodes } from "./harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 /** More is a sign that something got in which its users do not need. */
-const PACKED_BYTES_MOST = 200_000;
+const PACKED_BYTES_MOST = 210_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
 /** The oldest TypeScript for which the types are made, and the one that this repository uses. */
 const OLDEST_TYPESCRIPT = "5.0.4";

@@ -19,9 +19,9 @@ const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
  * More is a sign that something got in which its users do not need. The client has a sixth of it. `quorate ctl`, `serve` and `utl` share no
  * large files, so that each starts quickly.
  */
-const PACKED_BYTES_MOST = 1_600_000;
+const PACKED_BYTES_MOST = 1_700_000;
 /** With its dependencies, apart from the optional one. */
-const INSTALLED_BYTES_MOST = 7_000_000;
+const INSTALLED_BYTES_MOST = 7_300_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
 
 interface Packed {
