@@ -511,11 +511,13 @@ export class Raft {
       this.#send(new Message(MessageType.AppResp, m.from, NO_NODE));
       return;
     }
-    if (m.type === MessageType.PreVote) {
+    // A candidate that joined while this node lagged gets none of its requests, and learns its term in no other way.
+    const isFromStranger = m.type === MessageType.Vote && this.tracker.progress(m.from) === undefined;
+    if (m.type === MessageType.PreVote || isFromStranger) {
       // The rejection tells the candidate our term. Without it, a group in which only some nodes use pre-vote could fail to
       // elect anyone for ever.
       this.#logVote(m, "rejected", "");
-      const answer = new Message(MessageType.PreVoteResp, m.from, NO_NODE);
+      const answer = new Message(isFromStranger ? MessageType.VoteResp : MessageType.PreVoteResp, m.from, NO_NODE);
       answer.term = this.term;
       answer.reject = true;
       this.#send(answer);

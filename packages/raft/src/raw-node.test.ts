@@ -115,6 +115,31 @@ test("a pre-vote of an earlier term is refused with the newer term", () => {
   assert.deepEqual(answers, [[MessageType.PreVoteResp, 5, true]]);
 });
 
+test("a candidate of an earlier term is told the newer one if this node does not know it as a member", () => {
+  const storage = stored([1n, 2n]);
+  storage.setHardState({ term: 5 as Term, vote: 0n, commit: 2 as Index });
+  const node = new RawNode({ ...DEFAULTS, storage });
+  for (const from of [2n, 3n]) {
+    node.step(message(MessageType.Vote, from, { term: 3 as Term, index: 9 as Index, logTerm: 2 as Term }));
+  }
+  const answers = settle(node, storage).sent.map(({ type, to, term, reject }) => [type, to, term, reject]);
+  assert.deepEqual(answers, [[MessageType.VoteResp, 3n, 5, true]]);
+});
+
+test("a follower's answer to a message of an earlier term does not make the leader send a snapshot", () => {
+  const storage = stored([1n, 2n]);
+  const node = new RawNode({ ...DEFAULTS, storage });
+  node.campaign();
+  settle(node, storage);
+  node.step(message(MessageType.VoteResp, 2n, { term: node.term }));
+  settle(node, storage);
+  assert.equal(node.role, Role.Leader);
+  node.step(message(MessageType.AppResp, 2n, { term: node.term }));
+  node.step(message(MessageType.HeartbeatResp, 2n, { term: node.term }));
+  const sent = settle(node, storage).sent.map(({ type, index }) => [type, index]);
+  assert.deepEqual(sent, [[MessageType.App, 2]]);
+});
+
 // covers: RA-23
 test("a follower elected by timeout has waited at least electionTicks and less than twice that", () => {
   for (const drawn of [0, 4, 9]) {

@@ -127,6 +127,8 @@ export class Replication {
 
   /** Handles a member's acknowledgement of all entries up to `index`. False if the leader knew of it already. */
   acknowledged(from: Progress, index: Index): boolean {
+    // An answer without an index is to a message of an earlier term. Going on from there would take a snapshot that nobody needs.
+    if (index === 0) return false;
     // While probing, a repeated acknowledgement counts as news: it shows that the logs agree up to match.
     const isNews = from.maybeUpdate(index) || (from.match === index && from.state === ProgressState.Probe);
     if (!isNews) return false;

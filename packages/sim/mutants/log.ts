@@ -203,7 +203,7 @@ export const LOG: readonly KnownFault[] = [
     edits: [
       {
         file: "member/src/opening/log-of-member.ts",
-        find: "if (this.#termAt(last.index) === last.term) return;",
+        find: "if (termAt(this.#replay, last.index) === last.term) return;",
         put: "if (last.index <= (this.#replay.hardState?.commit ?? 0)) return;",
       },
     ],

@@ -82,8 +82,8 @@ const ELECTIONS: readonly KnownFault[] = [
     edits: [
       {
         file: CORE,
-        find: "if (m.type === MessageType.PreVote) {\n      // The rejection",
-        put: "if (false) {\n      // The rejection",
+        find: "if (m.type === MessageType.PreVote || isFromStranger) {",
+        put: "if (isFromStranger) {",
       },
     ],
   },
@@ -358,4 +358,27 @@ const READS: readonly KnownFault[] = [
   },
 ];
 
-export const RAFT: readonly KnownFault[] = [...ELECTIONS, ...REPLICATION, ...PROPOSALS, ...READS];
+const EARLIER_TERMS: readonly KnownFault[] = [
+  {
+    id: "stranger-not-told-term",
+    fault: "A member that lags ignores a candidate whom it does not know, and whose term stays below its own for ever.",
+    losesData: false,
+    found: "2733",
+    edits: [
+      {
+        file: "raft/src/raft.ts",
+        find: "m.type === MessageType.PreVote || isFromStranger",
+        put: "m.type === MessageType.PreVote",
+      },
+    ],
+  },
+  {
+    id: "snapshot-for-stale-answer",
+    fault: "A leader takes an answer to its earlier term for an empty log, and sends nothing but a snapshot.",
+    losesData: false,
+    found: "3947",
+    edits: [{ file: "raft/src/replication.ts", find: "if (index === 0) return false;", put: "" }],
+  },
+];
+
+export const RAFT: readonly KnownFault[] = [...ELECTIONS, ...REPLICATION, ...PROPOSALS, ...READS, ...EARLIER_TERMS];

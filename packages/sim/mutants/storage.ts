@@ -208,4 +208,13 @@ export const STORAGE: readonly KnownFault[] = [
     losesData: false,
     edits: [{ file: "mvcc/src/backend/stamps.ts", find: "if (this.#hasOpenChanged) {", put: "if (false) {" }],
   },
+  {
+    id: "uninstalled-database-used",
+    fault: "A start whose database has lost commits takes that of a snapshot which the log never took up.",
+    losesData: false,
+    found: "816",
+    edits: [
+      { file: "member/src/opening/open-member.ts", find: "if (used !== least && termAt(", put: "if (false && termAt(" },
+    ],
+  },
 ];

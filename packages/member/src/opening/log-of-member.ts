@@ -15,7 +15,7 @@ import { type Replay, Wal } from "@quorate/wal";
 import { UselessSnapshot } from "../snapshots/snapshot-installation.ts";
 import { AppliedState, type AppliedStateOptions, confStateJson } from "../state/applied-state.ts";
 import type { LogIdentity } from "./bootstrap.ts";
-import { decodeIdentity, segmentSize, type World } from "./open-member.ts";
+import { decodeIdentity, segmentSize, termAt, type World } from "./open-member.ts";
 
 export class LogOfMember {
   readonly identity: LogIdentity;
@@ -49,7 +49,7 @@ export class LogOfMember {
   async takeUp(storage: Storage): Promise<void> {
     const { backend, confState } = this.#stateOver(storage);
     const last = { index: index(backend.appliedIndex), term: term(backend.appliedTerm) };
-    if (this.#termAt(last.index) === last.term) return;
+    if (termAt(this.#replay, last.index) === last.term) return;
     const saved = this.#replay.hardState ?? EMPTY_HARD_STATE;
     const promised = last.term > saved.term ? { term: last.term, vote: NO_NODE } : saved;
     const hardState = { term: promised.term, vote: promised.vote, commit: last.index };
@@ -77,19 +77,12 @@ export class LogOfMember {
       throw new UselessSnapshot(`the database is at index ${appliedIndex}, the log goes on from ${this.leastIndex}`);
     }
     const isCommitted = appliedIndex <= (this.#replay.hardState?.commit ?? 0);
-    if (isCommitted && this.#termAt(appliedIndex) !== appliedTerm) {
+    if (isCommitted && termAt(this.#replay, appliedIndex) !== appliedTerm) {
       throw new UselessSnapshot(
-        `the database has another history: its entry ${appliedIndex} is of term ${appliedTerm}, the log has committed one of term ${this.#termAt(appliedIndex)}`,
+        `the database has another history: its entry ${appliedIndex} is of term ${appliedTerm}, the log has committed one of term ${termAt(this.#replay, appliedIndex)}`,
       );
     }
     return state;
-  }
-
-  /** null: the log has no such entry. */
-  #termAt(at: number): number | null {
-    const { snapshotMark, entries } = this.#replay;
-    if (snapshotMark?.index === at) return snapshotMark.term;
-    return entries[at - (snapshotMark?.index ?? 0) - 1]?.term ?? null;
   }
 }
 

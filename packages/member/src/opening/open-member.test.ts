@@ -1,11 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { PutRequest, PutResponse } from "@quorate/api/messages";
 import { EntriesForgotten, Entry, EntryType, index, Message, MessageType, type NodeId, term } from "@quorate/raft";
 import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
-import { SimulatedMachine } from "../testing/simulated-machine.ts";
+import { MEMBER_DIRECTORY, SimulatedMachine } from "../testing/simulated-machine.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import type { PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
 import type { Bootstrap } from "./bootstrap.ts";
+import { databasesIn, removeTree } from "./database-set.ts";
+import { isDatabaseDamage } from "./open-member.ts";
 
 const CLUSTER = 77n;
 const JOINED: Bootstrap = {
@@ -126,4 +129,33 @@ test("a server does not open the database of a cluster that runs at a higher ver
     kind: "DataDirectory",
     message: /^invalid downgrade; .*: 3\.6\.5, the cluster runs at 3\.7\.0$/,
   });
+});
+
+test("a database that the log never took up does not stand in for one that has lost its last commits", async () => {
+  const simulated = new SimulatedMember();
+  const { disk } = simulated;
+  /** Writes a key, stops, and returns the files of a folder by their names. */
+  const filesAfterWrite = async (folder: string): Promise<[string, Uint8Array][]> => {
+    await simulated.boot();
+    simulated.call("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("a") }, PutResponse);
+    simulated.stop();
+    const directory = `${MEMBER_DIRECTORY}/${folder}`;
+    return disk.readDirectory(directory).map((name) => [name, Uint8Array.from(disk.contents(`${directory}/${name}`))]);
+  };
+  const folders = {
+    db: await filesAfterWrite("db"),
+    wal: await filesAfterWrite("wal"),
+    "db.00000000000000ff": await filesAfterWrite("db"),
+  };
+  for (const [folder, files] of Object.entries(folders)) {
+    const directory = `${MEMBER_DIRECTORY}/${folder}`;
+    removeTree(disk, directory);
+    disk.makeDirectory(directory);
+    for (const [name, bytes] of files) disk.open(`${directory}/${name}`, "create").write(bytes, 0, bytes.length, 0);
+  }
+  const refused = assert.rejects(simulated.boot(), (error) => isDatabaseDamage(error));
+  // The start closes both databases before it ends.
+  for (let i = 0; i < 100; i++) await Promise.resolve(simulated.databases.step());
+  await refused;
+  assert.equal(databasesIn(disk, MEMBER_DIRECTORY).length, 2);
 });

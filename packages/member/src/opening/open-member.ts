@@ -16,7 +16,7 @@
 import { type Member as ClusterMember, idText, tooOldComplaint, VERSIONS } from "@quorate/membership";
 import { Backend, type Storage } from "@quorate/mvcc";
 import { type Entry, type HardState, index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
-import { Wal } from "@quorate/wal";
+import { type Replay, Wal, WalSnapshotMissingError } from "@quorate/wal";
 import type { Clock, Disk, Log, Random, Timers } from "@quorate/world";
 import type { MemberSettings, RecordMemory } from "../member-options.ts";
 import { AppliedState } from "../state/applied-state.ts";
@@ -151,6 +151,12 @@ export function isDatabaseDamage(error: unknown): error is Error {
   return kind === "StorageDamaged" || kind === "RecordCorrupt" || kind === "WalSnapshotMissing";
 }
 
+/** The term of an entry or of the mark; null if the log has neither at this index. */
+export function termAt({ snapshotMark, entries }: Replay, at: number): number | null {
+  if (snapshotMark?.index === at) return snapshotMark.term;
+  return entries[at - (snapshotMark?.index ?? 0) - 1]?.term ?? null;
+}
+
 /** The log and the databases that an opening has opened so far. */
 interface Held {
   wal: Wal | null;
@@ -161,7 +167,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
   const { settings, databases, memberDirectory, world } = options;
   const { disk, clock, timers, log, random } = world;
   const candidates = options.storages
-    .map((storage) => ({ storage, flushedIndex: new Backend({ storage }).flushedIndex }))
+    .map((storage) => new Backend({ storage }))
     .sort((a, b) => a.flushedIndex - b.flushedIndex);
   const least = candidates[0]!;
   const most = candidates[candidates.length - 1]!;
@@ -184,8 +190,12 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     },
   });
   const used = candidates.find((each) => (replay.snapshotMark?.index ?? 0) <= each.flushedIndex)!;
-  for (const { storage } of candidates) if (storage !== used.storage) databases.discard(storage);
   held.wal = wal;
+  if (used !== least && termAt(replay, used.flushedIndex) !== used.flushedTerm) {
+    // Rot has taken the member's own database back behind the mark, and the other is of a snapshot that the log never took up.
+    throw new WalSnapshotMissingError(settings.walDirectory, least.flushedIndex, replay.snapshotMark!.index);
+  }
+  for (const { storage } of candidates) if (storage !== used.storage) databases.discard(storage);
   held.storages = [used.storage];
 
   await defragmentAtStart(used.storage, settings.bootstrapDefragBytes, log);

@@ -357,7 +357,7 @@ test("a full database is no fault of the client's", async () => {
   const alarm = { action: 1, alarm: 1, memberID: client.machine.id };
   client.cluster.call(client.machine, "/etcdserverpb.Maintenance/Alarm", AlarmRequest, alarm, AlarmResponse);
   const refused = client.put("/kv/a", "x");
-  assert.deepEqual([refused.status, /alarm disarm/.test(refused.text)], [507, true]);
+  assert.deepEqual([refused.status, /quorate space/.test(refused.text)], [507, true]);
 });
 
 property("whatever a client sends, it gets an answer", async (round) => {

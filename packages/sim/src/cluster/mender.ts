@@ -62,11 +62,13 @@ export class Mender implements Actor {
     if (damage.text !== null) this.#expectRot(node, damage.text);
     const recalled = this.#recalled.get(node);
     if (recalled !== undefined && hasRottenDatabase(node)) damage.recall(recalled);
+    // Where the disk fails while a rotten manifest is replaced, the member reports the damage after the file is gone.
+    let hasRenewed = false;
     const found = damage.found.bind(damage);
     damage.found = (error) => {
       const { world } = this.#cluster;
       if (damage.text === null) {
-        this.#expectRot(node, error.message);
+        if (!hasRenewed || !error.path.endsWith("/manifest")) this.#expectRot(node, error.message);
         world.trace.line(node.name, () => `finds damage: ${error.message}`);
         world.count("damagesFound");
         world.coverage.reach("damage is found");
@@ -80,6 +82,7 @@ export class Mender implements Actor {
       if (call !== "rename" || path !== `${databases.directoryOf(node.machine.storage)}/manifest.new`) return;
       if (databases.workAt(path) !== null) return;
       this.#expectRot(node, "writes its manifest anew");
+      hasRenewed = true;
       this.#cluster.world.count("manifestsRenewed");
     });
   }

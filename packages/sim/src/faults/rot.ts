@@ -201,6 +201,8 @@ function forNextStart(strike: Strike, flipOf: () => Flip | null, kinds: readonly
       if (node !== victim || hasOpened) return;
       hasOpened = true;
       flip = disk.paths("damaged").length === 0 && node.disk === disk ? flipOf() : null;
+      // Putting the byte back would bring it onto the medium alone, ahead of the write that it belongs to.
+      if (flip !== null && !disk.isSynced(flip.path)) flip = null;
       if (flip === null) return;
       change(strike, flip);
       supervisor.excuse(node, (error) => {

@@ -147,8 +147,8 @@ export class Versions implements Actor {
   }
 
   #checkUntouched(node: SimNode, before: DiskImage): void {
-    // Every start removes what is left of a snapshot that was being made for a client.
-    const kept = new Map([...before].filter(([path]) => !path.includes("/outgoing-")));
+    // Every start removes what is left of a snapshot that was being made for a client, and of a manifest that was being written anew.
+    const kept = new Map([...before].filter(([path]) => !/\/outgoing-|\/manifest\.new$/.test(path)));
     const path = differenceOf(kept, imageOf(node.disk));
     this.#cluster.world.count("tooOldLeftUntouched");
     if (path !== null)

@@ -19,6 +19,8 @@ const DROPPED_SHARE = 1 / 7;
 interface Written {
   /** The newest mark before the process wrote any. */
   readonly firstMark: number;
+  /** The highest index that the log has ever had. A segment stays for its entries even if others have replaced them. */
+  highest: number;
   /** By segment, the highest index that the log had reached when it was last written to, or at the start. */
   readonly reached: Map<string, number>;
   /** The paths at which a call has failed. A database that could not be removed for that stays until the next start. */
@@ -38,15 +40,16 @@ export class DiskAtRest implements Actor {
 
   started(node: SimNode): void {
     const { wal, markedIndex, raft } = node.machine.parts;
-    let highest: number = wal.lastIndex;
+    const highest = Math.max(wal.lastIndex, this.#written.get(node)?.highest ?? 0);
     const reached = new Map(segmentsOf(node).map((path) => [path, highest]));
     const failed = new Set<string>();
-    this.#written.set(node, { firstMark: markedIndex, reached, failed });
+    const written = { firstMark: markedIndex, highest, reached, failed };
+    this.#written.set(node, written);
     node.calls.watch((call, path, error) => {
       if (error !== null) failed.add(path);
       if (call !== "writeDurably") return;
-      highest = Math.max(highest, raft.lastIndex);
-      reached.set(path, highest);
+      written.highest = Math.max(written.highest, raft.lastIndex);
+      reached.set(path, written.highest);
     });
   }
 

@@ -228,6 +228,12 @@ export class SimDisk implements Disk {
     inode.isDamaged = true;
   }
 
+  /** For tests: whether the medium has all that was written to this file. */
+  isSynced(path: string): boolean {
+    const { dirty, abandoned } = this.#inode(path, "damage");
+    return dirty.size + abandoned.size === 0;
+  }
+
   /** For tests: the damage to this file has been undone. */
   forgetDamage(path: string): void {
     this.#inode(path, "damage").isDamaged = false;
