@@ -42,15 +42,17 @@ export async function discover(
     discoverySrvName: "",
     discovery: null,
   };
-  const knowing = cluster.served().filter(({ id, member }) => {
+  const knows = ({ id, member }: SimNode): boolean => {
     const clientUrls = member.state.membership.member(node.id)?.clientUrls ?? [];
     return id !== node.id && clientUrls.length > 0 && flags.members.some((each) => each.id === id);
-  });
-  const witnesses = new Map(knowing.map(({ name, process }) => [peerUrlOf(name), process]));
+  };
+  const knowing = cluster.served().filter(knows);
+  const witnesses = new Map(knowing.map((each) => [peerUrlOf(each.name), { witness: each, process: each.process }]));
   const world = discoveryWorldOf(cluster, node, (url) => witnesses.delete(url));
   const found = await (stored === null ? discoverCluster(config, world) : discoverAgain(stored, config, world));
-  for (const [url, { isEnded }] of witnesses) {
-    if (isEnded) continue;
+  for (const [url, { witness, process }] of witnesses) {
+    // It may have applied this member's removal before the question arrived.
+    if (process.isEnded || !knows(witness)) continue;
     const rule = "a member does not start without its data while another that it can ask knows that it has run";
     throw cluster.world.verdict.broken("membership", rule, `${node.name} starts, and ${url} knows`);
   }
