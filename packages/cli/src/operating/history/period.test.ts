@@ -35,6 +35,13 @@ test("a revision lies in a period by its own time, or without one by the times a
   assert.equal(await places("--revision=5"), "...+......");
 });
 
+test("the revisions of a restored cluster can be named, and none beyond 2^53", () => {
+  const revision = 1798265941591001;
+  assert.deepEqual(ends(`--revision=${revision}`), { since: { revision }, until: { revision } });
+  assert.deepEqual(ends("--since=7", `--until=${revision}`), { since: { revision: 7 }, until: { revision } });
+  assert.throws(() => ends("--revision=9007199254740993"), /--revision takes/);
+});
+
 test("periods that cannot be meant are refused", async () => {
   assert.throws(() => ends(), /say from when on/);
   assert.throws(() => ends("--since=0200"), /takes a time/);

@@ -48,14 +48,16 @@ export function endsOf(values: FlagValues, nowMs: number): Ends {
   return ends;
 }
 
-/** With a leading zero it is rather a time without its colon. */
-const REVISION = /^[1-9]\d{0,14}$/;
+/** With a leading zero it is rather a time without its colon. After `cluster restore` and `rescue` revisions have sixteen digits. */
+function isRevision(text: string): boolean {
+  return /^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text));
+}
 
 function endsOfRevisions(values: FlagValues): Ends {
   if (values.isSet("since") || values.isSet("until"))
     throw badArguments("--revision takes the place of --since and --until");
   const [first = "", last = first, ...more] = values.text("revision").split("-");
-  if (!REVISION.test(first) || !REVISION.test(last) || more.length > 0) {
+  if (!isRevision(first) || !isRevision(last) || more.length > 0) {
     throw badArguments(`--revision takes 5120 or 5120-5300, and not ${JSON.stringify(values.text("revision"))}`);
   }
   return { since: { revision: Number(first) }, until: { revision: Number(last) } };
@@ -65,7 +67,7 @@ function endsOfFlags(values: FlagValues, nowMs: number): Ends {
   if (!values.isSet("since")) throw badArguments("say from when on, as in --since 02:00 or --since 1h");
   const endOf = (name: string): End => {
     const text = values.text(name);
-    return REVISION.test(text) ? { revision: Number(text) } : { timeMs: pastTimeOf(name, text, nowMs) };
+    return isRevision(text) ? { revision: Number(text) } : { timeMs: pastTimeOf(name, text, nowMs) };
   };
   const until = values.isSet("until") ? endOf("until") : {};
   // Times are shown in whole seconds, and what is shown as 02:13:05 belongs to --until 02:13:05.
