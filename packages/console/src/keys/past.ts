@@ -120,7 +120,7 @@ export async function findKept(calls: HistoryCalls, bounds: Pick<Bounds, "oldest
 
 /** Null if the moment is no revision. */
 export function revisionOf(moment: string): number | null {
-  return /^[1-9]\d{0,14}$/.test(moment) ? Number(moment) : null;
+  return /^[1-9]\d*$/.test(moment) && Number.isSafeInteger(Number(moment)) ? Number(moment) : null;
 }
 
 /** Unix time in ms; null if the moment is no time. */

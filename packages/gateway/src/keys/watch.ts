@@ -51,7 +51,7 @@ export function answerWatch(context: ViewContext, request: KeyRequest): void {
 function lastEventId({ request }: HttpExchange): number | null {
   const id = request.header("last-event-id") ?? "";
   if (id === "") return null;
-  if (/^\d{1,15}$/.test(id)) return Number(id);
+  if (/^\d+$/.test(id) && Number.isSafeInteger(Number(id))) return Number(id);
   throw new BadRequest("the header Last-Event-ID is not the id of an event", "an id is a revision, such as 17");
 }
 

@@ -411,6 +411,12 @@ test("a feed that goes on after a restore from a backup says that the keys are t
   );
 });
 
+test("a feed takes an id of sixteen digits, as a restored cluster gives them, and none beyond 2^53", async () => {
+  const client = await Client.ofNewMember();
+  assert.equal(client.begin("/kv/a?watch", { "last-event-id": "1798265941591001" }).status, 200);
+  assert.equal(client.get("/kv/a?watch", { "last-event-id": "9007199254740993" }).status, 400);
+});
+
 test("a wait is answered with the first change after a revision", async () => {
   const client = await Client.ofNewMember();
   client.put("a", "1");
