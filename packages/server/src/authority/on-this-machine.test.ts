@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -18,6 +18,22 @@ test("another user hears that the data is closed to them, not that there is no a
   process.seteuid!(65_534);
   try {
     assert.equal(closedDirectory(directory, "/"), directory);
+  } finally {
+    process.seteuid!(0);
+  }
+});
+
+test("a working directory that the user may not list counts as an empty one", { skip }, (t) => {
+  const empty = mkdtempSync(join(tmpdir(), "this-machine-"));
+  t.after(() => rmSync(empty, { recursive: true }));
+  chmodSync(empty, 0o755);
+  const foundFrom = (workingDirectory: string): unknown[] => [
+    directoryWithAuthority(undefined, workingDirectory),
+    closedDirectory(undefined, workingDirectory),
+  ];
+  process.seteuid!(65_534);
+  try {
+    assert.deepEqual(foundFrom(directory), foundFrom(empty));
   } finally {
     process.seteuid!(0);
   }

@@ -20,7 +20,7 @@ const INSTALLED = "/var/lib/quorate/data";
  */
 export function directoryWithAuthority(given: string | undefined, workingDirectory: string): string | null {
   if (given !== undefined) return has(given) ? given : null;
-  const here = readdirSync(workingDirectory)
+  const here = namesIn(workingDirectory)
     .map((name) => join(workingDirectory, name))
     .find((directory) => has(directory) && isOfThisMachine(directory));
   return here ?? (has(INSTALLED) ? INSTALLED : null);
@@ -33,7 +33,7 @@ export function directoryWithAuthority(given: string | undefined, workingDirecto
 export function directoryWithData(workingDirectory: string): string | undefined {
   const own = directoryWithAuthority(undefined, workingDirectory);
   if (own !== null) return own;
-  const here = readdirSync(workingDirectory)
+  const here = namesIn(workingDirectory)
     .filter((name) => name.endsWith(".etcd"))
     .map((name) => join(workingDirectory, name))
     .filter((directory) => existsSync(`${directory}/member`));
@@ -59,7 +59,7 @@ export function isOfAuthority(caFile: string): boolean {
 
 /** Where {@link directoryWithAuthority} may have overlooked a member, because this user cannot look into its data directory. */
 export function closedDirectory(given: string | undefined, workingDirectory: string): string | null {
-  const here = readdirSync(workingDirectory).filter((name) => name.endsWith(".etcd"));
+  const here = namesIn(workingDirectory).filter((name) => name.endsWith(".etcd"));
   const isClosed = (directory: string): boolean => {
     try {
       statSync(`${directory}/authority`);
@@ -70,6 +70,16 @@ export function closedDirectory(given: string | undefined, workingDirectory: str
   };
   const possible = given === undefined ? [...here.map((name) => join(workingDirectory, name)), INSTALLED] : [given];
   return possible.find(isClosed) ?? null;
+}
+
+/** None if this user may not list the directory: `sudo -u quorate` stays in the home of whoever has typed it. */
+function namesIn(workingDirectory: string): string[] {
+  try {
+    return readdirSync(workingDirectory);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "EACCES") return [];
+    throw error;
+  }
 }
 
 function isOfThisMachine(directory: string): boolean {
