@@ -24,3 +24,8 @@ test("members whose backups may be missing are named", () => {
     problems: ["m1 does not tell its backups: it is etcd", "m2 cannot list /b: denied"],
   });
 });
+
+test("advice about certificates names the command's flags, and not the client's options", () => {
+  const { problems } = joined([{ member: "m1", answer: "an unknown authority; pass it as tls.ca" }]);
+  assert.match(problems[0]!, /; name the authority's certificate with --cacert$/);
+});

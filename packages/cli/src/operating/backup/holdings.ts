@@ -5,6 +5,7 @@ import { type Method, methods } from "@quorate/client/cluster";
 import { type Backup, backupOf, byTime, openPlace } from "@quorate/server/backups";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import type { Session } from "../../ctl/session.ts";
+import { inFlags } from "../../ctl/transport.ts";
 
 export interface HeldBackup extends Backup {
   /** A folder, or s3://BUCKET/PREFIX. */
@@ -88,7 +89,7 @@ export function joined(listings: readonly MemberListing[]): Omit<Holdings, "clus
   const problems: string[] = [];
   const held = new Map<string, HeldBackup>();
   for (const { member, answer } of listings.toSorted((a, b) => a.member.localeCompare(b.member))) {
-    if (typeof answer === "string") problems.push(`${member} does not tell its backups: ${answer}`);
+    if (typeof answer === "string") problems.push(`${member} does not tell its backups: ${inFlags(answer)}`);
     else if (answer.problem !== "") problems.push(`${member} cannot list ${answer.place}: ${answer.problem}`);
     else if (answer.place !== "") {
       const { place } = answer;
