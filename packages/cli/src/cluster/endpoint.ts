@@ -34,7 +34,10 @@ export const LOG_IN_UNANSWERED = "it runs, and logs nobody in";
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/user name is empty/, "The cluster wants to know who asks: give --user NAME:PASSWORD"],
   [/authentication failed|permission denied|invalid auth token/, "This user, or its password, is not known there"],
-  [/signed by unknown authority/, "Give the authority that signed its certificate with --cacert FILE"],
+  [
+    /signed by unknown authority/,
+    "Give the authority that signed its certificate with --cacert FILE, or a --client-file, or a member's directory in ETCD_DATA_DIR",
+  ],
   [
     /x509: (certificate is (not )?valid for|cannot validate)/,
     "Its certificate must name the address at which it is asked, which is the one that it advertises",

@@ -24,7 +24,7 @@ test("values that make no sense are refused by their flag's name", () => {
   const refused = {
     "backup-to": ["gs://vault"],
     "backup-every": ["", "0", "-1h", "10ms", "5", "hourly"],
-    "backup-keep": ["", "7", "0h", "30d,24h", "24h,1d", "24h,", "1.5h", "1y"],
+    "backup-keep": ["", "7", "0h", "30d,24h", "24h,1d", "24h,", "1.5h", "1y", "12m"],
   };
   for (const [name, texts] of Object.entries(refused)) {
     for (const text of texts) {

@@ -20,6 +20,9 @@ export function backupsOf(values: SettingValues): BackupConfig | null {
   const to = values.textOrNull("backup-to");
   const everyMs = everyMsOf(values.text("backup-every"));
   const keep = parseKeep(values.text("backup-keep"));
+  if (keep.thinned.length === 0 && values.text("backup-keep").trim().endsWith("m") && keep.allMs < everyMs) {
+    throw new ConfigError("--backup-keep is shorter than --backup-every: m means minutes, and a month is 30d");
+  }
   if (to === null) return null;
   try {
     return { place: parsePlace(to).text, everyMs, keep };

@@ -11,6 +11,7 @@ import { AppliedState, type World } from "@quorate/member";
 import { BboltStorage } from "@quorate/mvcc";
 import { Wal } from "@quorate/wal";
 import { throwIfBroken } from "@quorate/world";
+import { backupOf } from "../backups/names.ts";
 import { sleep } from "../bootstrap/discovery-world.ts";
 import { type Config, memberOptionsOf } from "../config/config.ts";
 import { RefusedError } from "../offline/errors.ts";
@@ -67,6 +68,9 @@ function readSnapshot(path: string, { clock, log }: World): Copy {
   try {
     // The database file of an etcd has none.
     if (source.hasDigest) source.checkDigest();
+    else if (backupOf(basename(path)) !== null) {
+      throw new RefusedError(`the backup ${path} is not whole: it lacks its digest`);
+    }
     const options = { ...configOfDirectory(path), clusterId: 0n, clock, log };
     const state = AppliedState.open(new BboltStorage(path, source), options);
     const { appliedTerm: term, appliedIndex: index } = state.backend;
