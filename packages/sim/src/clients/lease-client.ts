@@ -1,4 +1,5 @@
 /** A client that holds a few leases. It renews some and neglects others, hangs keys on them, moves those, and asks what time they have. */
+import { RaftOp } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { AWAITED_TTL_SECONDS } from "../oracles/lease-deadlines.ts";
@@ -36,6 +37,31 @@ export class LeaseClient {
       this.#goneId = id;
     };
     cluster.world.every(`l${number}`, everyMs, (dice) => this.#step(dice));
+    const { scenario, chance } = cluster.world;
+    if (scenario.theme === "leases" && chance.trait("renewals meet checkpoints", [true, false, false, false])) {
+      cluster.observe(this);
+    }
+  }
+
+  started(node: SimNode): void {
+    const { proposals } = node.member;
+    const proposeOwn = proposals.proposeOwn.bind(proposals);
+    proposals.proposeOwn = (op, ...rest) => {
+      proposeOwn(op, ...rest);
+      if (op === RaftOp.LeaseCheckpoint) this.#renewAll(node);
+    };
+  }
+
+  /** The leader has just proposed checkpoints, and these renewals reach it before those are applied. */
+  #renewAll(node: SimNode): void {
+    const { world } = this.#cluster;
+    const dice = world.phase === "faults" ? world.step(`r${this.#number}`) : null;
+    if (dice === null || !dice.oneIn(2)) return;
+    world.time.after(0, () => {
+      if (node.state !== "up") return;
+      this.#calls.hangUp();
+      for (const { id } of this.#held) this.#calls.renew(id, node);
+    });
   }
 
   #step(dice: Dice): void {
