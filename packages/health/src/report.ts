@@ -144,10 +144,10 @@ export interface Certificate {
 
 /** A client that asks too much of a member. */
 export interface GreedyClient {
-  /** What is too much: bytes that it reads or writes, keys that its ranges go through, or calls. */
+  /** The amount that the client exceeds: bytes that it reads or writes, keys that its ranges go through, or calls. */
   readonly excess: "reads" | "writes" | "scans" | "calls";
   readonly perSecond: number;
-  /** Who it is, and the method and prefix that have most of that amount. Printable text; "" for what is unknown. */
+  /** The client, and the method and prefix that have most of that amount. Printable text; "" for what is unknown. */
   readonly forRoot?: Readonly<Record<"user" | "address" | "program" | "method" | "prefix", string>>;
 }
 

@@ -2,7 +2,7 @@
 import { ResponseHeader } from "../messages/cluster.ts";
 import { bound, embedded, int64, type MessageType, message, repeated, string } from "../messages/message-type.ts";
 
-/** Who has asked for what. All are printable text, with Go's escapes for anything else. A table leaves "" in those that it sums over. */
+/** The client, method and prefix of a row, as printable text with Go's escapes. A table leaves "" in the names that it sums over. */
 export interface UsageNames {
   /** "" if nobody was logged in. */
   readonly user: string;

@@ -1,6 +1,6 @@
 /** When a revision was made, by whom and by which request, in words. Times are shown in the browser's time zone. */
 
-/** What is unknown, or not for this user to know, is left out, as in the lines of `/kv/KEY?history`. */
+/** A field is left out if it is unknown or withheld from this user, as in the lines of `/kv/KEY?history`. */
 export interface Stamp {
   /** ISO 8601. */
   readonly time?: string;

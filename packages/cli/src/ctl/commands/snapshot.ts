@@ -51,7 +51,7 @@ export const snapshot: CtlGroup = {
 };
 
 /**
- * Of several endpoints the best that answers is asked, and the next if it fails. --command-timeout, if it is given, is for all attempts
+ * Asks the best endpoint that answers, and the next if that fails. --command-timeout, if it is given, is for all attempts
  * together. Resolves and rejects as {@link saveSnapshot} does, with the last member's error.
  */
 async function saveFromAny(session: Session, path: string): Promise<string> {

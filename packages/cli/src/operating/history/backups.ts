@@ -20,7 +20,7 @@ import { counted, type Output } from "./output.ts";
 import type { Extent, KeyRange } from "./past.ts";
 import type { Period } from "./period.ts";
 
-/** What is looked for. */
+/** The keys and the period that the history has lost, and that backups may have. */
 export interface Gap {
   readonly range: KeyRange;
   readonly period: Period;

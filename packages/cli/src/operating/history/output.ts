@@ -44,7 +44,7 @@ function stampCells(stamp: Stamp | undefined): string[] {
   ];
 }
 
-/** What is unknown is null. */
+/** A stamp for `-w json`. Fields that are unknown are null. */
 export function stampJson(stamp: Stamp | undefined): object {
   const { timeMs = 0, user = "", address = "", request = null } = stamp ?? {};
   return {

@@ -141,7 +141,7 @@ async function readDeletions(
   }
 }
 
-/** What is known of one key. */
+/** The facts about one key that the plan has gathered from history and backups. */
 interface Trace {
   /** Its last deletion in the history, and whether any was chosen. */
   deletion?: Row<Found>;

@@ -150,7 +150,7 @@ async function shrunk(session: Session, voter: Voter, revision: number, say: (te
 
 const PROBED_KEY = Buffer.from("health");
 
-/** Tries a put that passes the quota and the alarm as any other, in a branch that is never taken: no version is below 0. */
+/** Asks without changing a key: quota and alarm judge a transaction by its put, also if the put's condition (a version below 0) never holds. */
 async function takesWrites(member: Connection): Promise<boolean> {
   const never = { key: PROBED_KEY, target: CompareTarget.VERSION, result: CompareResult.LESS, version: 0 };
   try {
