@@ -202,18 +202,19 @@ export class MemoryImage implements SnapshotTarget {
   records: StoredRecord[] = [];
   readonly #tables = new Map<Table, Map<string, Uint8Array>>();
   #sizeBytes = 0;
-  #sizeInUseBytes = 0;
+  #recordBytes = 0;
+  #tableBytes = 0;
 
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
   get sizeInUseBytes(): number {
-    return this.#sizeInUseBytes;
+    return this.#recordBytes + this.#tableBytes;
   }
 
   get tableBytes(): number {
-    return this.records.reduce((left, { bytes }) => left - RECORD_KEY_BYTES - bytes.length, this.#sizeInUseBytes);
+    return this.#tableBytes;
   }
 
   /** Entries of a table by the lower-case hex of their keys. */
@@ -233,33 +234,33 @@ export class MemoryImage implements SnapshotTarget {
       const entries = this.table(change.table);
       const name = hex(change.key);
       const old = entries.get(name);
-      if (old !== undefined) this.#sizeInUseBytes -= change.key.length + old.length;
+      if (old !== undefined) this.#tableBytes -= change.key.length + old.length;
       if (change.value === null) entries.delete(name);
       else {
         entries.set(name, change.value.slice());
-        this.#sizeInUseBytes += change.key.length + change.value.length;
+        this.#tableBytes += change.key.length + change.value.length;
       }
     }
-    this.#sizeBytes = Math.max(this.#sizeBytes, this.#sizeInUseBytes);
+    this.#sizeBytes = Math.max(this.#sizeBytes, this.sizeInUseBytes);
   }
 
   /** Adds a record of a snapshot, greater than every record before. */
   addRecord(main: number, sub: number, isTombstone: boolean, bytes: Uint8Array, start: number, end: number): void {
     const record = { main, sub, isTombstone, bytes: Uint8Array.from(bytes.subarray(start, end)) };
     this.records.push(record);
-    this.#sizeInUseBytes += RECORD_KEY_BYTES + record.bytes.length;
-    this.#sizeBytes = Math.max(this.#sizeBytes, this.#sizeInUseBytes);
+    this.#recordBytes += RECORD_KEY_BYTES + record.bytes.length;
+    this.#sizeBytes = Math.max(this.#sizeBytes, this.sizeInUseBytes);
   }
 
   /** Adds a row of a snapshot, whose key must not be there yet. */
   addRow(table: Table, key: Uint8Array, value: Uint8Array): void {
     this.table(table).set(hex(key), Uint8Array.from(value));
-    this.#sizeInUseBytes += key.length + value.length;
-    this.#sizeBytes = Math.max(this.#sizeBytes, this.#sizeInUseBytes);
+    this.#tableBytes += key.length + value.length;
+    this.#sizeBytes = Math.max(this.#sizeBytes, this.sizeInUseBytes);
   }
 
   compact(): void {
-    this.#sizeBytes = this.#sizeInUseBytes;
+    this.#sizeBytes = this.sizeInUseBytes;
   }
 
   #add(batch: StorageBatch): void {
@@ -278,7 +279,7 @@ export class MemoryImage implements SnapshotTarget {
         // A Uint8Array of our own: slice() of shared memory would be shared as well.
         const bytes = Uint8Array.from(frames.bytes.subarray(start, start + frames.sizeBytes(at)));
         this.records.push({ main, sub, isTombstone: frames.isTombstone(at), bytes });
-        this.#sizeInUseBytes += RECORD_KEY_BYTES + bytes.length;
+        this.#recordBytes += RECORD_KEY_BYTES + bytes.length;
         added++;
       }
     }
@@ -291,7 +292,7 @@ export class MemoryImage implements SnapshotTarget {
     for (let i = 0; i < drops.length; i += 2) dropped.add(`${drops[i]}/${drops[i + 1]}`);
     this.records = this.records.filter((record) => {
       const isDropped = dropped.has(`${record.main}/${record.sub * 2 + (record.isTombstone ? 1 : 0)}`);
-      if (isDropped) this.#sizeInUseBytes -= RECORD_KEY_BYTES + record.bytes.length;
+      if (isDropped) this.#recordBytes -= RECORD_KEY_BYTES + record.bytes.length;
       return !isDropped;
     });
   }
