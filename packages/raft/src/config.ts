@@ -49,6 +49,8 @@ export interface RaftConfig {
    * be proposed again. etcd's members accept such messages, but send their own without a term.
    */
   readonly forwardInTerm: boolean;
+  /** The node is in no configuration and never will be, and takes snapshots all the same. Default false. */
+  readonly isObserver?: boolean;
   /** A leader appends configuration changes even if they look illegal; the caller must check them when it applies them. */
   readonly disableConfChangeValidation: boolean;
   /** A leader that applies its own removal or demotion steps down. */

@@ -46,7 +46,7 @@ export {
   type Snapshot,
   type SnapshotMetadata,
 } from "./message.ts";
-export { ProgressState } from "./progress.ts";
+export { Inflights, ProgressState } from "./progress.ts";
 export { type ReadState, Role } from "./raft.ts";
 export { type BasicStatus, type ProgressStatus, RawNode, Ready, type SoftState, type Status } from "./raw-node.ts";
 export type { ReadOnlyOption } from "./read-only.ts";

@@ -43,6 +43,10 @@ export class Inflights {
     return this.#count;
   }
 
+  get sizeBytes(): number {
+    return this.#bytes;
+  }
+
   isFull(): boolean {
     return this.#count === this.maxCount || (this.maxBytes !== 0 && this.#bytes >= this.maxBytes);
   }

@@ -88,6 +88,7 @@ export class Raft {
   readonly #readOnlyOption: ReadOnlyOption;
   readonly #disableProposalForwarding: boolean;
   readonly #forwardInTerm: boolean;
+  readonly #isObserver: boolean;
   readonly #disableConfChangeValidation: boolean;
   readonly #stepDownOnRemoval: boolean;
   readonly #random: Random;
@@ -120,6 +121,7 @@ export class Raft {
     this.#readOnlyOption = config.readOnly;
     this.#disableProposalForwarding = config.disableProposalForwarding;
     this.#forwardInTerm = config.forwardInTerm;
+    this.#isObserver = config.isObserver ?? false;
     this.#disableConfChangeValidation = config.disableConfChangeValidation;
     this.#stepDownOnRemoval = config.stepDownOnRemoval;
     this.#random = config.random;
@@ -699,7 +701,7 @@ export class Raft {
       confState.voters.includes(this.id) ||
       confState.learners.includes(this.id) ||
       confState.votersOutgoing.includes(this.id);
-    if (!isMember) {
+    if (!isMember && !this.#isObserver) {
       this.#log.warn(
         `${hex(this.id)} attempted to restore snapshot but it is not in the ConfState ` +
           `voters:[${confState.voters.map(hex).join(" ")}]; should never happen`,

@@ -15,5 +15,6 @@ export * from "./lease.ts";
 export * from "./locks.ts";
 export * from "./maintenance.ts";
 export { type EnumNames, type Field, type FieldKind, type Init, MessageType } from "./message-type.ts";
+export * from "./observing.ts";
 export { MESSAGE_TYPES, OWN_MESSAGE_TYPES } from "./registry.ts";
 export * from "./watch.ts";
