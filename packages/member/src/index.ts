@@ -19,6 +19,9 @@ export type { AskVersions } from "./leading/leader-duties.ts";
 export { Member, type MemberOwner } from "./member.ts";
 export type { AutoCompaction, MemberOptions, MemberSettings } from "./member-options.ts";
 export type { MemberView } from "./member-view.ts";
+export { type ConnectedObserver, OBSERVERS_MAX } from "./observing/feeds.ts";
+export type { FetchedDatabase, Line, LineOwner, UpstreamLink } from "./observing/line.ts";
+export { ObserverDiverged, type UpstreamLine } from "./observing/upstream.ts";
 export {
   type Bootstrap,
   BootstrapError,

@@ -23,6 +23,8 @@ export interface MemberSettings {
   /** A member that starts among others does not wait the first election timeout out. */
   readonly advanceFirstElection: boolean;
   readonly preVote: boolean;
+  /** A first start makes an observer, and a learner serves the whole API. */
+  readonly observes: boolean;
   /** All members must allow the same number. */
   readonly maxLearners: number;
   /** The time between two records of a lease's remaining time; null: none are made. */

@@ -12,6 +12,8 @@ import type { RightsReview } from "./front/rights-review.ts";
 import type { LeaderCertainty } from "./leading/leader-certainty.ts";
 import type { Leadership } from "./leading/leadership.ts";
 import type { MemberOptions } from "./member-options.ts";
+import type { Feeds } from "./observing/feeds.ts";
+import type { Upstream } from "./observing/upstream.ts";
 import type { AppliedWaits } from "./proposals/applied-waits.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { Space } from "./proposals/space.ts";
@@ -35,6 +37,8 @@ export interface MemberView {
   readonly counters: MemberCounters;
   /** This member is a learner: it gets the log but has no vote yet. */
   readonly isLearner: boolean;
+  /** It only serves: it is none of the cluster's members, or a learner that was started as an observer. */
+  readonly isObserver: boolean;
   readonly isStopping: boolean;
 
   /**
@@ -102,6 +106,10 @@ export interface MemberView {
   readonly outgoingSnapshots: Pick<OutgoingSnapshots, "open">;
   readonly logWriter: Pick<LogWriter, "writtenBytes">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
+  /** The observers that have lines to this member. */
+  readonly feeds: Pick<Feeds, "accept" | "hasRoom" | "observers">;
+  /** An observer's lines to the members; null at a member of the cluster. */
+  readonly upstream: Pick<Upstream, "isFetching" | "lines" | "sourceId"> | null;
 
   /** Sends answers that were given outside a turn: by a timer, or because another member has answered. */
   flush(): void;

@@ -9,6 +9,7 @@
  *   LeaderCertainty, LeaderDuties             whether this member certainly leads; what it does while it leads
  *   Leadership, Succession                    who has led and since when; who leads next
  *   SnapshotInstallation, OutgoingSnapshots   whole states from the leader and to followers
+ *   Feeds, Upstream                           a member's side of the lines to observers; an observer's network
  *   Publisher                                 makes the member's name and client URLs known to the cluster
  *
  * Services use a member as a {@link MemberView}; only the process that runs it calls `start`, `prepareStop` and `stop`.
@@ -22,7 +23,7 @@ import { HeaderEncoder } from "@quorate/api";
 import { type Member as ClusterMember, idText, type Membership, tooOldComplaint } from "@quorate/membership";
 import { StorageDamagedError } from "@quorate/mvcc";
 import { type Entry, NO_NODE, type NodeId, Role } from "@quorate/raft";
-import { Intervals, Slices } from "@quorate/world";
+import { assert, Intervals, Slices } from "@quorate/world";
 import { LongReads } from "./answers/long-reads.ts";
 import { RequestTurns } from "./answers/request-turns.ts";
 import { MemberCounters } from "./counters/member-counters.ts";
@@ -34,6 +35,9 @@ import { Leadership, Succession, type TimeoutReason } from "./leading/leadership
 import { RecentHistory } from "./leading/recent-history.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { MemberView } from "./member-view.ts";
+import { Feeds } from "./observing/feeds.ts";
+import type { UpstreamLink } from "./observing/line.ts";
+import { Upstream } from "./observing/upstream.ts";
 import type { MemberParts } from "./opening/open-member.ts";
 import { OtherMembers, Publisher } from "./other-members.ts";
 import { AppliedWaits } from "./proposals/applied-waits.ts";
@@ -54,8 +58,8 @@ export interface MemberOwner {
   /** Sends the answers that were given since the last call. */
   flush(): void;
   /**
-   * The member cannot go on: end the process. After {@link MemberHalted} it is enough to cut all connections at once and to stop the
-   * member.
+   * The member cannot go on: end the process. After {@link MemberHalted} or ObserverDiverged it is enough to cut all connections at once
+   * and to stop the member.
    */
   failed(error: Error): void;
   /** The database is damaged; the member goes on if it can (state/damage.ts). Must not call the member. Default: nothing. */
@@ -75,6 +79,8 @@ export interface Outward {
   /** Makes the network. The member is still being built then and may only be kept. */
   readonly network: (owner: PeerNetworkOwner, member: MemberView) => PeerNetwork;
   readonly askVersions: AskVersions;
+  /** An observer has this in place of the network. */
+  readonly upstream?: UpstreamLink | undefined;
 }
 
 const SWEEP_MS = 500;
@@ -109,6 +115,8 @@ export class Member implements MemberView {
   readonly outgoingSnapshots: OutgoingSnapshots;
   readonly logWriter: LogWriter;
   readonly network: PeerNetwork;
+  readonly feeds: Feeds;
+  readonly upstream: Upstream | null;
   readonly #owner: MemberOwner;
   readonly #firstPeers: readonly ClusterMember[];
   readonly #duties: LeaderDuties;
@@ -225,7 +233,13 @@ export class Member implements MemberView {
         consensus,
         outgoing: this.outgoingSnapshots,
         installation: this.#installation,
-        network: (networkOwner) => outward.network(networkOwner, this),
+        network: (networkOwner) => {
+          if (!parts.isObserver) return outward.network(networkOwner, this);
+          const link = outward.upstream;
+          assert(link !== undefined, "an observer has a link to the members");
+          const upstreamParts = { observerId: memberId, state, logStorage, consensus, link, snapshots: networkOwner };
+          return new Upstream(upstreamParts, options, (error) => owner.failed(error));
+        },
       },
       options,
       {
@@ -240,6 +254,7 @@ export class Member implements MemberView {
       },
     );
     this.network = this.#others.network;
+    this.upstream = this.network instanceof Upstream ? this.network : null;
 
     // One member leads. The others know who, and take over.
     this.leadership = new Leadership(consensus, options);
@@ -253,7 +268,13 @@ export class Member implements MemberView {
     const timeoutOf = (startedMs: number): TimeoutReason => this.leadership.timeoutOf(startedMs, this.#others.reach);
     const proposals = new Proposals({ ids, state, consensus, timeoutOf, requestTimeoutMs, counters }, options);
     this.proposals = proposals;
-    this.space = new Space({ memberId, state, proposals }, options);
+    // An observer must not stop the cluster's writes by an alarm. The member that passes its writes on applies its own limits.
+    const limits = parts.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
+    this.space = new Space({ memberId, state, proposals }, limits);
+    this.feeds = new Feeds(
+      { memberId, state, logStorage, consensus, space: this.space, network: this.network },
+      options,
+    );
     this.heaviest = new HeaviestPrefixes({ state, longReads: this.longReads, space: this.space });
     this.#duties = new LeaderDuties(
       { state, consensus, certainty: this.certainty, proposals, counters, longReads: this.longReads },
@@ -284,16 +305,17 @@ export class Member implements MemberView {
       {
         propose: (op, bytes, handler) => proposals.proposeOwn(op, bytes, handler),
         mayPropose: () => !this.#isStopping && !this.#others.isRemoved,
-        published: () => {
-          this.#isPublished = true;
-          this.#becomeReady();
-        },
+        published: () => this.#announced(),
       },
     );
   }
 
   get isLearner(): boolean {
     return this.state.membership.member(this.id)?.isLearner === true;
+  }
+
+  get isObserver(): boolean {
+    return this.upstream !== null || (this.options.observes && this.isLearner);
   }
 
   /** The member has started and knows a leader, but has not applied the entry yet that says so to the cluster. */
@@ -330,7 +352,7 @@ export class Member implements MemberView {
     if (voters.length === 1 && voters[0] === this.id) this.consensus.campaign();
     // A leader sends a heartbeat well within the ticks that are left, and while there is one the others refuse their votes.
     else if (advanceFirstElection) this.consensus.advanceElection(electionTicks - FIRST_ELECTION_TICKS);
-    if (this.consensus.appliedIndex > 0) this.#publisher.begin();
+    if (this.consensus.appliedIndex > 0) this.#announce();
     else this.#isUnknown = true;
     this.#autoCompactor?.start();
     this.#recentHistory?.start();
@@ -365,6 +387,7 @@ export class Member implements MemberView {
     this.requestTurns.stop();
     this.rightsReview.stop();
     this.#others.stop();
+    this.feeds.stop();
     this.#succession.stop();
     this.outgoingSnapshots.stop();
     this.#installation.stop();
@@ -417,9 +440,10 @@ export class Member implements MemberView {
         this.#recentHistory?.checkSpace();
         if (this.#isUnknown && this.consensus.appliedIndex > 0) {
           this.#isUnknown = false;
-          this.#publisher.begin();
+          this.#announce();
         }
         this.#owner.flush();
+        this.feeds.sendEntries();
       },
     };
   }
@@ -438,7 +462,7 @@ export class Member implements MemberView {
       credentialsDropped: (user) => this.#dropCredentials(user),
       rightsChanged: () => this.#rightsChanged(),
       hardStateForMark: () => this.consensus.hardStateForMark,
-      neededIndex: () => this.#others.neededIndex,
+      neededIndex: () => Math.min(this.#others.neededIndex, this.feeds.neededIndex),
       isFollowerAway: () => this.#others.isFollowerAway,
       flushed: () => {
         this.consensus.resume();
@@ -458,6 +482,7 @@ export class Member implements MemberView {
       this.options.log.info(`raft.node: ${idText(this.id)} elected leader ${idText(leader)} at term ${term}`);
     }
     this.leadership.changed(leader, role === Role.Leader);
+    this.feeds.tellStanding();
     if (role === Role.Leader) return;
     this.certainty.deposed();
     this.#duties.deposed();
@@ -501,6 +526,18 @@ export class Member implements MemberView {
     this.#becomeReady();
   }
 
+  /** An observer has nothing to tell the cluster. A linearizable read shows just as well that it has caught up. */
+  #announce(): void {
+    if (this.upstream === null) return this.#publisher.begin();
+    if (!this.#isStopping)
+      this.consensus.read({ readReady: () => this.#announced(), readFailed: () => this.#announce() });
+  }
+
+  #announced(): void {
+    this.#isPublished = true;
+    this.#becomeReady();
+  }
+
   /** Tools ask for the cluster's version first of all, so clients are let in only once it is decided. */
   #becomeReady(): void {
     if (this.#isReady || !this.#isPublished || this.state.membership.clusterVersion === null) return;
@@ -518,6 +555,8 @@ export class Member implements MemberView {
     const isLate = consensus.lastTickMs - lastTickMs > 2 * this.options.heartbeatMs;
     if (isLate && consensus.isLeader) this.counters.heartbeatsLate += this.state.membership.members().length - 1;
     this.leadership.tick();
+    this.feeds.tick();
+    this.upstream?.tick();
     this.appliedWaits.expire();
     if (!this.#others.isRemoved) return;
     // No entry arrives here any more. Clients are sent to the others now, not when the process ends.

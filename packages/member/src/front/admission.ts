@@ -2,7 +2,8 @@
  * Checks that every call passes before its method sees it. They are wrapped around all methods in one place, so that no method
  * can forget one:
  *
- *   1. a learner serves only serializable ranges and the few methods whose rows say so, such as its status;
+ *   1. a learner serves only serializable ranges and the few methods whose rows say so, such as its status, unless it
+ *      was started as an observer;
  *   2. the client's version (metadata `client-api-version`) must be text; calls are counted by it ({@link ClientVersions});
  *   3. a call with the metadata `hasleader: true` is refused while no leader is known. A stream with it also ends later, after
  *      three election timeouts without a leader ({@link LeaderMonitor});
@@ -92,11 +93,15 @@ class Admission {
     }
   }
 
+  get #isRestricted(): boolean {
+    return this.#member.isLearner && !this.#member.isObserver && !this.#isForLearners;
+  }
+
   /** Hot. A leader is no learner and knows a leader, so its calls skip the checks for these. */
   #admitsUnary(path: string, call: ServerCall, buffer: Uint8Array, start: number, end: number): boolean {
     const member = this.#member;
     if (member.consensus.isLeader) return this.#isCounted(call, "unary");
-    if (member.isLearner && !this.#isForLearners && !isServedByLearners(path)) {
+    if (this.#isRestricted && !isServedByLearners(path)) {
       if (path !== RANGE || !this.#isSerializable(buffer, start, end)) {
         failWith(call, "NotSupportedForLearner");
         return false;
@@ -106,7 +111,7 @@ class Admission {
   }
 
   #admitsStream(path: string, call: ServerCall): boolean {
-    if (this.#member.isLearner && !this.#isForLearners && !isServedByLearners(path)) {
+    if (this.#isRestricted && !isServedByLearners(path)) {
       failWith(call, "NotSupportedForLearner");
       return false;
     }

@@ -2,21 +2,22 @@
  * The entries by which a cluster begins, and the identity that a member's first log is made from: its own id, its cluster's id, and
  * the other members. server/src/bootstrap/discover-cluster.ts finds it out; open-member.ts writes the log.
  *
- *   new      the log begins with one committed entry that adds each member, the same on all members
- *   join     the log begins empty: the leader sends its contents, as entries or as a snapshot
+ *   new        the log begins with one committed entry that adds each member, the same on all members
+ *   join       the log begins empty: the leader sends its contents, as entries or as a snapshot
+ *   observer   the same, but it is none of the members, and asks one of them (observing/upstream.ts)
  *
- * forced-start.ts has the third way to begin: a member that is left of a cluster goes on alone.
+ * forced-start.ts has one more way to begin: a member that is left of a cluster goes on alone.
  */
 import { ascending, encodeChange, type Member } from "@quorate/membership";
 import { Entry, EntryType, encodeConfChange, type HardState, index, NO_NODE, term } from "@quorate/raft";
 
 export interface Bootstrap {
-  readonly kind: "new" | "join";
+  readonly kind: "new" | "join" | "observer";
   readonly memberId: bigint;
   readonly clusterId: bigint;
   /**
    * All members, this one included, by ascending id. new: as configured; join: as the running cluster lists them, so that this
-   * member can answer them before the log has told it who they are.
+   * member can answer them before the log has told it who they are; observer: the same, without this one.
    */
   readonly members: readonly Member[];
   readonly token: string;
@@ -44,7 +45,7 @@ export class DiscoveryError extends Error {
 
 /** The entries that begin the log of a new cluster: index 1 to n, term 1, all committed. None for a member that joins one. */
 export function bootstrapEntries(bootstrap: Bootstrap): Entry[] {
-  if (bootstrap.kind === "join") return [];
+  if (bootstrap.kind !== "new") return [];
   const members = [...bootstrap.members].sort((a, b) => ascending(a.id, b.id));
   return members.map((member, at) => {
     const change = { id: 0n, ...encodeChange({ kind: "add", member }) };

@@ -62,6 +62,8 @@ export type RaftLimits = Pick<
 /** The opened parts that a member is built from. */
 export interface MemberParts {
   readonly id: bigint;
+  /** The log is an observer's. */
+  readonly isObserver: boolean;
   readonly raft: RawNode;
   readonly logStorage: StoredLog;
   readonly wal: Wal;
@@ -112,8 +114,8 @@ const INFLIGHT_BYTES_MAX = 64 * 1024 * 1024;
 /** Raft refuses proposals while this many bytes of entries are not committed. */
 const UNCOMMITTED_BYTES_MAX = 256 * 1024 * 1024;
 const IDENTITY_BYTES = 16;
-/** This byte follows the ids in the log of a member that joined a running cluster. */
-const JOINED = 1;
+/** One of these bytes follows the ids in the log of a member that did not begin its cluster. */
+const KIND_BYTES = { join: 1, observer: 2 } as const;
 
 /** Creates an empty log that holds the member's identity. The entries that begin the cluster are written when it is opened. */
 export function createLog(bootstrap: Bootstrap, directory: string, world: World): void {
@@ -201,6 +203,12 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
   await defragmentAtStart(used.storage, settings.bootstrapDefragBytes, log);
   const identity = decodeIdentity(replay.metadata);
   const { memberId, clusterId } = identity;
+  const isObserver = identity.kind === "observer";
+  if (isObserver && settings.forceNewCluster) {
+    throw new DataDirectoryError(
+      `${memberDirectory} is an observer's, which --force-new-cluster cannot make a member: force one that votes, or restore a snapshot`,
+    );
+  }
   if (owner === null) ownerFile.write(memberId);
   if (options.created === null) {
     log.info("restarting local member", {
@@ -239,7 +247,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
       );
     }
     firstPeers = bootstrap.members;
-    if (identity.kind === "join") {
+    if (identity.kind !== "new") {
       // It may have voted before the leader sent it any entry. Forgetting that, it could vote twice in a term: two leaders.
       logStorage.restore(replay, flushedIndex);
     } else {
@@ -270,6 +278,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     disableProposalForwarding: false,
     forwardInTerm: true,
     giveWay: true,
+    isObserver,
     disableConfChangeValidation: false,
     stepDownOnRemoval: false,
     asyncStorageWrites: true,
@@ -278,12 +287,13 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
   });
   return {
     id: memberId,
+    isObserver,
     raft,
     logStorage,
     wal,
     state,
     databases,
-    ids: new RequestIds(memberId, clock.wallMs()),
+    ids: isObserver ? RequestIds.ofObserver(memberId, clock.wallMs()) : new RequestIds(memberId, clock.wallMs()),
     indexFile,
     markedIndex: replay.snapshotMark?.index ?? 0,
     isInitialized: replay.lastIndex > 0,
@@ -327,21 +337,22 @@ function beginCluster(bootstrap: Bootstrap, wal: Wal): Promise<{ entries: Entry[
 }
 
 function encodeIdentity({ kind, memberId, clusterId }: Bootstrap): Uint8Array {
-  const bytes = Buffer.alloc(kind === "join" ? IDENTITY_BYTES + 1 : IDENTITY_BYTES);
+  const bytes = Buffer.alloc(kind === "new" ? IDENTITY_BYTES : IDENTITY_BYTES + 1);
   bytes.writeBigUInt64BE(memberId, 0);
   bytes.writeBigUInt64BE(clusterId, 8);
-  if (kind === "join") bytes[IDENTITY_BYTES] = JOINED;
+  if (kind !== "new") bytes[IDENTITY_BYTES] = KIND_BYTES[kind];
   return bytes;
 }
 
 export function decodeIdentity(metadata: Uint8Array): LogIdentity {
-  const isJoined = metadata.length === IDENTITY_BYTES + 1 && metadata[IDENTITY_BYTES] === JOINED;
-  if (metadata.length !== IDENTITY_BYTES && !isJoined) {
+  const kindByte = metadata.length === IDENTITY_BYTES + 1 ? metadata[IDENTITY_BYTES] : null;
+  const kind = kindByte === KIND_BYTES.join ? "join" : kindByte === KIND_BYTES.observer ? "observer" : "new";
+  if (metadata.length !== IDENTITY_BYTES && kind === "new") {
     throw new DataDirectoryError(`the log's identity has ${metadata.length} bytes, expected ${IDENTITY_BYTES}`);
   }
   const bytes = Buffer.from(metadata);
   return {
-    kind: isJoined ? "join" : "new",
+    kind,
     memberId: bytes.readBigUInt64BE(0),
     clusterId: bytes.readBigUInt64BE(8),
   };

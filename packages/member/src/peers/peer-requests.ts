@@ -12,6 +12,7 @@ import type { SnapshotForm } from "@quorate/mvcc";
 import { NO_NODE, type NodeId } from "@quorate/raft";
 import type { Timer } from "@quorate/world";
 import type { MemberView } from "../member-view.ts";
+import type { Feeds } from "../observing/feeds.ts";
 import type { OutgoingSnapshot } from "../turn/peer-network.ts";
 
 /** What the peer port asks its own member on behalf of others. Every `done` is called once, now or later. */
@@ -34,12 +35,14 @@ export interface PeerRequests {
   leaseTimeToLive(id: bigint, withKeys: boolean, done: (outcome: TimeToLiveOutcome) => void): void;
   /** Whether a downgrade is under way, by a linearizable read. */
   downgradeEnabled(done: (outcome: DowngradeOutcome) => void): void;
-  /** Gives the whole database to a member whose own is damaged. Needs no leader. */
+  /** Gives the whole database to an observer, or to a member whose own is damaged. Needs no leader. */
   database(wish: DatabaseWish, done: (outcome: DatabaseOutcome) => void): void;
+  /** Takes the lines of observers. */
+  readonly feeds: Pick<Feeds, "accept" | "hasRoom">;
 }
 
 export interface DatabaseWish {
-  /** The member that asks. */
+  /** The member that asks; 0n for an observer. */
   readonly memberId: bigint;
   /** The database must have applied this entry: the log of the member that asks has no earlier ones. */
   readonly leastIndex: number;

@@ -19,12 +19,14 @@
  *  - the limits for raising and for ending the alarm lie a tenth apart, so that it does not flap.
  */
 
-import { AlarmAction, AlarmType, RaftOp } from "@quorate/api";
+import { AlarmAction, AlarmType, RaftOp, RaftRequestView } from "@quorate/api";
 import { AlarmRequest } from "@quorate/api/messages";
 import type { SpaceUsage } from "@quorate/health";
+import { type Entry, EntryType } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
 import { failWith } from "../answers/answer.ts";
 import type { MemberOptions } from "../member-options.ts";
+import { needsSpace } from "../state/applier.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { Pending, ProposalHandler } from "./pending.ts";
 import type { Proposals } from "./proposals.ts";
@@ -92,15 +94,31 @@ export class Space {
   admitsWrite(call: ServerCall, costBytes: number): boolean {
     if (this.#fits(costBytes)) return true;
     this.#missingBytes = Math.max(this.#missingBytes ?? 0, costBytes);
-    if (this.#isRaised()) {
-      failWith(call, "NoSpace");
-      return false;
-    }
+    if (this.#isRaised()) failWith(call, "NoSpace");
+    else this.#raise(call);
+    return false;
+  }
+
+  /**
+   * The same for the entries of an observer, which has no limits of its own. They go into the log in any case, and the alarm refuses them
+   * when they are applied. False means that it has only just been proposed.
+   */
+  admitsRelayed(entries: readonly Entry[]): boolean {
+    const costBytes = entries.reduce((sum, { data }) => sum + data.length, 0);
+    if (this.#fits(costBytes)) return true;
+    const writes = entries.filter(takesSpace);
+    if (writes.length === 0) return true;
+    this.#missingBytes = writes.reduce((most, { data }) => Math.max(most, data.length), this.#missingBytes ?? 0);
+    if (this.#isRaised()) return true;
+    if (this.#raising === 0) this.#raise(null);
+    return false;
+  }
+
+  #raise(call: ServerCall | null): void {
     this.#options.log.warn("message exceeded backend quota; raising alarm", this.#figures());
     const bytes = this.#alarm(AlarmAction.ACTIVATE);
     this.#raising++;
     this.#parts.proposals.propose(RaftOp.Alarm, bytes, 0, bytes.length, this.#raised, call, null);
-    return false;
   }
 
   /** Call once everything from before the start is applied. An alarm that stands then may be this member's own, and may end by itself. */
@@ -175,6 +193,13 @@ export class Space {
   #alarm(action: number): Uint8Array {
     return AlarmRequest.encode({ action, memberID: this.#parts.memberId, alarm: AlarmType.NOSPACE });
   }
+}
+
+function takesSpace({ type, data }: Entry): boolean {
+  if (type !== EntryType.Normal || data.length === 0) return false;
+  const request = new RaftRequestView();
+  request.decode(data, 0, data.length);
+  return needsSpace(request);
 }
 
 function limitOf(bytes: number): number {

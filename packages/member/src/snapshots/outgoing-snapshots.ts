@@ -13,7 +13,7 @@
  */
 import { encodeV2Store } from "@quorate/membership";
 import type { DatabaseCut, SnapshotForm } from "@quorate/mvcc";
-import { type ConfState, EMPTY_CONF_STATE, index, Message, MessageType, type Term } from "@quorate/raft";
+import { type ConfState, EMPTY_CONF_STATE, index, Message, MessageType, NO_NODE, type Term } from "@quorate/raft";
 import type { Clock, Timer, Timers } from "@quorate/world";
 import type { Histogram } from "../counters/instruments.ts";
 import { parseConfState } from "../state/applied-state.ts";
@@ -219,10 +219,12 @@ function memberStops(): Error {
   return new Error("the member stops");
 }
 
-/** Raft ignores a snapshot that does not name its receiver, but only after the receiver has done all the work. */
+/** Raft ignores a snapshot that does not name its receiver, but only after the receiver has done all the work. An observer has no name here. */
 function fits(cut: DatabaseCut, { snapshot, to }: Message): boolean {
   const { voters, learners } = confStateOf(cut);
-  return cut.appliedIndex >= snapshot!.metadata.index && (voters.includes(to) || learners.includes(to));
+  return (
+    cut.appliedIndex >= snapshot!.metadata.index && (to === NO_NODE || voters.includes(to) || learners.includes(to))
+  );
 }
 
 function confStateOf({ confState }: DatabaseCut): ConfState {

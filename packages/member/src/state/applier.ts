@@ -196,11 +196,7 @@ export class Applier {
     const { alarms } = this.#parts;
     const { op } = this.#request;
     if (alarms.isRaised(AlarmType.CORRUPT) && isRefusedWhenCorrupt(op)) return "Corrupt";
-    if (!alarms.isRaised(AlarmType.NOSPACE)) return null;
-    if (op === RaftOp.Put || op === RaftOp.LeaseGrant) return "NoSpace";
-    if (op !== RaftOp.Txn) return null;
-    const { txn } = decodeTxnRequest(this.#request.buffer, this.#request.start, this.#request.end);
-    return txnCost(txn) > 0 ? "NoSpace" : null;
+    return alarms.isRaised(AlarmType.NOSPACE) && needsSpace(this.#request) ? "NoSpace" : null;
   }
 
   /** Carries the operation out, or returns the work if it may be too much for one turn. */
@@ -417,6 +413,12 @@ export class Applier {
     outcome.revision = store.revision;
     this.#owner.entryApplied(Number(wire.id >> 48n), Number(wire.id & LOW_48_BITS), outcome);
   }
+}
+
+/** Whether the alarm NOSPACE refuses this operation. */
+export function needsSpace({ op, buffer, start, end }: RaftRequestView): boolean {
+  if (op === RaftOp.Put || op === RaftOp.LeaseGrant) return true;
+  return op === RaftOp.Txn && txnCost(decodeTxnRequest(buffer, start, end).txn) > 0;
 }
 
 /** Whether a checkpoint that is applied at this cluster version outlasts a start. */

@@ -2,12 +2,14 @@
 
 export type { Member } from "../member.ts";
 export type { WatchLimits } from "../member-options.ts";
+export type { LineOwner, UpstreamLink } from "../observing/line.ts";
 export type { Bootstrap } from "../opening/bootstrap.ts";
 export type { MemberParts, RaftLimits } from "../opening/open-member.ts";
 export type { LeaderLink, PeerRequests } from "../peers/peer-requests.ts";
 export { peerRequestsOf } from "../services/members/peer-answers.ts";
 export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
 export { FakeCall } from "./fake-call.ts";
+export { type Carry, MemoryLine } from "./memory-line.ts";
 export {
   FakeStream,
   identityOf,

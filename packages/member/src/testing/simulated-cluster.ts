@@ -6,17 +6,20 @@
  */
 
 import type { Init, MessageType } from "@quorate/api/messages";
-import type { Message } from "@quorate/raft";
+import { memberIdOf } from "@quorate/membership";
+import { type Message, NO_NODE } from "@quorate/raft";
 import { assert, silentLog } from "@quorate/world";
 import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import { CorruptionMonitor } from "../corruption/corruption-monitor.ts";
 import type { AskHash } from "../corruption/hashes.ts";
 import type { Outward } from "../member.ts";
 import type { MemberOptions } from "../member-options.ts";
+import type { UpstreamLink } from "../observing/line.ts";
 import type { Bootstrap } from "../opening/bootstrap.ts";
 import type { LeaderLink, PeerRequests } from "../peers/peer-requests.ts";
 import { peerRequestsOf } from "../services/members/peer-answers.ts";
-import type { PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
+import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
+import { MemoryLine } from "./memory-line.ts";
 import { identityOf, type MachineSettings, MEMBER_DIRECTORY, SimulatedMachine } from "./simulated-machine.ts";
 
 /** A machine of the cluster, and how it is connected. */
@@ -28,6 +31,10 @@ export class ClusterMachine extends SimulatedMachine {
   serverVersion = "3.7.1";
   /** Since when the others can reach it. */
   connectedSinceMs = 0;
+  /** An observer's lines to these members carry nothing. */
+  readonly unreached: Set<ClusterMachine> = new Set();
+  /** How many databases it has fetched as an observer. */
+  fetchCount = 0;
 
   get id(): bigint {
     return this.member.id;
@@ -84,6 +91,18 @@ export class SimulatedCluster {
     return this.#boot(name, identity);
   }
 
+  /** Starts an observer, which serves when a little time has passed. */
+  observe(name: string, settings: Partial<MachineSettings> = {}): Promise<ClusterMachine> {
+    const { membership } = this.leader.member.state;
+    const memberId = memberIdOf([peerUrlOf(name)], "");
+    const members = membership.members();
+    return this.#boot(
+      name,
+      { kind: "observer", memberId, clusterId: membership.clusterId, members, token: "" },
+      settings,
+    );
+  }
+
   /** The leader, among machines that are not cut off. */
   get leader(): ClusterMachine {
     const leader = this.machines.find((each) => !each.isCutOff && each.member.consensus.isLeader);
@@ -92,7 +111,7 @@ export class SimulatedCluster {
   }
 
   get followers(): ClusterMachine[] {
-    return this.machines.filter((each) => !each.member.consensus.isLeader);
+    return this.machines.filter(({ member }) => !member.consensus.isLeader && !member.isObserver);
   }
 
   cutOff(machine: ClusterMachine): void {
@@ -152,10 +171,10 @@ export class SimulatedCluster {
       });
   }
 
-  async #boot(name: string, identity: Bootstrap): Promise<ClusterMachine> {
+  async #boot(name: string, identity: Bootstrap, settings: Partial<MachineSettings> = {}): Promise<ClusterMachine> {
     const machine = new ClusterMachine({
       random: new SeededRandom(this.machines.length + 1),
-      settings: { name, ...this.#settings },
+      settings: { name, ...this.#settings, ...settings },
     });
     machine.connectedSinceMs = this.world.nowMs;
     let isOpen = false;
@@ -195,7 +214,57 @@ export class SimulatedCluster {
       askVersions: (members, done) => {
         this.world.nextTurn(() => done(members.map(({ id }) => this.#reached(machine, id)?.serverVersion ?? null)));
       },
+      upstream: this.#upstreamOf(machine),
     };
+  }
+
+  /** A line that has lost a frame carries nothing more, and neither end is told. */
+  #upstreamOf(observer: ClusterMachine): UpstreamLink {
+    const reachedAt = (urls: readonly string[]): ClusterMachine | null => {
+      const member = this.machines.find((each) => urls.includes(peerUrlOf(each.settings.name)));
+      return member === undefined || observer.unreached.has(member) ? null : this.#reached(observer, member.id);
+    };
+    return {
+      seeds: [],
+      dial: (urls, owner) => {
+        let isBroken = false;
+        const carry = (arrive: () => void): void =>
+          this.world.nextTurn(() => {
+            isBroken ||= reachedAt(urls) === null;
+            if (!isBroken) arrive();
+          });
+        const { ofObserver, ofMember } = MemoryLine.pair(carry, carry);
+        ofObserver.owner = owner;
+        this.world.nextTurn(() => {
+          const feeds = reachedAt(urls)?.member.feeds;
+          if (feeds?.hasRoom === true) ofMember.owner = feeds.accept(ofMember);
+          else ofObserver.owner?.closed("connection refused");
+        });
+        return ofObserver;
+      },
+      fetchDatabase: (urls, leastIndex, done) => {
+        this.world.nextTurn(() => {
+          const giver = reachedAt(urls);
+          if (giver === null) return done(new Error("connection refused"));
+          giver.requests!.database({ memberId: NO_NODE, leastIndex, form: "files" }, (outcome) => {
+            if (outcome.kind !== "given") return done(new Error(outcome.kind));
+            observer.fetchCount++;
+            const { metadata } = outcome.snapshot!.message.snapshot!;
+            done({ path: this.#copy(outcome.snapshot!, giver, observer), metadata });
+          });
+        });
+        return () => {};
+      },
+    };
+  }
+
+  /** Returns the path of the copy. */
+  #copy(snapshot: OutgoingSnapshot, from: ClusterMachine, to: ClusterMachine): string {
+    const path = `${MEMBER_DIRECTORY}/incoming-${snapshot.message.snapshot!.metadata.index}.db`;
+    const bytes = from.disk.contents(snapshot.path);
+    snapshot.release();
+    to.disk.open(path, "create").write(bytes, 0, bytes.length, 0);
+    return path;
   }
 
   #networkOf(machine: ClusterMachine): PeerNetwork {
@@ -230,12 +299,7 @@ export class SimulatedCluster {
   #deliverSnapshot(from: ClusterMachine, to: ClusterMachine, message: Message): void {
     from.owner!.openSnapshot(message, (error, snapshot) => {
       if (error !== null || snapshot === null) return from.owner!.reportSnapshot(to.id, "failed");
-      const path = `${MEMBER_DIRECTORY}/incoming-${message.snapshot!.metadata.index}.db`;
-      const bytes = from.disk.contents(snapshot.path);
-      snapshot.release();
-      const file = to.disk.open(path, "create");
-      file.write(bytes, 0, bytes.length, 0);
-      to.owner!.receiveSnapshot(snapshot.message, path, (useless) => {
+      to.owner!.receiveSnapshot(snapshot.message, this.#copy(snapshot, from, to), (useless) => {
         from.owner!.reportSnapshot(to.id, useless === null ? "finished" : "failed");
       });
     });

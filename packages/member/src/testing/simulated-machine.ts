@@ -344,6 +344,7 @@ export const DEFAULT_SETTINGS: MachineSettings = {
   electionTicks: 10,
   advanceFirstElection: true,
   preVote: true,
+  observes: false,
   maxLearners: 1,
   leaseCheckpointMs: null,
   fastLeaseKeepAlive: true,

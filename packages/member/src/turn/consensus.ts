@@ -37,7 +37,7 @@ import {
   LOCAL_APPEND_THREAD,
   LocalMessageFromPeer,
   type MemoryLogStorage,
-  type Message,
+  Message,
   MessageType,
   messageSizeBytes,
   NO_NODE,
@@ -48,6 +48,7 @@ import {
   Role,
   type Snapshot,
   type Status,
+  type Term,
   UnknownPeer,
 } from "@quorate/raft";
 import { assert, type Clock, type Log, type Timers } from "@quorate/world";
@@ -350,6 +351,27 @@ export class Consensus {
     }
     this.#stepPeer(message);
     this.#schedule();
+  }
+
+  /**
+   * Proposes an observer's entries as this member's own. With a `term` other than 0 they enter the log in that term or never, as
+   * {@link Proposal.proposedTerm} promises. Nobody is told if they are dropped.
+   */
+  relay(entries: readonly Entry[], term: Term): void {
+    const raft = this.#raft;
+    if (this.#isStopped || (term !== 0 && term !== raft.term)) return;
+    const message = new Message(MessageType.Prop, raft.id, raft.id);
+    message.entries = entries;
+    // A follower adds the term when it forwards them.
+    if (this.leadsInRaft) message.term = term;
+    if (this.leadsInRaft && this.mustWait) this.#hold(message);
+    else this.#stepHeld(message);
+    this.#schedule();
+  }
+
+  /** Call when somebody waits until this follower has applied the newest entries: a leader tells it of commits at once then. */
+  hurry(follower: NodeId): void {
+    this.#commitNews.awaited(follower);
   }
 
   /**

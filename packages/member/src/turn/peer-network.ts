@@ -116,9 +116,12 @@ export class CommitNews {
 
   /** Call for every message from another member, to notice which ones forward requests. */
   received({ type, from }: Message): void {
-    if (type === MessageType.Prop || type === MessageType.ReadIndex) {
-      this.#askedMs.set(from, this.#options.clock.monotonicMs());
-    }
+    if (type === MessageType.Prop || type === MessageType.ReadIndex) this.awaited(from);
+  }
+
+  /** Call when a client waits until this member has applied what is committed. */
+  awaited(id: NodeId): void {
+    this.#askedMs.set(id, this.#options.clock.monotonicMs());
   }
 
   /** True if the message is held. Otherwise the caller sends it, and a message held for the same member is dropped. */

@@ -23,6 +23,14 @@ export class RequestIds {
     this.#low = (Math.floor(wallMs) % START_MS_LIMIT) * IDS_PER_MS;
   }
 
+  /**
+   * Among hundreds of observers two will have the same low 16 bits, and each would take the other's entries for its own if their
+   * counters met. So the rest of an observer's id moves its counter to anywhere in the range.
+   */
+  static ofObserver(observerId: bigint, wallMs: number): RequestIds {
+    return new RequestIds(observerId, wallMs + Number(observerId >> 16n));
+  }
+
   /** The low 48 bits of a fresh id: larger than every one before. */
   next(): number {
     this.#low++;

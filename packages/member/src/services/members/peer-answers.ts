@@ -5,7 +5,7 @@
 
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import { CompactedError, FutureRevisionError } from "@quorate/mvcc";
-import { EMPTY_CONF_STATE, index, Message, MessageType, term } from "@quorate/raft";
+import { EMPTY_CONF_STATE, index, Message, MessageType, NO_NODE, term } from "@quorate/raft";
 import { NO_BYTES } from "@quorate/world";
 import { hashKv } from "../../corruption/hashes.ts";
 import { Callers } from "../../front/callers.ts";
@@ -46,6 +46,9 @@ export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessRepor
     leaseTimeToLive: (id, withKeys, done) => answerTimeToLive(member, id, withKeys, done),
     downgradeEnabled: (done) => answerDowngrade(member, done),
     database: (wish, done) => answerDatabase(member, wish, done),
+    get feeds() {
+      return member.feeds;
+    },
   };
 }
 
@@ -135,7 +138,8 @@ function answerDatabase(member: MemberView, wish: DatabaseWish, done: (outcome: 
   if (damage.text !== null) return done({ kind: "failed", message: damage.text });
   // One that --force-new-cluster has left behind has the same cluster id, and another history.
   if (membership.isRemoved(memberId)) return done({ kind: "failed", message: "the member that asks was removed" });
-  const isBehind = member.consensus.appliedIndex < leastIndex || membership.member(memberId) === undefined;
+  const isUnknown = memberId !== NO_NODE && membership.member(memberId) === undefined;
+  const isBehind = member.consensus.appliedIndex < leastIndex || isUnknown;
   if (isBehind || member.isStopping) return done({ kind: "behind" });
   if (form === null) return done({ kind: "given", snapshot: null });
   const asked = new Message(MessageType.Snap, memberId, member.id);

@@ -12,6 +12,7 @@ export interface Condition {
   clusterVersion(): string | null;
   storageVersion(): string | null;
   hasLeader(): boolean;
+  /** It is a learner that refuses most calls. */
   isLearner(): boolean;
   /** Types of the alarms raised anywhere in the cluster. */
   alarms(): readonly ("NOSPACE" | "CORRUPT")[];
@@ -23,7 +24,7 @@ export interface Condition {
 }
 
 export function conditionOf(
-  member: Pick<MemberView, "consensus" | "isLearner" | "options" | "state">,
+  member: Pick<MemberView, "consensus" | "isLearner" | "isObserver" | "options" | "state">,
   metrics: { render(): string } & Pick<Condition, "checked">,
 ): Condition {
   /** Rendered once for all requests of a turn: over HTTP/2 a client may send a thousand. */
@@ -31,7 +32,7 @@ export function conditionOf(
   return {
     ...versionsOf(member),
     hasLeader: () => member.consensus.leader !== NO_NODE,
-    isLearner: () => member.isLearner,
+    isLearner: () => member.isLearner && !member.isObserver,
     alarms: () =>
       member.state.alarms
         .list(AlarmType.NONE)

@@ -1,0 +1,248 @@
+/** Observers beside whole members, on lines in memory. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  AlarmRequest,
+  AlarmResponse,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  LeaseGrantRequest,
+  LeaseGrantResponse,
+  LeaseTimeToLiveRequest,
+  LeaseTimeToLiveResponse,
+  MemberAddRequest,
+  MemberAddResponse,
+  MemberListRequest,
+  MemberListResponse,
+  MemberRemoveRequest,
+  MemberRemoveResponse,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+  WatchRequest,
+  WatchResponse,
+} from "@quorate/api/messages";
+import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../testing/simulated-cluster.ts";
+
+const PUT = "/etcdserverpb.KV/Put";
+const RANGE = "/etcdserverpb.KV/Range";
+const KEY = Buffer.from("k");
+/** The log forgets its entries soon, so that whoever lags needs a database. */
+const FORGETFUL = { snapshotCatchupEntries: 2, snapshotCount: 2 };
+
+async function observed(settings = {}, memberCount = 3) {
+  const cluster = await SimulatedCluster.serving(memberCount, settings, { snapshotHoldMs: 0 });
+  const observer = await cluster.observe("o1");
+  cluster.advance(300);
+  assert.ok(observer.isReady);
+  return { cluster, observer };
+}
+
+function put(cluster: SimulatedCluster, machine: ClusterMachine, value: string) {
+  return cluster.call(machine, PUT, PutRequest, { key: KEY, value: Buffer.from(value) }, PutResponse);
+}
+
+function get(cluster: SimulatedCluster, machine: ClusterMachine, serializable = false) {
+  const { kvs } = cluster.call(machine, RANGE, RangeRequest, { key: KEY, serializable }, RangeResponse);
+  return Buffer.from(kvs[0]?.value ?? []).toString();
+}
+
+function sourceOf(cluster: SimulatedCluster, observer: ClusterMachine) {
+  return cluster.machines.find(({ id }) => id === observer.member.upstream!.sourceId)!;
+}
+
+function watch(cluster: SimulatedCluster, machine: ClusterMachine) {
+  const stream = machine.openStream("/etcdserverpb.Watch/Watch");
+  stream.send(WatchRequest, { createRequest: { key: KEY } });
+  cluster.settle();
+  return () =>
+    stream.received(WatchResponse).flatMap(({ events }) => events.map(({ kv }) => Buffer.from(kv!.value).toString()));
+}
+
+test("an observer takes writes, leases and linearizable reads, and no member counts it", async () => {
+  const { cluster, observer } = await observed();
+  const events = watch(cluster, observer);
+  assert.equal(put(cluster, observer, "1").header?.memberId, observer.id);
+  assert.equal(get(cluster, cluster.leader), "1");
+  const grant = "/etcdserverpb.Lease/LeaseGrant";
+  const { ID } = cluster.call(observer, grant, LeaseGrantRequest, { TTL: 60 }, LeaseGrantResponse);
+  const ttl = "/etcdserverpb.Lease/LeaseTimeToLive";
+  assert.equal(cluster.call(observer, ttl, LeaseTimeToLiveRequest, { ID }, LeaseTimeToLiveResponse).grantedTTL, 60);
+  put(cluster, cluster.leader, "2");
+  assert.equal(get(cluster, observer), "2");
+  assert.deepEqual(events(), ["1", "2"]);
+  const list = "/etcdserverpb.Cluster/MemberList";
+  assert.equal(cluster.call(observer, list, MemberListRequest, {}, MemberListResponse).members.length, 3);
+  assert.equal(cluster.leader.member.consensus.progress.length, 3);
+  assert.deepEqual(
+    cluster.leader.member.feeds.observers.map(({ name }) => name),
+    ["o1"],
+  );
+});
+
+test("observers spread over the followers, and leave one that has become the leader", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const observers = [];
+  for (let i = 0; i < 8; i++) observers.push(await cluster.observe(`o${i}`));
+  cluster.advance(300);
+  assert.deepEqual(new Set(observers.map((each) => sourceOf(cluster, each))), new Set(cluster.followers));
+  const [next] = cluster.followers;
+  cluster.leader.member.consensus.transferLeadership(next!.id);
+  cluster.advance(300);
+  assert.equal(cluster.leader, next);
+  assert.ok(observers.every((each) => cluster.followers.includes(sourceOf(cluster, each))));
+});
+
+test("a linearizable read waits for the source, and then for another one, but never shows what is old", async () => {
+  const { cluster, observer } = await observed();
+  const events = watch(cluster, observer);
+  const source = sourceOf(cluster, observer);
+  // The source goes on hearing heartbeats, so nothing but its lag tells against it.
+  cluster.isLost = ({ to, entries }) => to === source.id && entries.length > 0;
+  put(cluster, cluster.leader, "new");
+  const read = observer.send(RANGE, RangeRequest, { key: KEY });
+  cluster.advance(500);
+  assert.equal(read.status, null);
+  assert.equal(get(cluster, observer, true), "");
+  cluster.advance(2000);
+  assert.equal(RangeResponse.decode(read.messages[0]!).count, 1);
+  assert.notEqual(sourceOf(cluster, observer), source);
+  assert.deepEqual(events(), ["new"]);
+});
+
+test("an observer that cannot reach the leader writes and reads through a follower", async () => {
+  const { cluster, observer } = await observed();
+  observer.unreached.add(cluster.leader);
+  cluster.advance(1100);
+  put(cluster, observer, "through");
+  assert.equal(get(cluster, observer), "through");
+});
+
+test("a write that is lost with its leader takes effect once under the next", async () => {
+  const { cluster, observer } = await observed();
+  cluster.cutOff(cluster.leader);
+  const call = observer.send(PUT, PutRequest, { key: KEY, value: KEY });
+  cluster.advance(4000);
+  assert.equal(call.status?.code, 0);
+  assert.equal(cluster.call(observer, RANGE, RangeRequest, { key: KEY }, RangeResponse).kvs[0]?.version, 1);
+});
+
+test("an observer that is cut off serves what it has, refuses the rest, and catches up by a database", async () => {
+  const { cluster, observer } = await observed(FORGETFUL);
+  const events = watch(cluster, observer);
+  put(cluster, observer, "0");
+  const fetchCount = observer.fetchCount;
+  cluster.cutOff(observer);
+  const read = observer.send(RANGE, RangeRequest, { key: KEY });
+  cluster.advance(11_000);
+  assert.equal(read.status?.code, 14);
+  assert.equal(observer.member.consensus.leader, 0n);
+  const values = Array.from({ length: 20 }, (_, i) => `${i + 1}`);
+  for (const value of values) put(cluster, cluster.leader, value);
+  cluster.advance(1000);
+  assert.equal(get(cluster, observer, true), "0");
+  cluster.reconnect(observer);
+  cluster.advance(3000);
+  assert.equal(observer.fetchCount, fetchCount + 1);
+  assert.equal(get(cluster, observer), "20");
+  assert.deepEqual(events(), ["0", ...values]);
+});
+
+test("a member sends an observer that stores nothing no more than a window, and goes on writing", async () => {
+  const { cluster, observer } = await observed({}, 1);
+  const { member } = cluster.leader;
+  const before = member.consensus.appliedIndex;
+  cluster.cutOff(observer);
+  for (let i = 0; i < 20; i++) put(cluster, cluster.leader, "v".repeat(500_000));
+  assert.ok(member.feeds.neededIndex - before <= 9);
+  cluster.advance(11_000);
+  assert.deepEqual(member.feeds.observers, []);
+  assert.equal(member.feeds.neededIndex, Number.POSITIVE_INFINITY);
+});
+
+test("an observer follows the cluster through the replacement of every member", async () => {
+  const { cluster, observer } = await observed({}, 1);
+  const first = cluster.leader;
+  cluster.advance(6000);
+  const add = "/etcdserverpb.Cluster/MemberAdd";
+  cluster.call(observer, add, MemberAddRequest, { peerURLs: [peerUrlOf("m2")] }, MemberAddResponse);
+  const second = await cluster.join("m2");
+  cluster.advance(6000);
+  first.member.consensus.transferLeadership(second.id);
+  cluster.advance(6000);
+  cluster.call(
+    observer,
+    "/etcdserverpb.Cluster/MemberRemove",
+    MemberRemoveRequest,
+    { ID: first.id },
+    MemberRemoveResponse,
+  );
+  cluster.advance(1000);
+  put(cluster, observer, "after");
+  assert.equal(sourceOf(cluster, observer), second);
+});
+
+test("the members' quota holds for writes through an observer, and the observer's own does not", async () => {
+  const cluster = await SimulatedCluster.serving(3, { quotaBytes: 300_000 });
+  const observer = await cluster.observe("o1", { quotaBytes: 1000 });
+  cluster.advance(300);
+  put(cluster, observer, "v".repeat(200_000));
+  assert.throws(() => put(cluster, observer, "v".repeat(200_000)), /database space exceeded/);
+  const alarms = () =>
+    cluster.call(observer, "/etcdserverpb.Maintenance/Alarm", AlarmRequest, {}, AlarmResponse).alarms;
+  assert.deepEqual(
+    alarms().map(({ memberID }) => memberID),
+    [cluster.leader.id],
+  );
+  cluster.call(observer, "/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, { key: KEY }, DeleteRangeResponse);
+  cluster.advance(1000);
+  assert.deepEqual(alarms(), []);
+});
+
+test("an observer with another limit of learners than the cluster's takes no entry, and names the flag", async () => {
+  const cluster = await SimulatedCluster.serving(3, { maxLearners: 3 });
+  const observer = await cluster.observe("o1", { maxLearners: 1 });
+  cluster.advance(3000);
+  assert.match(observer.failure?.message ?? "", /--max-learners=3/);
+  assert.equal(observer.member.consensus.appliedIndex, 0);
+});
+
+for (const [name, putCount] of [
+  ["fewer entries", 1],
+  ["as many entries", 5],
+  ["more entries", 9],
+] as const) {
+  test(`an observer takes nothing from a cluster that was begun again under the same id and has ${name}`, async () => {
+    const { cluster, observer } = await observed({}, 1);
+    for (let i = 0; i < 5; i++) put(cluster, cluster.leader, "old");
+    const again = await SimulatedCluster.serving(1);
+    again.advance(5);
+    for (let i = 0; i < putCount; i++) put(again, again.leader, "new");
+    cluster.cutOff(observer);
+    cluster.advance(11_000);
+    cluster.machines[0] = again.leader;
+    cluster.reconnect(observer);
+    const read = observer.send(RANGE, RangeRequest, { key: KEY });
+    for (let i = 0; i < 80; i++) {
+      cluster.advance(100);
+      again.advance(100);
+    }
+    assert.equal((observer.failure as { kind?: string } | null)?.kind, "ObserverDiverged");
+    assert.notEqual(read.status?.code, 0);
+    assert.equal(get(cluster, observer, true), "old");
+  });
+}
+
+test("a learner that was started as an observer serves what other learners refuse", async () => {
+  const cluster = await SimulatedCluster.serving(1, { observes: true });
+  cluster.advance(6000);
+  const request = { peerURLs: [peerUrlOf("m2")], isLearner: true };
+  cluster.call(cluster.leader, "/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, request, MemberAddResponse);
+  const learner = await cluster.join("m2");
+  cluster.advance(2000);
+  put(cluster, learner, "v");
+  assert.equal(get(cluster, learner), "v");
+  assert.ok(learner.member.isLearner);
+});

@@ -1,0 +1,437 @@
+/**
+ * The network of an observer. To its own raft an observer is a follower that is in no configuration, so it never votes or stands for
+ * election, and its log, state and services are those of any member. This class speaks for the leader: it turns what members send
+ * over their lines (line.ts) into the leader's messages, and takes what raft has for the leader to a member.
+ *
+ *   Standing of all members ─▶ who leads, whom to follow (choice.ts)
+ *   Entries of the source ───▶ MsgApp that commits them ──▶ raft ── MsgAppResp: stored ───────▶ Progress to the source
+ *   its database ────────────▶ MsgSnap ───────────────────▶      ── MsgProp, MsgReadIndex ────▶ the leader, or through
+ *   ReadIndex ───────────────▶ MsgReadIndexResp ──────────▶                                     any member that knows it
+ *
+ * Invariants:
+ *  - the log holds committed entries only, so it is never cut back, and any member can continue it;
+ *  - raft's term rises only with a leader or an entry of that term: proposals name it, and no other term takes them;
+ *  - nothing is taken from a member that has found the observer's log to be of another history.
+ */
+import {
+  LogPosition,
+  MemberStanding,
+  ObserverHello,
+  ObserverProgress,
+  ObserverRead,
+  ObserverReadIndex,
+} from "@quorate/api/messages";
+import { idText } from "@quorate/membership";
+import {
+  decodeMessage,
+  Entry,
+  EntryType,
+  index,
+  MalformedMessage,
+  Message,
+  MessageType,
+  NO_ENTRIES,
+  NO_NODE,
+  type NodeId,
+  term,
+} from "@quorate/raft";
+import { NO_BYTES } from "@quorate/world";
+import type { MemberOptions } from "../member-options.ts";
+import type { Consensus } from "../turn/consensus.ts";
+import type { PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
+import { type Leader, leaderAmong, sourceAmong } from "./choice.ts";
+import {
+  CONFIRMED_BYTES,
+  type FetchedDatabase,
+  FrameKind,
+  frameOf,
+  raftFrameOf,
+  type UpstreamLink,
+  windowBytesOf,
+  wordTicksOf,
+} from "./line.ts";
+import { MemberLine, type MemberLineOwner } from "./member-line.ts";
+import { type History, positionOf } from "./position.ts";
+
+export interface UpstreamParts extends History {
+  readonly observerId: bigint;
+  readonly consensus: Pick<Consensus, "appliedIndex" | "forgetLeader" | "lastEntry" | "step" | "term">;
+  readonly link: UpstreamLink;
+  readonly snapshots: Pick<PeerNetworkOwner, "receiveSnapshot">;
+}
+
+export type UpstreamOptions = Pick<
+  MemberOptions,
+  "advertiseClientUrls" | "clock" | "electionTicks" | "heartbeatMs" | "log" | "maxLearners" | "name" | "timers"
+>;
+
+/** The cluster has another history than the observer's log. The observer can only begin again without its data. */
+export class ObserverDiverged extends Error {
+  readonly kind = "ObserverDiverged";
+}
+
+/** How an observer stands with one member. */
+export interface UpstreamLine {
+  readonly urls: readonly string[];
+  /** Null unless the member is connected and has spoken lately. */
+  readonly standing: MemberStanding | null;
+  /** Why there is no line; "" if there is one, or nothing is known yet. */
+  readonly problem: string;
+}
+
+/** Proposals are dropped, and their callers time out, while a line has so much to send. */
+const WAITING_BYTES_MAX = 64 * 1024 * 1024;
+/** After a database could not be fetched, the next attempt waits: twice as long each time, up to so many election timeouts. */
+const FETCH_PAUSE_ELECTIONS_MAX = 30;
+
+export class Upstream implements PeerNetwork {
+  readonly #parts: UpstreamParts;
+  readonly #options: UpstreamOptions;
+  readonly #failed: (error: Error) => void;
+  readonly #lineOwner: MemberLineOwner;
+  readonly #wordTicks: number;
+  /** By the id in the observer's list of members. Another member may have that address by now, and says so in its standing. */
+  readonly #members = new Map<NodeId, MemberLine>();
+  /** There are lines to the link's seeds only while no other is of use. */
+  #seeds: readonly MemberLine[] = [];
+  #lines: readonly MemberLine[] = [];
+  #leader: Leader = { id: NO_NODE, term: 0 };
+  #source: MemberLine | null = null;
+  /** The line for proposals and reads. */
+  #route: MemberLine | null = null;
+  #storedIndex: number;
+  /** The part of the source's window that the entries take of which it has not heard yet that they are stored. */
+  #unconfirmedBytes = 0;
+  /** The highest applied index among the members, as it was at the last election timeout and at the one before. */
+  #highestIndex = 0;
+  #dueIndex = 0;
+  /** Not null from the request for a database until raft has heard of it. */
+  #fetch: { readonly line: MemberLine; readonly cancel: () => void } | null = null;
+  #fetchPauseTicks = 0;
+  #fetchesFromTick = 0;
+  #ticks = 0;
+  #isRejected = false;
+  #isStopped = false;
+
+  /** `failed` gets {@link ObserverDiverged}, or an error that names a setting which differs from the cluster's. */
+  constructor(parts: UpstreamParts, options: UpstreamOptions, failed: (error: Error) => void) {
+    this.#parts = parts;
+    this.#options = options;
+    this.#failed = failed;
+    this.#wordTicks = wordTicksOf(options.electionTicks);
+    this.#storedIndex = parts.logStorage.lastIndex();
+    this.#lineOwner = {
+      hello: () => {
+        const { name, advertiseClientUrls: clientUrls } = options;
+        return frameOf(FrameKind.Hello, ObserverHello, {
+          id: parts.observerId,
+          name,
+          clientUrls,
+          position: this.#position,
+        });
+      },
+      received: (line, frame) => this.#received(line, frame),
+      ended: () => this.#reconsider(),
+    };
+  }
+
+  /** The member whose entries the observer follows; {@link NO_NODE}: none. */
+  get sourceId(): NodeId {
+    return this.#source?.standing?.id ?? NO_NODE;
+  }
+
+  /** A member's whole database is being fetched or read. */
+  get isFetching(): boolean {
+    return this.#fetch !== null;
+  }
+
+  get lines(): UpstreamLine[] {
+    return this.#lines.map(({ urls, isHeard, standing, problem }) => ({
+      urls,
+      standing: isHeard ? standing : null,
+      problem,
+    }));
+  }
+
+  send(message: Message): void {
+    if (message.type === MessageType.AppResp) return this.#stored(message.index);
+    const route = this.#route;
+    if (route === null || route.waitingBytes > WAITING_BYTES_MAX) return;
+    if (message.type === MessageType.ReadIndex) return this.#ask(route, message.entries[0]!.data);
+    if (message.type !== MessageType.Prop) return;
+    const proposals = new Message(MessageType.Prop, NO_NODE, this.sourceId);
+    proposals.term = message.term;
+    proposals.entries = message.entries;
+    route.send(raftFrameOf(FrameKind.Proposals, proposals));
+  }
+
+  flush(): void {
+    const lines = this.#lines;
+    for (let i = 0; i < lines.length; i++) lines[i]!.flush();
+  }
+
+  addPeer(id: NodeId, urls: readonly string[]): void {
+    if (this.#isStopped || this.#members.get(id)?.urls.join() === urls.join()) return;
+    this.removePeer(id);
+    const line = new MemberLine(urls, this.#parts.link, this.#options, this.#lineOwner);
+    this.#members.set(id, line);
+    this.#listLines();
+    // Not now: an entry may be half applied, and the hello tells what is applied.
+    this.#options.timers.nextTurn(() => {
+      if (this.#lines.includes(line)) line.dial();
+    });
+  }
+
+  /** Nobody dials an observer, so there is no stranger to answer. */
+  addRemote(): void {}
+
+  removePeer(id: NodeId): void {
+    this.#members.get(id)?.close();
+    if (!this.#members.delete(id)) return;
+    this.#listLines();
+    this.#options.timers.nextTurn(() => this.#reconsider());
+  }
+
+  activeSinceMs(id: NodeId): number | null {
+    return this.#lines.find((each) => each.isHeard && each.standing!.id === id)?.sinceMs ?? null;
+  }
+
+  /** Call once a heartbeat. */
+  tick(): void {
+    const { electionTicks } = this.#options;
+    for (const line of this.#lines) if (!this.#isStopped) line.tick();
+    if (this.#isStopped) return;
+    if (++this.#ticks % electionTicks === 0) {
+      this.#dueIndex = this.#highestIndex;
+      this.#highestIndex = Math.max(0, ...this.#usable().map(({ standing }) => standing!.appliedIndex));
+      this.#tendSeeds();
+      for (const line of this.#lines) this.#doubtLeader(line);
+      this.#judgeRejection();
+    }
+    this.#reconsider();
+    if (this.#ticks % this.#wordTicks !== 0) return;
+    for (const line of this.#lines)
+      if (line.standing !== null && line.waitingBytes < CONFIRMED_BYTES) this.#tellProgress(line);
+    this.flush();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#fetch?.cancel();
+    for (const line of this.#lines) line.close();
+    this.#lines = [];
+  }
+
+  get #position(): LogPosition {
+    return positionOf(this.#parts, this.#parts.consensus.lastEntry);
+  }
+
+  #listLines(): void {
+    if (!this.#isStopped) this.#lines = [...this.#members.values(), ...this.#seeds];
+  }
+
+  #heard(): MemberLine[] {
+    return this.#lines.filter(({ isHeard }) => isHeard);
+  }
+
+  /** A member has the history of its leader, even if it has not come far enough to see that the observer's is another. */
+  #usable(): MemberLine[] {
+    const heard = this.#heard();
+    const foreign = heard.flatMap(({ standing }) => (standing!.hasDiverged ? [standing!.id] : []));
+    return heard.filter(({ standing }) => {
+      const { id, leader, maxLearners } = standing!;
+      return !foreign.includes(id) && !foreign.includes(leader) && maxLearners === this.#options.maxLearners;
+    });
+  }
+
+  /** All members that the observer knows may have been replaced while it was away. */
+  #tendSeeds(): void {
+    const isLost = ![...this.#members.values()].some(({ isHeard }) => isHeard);
+    if (isLost === this.#seeds.length > 0) return;
+    for (const seed of this.#seeds) seed.close();
+    const known = this.#lines.flatMap(({ urls }) => urls);
+    const urls = isLost ? this.#parts.link.seeds.filter((url) => !known.includes(url)) : [];
+    this.#seeds = urls.map((url) => new MemberLine([url], this.#parts.link, this.#options, this.#lineOwner));
+    this.#listLines();
+  }
+
+  /**
+   * Asks each leader once for a read index that nobody waits for. If the observer is ahead of that cluster, only this shows it: a member
+   * that merely lags looks the same, but no majority confirms it.
+   */
+  #doubtLeader(line: MemberLine): void {
+    const { standing } = line;
+    if (standing === null || standing.leader !== standing.id || line.confirmedTerm === standing.term) return;
+    this.#ask(line, NO_BYTES);
+    line.flush();
+  }
+
+  #ask(line: MemberLine, context: Uint8Array): void {
+    const { consensus } = this.#parts;
+    const read = { context, index: consensus.lastEntry.index, term: consensus.term, source: this.sourceId };
+    line.send(frameOf(FrameKind.Read, ObserverRead, read));
+  }
+
+  #received(line: MemberLine, frame: Uint8Array): void {
+    if (frame[0] === FrameKind.Standing) {
+      const standing = MemberStanding.decode(frame, 1);
+      // The source has stopped, or has not got the request yet. Entries that come twice do no harm.
+      if (line === this.#source && !standing.isFeeding) this.#source = null;
+      line.standing = standing;
+      return this.#reconsider();
+    }
+    if (line.standing === null) throw new MalformedMessage("a line begins with the member's standing");
+    if (frame[0] === FrameKind.Entries && line === this.#source) {
+      this.#unconfirmedBytes += windowBytesOf(frame);
+      this.#append(decodeMessage(frame, 1).entries);
+    } else if (frame[0] === FrameKind.ReadIndex) {
+      line.confirmedTerm = line.standing.term;
+      this.#confirmRead(ObserverReadIndex.decode(frame, 1));
+    }
+  }
+
+  /** Gives raft those of these committed entries that it lacks. Without any, it only hears who leads. */
+  #append(entries: readonly Entry[]): void {
+    const { consensus, observerId } = this.#parts;
+    const last = consensus.lastEntry;
+    const knownCount = entries.length === 0 ? 0 : last.index + 1 - entries[0]!.index;
+    // They answer an earlier request, and those for the present one follow.
+    if (knownCount < 0) return;
+    const message = new Message(MessageType.App, observerId, this.#leader.id);
+    message.index = index(last.index);
+    message.logTerm = term(last.term);
+    message.entries = knownCount === 0 ? entries : entries.slice(knownCount);
+    message.commit = index(last.index + message.entries.length);
+    message.term = term(Math.max(this.#leader.term, consensus.term, entries.at(-1)?.term ?? 0));
+    const isNewTerm = message.term > this.#leader.term;
+    if (isNewTerm) message.from = NO_NODE;
+    consensus.step(message);
+    if (isNewTerm) this.#reconsider();
+  }
+
+  #confirmRead({ context, index: readIndex }: ObserverReadIndex): void {
+    const { consensus, observerId } = this.#parts;
+    if (context.length === 0 || this.#leader.id === NO_NODE) return;
+    const message = new Message(MessageType.ReadIndexResp, observerId, this.#leader.id);
+    message.term = term(consensus.term);
+    message.index = index(readIndex);
+    message.entries = [new Entry(EntryType.Normal, term(0), index(0), context)];
+    consensus.step(message);
+  }
+
+  #stored(storedIndex: number): void {
+    this.#storedIndex = Math.max(this.#storedIndex, storedIndex);
+    if (this.#source === null || this.#unconfirmedBytes < CONFIRMED_BYTES) return;
+    if (storedIndex >= this.#parts.consensus.lastEntry.index) this.#unconfirmedBytes = 0;
+    this.#tellProgress(this.#source);
+  }
+
+  #tellProgress(line: MemberLine): void {
+    const { appliedIndex } = this.#parts.consensus;
+    const progress = { source: this.sourceId, storedIndex: this.#storedIndex, appliedIndex };
+    line.send(frameOf(FrameKind.Progress, ObserverProgress, progress));
+  }
+
+  /** Decides anew who leads, where requests go and whom the observer follows. */
+  #reconsider(): void {
+    if (this.#isStopped) return;
+    const usable = this.#usable();
+    const before = this.#leader;
+    const leader = leaderAmong(
+      usable.map(({ standing }) => standing!),
+      this.#parts.consensus.term,
+    );
+    this.#leader = leader;
+    const led = usable.filter(({ standing }) => standing!.leader === leader.id && standing!.term === leader.term);
+    if (leader.id !== before.id || leader.term !== before.term) this.#tellLeader();
+    if (this.#fetch === null) this.#chooseSource(usable);
+    else if (this.#fetch.line.standing === null) this.#fetch.cancel();
+    // A follower that forwards a request hears at once when it is committed, so the source is the best of them.
+    const direct = led.find(({ standing }) => standing!.id === leader.id);
+    this.#route = direct ?? led.find((each) => each === this.#source) ?? led[0] ?? null;
+    this.flush();
+  }
+
+  #tellLeader(): void {
+    if (this.#leader.id === NO_NODE) this.#parts.consensus.forgetLeader();
+    else this.#append(NO_ENTRIES);
+  }
+
+  /** Ends the observer if, twice in a row, the only members with a leader are those that it cannot follow. */
+  #judgeRejection(): void {
+    const { maxLearners } = this.#options;
+    const led = this.#heard().flatMap(({ standing }) => (standing!.leader === NO_NODE ? [] : [standing!]));
+    const other = led.find((each) => each.maxLearners !== maxLearners);
+    const hasDiverged = led.some((each) => each.hasDiverged);
+    const wasRejected = this.#isRejected;
+    this.#isRejected = this.#leader.id === NO_NODE && (hasDiverged || other !== undefined);
+    if (!wasRejected || !this.#isRejected) return;
+    this.stop();
+    if (hasDiverged)
+      this.#failed(new ObserverDiverged("this observer has entries that are not in its cluster's history"));
+    else
+      this.#failed(
+        new Error(
+          `an observer needs its cluster's limit of learners: start it with --max-learners=${other!.maxLearners}`,
+        ),
+      );
+  }
+
+  #chooseSource(usable: readonly MemberLine[]): void {
+    const { consensus, observerId } = this.#parts;
+    // At the start the members get a moment to answer, or the quickest would be everybody's source.
+    const isEarly = this.#ticks < this.#wordTicks;
+    if (isEarly && this.#lines.some(({ standing, problem }) => standing === null && problem === "")) return;
+    const lastIndex = consensus.lastEntry.index;
+    const old = this.#source;
+    const chosen = sourceAmong(
+      usable.map(({ standing }) => standing!),
+      { observerId, leader: this.#leader, lastIndex, dueIndex: this.#dueIndex, source: old?.standing ?? null },
+    );
+    const line = usable.find(({ standing }) => standing === chosen) ?? null;
+    if (line === old) return;
+    this.#source = chosen === null || chosen.firstIndex > lastIndex + 1 ? null : line;
+    if (old !== null) this.#tellProgress(old);
+    if (line === null) return;
+    if (this.#source === null) return this.#fetchFrom(line);
+    this.#options.log.info("following a member", { "remote-peer-id": idText(this.sourceId), "last-index": lastIndex });
+    this.#unconfirmedBytes = 0;
+    line.send(frameOf(FrameKind.Follow, LogPosition, this.#position));
+  }
+
+  #fetchFrom(line: MemberLine): void {
+    const { consensus, link } = this.#parts;
+    if (this.#ticks < this.#fetchesFromTick) return;
+    const from = line.standing!.id;
+    this.#options.log.info("fetching the database of a member whose log does not reach back far enough", {
+      "remote-peer-id": idText(from),
+      "last-index": consensus.lastEntry.index,
+    });
+    const cancel = link.fetchDatabase(line.urls, consensus.lastEntry.index + 1, (outcome) => {
+      if (outcome instanceof Error) this.#fetched(outcome);
+      else this.#install(outcome);
+    });
+    this.#fetch = { line, cancel };
+  }
+
+  #install({ path, metadata }: FetchedDatabase): void {
+    const { consensus, observerId, snapshots } = this.#parts;
+    // Raft takes the sender for its leader. It is told the true one as soon as it has seen the snapshot.
+    const message = new Message(MessageType.Snap, observerId, NO_NODE);
+    message.term = term(Math.max(consensus.term, metadata.term));
+    message.snapshot = { data: NO_BYTES, metadata };
+    snapshots.receiveSnapshot(message, path, (error) => this.#fetched(error));
+  }
+
+  #fetched(error: Error | null): void {
+    const { electionTicks, log } = this.#options;
+    if (this.#isStopped) return;
+    this.#fetch = null;
+    if (error !== null) log.warn("failed to get the database of a member", { error });
+    const longest = FETCH_PAUSE_ELECTIONS_MAX * electionTicks;
+    this.#fetchPauseTicks = error === null ? 0 : Math.min(2 * this.#fetchPauseTicks + 1, longest);
+    this.#fetchesFromTick = this.#ticks + this.#fetchPauseTicks;
+    this.#leader = { id: NO_NODE, term: 0 };
+    this.#reconsider();
+  }
+}

@@ -1,0 +1,54 @@
+/** The two ends of a line between an observer and a member (observing/line.ts), for tests and the simulator. */
+import type { Line, LineOwner } from "../observing/line.ts";
+
+/** Calls `arrive` later, after those that it was given before, or from some moment on never. */
+export type Carry = (arrive: () => void) => void;
+
+export class MemoryLine implements Line {
+  /** Null until the member has taken the line, and once this end is closed. */
+  owner: LineOwner | null = null;
+  waitingBytes = 0;
+  readonly #carry: Carry;
+  #other: MemoryLine = this;
+  #unflushed: Uint8Array[] = [];
+  #isClosed = false;
+
+  private constructor(carry: Carry) {
+    this.#carry = carry;
+  }
+
+  /** `there` carries what the observer sends, `back` what the member sends. */
+  static pair(there: Carry, back: Carry): { readonly ofObserver: MemoryLine; readonly ofMember: MemoryLine } {
+    const ofObserver = new MemoryLine(there);
+    const ofMember = new MemoryLine(back);
+    ofObserver.#other = ofMember;
+    ofMember.#other = ofObserver;
+    return { ofObserver, ofMember };
+  }
+
+  send(frame: Uint8Array): void {
+    if (this.#isClosed) return;
+    this.#unflushed.push(frame);
+    this.waitingBytes += frame.length;
+  }
+
+  flush(): void {
+    const frames = this.#unflushed;
+    if (frames.length === 0) return;
+    this.#unflushed = [];
+    this.#carry(() => {
+      for (const frame of frames) {
+        this.waitingBytes -= frame.length;
+        this.#other.owner?.received(frame);
+      }
+    });
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.owner = null;
+    this.#unflushed = [];
+    this.#carry(() => this.#other.owner?.closed("the other end has closed it"));
+  }
+}
