@@ -126,6 +126,8 @@ export class Cluster {
   readonly size: number;
   /** Those the cluster is meant to have, running or not, learners included. Changes with add and remove. */
   readonly members: ClusterMember[] = [];
+  /** Those that {@link observe} has started, running or not. */
+  readonly observers: ClusterMember[] = [];
   readonly network: Network;
   readonly #root: string;
   readonly #flags: readonly string[];
@@ -159,9 +161,10 @@ export class Cluster {
     return cluster;
   }
 
-  async #newMember(): Promise<ClusterMember> {
-    const name = `m${this.#all.length + 1}`;
-    const member = new ClusterMember(name, await this.network.addHost(), join(this.#root, name), this.#flags);
+  async #newMember(prefix = "m", moreFlags: readonly string[] = []): Promise<ClusterMember> {
+    const name = `${prefix}${this.#all.length + 1}`;
+    const flags = [...this.#flags, ...moreFlags];
+    const member = new ClusterMember(name, await this.network.addHost(), join(this.#root, name), flags);
     member.program = this.#program;
     this.#all.push(member);
     return member;
@@ -231,6 +234,16 @@ export class Cluster {
   /** Adds a member and starts it. Retries while the cluster says it is not healthy enough for that. */
   async add(options: { readonly isLearner?: boolean } = {}): Promise<ClusterMember> {
     return this.#join(await this.#newMember(), options.isLearner ?? false);
+  }
+
+  /** Starts an observer of the present members; does not wait for it to be of use. `flags`: for all its lives. */
+  async observe(flags: readonly string[] = []): Promise<ClusterMember> {
+    const observer = await this.#newMember("o", ["--observer", ...flags]);
+    observer.program = [NODE, MAIN, "serve"];
+    observer.joins(initialClusterOf(this.members), "existing");
+    this.observers.push(observer);
+    await observer.start();
+    return observer;
   }
 
   /** Adds a member again that was removed and has ended: same name and addresses, empty directory. */

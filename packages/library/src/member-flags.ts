@@ -12,6 +12,8 @@ export interface MemberFlags {
   readonly address?: string | undefined;
   /** Invitation by quorate cluster invite, or names under which all members are found: a,b:2380. */
   readonly join?: string | undefined;
+  /** Only serve: follow the members of a running cluster, and never vote. Default: `false`. */
+  readonly observer?: boolean | undefined;
   /** With names to join: lets in whoever knows it. At least 16 characters. */
   readonly joinSecret?: string | undefined;
   /** With names to join: machines without data that it takes to begin a cluster. Default: `3`. */

@@ -36,6 +36,7 @@ import {
 import { type DiscoveryWorld, type MemberList, machineNames } from "./discovery-world.ts";
 import { discoverByDns } from "./dns-discovery.ts";
 import { openRegistry } from "./etcd-registry.ts";
+import { observeCluster } from "./observed-cluster.ts";
 import { joinRegistry } from "./registry-discovery.ts";
 import { joinCluster } from "./running-cluster.ts";
 
@@ -56,6 +57,9 @@ export function discover(
     timers: world.timers,
     log: world.log,
   };
+  if (stored === null ? config.observes : stored.kind === "observer") {
+    return initialCluster(config, outside).then((cluster) => observeCluster(stored, config, cluster, outside));
+  }
   return stored === null ? discoverCluster(config, outside) : discoverAgain(stored, config, outside);
 }
 

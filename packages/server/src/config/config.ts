@@ -168,6 +168,7 @@ export function configOf(
     advanceFirstElection: values.truth("initial-election-tick-advance"),
     forceNewCluster: values.truth("force-new-cluster"),
     strictReconfigCheck: values.truth("strict-reconfig-check"),
+    observes: values.truth("observer"),
     maxLearners: values.number("max-learners"),
     leaseCheckpointMs: gates.LeaseCheckpoint ? LEASE_CHECKPOINT_MS : null,
     fastLeaseKeepAlive: gates.FastLeaseKeepAlive,

@@ -67,6 +67,7 @@ export const FLAGS: readonly Flag[] = [
     "",
     "Invitation by quorate cluster invite, or names under which all members are found: a,b:2380.",
   ),
+  own("observer", "boolean", "false", "Only serve: follow the members of a running cluster, and never vote."),
   own("join-secret", "string", "", "With names to join: lets in whoever knows it. At least 16 characters."),
   own("join-count", "unsigned", "3", "With names to join: machines without data that it takes to begin a cluster."),
   own("follow-stateful-set", "boolean", "false", "With names to join: members leave when their StatefulSet shrinks."),

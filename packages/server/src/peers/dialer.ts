@@ -7,7 +7,7 @@
  */
 import type { Agent, ClientRequest, IncomingMessage, OutgoingHttpHeaders, RequestOptions } from "node:http";
 import { connect, type OnReadOpts, type Socket } from "node:net";
-import { isTls, type ServiceUrl } from "@quorate/membership";
+import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { Timer, Timers } from "@quorate/world";
 import type { Credentials } from "../tls/credentials.ts";
 import { dialMember } from "../tls/dial.ts";
@@ -118,6 +118,16 @@ export class Dialer {
     const cancel = (): void => timer.cancel();
     socket.once(established, cancel);
     socket.once("close", cancel);
+  }
+}
+
+/** null if there are none, or if one of them is no URL. */
+export function urlsOf(texts: readonly string[]): ServiceUrl[] | null {
+  try {
+    const urls = parseUrls(texts.join(","));
+    return urls.length === 0 ? null : urls;
+  } catch {
+    return null;
   }
 }
 

@@ -33,7 +33,7 @@ import { decodeMember, idText, type Member, parseUrls, type ServiceUrl } from "@
 import { type Timers, throwIfBroken } from "@quorate/world";
 import type { Credentials } from "../tls/credentials.ts";
 import { headerOf, idOf, type LocalIdentity } from "./compatibility.ts";
-import { BEHIND, DATABASE_PATH, databaseHeaders, saveDatabase } from "./database-transfer.ts";
+import { BEHIND, DATABASE_PATH, databaseHeaders, type SavedDatabase, saveDatabase } from "./database-transfer.ts";
 import { Dialer, readSmallBody } from "./dialer.ts";
 import { SNAPSHOT_ANSWER_MS } from "./limits.ts";
 import type { FollowedRequests } from "./peer-observer.ts";
@@ -127,13 +127,13 @@ const REPORT_BYTES = 64 * 1024;
 const LEASE_ANSWER_BYTES = 100 * 1024 * 1024;
 
 export class PeerClient {
-  readonly #dialer: Dialer;
+  readonly dialer: Dialer;
   readonly #timers: Timers;
   /** By URL: keep connections to the members that were sent frequent requests, the latest last. */
   readonly #agents = new Map<string, Agent>();
 
   constructor({ tls, electionTimeoutMs, timers, followed, localAddress }: PeerClientOptions) {
-    this.#dialer = new Dialer(tls, electionTimeoutMs, timers, followed, localAddress);
+    this.dialer = new Dialer(tls, electionTimeoutMs, timers, followed, localAddress);
     this.#timers = timers;
   }
 
@@ -221,12 +221,20 @@ export class PeerClient {
     });
   }
 
-  /** Writes that database into a file at `path`, and resolves with its index. Unlike the other requests it rejects, with the reason. */
-  async database(urls: readonly string[], local: LocalIdentity, leastIndex: number, path: string): Promise<number> {
+  /** Writes that database into a file at `path`. Unlike the other requests it rejects, with the reason; also when `signal` ends it. */
+  async database(
+    urls: readonly string[],
+    local: LocalIdentity,
+    leastIndex: number,
+    path: string,
+    signal?: AbortSignal,
+  ): Promise<SavedDatabase> {
     let problem: unknown;
     for (const url of parseUrls(urls.join(","))) {
+      signal?.throwIfAborted();
       const headers = { ...databaseHeaders(local, leastIndex), "Content-Length": 0 };
-      const request = this.#dialer.request(url, { method: "POST", path: DATABASE_PATH, headers });
+      const request = this.dialer.request(url, { method: "POST", path: DATABASE_PATH, headers });
+      signal?.addEventListener("abort", () => request.destroy(new Error("the transfer was given up")));
       // The other member writes the file before it answers.
       const timer = this.#timers.after(SNAPSHOT_ANSWER_MS, () => request.destroy(new Error("request timed out")));
       try {
@@ -407,7 +415,7 @@ export class PeerClient {
   }
 
   #agentFor(url: ServiceUrl): Agent {
-    const agent = this.#agents.get(url.text) ?? this.#dialer.keepAlive(url, FREQUENT_CONNECTIONS);
+    const agent = this.#agents.get(url.text) ?? this.dialer.keepAlive(url, FREQUENT_CONNECTIONS);
     this.#agents.delete(url.text);
     this.#agents.set(url.text, agent);
     // A forgotten agent's connections are closed when they have been idle for a while.
@@ -421,7 +429,7 @@ export class PeerClient {
       const length = body === undefined && method === "GET" ? {} : { "Content-Length": body?.length ?? 0 };
       const headers = { ...ask.headers, ...length };
       const agent = ask.isFrequent ? { agent: this.#agentFor(url) } : {};
-      const request = this.#dialer.request(url, { method, path, headers, ...agent });
+      const request = this.dialer.request(url, { method, path, headers, ...agent });
       const timer = this.#timers.after(limitMs, () => request.destroy(new Error("request timed out")));
       request.on("error", reject);
       request.on("close", () => {

@@ -10,7 +10,7 @@ import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
-import { type HashKv, PEER_TEXTS, type PeerRequests } from "@quorate/member";
+import { type HashKv, OBSERVERS_MAX, PEER_TEXTS, type PeerRequests } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
 import { MalformedMessage as MalformedProto } from "@quorate/protobuf";
 import { decodeMessage, MalformedMessage, type Message, type NodeId } from "@quorate/raft";
@@ -20,6 +20,7 @@ import { headerOf, idOf, incompatibilityOf } from "./compatibility.ts";
 import { DATABASE_PATH, DatabaseGiver } from "./database-transfer.ts";
 import { readSmallBody } from "./dialer.ts";
 import { POSTED_BYTES, POSTED_MESSAGE_BYTES } from "./limits.ts";
+import { acceptLine, OBSERVE_PATH } from "./observer-lines.ts";
 import type { PeerSurroundings, Received } from "./peer-surroundings.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { FILES_FORMAT, FILES_PATH } from "./snapshot-sender.ts";
@@ -75,6 +76,7 @@ export class PeerHandler {
     else if (path === FILES_PATH && request.method === "GET") respond(text(200, FILES_FORMAT));
     else if (path === FILES_PATH) this.#snapshot(request, respond);
     else if (path === DATABASE_PATH) this.#database(request, response, respond);
+    else if (path === OBSERVE_PATH) this.#observe(request, response, respond);
     else if (path === "/raft/probing") respond(this.#probe());
     else if (path.startsWith("/raft/stream/")) this.#stream(path, request, response, respond);
     else if (path === "/members") this.#allow("GET", request, respond, () => respond(this.#members()));
@@ -150,6 +152,15 @@ export class PeerHandler {
   #database(request: IncomingMessage, response: ServerResponse, respond: Respond): void {
     this.#allow(request.method === "GET" ? "GET" : "POST", request, respond, () => {
       if (!this.#isRefused(request, respond)) this.#giver.answer(request, response, respond);
+    });
+  }
+
+  #observe(request: IncomingMessage, response: ServerResponse, respond: Respond): void {
+    this.#allow("POST", request, respond, () => {
+      if (this.#isRefused(request, respond)) return;
+      const { feeds } = this.#requests;
+      if (feeds.hasRoom) acceptLine(request, response, feeds);
+      else respond(text(503, `this member takes no more observers: it has ${OBSERVERS_MAX}, or it stops\n`));
     });
   }
 

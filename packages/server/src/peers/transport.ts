@@ -14,7 +14,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Link } from "@quorate/health";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner, PeerRequests } from "@quorate/member";
-import { idText, parseUrls, type ServiceUrl } from "@quorate/membership";
+import { idText } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
 import {
   EntriesForgotten,
@@ -34,7 +34,7 @@ import { Intervals } from "@quorate/world";
 import type { PeerMetrics } from "../metrics/peer-metrics.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import type { LocalIdentity } from "./compatibility.ts";
-import { Dialer } from "./dialer.ts";
+import { Dialer, urlsOf } from "./dialer.ts";
 import { EncodedEntries } from "./frames.ts";
 import { type LinkTimeouts, linkHeartbeatMs, REMOTES } from "./limits.ts";
 import { Peer, Remote } from "./peer.ts";
@@ -411,14 +411,4 @@ function problemOf(message: Message, via: NodeId | null, local: NodeId): string 
     type === MessageType.Prop || type === MessageType.ReadIndex || type === MessageType.TransferLeader;
   if (via !== null && from !== via && !isForwarded) return "the message names another sender than sent it";
   return null;
-}
-
-/** null if there are none, or if one of them is no URL. */
-function urlsOf(texts: readonly string[]): ServiceUrl[] | null {
-  try {
-    const urls = parseUrls(texts.join(","));
-    return urls.length === 0 ? null : urls;
-  } catch {
-    return null;
-  }
 }

@@ -75,6 +75,6 @@ function giversAt(others: readonly (readonly string[])[], config: Config, world:
   return others.map((peerUrls) => ({
     peerUrls,
     offer: (leastIndex) => client.databaseOffer(peerUrls, local, leastIndex),
-    give: (leastIndex, path) => client.database(peerUrls, local, leastIndex, path),
+    give: async (leastIndex, path) => (await client.database(peerUrls, local, leastIndex, path)).index,
   }));
 }

@@ -56,6 +56,8 @@ import {
 import type { ZapLog } from "../log/zap-log.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
 import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } from "../opening/data-directory.ts";
+import type { LocalIdentity } from "../peers/compatibility.ts";
+import { upstreamLinkOf } from "../peers/observer-lines.ts";
 import { askHashOf, askVersionsOf, leaderLinkOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-observer.ts";
 import { PeerTransport } from "../peers/transport.ts";
@@ -193,7 +195,7 @@ export class RunningServer {
       const tracing = await tracingOf(config, world, log);
 
       // No function below may use `directory`: its state would stay in memory when a snapshot has taken its place.
-      const { id: memberId, isInitialized } = directory.parts;
+      const { id: memberId, isInitialized, isObserver } = directory.parts;
       const { clusterId } = directory.parts.state.membership;
       const metrics = new ServerMetrics(config.extensiveMetrics, config.slowRequestMs, clock, log.for("rpc"));
       const passwords = passwordsOf(config, { ...world, log: log.for("auth/passwords") });
@@ -203,18 +205,26 @@ export class RunningServer {
         ...processReportOf({ config, tls, clientDoor: doors.client, links: transport?.links ?? [] }),
         ...(backups === null ? {} : { backups: backups.report() }),
       });
+      const local: LocalIdentity = {
+        memberId,
+        clusterId,
+        serverVersion: VERSIONS.etcd,
+        minClusterVersion: VERSIONS.minCluster,
+        peerUrls: config.advertisePeerUrls,
+      };
+      const snapshotDirectory = snapshotDirectoryOf(config);
+      const seeds = config.initialCluster
+        .flatMap(({ peerUrls }) => peerUrls)
+        .filter((url) => !local.peerUrls.includes(url));
       const member: Member = new Member(
         directory.parts,
         { ...memberOptionsOf(config, world, { tokens, passwords }), traffic: metrics.traffic },
         {
           askVersions: askVersionsOf(client),
+          upstream: upstreamLinkOf({ local, seeds, client, snapshotDirectory }),
           network: (owner, view) => {
             transport = new PeerTransport({
-              memberId,
-              clusterId,
-              serverVersion: VERSIONS.etcd,
-              minClusterVersion: VERSIONS.minCluster,
-              peerUrls: config.advertisePeerUrls,
+              ...local,
               owner,
               requests: peerRequestsOf(view, ofProcess),
               timers: world.timers,
@@ -224,7 +234,7 @@ export class RunningServer {
               electionTimeoutMs: electionMsOf(config),
               timeouts: { readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
               tls: tls.peer,
-              snapshotDirectory: snapshotDirectoryOf(config),
+              snapshotDirectory,
               hasForgotten: () => writeMark(config.dataDirectory, "forgetful", "", log.for("recovery")),
               followed,
               localAddress: config.peerLocalAddress,
@@ -298,6 +308,7 @@ export class RunningServer {
       });
       metrics.watch(member, { rpc, doors: Object.values(doors), features: config.features });
       const peers = (...[request, response]: Parameters<PeerTransport["handle"]>): void => {
+        if (isObserver) return void response.writeHead(404).end("an observer is no member\n");
         assert(transport !== null, "a member has its transport before its peer port opens");
         if (answerSuperseded(member, request, response) || duties?.answer(member, request, response)) return;
         transport.handle(request, response);
