@@ -13,6 +13,15 @@ const UNIT_NANOSECONDS: Readonly<Record<string, number>> = {
   h: 3600e9,
 };
 
+/** The units of spans of time in Quorate's own flags, which unlike Go's have days and weeks. */
+export const SPAN_UNIT_MS: Readonly<Record<string, number>> = {
+  s: 1000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+  w: 604_800_000,
+};
+
 /** Milliseconds, possibly fractional; null if the text is not a Go duration. */
 export function parseDurationMs(text: string): number | null {
   const sign = text.startsWith("-") ? -1 : 1;

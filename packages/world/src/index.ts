@@ -5,7 +5,7 @@
  */
 export { compareBytes, copyBytes, NO_BYTES } from "./bytes.ts";
 export { crowdOf, type HolderOf, Tally } from "./crowd.ts";
-export { formatDuration, parseDurationMs } from "./duration.ts";
+export { formatDuration, parseDurationMs, SPAN_UNIT_MS } from "./duration.ts";
 export { assert, BrokenInvariant, Refusal, throwIfBroken } from "./errors.ts";
 export { escaped, keptText, quoted } from "./go-text.ts";
 export { Intervals } from "./intervals.ts";

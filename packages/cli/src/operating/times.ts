@@ -1,7 +1,7 @@
 /** Times as people type them for --since and --at, and as they are shown. Both are in the time zone of this process. */
+import { SPAN_UNIT_MS } from "@quorate/world";
 import { badArguments } from "../ctl/command.ts";
 
-const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
 const AMOUNT =
   /(\d+(?:\.\d+)?) ?(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:ours?|rs?)?|d(?:ays?)?|w(?:eeks?)?)(?![a-z]) ?/g;
 const DAY_AND_CLOCK =
@@ -39,7 +39,7 @@ export function timeText(timeMs: number): string {
 
 function durationOf(typed: string): number | null {
   if (typed === "" || typed.replace(AMOUNT, "") !== "") return null;
-  const parts = [...typed.matchAll(AMOUNT)].map(([, amount, unit]) => Number(amount) * UNIT_MS[unit![0]!]!);
+  const parts = [...typed.matchAll(AMOUNT)].map(([, amount, unit]) => Number(amount) * SPAN_UNIT_MS[unit![0]!]!);
   return Math.round(parts.reduce((sum, ms) => sum + ms));
 }
 

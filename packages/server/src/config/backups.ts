@@ -1,5 +1,5 @@
 /** The flags about backups that members make by themselves: where to, how often, and which are kept. */
-import { parseDurationMs } from "@quorate/world";
+import { parseDurationMs, SPAN_UNIT_MS } from "@quorate/world";
 import { parsePlace } from "../backups/names.ts";
 import type { Keep } from "../backups/retention.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
@@ -11,7 +11,6 @@ export interface BackupConfig {
   readonly keep: Keep;
 }
 
-const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
 /** Names of backups have whole seconds. */
 const EVERY_MS_MIN = 1000;
 
@@ -62,6 +61,6 @@ export function parseKeep(text: string): Keep {
 function spanOf(text: string): { periodMs: number; count: number; spanMs: number } | null {
   const [, count, unit] = /^(\d{1,6})([smhdw])$/.exec(text) ?? [];
   if (unit === undefined) return null;
-  const periodMs = UNIT_MS[unit]!;
+  const periodMs = SPAN_UNIT_MS[unit]!;
   return { periodMs, count: Number(count), spanMs: Number(count) * periodMs };
 }
