@@ -177,9 +177,17 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     const folder = join(server.directory, "backups");
     const name = `quorate-20261224T180000Z-rev${since - 1}-${clusterId.toString(16)}.db`;
     mkdirSync(folder);
+    await ok(`snapshot save ${join(folder, `quorate-20261224T190000Z-rev${since + 3}-${clusterId.toString(16)}.db`)}`);
+    const tooNew = await run(`undelete c/ --since ${since} --yes --from ${folder}`);
+    assert.equal(tooNew.code, 1);
+    assert.match(
+      tooNew.stderr,
+      RegExp(`up to revision ${since + 2}, if any, are not back: this cluster has no backup before`),
+    );
+
     copyFileSync(file, join(folder, name));
     const said = await ok(`undelete c/ --since ${since} --yes --from ${folder}`);
-    assert.match(said, RegExp(`${name} .* 2\nA key from a backup may be older than what was deleted`));
+    assert.match(said, RegExp(`${name} .* 2\n.* 0\nA key from a backup may be older than what was deleted`));
     assert.deepEqual(await pairsOf("c/"), ["c/kept=saved", "c/late=newest", "c/b=saved", "c/a=saved"]);
     assert.match(await ok("history c/kept"), /127.0.0.1 +put +created +saved\n$/);
   });

@@ -1,23 +1,28 @@
 /** Reads the versions of keys that a snapshot file holds, for `quorate undelete`. Memory does not grow with the file. */
 import { KeyValue } from "@quorate/api/messages";
-import { BboltStorage } from "@quorate/mvcc";
+import { BboltStorage, storedCompactions } from "@quorate/mvcc";
 import { MalformedMessage } from "@quorate/protobuf";
 import { IntegrityError } from "./errors.ts";
 import { SnapshotSource } from "./snapshot-source.ts";
 
 /**
- * Visits every record in the order of revisions, and returns the last revision. A deletion has its key and `modRevision` alone. The
+ * Visits every record in the order of revisions, and returns the last revision and the compacted one, which is below 1 if there is none. A deletion has its key and `modRevision` alone. The
  * bytes of key and value are borrowed until `visit` returns. A digest is checked first, if the file has one. From the call of
  * `opened` on the file may be removed.
  * @throws FileError, DigestError, IntegrityError, SnapshotDamagedError
  */
-export function visitSnapshotRecords(path: string, visit: (record: KeyValue) => void, opened: () => void): number {
+export function visitSnapshotRecords(
+  path: string,
+  visit: (record: KeyValue) => void,
+  opened: () => void,
+): { readonly revision: number; readonly compactRevision: number } {
   const source = new SnapshotSource(path);
   let revision = 0;
   try {
     opened();
     if (source.hasDigest) source.checkDigest();
-    new BboltStorage(path, source).scanRecords(0, 0, {
+    const storage = new BboltStorage(path, source);
+    storage.scanRecords(0, 0, {
       visit(main, _sub, _isTombstone, bytes, start, end) {
         revision = main;
         // A record without contents only raises the revision after a restore.
@@ -25,7 +30,7 @@ export function visitSnapshotRecords(path: string, visit: (record: KeyValue) => 
         return true;
       },
     });
-    return revision;
+    return { revision, compactRevision: storedCompactions(storage).scheduled };
   } catch (error) {
     if (!(error instanceof MalformedMessage)) throw error;
     throw new IntegrityError(`snapshot ${path} is damaged at revision ${revision}: ${error.message}`, { cause: error });

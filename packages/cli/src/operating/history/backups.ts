@@ -35,15 +35,15 @@ export interface BackupsRead {
     readonly revision: number;
     keyCount: number;
   }[];
-  /** Why none was read; null if one was. */
-  readonly lack: string | null;
+  /** Deletions up to this revision are in none of them, and why; null if the backups reach back far enough, or one was named. */
+  readonly lack: { readonly revision: number; readonly why: string } | null;
   /** The period's revisions, as far as the backups' times narrow them. */
   readonly firstRevision: number;
   readonly lastRevision: number;
 }
 
-/** `timeMs` and `revision` are 0 for a file whose name does not tell them. */
-type Source = Pick<HeldBackup, "name" | "place" | "timeMs" | "revision" | "members">;
+/** `timeMs` and `revision` are 0 for a file whose name does not tell them. `isNamed`: --from has chosen this very one. */
+type Source = Pick<HeldBackup, "name" | "place" | "timeMs" | "revision" | "members"> & { readonly isNamed?: true };
 
 /** Each is a whole database to fetch and read. */
 const BACKUPS_MAX = 12;
@@ -59,7 +59,11 @@ export async function readBackups(
   output: Output,
 ): Promise<BackupsRead> {
   const found = await sourcesOf(session, gap);
-  if (typeof found === "string") return { read: [], lack: found, firstRevision: 0, lastRevision: 0 };
+  const { period, extent } = gap;
+  if (typeof found === "string") {
+    return { read: [], lack: { revision: extent.compactRevision, why: found }, firstRevision: 0, lastRevision: 0 };
+  }
+  let lack: BackupsRead["lack"] = null;
   const { visitSnapshotRecords } = await import("@quorate/server/offline");
   const { key: first, rangeEnd: end } = gap.range;
   const isEndless = end.length === 1 && end[0] === 0;
@@ -75,8 +79,15 @@ export async function readBackups(
     };
     const { path, remove } = await fileOf(source, session.surroundings.environment, output);
     try {
-      const revision = Math.max(source.revision, visitSnapshotRecords(path, visit, remove));
-      read.push({ name, timeMs, revision, keyCount: 0 });
+      const { revision, compactRevision } = visitSnapshotRecords(path, visit, remove);
+      const isTooNew = read.length === 0 && !isBefore(source, period) && compactRevision >= period.firstRevision;
+      if (isTooNew && source.isNamed !== true) {
+        lack = {
+          revision: compactRevision,
+          why: `this cluster has no backup before ${name}, which is too new; ${FROM}`,
+        };
+      }
+      read.push({ name, timeMs, revision: Math.max(source.revision, revision), keyCount: 0 });
     } catch (error) {
       if (error instanceof CommandError || typeof (error as { kind?: unknown }).kind !== "string") throw error;
       const reason = (error as { kind: string }).kind === "Digest" ? "its digest is wrong" : (error as Error).message;
@@ -85,12 +96,11 @@ export async function readBackups(
       remove();
     }
   }
-  const { period } = gap;
   const before = read.filter((each) => isBefore(each, period)).map(({ revision }) => revision + 1);
   const after = read.filter((each) => isAfter(each, period)).map(({ revision }) => revision);
   return {
     read,
-    lack: null,
+    lack,
     firstRevision: Math.max(period.firstRevision, ...before),
     lastRevision: Math.min(period.lastRevision, ...after),
   };
@@ -136,14 +146,16 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
   const isPlace = isUrl ? !/^s3:\/\/[^/]+\/.*\.db$/.test(from) : stats?.isDirectory() === true;
   const isName = stats === undefined && named?.name === from;
   if (from !== "" && !isPlace && !isName) {
-    return [{ timeMs: 0, revision: 0, ...named, name: basename(from), place: dirname(from), members: [] }];
+    return [
+      { timeMs: 0, revision: 0, ...named, name: basename(from), place: dirname(from), members: [], isNamed: true },
+    ];
   }
   const { backups, places, problems } = await (isPlace
     ? holdingsOfPlace(from, surroundings.environment)
     : holdingsOfMembers(session));
   if (isName) {
     const held = backups.filter(({ name }) => name === from);
-    if (held.length > 0) return [held.find((each) => obstacleOf(each) === null) ?? held[0]!];
+    if (held.length > 0) return [{ ...(held.find((each) => obstacleOf(each) === null) ?? held[0]!), isNamed: true }];
     throw new CommandError(EXIT.error, [`${from} is no file here, and no member lists it`, ...problems].join("; "));
   }
   if (places.length === 0) return `${problems[0] ?? "no member has --backup-to"}; ${FROM}`;
@@ -152,7 +164,10 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
     ({ clusterId, revision }) => clusterId === gap.extent.clusterId && revision <= gap.extent.revision,
   );
   const covering = coveringOf(own, gap);
-  if (covering.length === 0) return `${places.join(", ")} has no backup of this cluster; ${FROM}`;
+  if (covering.length === 0) {
+    const others = backups.length === 0 ? "" : `, only ${backups.length} of another or an earlier one`;
+    return `${places.join(", ")} has no backup of this cluster${others}; ${FROM}`;
+  }
   const oldest = covering[0]!.name;
   if (covering.length > BACKUPS_MAX) {
     return `${covering.length} backups lie in that time, from ${oldest} on; --from names one, and --until leaves later ones out`;

@@ -57,7 +57,7 @@ async function compactionLines(past: Past, { extent, backups }: Plan): Promise<s
   const when = timeMs === 0 ? "" : ` (${timeText(timeMs)})`;
   const { read, lack } = backups!;
   const gone = `The history up to revision ${compactRevision}${when} is compacted: what was deleted until then, and by whom, is gone from it.`;
-  if (lack !== null) return [gone, `No backup was read: ${lack}.`];
+  if (read.length === 0) return [gone, `No backup was read: ${lack!.why}.`];
   const rows = read.map(({ name, timeMs, revision, keyCount }) => {
     return [word(name), timeMs === 0 ? "unknown" : timeText(timeMs), `${revision}`, keyCount.toLocaleString("en-US")];
   });
@@ -68,6 +68,7 @@ async function compactionLines(past: Past, { extent, backups }: Plan): Promise<s
   return [
     gone,
     ...indented(new Columns(["BACKUP", "TIME", "REVISION", "KEYS TO PUT BACK"]).lines(rows)),
+    ...(lack === null ? [] : [`What was deleted up to revision ${lack.revision} is in no backup.`]),
     ...caveats.slice(read.some(({ keyCount }) => keyCount > 0) ? 0 : 1),
   ];
 }

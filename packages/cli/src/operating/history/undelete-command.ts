@@ -132,7 +132,7 @@ async function finish(session: Session, past: Past, plan: Plan, output: Output):
   if (tooLarge > 0) throw new CommandError(EXIT.error, `too large to put back: ${counted(tooLarge)}`);
   const lack = plan.backups?.lack ?? null;
   if (lack === null || session.values.isTrue("dry-run") || session.values.text("from") === "none") return;
-  const text = `keys that were deleted up to revision ${plan.extent.compactRevision}, if any, are not back: ${lack}`;
+  const text = `keys that were deleted up to revision ${lack.revision}, if any, are not back: ${lack.why}`;
   throw new CommandError(EXIT.error, text);
 }
 
