@@ -3,6 +3,7 @@
  * request, and hand-made codecs for the messages that are sent most. "./messages" has every other message. How a request is
  * carried out is not known here.
  */
+export * from "./bounds.ts";
 export * from "./enums.ts";
 export * from "./errors.ts";
 export { KeyValueView, keyValueSize, writeKeyValue } from "./hot/key-value.ts";

@@ -90,3 +90,15 @@ function hasRevisionFilter(options: FilterFields): boolean {
     options.maxCreateRevision !== 0
   );
 }
+
+/** The most parts of a transaction that are decoded at a member with this --max-txn-ops. */
+export function txnPartsMax(maxTxnOps: number): number {
+  return Math.max(TXN_PARTS_MAX, 3 * maxTxnOps);
+}
+
+const FIRST_KEY = Uint8Array.of(0);
+
+/** A key that is left out stands for the first one, as in etcd: with the range end "\0" such a request watches all keys. */
+export function watchedKeyOf(key: Uint8Array): Uint8Array {
+  return key.length === 0 ? FIRST_KEY : key;
+}

@@ -8,6 +8,7 @@ import type { Slices } from "@quorate/world";
 import type { LongReads } from "./answers/long-reads.ts";
 import type { RequestTurns } from "./answers/request-turns.ts";
 import type { MemberCounters } from "./counters/member-counters.ts";
+import type { Freshness } from "./front/freshness.ts";
 import type { RightsReview } from "./front/rights-review.ts";
 import type { LeaderCertainty } from "./leading/leader-certainty.ts";
 import type { Leadership } from "./leading/leadership.ts";
@@ -87,6 +88,8 @@ export interface MemberView {
   readonly heaviest: Pick<HeaviestPrefixes, "found">;
   /** Lets a caller wait until what is committed is applied here. */
   readonly appliedWaits: Pick<AppliedWaits, "whenApplied" | "whenAppliedOrHeldUp">;
+  /** Says how old the applied state may be, and lets calls wait until it is new enough. */
+  readonly freshness: Pick<Freshness, "ageMs" | "ageWithin" | "keep" | "wait">;
   /** Says whether a leader still leads for certain. */
   readonly certainty: Pick<LeaderCertainty, "confirm" | "mayRenew" | "prove">;
   /** Hands leadership over. */

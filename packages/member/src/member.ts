@@ -27,6 +27,7 @@ import { assert, Intervals, Slices } from "@quorate/world";
 import { LongReads } from "./answers/long-reads.ts";
 import { RequestTurns } from "./answers/request-turns.ts";
 import { MemberCounters } from "./counters/member-counters.ts";
+import { Freshness } from "./front/freshness.ts";
 import { RightsReview } from "./front/rights-review.ts";
 import { AutoCompactor } from "./leading/auto-compactor.ts";
 import { LeaderCertainty } from "./leading/leader-certainty.ts";
@@ -105,6 +106,7 @@ export class Member implements MemberView {
   readonly space: Space;
   readonly heaviest: HeaviestPrefixes;
   readonly appliedWaits: AppliedWaits;
+  readonly freshness: Freshness;
   readonly certainty: LeaderCertainty;
   readonly leadership: Leadership;
   readonly longReads: LongReads;
@@ -193,6 +195,7 @@ export class Member implements MemberView {
 
     // What is read, watched and downloaded takes turns with everything else.
     this.appliedWaits = new AppliedWaits(consensus, clock);
+    this.freshness = new Freshness({ consensus, state, counters, flush }, options);
     this.longReads = new LongReads(timers, flush);
     this.requestTurns = new RequestTurns(clock, timers, flush);
     this.rightsReview = new RightsReview(timers, flush);
@@ -395,6 +398,7 @@ export class Member implements MemberView {
     this.state.stop();
     this.leadership.stop();
     this.appliedWaits.stop();
+    this.freshness.stop();
     this.consensus.stop();
     this.proposals.stop();
     this.#owner.flush();
@@ -434,6 +438,7 @@ export class Member implements MemberView {
       },
       turnEnded: () => {
         this.appliedWaits.release();
+        this.freshness.release();
         this.options.tokens.applied(this.consensus.appliedIndex);
         // There may have been no time to deliver all events of the entries that were applied.
         if (state.hub.turnEnded()) this.watchReplay.begin();
@@ -558,6 +563,7 @@ export class Member implements MemberView {
     this.feeds.tick();
     this.upstream?.tick();
     this.appliedWaits.expire();
+    this.freshness.tick();
     if (!this.#others.isRemoved) return;
     // No entry arrives here any more. Clients are sent to the others now, not when the process ends.
     this.proposals.stop();

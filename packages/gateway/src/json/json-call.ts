@@ -58,6 +58,7 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
   readonly #method: Method;
   readonly #shared: SharedParts;
   readonly #body: SingleMessage | MessageStream;
+  #answerHeaders: HeaderFields = ANSWER_HEADERS;
   /** Null until the stream is open, and when its client has sent all that counts. */
   #handler: StreamHandler | null = null;
   #longAnswer: LongAnswer | null = null;
@@ -200,11 +201,16 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
     this.owner?.cancelled(this, "deadline");
   }
 
+  /** The header leaves with the first message, because a failure before that still decides the HTTP status. */
+  sendHeader(name: string, value: string): void {
+    if (this.#answerHeaders === ANSWER_HEADERS) this.#answerHeaders = { ...ANSWER_HEADERS, [name]: value };
+  }
+
   respond(buffer: Uint8Array, start: number, end: number): void {
     if (!this.isOpen) return;
     this.#sent(end - start, buffer, start);
     this.#answered(StatusCode.Ok);
-    this.#exchange.respond(200, ANSWER_HEADERS, jsonOf(this.#route.response, buffer, start, end));
+    this.#exchange.respond(200, this.#answerHeaders, jsonOf(this.#route.response, buffer, start, end));
   }
 
   respondFrom(totalBytes: number, source: BodySource): void {
@@ -215,7 +221,7 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
     }
     this.#sent(totalBytes);
     this.#answered(StatusCode.Ok);
-    this.#exchange.begin(200, ANSWER_HEADERS);
+    this.#exchange.begin(200, this.#answerHeaders);
     const json = new LongJson(this.#route.response, totalBytes);
     this.#longAnswer = new LongAnswer(this.#exchange, totalBytes, source, json, this.#shared);
     this.#longAnswer.resume();
@@ -305,7 +311,7 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
 
   /** A client that does not read gets to send no more messages either, whose answers would have to be queued. */
   #sendLine(line: Uint8Array): boolean {
-    if (!this.#hasBegun) this.#exchange.begin(200, ANSWER_HEADERS);
+    if (!this.#hasBegun) this.#exchange.begin(200, this.#answerHeaders);
     this.#hasBegun = true;
     const mayGoOn = this.#exchange.send(line);
     if (!mayGoOn && !this.#isQueueFull) {

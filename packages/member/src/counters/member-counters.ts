@@ -22,6 +22,11 @@ export class MemberCounters {
   readRoundsFailed = 0;
   /** Read rounds that were given up because they took too long, and answers that came after their round had ended. */
   readRoundsSlow = 0;
+  /** Reads and watches that had to wait for their bound on age or revision, and those refused because the member is behind. */
+  boundWaits = 0;
+  boundRefusals = 0;
+  /** Watch streams that were ended because the member had become older than they allow. */
+  boundWatchesEnded = 0;
   /** Learners promoted while this member was the leader. */
   learnersPromoted = 0;
   /** Promotions refused while this member was the leader, by the text of the refusal. */

@@ -8,18 +8,20 @@
  *   3. a call with the metadata `hasleader: true` is refused while no leader is known. A stream with it also ends later, after
  *      three election timeouts without a leader ({@link LeaderMonitor});
  *   4. a list waits until a turn of the loop has time for it (answers/request-turns.ts);
- *   5. while auth is on, the caller must be allowed to call the method (gate.ts).
+ *   5. while auth is on, the caller must be allowed to call the method (gate.ts);
+ *   6. a read or watch that says how old its answer may be waits until the member is that new (bounded-reads.ts).
  *
  * Order and error texts are etcd's. On a leader the first three cost one comparison and one count.
  */
 import { METHODS_BY_PATH, RangeView } from "@quorate/api";
 import { MalformedMessage } from "@quorate/protobuf";
 import { NO_NODE } from "@quorate/raft";
-import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
+import type { Method, ServerCall } from "@quorate/rpc";
 import { failWith } from "../answers/answer.ts";
 import type { Counter } from "../counters/instruments.ts";
 import type { MemberView } from "../member-view.ts";
-import { Gate } from "./gate.ts";
+import { BoundedReads } from "./bounded-reads.ts";
+import { Gate, REFUSED } from "./gate.ts";
 import { inTurn } from "./unary.ts";
 
 const STATUS = "/etcdserverpb.Maintenance/Status";
@@ -40,6 +42,8 @@ export interface AdmissionOptions {
   readonly clientRequests: ClientRequestCounter;
   /** A learner serves these methods as other members do. Default false. */
   readonly isForLearners?: boolean;
+  /** The methods do a part of another call's work, to which the bounds in its metadata do not apply. Default false. */
+  readonly ignoresBounds?: boolean;
 }
 
 /** Wraps the checks around all methods. */
@@ -50,8 +54,9 @@ export function admitted(
 ): [string, Method][] {
   const admission = new Admission(member, options);
   const gate = new Gate(member);
+  const bounds = options.ignoresBounds === true ? null : new BoundedReads(member, gate);
   return methods.map(([path, method]) => {
-    const guarded = gate.guard(path, method);
+    const guarded = gate.guard(path, bounds?.guard(path, method) ?? method);
     return [path, admission.guard(path, LISTS.has(path) ? inTurn(member, guarded) : guarded)];
   });
 }
@@ -153,9 +158,6 @@ function isServedByLearners(path: string): boolean {
 function requiresLeader(call: ServerCall): boolean {
   return call.metadata(REQUIRE_LEADER) === "true";
 }
-
-/** Ignores what a client still sends on a stream that was refused. */
-const REFUSED: StreamHandler = { message: () => {}, halfClosed: () => {} };
 
 export type CallType = "unary" | "stream";
 

@@ -130,6 +130,9 @@ export class Gate {
   }
 }
 
+/** Ignores what a client still sends on a stream that was refused. */
+export const REFUSED: StreamHandler = { message: () => {}, halfClosed: () => {} };
+
 /** Messages of one stream that may wait for its caller. */
 const WAITING_MESSAGES_MAX = 1000;
 
@@ -173,21 +176,21 @@ class GuardedStream implements StreamHandler {
 
   #wait(waiting: Stay, call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
     if (!call.isOpen) return;
-    if (waiting.messageCount >= WAITING_MESSAGES_MAX || !waiting.add(buffer, start, end)) refuse(call);
+    if (waiting.messageCount >= WAITING_MESSAGES_MAX || !waiting.add(buffer, start, end)) refuseTooMany(call);
   }
 
   /** Passes the waiting messages on. A stream has one token for all its messages, so they have the same caller. */
   #goOn(waiting: Stay, call: ServerCall, isIdentified: boolean): void {
     const messages = waiting.leave();
     this.#waiting = null;
-    if (!isIdentified) refuse(call);
+    if (!isIdentified) refuseTooMany(call);
     for (const message of messages) if (call.isOpen) this.#inner.message(call, message, 0, message.length);
     if (this.#isHalfClosed && call.isOpen) this.#inner.halfClosed(call);
   }
 }
 
 /** Ends the stream with "too many requests". Its service is told as if the client had gone. */
-function refuse(call: ServerCall): void {
+export function refuseTooMany(call: ServerCall): void {
   if (!call.isOpen) return;
   failWith(call, "TooManyRequests");
   call.owner?.cancelled(call, "cancelled");
@@ -251,7 +254,7 @@ export class WaitingRoom {
 }
 
 /** The waiting messages of one call. */
-class Stay implements CallOwner {
+export class Stay implements CallOwner {
   readonly #room: WaitingRoom;
   readonly #call: ServerCall;
   readonly #owner: CallOwner | null;

@@ -52,7 +52,7 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     ...trafficMethods(member),
   ];
   // Locks and elections call the other services through the same checks, but are not counted as clients.
-  const local = new LocalMethods(admitted(member, UNCOUNTED, services), member.options.timers);
+  const local = new LocalMethods(admitted(member, INNER, services), member.options.timers);
   return admitted(member, options, [...services, ...lockMethods(local), ...electionMethods(local)]);
 }
 
@@ -76,7 +76,7 @@ export function gatewayMethods(member: MemberView, options: AdmissionOptions = U
   const rangeStream = new Map(kvMethods(member)).get(RANGE_STREAM)!;
   const logIn = new Map(authMethods(member)).get(AUTHENTICATE)!;
   return [
-    ...admitted(member, UNCOUNTED, [[RANGE, keyVersions(member)]]).map(([, method]): [string, Method] => [
+    ...admitted(member, INNER, [[RANGE, keyVersions(member)]]).map(([, method]): [string, Method] => [
       KEY_VERSIONS,
       method,
     ]),
@@ -88,3 +88,4 @@ export function gatewayMethods(member: MemberView, options: AdmissionOptions = U
 
 const NO_COUNTER: Counter = { value: 0, add: () => {} };
 const UNCOUNTED: AdmissionOptions = { clientRequests: () => NO_COUNTER };
+const INNER: AdmissionOptions = { ...UNCOUNTED, ignoresBounds: true };

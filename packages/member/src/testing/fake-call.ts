@@ -29,6 +29,8 @@ export class FakeCall implements ServerCall {
   isCarriedOut = false;
   /** Whole messages, in order. */
   readonly messages: Buffer[] = [];
+  /** What the service has sent by `sendHeader`. */
+  readonly headers: Record<string, string> = {};
   /** How the call ended; code 0 means success. null: it is still open. */
   status: { readonly code: number; readonly message: string } | null = null;
   /** The server has reset the call in the middle of its answer. */
@@ -71,6 +73,10 @@ export class FakeCall implements ServerCall {
   metadataBytes(name: string): Uint8Array | undefined {
     const value = this.#metadata[name];
     return value === undefined ? undefined : Buffer.from(value, "latin1");
+  }
+
+  sendHeader(name: string, value: string): void {
+    if (this.isOpen && this.messages.length === 0 && Object.keys(this.headers).length === 0) this.headers[name] = value;
   }
 
   respond(buffer: Uint8Array, start: number, end: number): void {

@@ -285,6 +285,11 @@ export class Consensus {
     );
   }
 
+  /** How many rounds of linearizable reads have begun, and the last one that was confirmed and applied. */
+  get readRounds(): Readonly<Pick<ReadRounds, "confirmed" | "count">> {
+    return this.#reads;
+  }
+
   /** Puts a committed configuration change in force. Called by `owner.apply`. Throws InvalidConfChange. */
   applyConfChange(change: ConfChange): ConfState {
     const confState = this.#raft.applyConfChange(change);

@@ -30,9 +30,15 @@ interface ReadRoundsOptions {
 
 const RETRY_MS = 500;
 
-interface Round {
-  readonly waiters: readonly ReadWaiter[];
+/** Which round it is, counted from 1, and when it began by the monotonic clock and by the wall clock. */
+export interface RoundStart {
+  readonly number: number;
   readonly startedMs: number;
+  readonly startedWallMs: number;
+}
+
+interface Round extends RoundStart {
+  readonly waiters: readonly ReadWaiter[];
   /** The ids of its tries, in hex; only answers to these count. */
   readonly contexts: string[];
   lastTryMs: number;
@@ -41,6 +47,10 @@ interface Round {
 }
 
 export class ReadRounds {
+  /** How many rounds have begun. */
+  count = 0;
+  /** The last round whose index was applied: the state has every write that was confirmed before it began. */
+  confirmed: RoundStart = { number: 0, startedMs: Number.NEGATIVE_INFINITY, startedWallMs: Number.NEGATIVE_INFINITY };
   readonly #options: ReadRoundsOptions;
   /** One for each call under way. The connections limit these. */
   #waiting: ReadWaiter[] = [];
@@ -68,8 +78,17 @@ export class ReadRounds {
   /** Begins a round for all waiting reads, if {@link mayBegin}. Call only while a leader is known. */
   begin(): void {
     if (!this.mayBegin) return;
-    const nowMs = this.#options.clock.monotonicMs();
-    this.#round = { waiters: this.#waiting, startedMs: nowMs, contexts: [], lastTryMs: nowMs, index: null };
+    const { clock } = this.#options;
+    const nowMs = clock.monotonicMs();
+    this.#round = {
+      number: ++this.count,
+      startedMs: nowMs,
+      startedWallMs: clock.wallMs(),
+      waiters: this.#waiting,
+      contexts: [],
+      lastTryMs: nowMs,
+      index: null,
+    };
     this.#waiting = [];
     this.#waitingSinceMs = [];
     this.#ask(this.#round);
@@ -87,6 +106,7 @@ export class ReadRounds {
     const round = this.#round;
     if (round === null || round.index === null || appliedIndex < round.index) return;
     this.#round = null;
+    this.confirmed = { number: round.number, startedMs: round.startedMs, startedWallMs: round.startedWallMs };
     this.#over.tell(round.waiters, null);
   }
 

@@ -14,6 +14,11 @@ export const responseHeaders: Buffer = literalBlock([[":status", "200"], CONTENT
 /** The trailers of a successful call. */
 export const okTrailers: Buffer = literalBlock([["grpc-status", "0"]]);
 
+/** {@link responseHeaders} with one more. */
+export function responseHeadersWith(name: string, value: string): Buffer {
+  return literalBlock([[":status", "200"], CONTENT_TYPE, [name, value]]);
+}
+
 /** Both blocks as whole HEADERS frames, in which {@link putFrame} fills in the stream id. */
 export const responseHeadersFrame: Buffer = frameOf(responseHeaders, FrameFlag.EndHeaders);
 export const okTrailersFrame: Buffer = frameOf(okTrailers, FrameFlag.EndHeaders | FrameFlag.EndStream);

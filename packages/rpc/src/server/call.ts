@@ -23,6 +23,7 @@ import {
   putFrame,
   responseHeaders,
   responseHeadersFrame,
+  responseHeadersWith,
   unknownEncoding,
 } from "./answers.ts";
 import type { CallOwner, Method, ObservedCall, ServerCall, StreamHandler } from "./method.ts";
@@ -169,6 +170,12 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed 
 
   queueDrained(): void {
     if (!this.#isAnswered) this.owner?.drained?.(this);
+  }
+
+  sendHeader(name: string, value: string): void {
+    if (!this.isOpen || this.#headersSent) return;
+    this.#headersSent = true;
+    this.connection.writeHeaders(this.id, responseHeadersWith(name, value), false);
   }
 
   respond(buffer: Uint8Array, start: number, end: number): void {

@@ -65,6 +65,11 @@ export interface ServerCall {
   metadataBytes(name: string): Uint8Array | undefined;
 
   /**
+   * Begins the answer with headers that have this one among them: a lower-case name and printable ASCII. Does nothing if the answer
+   * has begun.
+   */
+  sendHeader(name: string, value: string): void;
+  /**
    * Answers a unary call with status OK and this message, which is copied. If the client cannot take it at once, and there is
    * no memory left for answers that wait to be read, the client gets UNAVAILABLE instead.
    */

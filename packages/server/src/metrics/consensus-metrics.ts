@@ -105,6 +105,24 @@ function readRows({ counters }: ServedMember): Row[] {
       "The total number of pending read indexes not in sync with leader's or timed out read index requests.",
       () => counters.readRoundsSlow,
     ],
+    [
+      "counter",
+      "quorate_bounded_reads_waited_total",
+      "Reads and watches that had to wait until this member was within their bound on age or revision.",
+      () => counters.boundWaits,
+    ],
+    [
+      "counter",
+      "quorate_bounded_reads_refused_total",
+      "Reads and watches that were refused because this member was behind their bound on age or revision.",
+      () => counters.boundRefusals,
+    ],
+    [
+      "counter",
+      "quorate_bounded_watches_ended_total",
+      "Watch streams that were ended because this member had become older than they allow.",
+      () => counters.boundWatchesEnded,
+    ],
   ];
 }
 

@@ -22,8 +22,8 @@ import {
   encodeTxnRequest,
   PutView,
   RaftOp,
-  TXN_PARTS_MAX,
   type TxnRequest,
+  txnPartsMax,
   writePutPrevKv,
   writePutResponse,
 } from "@quorate/api";
@@ -173,8 +173,7 @@ export class KvWrites {
   txn(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
     try {
       const { maxTxnOps } = this.#member.options;
-      const partsMax = Math.max(TXN_PARTS_MAX, 3 * maxTxnOps);
-      const { txn, isCanonical } = decodeTxnRequest(buffer, start, end, DEPTH_IN_ENTRY, partsMax);
+      const { txn, isCanonical } = decodeTxnRequest(buffer, start, end, DEPTH_IN_ENTRY, txnPartsMax(maxTxnOps));
       const keys = firstKeysOf(txn);
       if (keys !== undefined) this.#member.options.traffic?.concerns(call, keys.key, keys.rangeEnd ?? NO_BYTES);
       const costBytes = txnCost(txn);

@@ -111,7 +111,8 @@ export interface LocalFailure {
 }
 
 /** What a call takes over from the client's request that it is made for. */
-type CallOrigin = Pick<ServerCall, "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName">;
+type CallOrigin = Pick<ServerCall, "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"> &
+  Partial<Pick<ServerCall, "sendHeader">>;
 
 /** Gets the answers of a call that a service has made. */
 interface LocalCaller {
@@ -253,6 +254,10 @@ export class LocalCall implements ServerCall, ObservedCall {
 
   metadataBytes(name: string): Uint8Array | undefined {
     return name === REQUIRE_LEADER || name === REQUIRE_RIGHTS ? undefined : this.#outer.metadataBytes(name);
+  }
+
+  sendHeader(name: string, value: string): void {
+    if (this.isOpen) this.#outer.sendHeader?.(name, value);
   }
 
   respond(buffer: Uint8Array, start: number, end: number): void {

@@ -17,7 +17,7 @@
  *
  * Hot: bench/watch.ts, one put to ten thousand watchers.
  */
-import { type ErrorKind, watchCancelReasons } from "@quorate/api";
+import { type ErrorKind, watchCancelReasons, watchedKeyOf } from "@quorate/api";
 import { WatchRequest } from "@quorate/api/messages";
 import {
   DuplicateWatchIdError,
@@ -59,10 +59,8 @@ type ServedMember = Pick<
   "counters" | "flush" | "header" | "options" | "rightsReview" | "state" | "watchReplay"
 >;
 
-/** Stands for a key that is left out, as in etcd: with the range end "\0" such a request watches all keys. */
-const FIRST_KEY = Buffer.from([0]);
 /** The range end that stands for all keys from the first on. */
-const OPEN_END = FIRST_KEY;
+const OPEN_END = Buffer.from([0]);
 /** Values of WatchCreateRequest.FilterType. */
 const FILTER_NOPUT = 0;
 const FILTER_NODELETE = 1;
@@ -161,7 +159,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
       this.#refuse(watchCancelReasons.Compacted);
       return;
     }
-    const key = request.key.length === 0 ? FIRST_KEY : request.key;
+    const key = watchedKeyOf(request.key);
     const refused = refusalOfWatch(this.#member.state.auth, this.#call, key, request.rangeEnd);
     if (refused !== null) {
       this.#refuse(reasonOf(refused));
