@@ -116,10 +116,16 @@ export class KeyIndex {
     sizeBytes: number,
     hasLease: boolean,
   ): number {
-    const nodes = this.#nodes;
     const slot = this.#tree.find(buffer, start, end);
     if (slot === NONE)
       return this.#add(buffer, start, end, main, sub, main, 1, position, sizeBytes, leaseFlag(hasLease));
+    this.putAt(slot, main, sub, position, sizeBytes, hasLease);
+    return slot;
+  }
+
+  /** {@link put} for a key that the caller has found already, which saves the search. Hot: bench/store.ts. */
+  putAt(slot: number, main: number, sub: number, position: number, sizeBytes: number, hasLease: boolean): void {
+    const nodes = this.#nodes;
     const newest = this.#slab.newest(slot);
     if (nodes.isTombstone(newest)) {
       this.#push(slot, main, sub, main, 1, position, sizeBytes, leaseFlag(hasLease));
@@ -128,7 +134,6 @@ export class KeyIndex {
       const version = nodes.version(newest) + 1;
       this.#push(slot, main, sub, nodes.createRevision(newest), version, position, sizeBytes, leaseFlag(hasLease));
     }
-    return slot;
   }
 
   /** Adds a tombstone as the newest revision of a live key. */

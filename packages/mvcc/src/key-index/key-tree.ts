@@ -443,9 +443,9 @@ export class KeyTree {
     const shared = count === 0 ? length : this.#sharedWithFirst(words[wordsAt + REFS]!, ref, skip);
     if (count === 0) words[wordsAt + SKIP] = length;
     else if (shared < skip) this.#setSkip(page, shared);
-    for (let i = count; i > index; i--) {
-      words[wordsAt + REFS + i] = words[wordsAt + REFS + i - 1]!;
-      heads[headsAt + i] = heads[headsAt + i - 1]!;
+    if (index < count) {
+      words.copyWithin(wordsAt + REFS + index + 1, wordsAt + REFS + index, wordsAt + REFS + count);
+      heads.copyWithin(headsAt + index + 1, headsAt + index, headsAt + count);
     }
     words[wordsAt + REFS + index] = ref;
     heads[headsAt + index] = this.#slab.head(ref, shared);

@@ -240,7 +240,8 @@ export class WriteTxn {
         lease,
       );
     }
-    slot = index.put(key, keyStart, keyEnd, main, sub, position, size, lease !== 0n);
+    if (slot === NONE) slot = index.put(key, keyStart, keyEnd, main, sub, position, size, lease !== 0n);
+    else index.putAt(slot, main, sub, position, size, lease !== 0n);
     this.#changed(slot);
     const { creations } = this.#state;
     if (!isUpdate && !creations.isEmpty) creations.created(key.subarray(keyStart, keyEnd), slot, main);
