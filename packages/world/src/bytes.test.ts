@@ -28,3 +28,8 @@ test("bytes of any length are copied between plain and shared memory, and within
     }
   }
 });
+
+test("a copy that has no room is refused, not cut off", () => {
+  for (const length of [48, 512])
+    assert.throws(() => copyBytes(new Uint8Array(length), 0, length, new Uint8Array(length), 1), RangeError);
+});
