@@ -75,6 +75,7 @@ export const ADDRESS_BYTES_MAX = 64;
 export const STAMP_BYTES_MAX: number = 4 + TIME_BYTES + ADDRESS_BYTES_MAX;
 
 const TWO_16 = 0x1_0000;
+const TWO_24 = 0x100_0000;
 const TWO_32 = 0x1_0000_0000;
 
 const OPERATIONS: ReadonlySet<number> = new Set(Object.values(RaftOp).filter((op) => op !== RaftOp.None));
@@ -238,9 +239,7 @@ export class RaftRequestView {
     const start = reader.position;
     reader.position += length;
     if (length < TIME_BYTES) return;
-    let timeMs = 0;
-    for (let i = 0; i < TIME_BYTES; i++) timeMs = timeMs * 256 + this.buffer[start + i]!;
-    this.timeMs = timeMs;
+    this.timeMs = uint24At(this.buffer, start) * TWO_24 + uint24At(this.buffer, start + 3);
     this.addressStart = start + TIME_BYTES;
     this.addressEnd = start + length;
   }
@@ -265,10 +264,23 @@ function writeRequestId(out: Uint8Array, at: number, idHigh: number, idLow: numb
   return writeVarintHalves(out, at + 1, upperHalf(idHigh, idLow), idLow >>> 0);
 }
 
-function writeStamp(out: Buffer, at: number, timeMs: number, address: Uint8Array): number {
+function writeStamp(out: Uint8Array, at: number, timeMs: number, address: Uint8Array): number {
   const lengthAt = writeVarint(out, at, HEADER_STAMP);
   out[lengthAt] = TIME_BYTES + address.length;
-  return copyBytes(address, 0, address.length, out, out.writeUIntBE(timeMs, lengthAt + 1, TIME_BYTES));
+  const addressAt = writeUint24(out, writeUint24(out, lengthAt + 1, timeMs / TWO_24), timeMs);
+  return copyBytes(address, 0, address.length, out, addressAt);
+}
+
+/** Writes the low 24 bits of the whole part of `value`, big-endian. */
+function writeUint24(out: Uint8Array, at: number, value: number): number {
+  out[at] = value >>> 16;
+  out[at + 1] = value >>> 8;
+  out[at + 2] = value;
+  return at + 3;
+}
+
+function uint24At(buffer: Uint8Array, at: number): number {
+  return (buffer[at]! << 16) | (buffer[at + 1]! << 8) | buffer[at + 2]!;
 }
 
 /** Bits 32 to 63 of the id. */

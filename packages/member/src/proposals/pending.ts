@@ -73,17 +73,17 @@ export class PendingProposals {
     if (this.#count === 0) this.#oldest = pending.idLow;
     this.#newest = pending.idLow;
     while (this.#newest - this.#oldest >= this.#slots.length) {
-      if (this.#slots[this.#oldest % this.#slots.length] === null) this.#oldest++;
+      if (this.#slots[slotOf(this.#oldest, this.#slots)] === null) this.#oldest++;
       else this.#grow();
     }
-    this.#slots[pending.idLow % this.#slots.length] = pending;
+    this.#slots[slotOf(pending.idLow, this.#slots)] = pending;
     this.#count++;
     this.#sizeBytes += pending.data.length;
   }
 
   /** Takes a proposal out; undefined if no caller waits for it, or none does any more. */
   take(idLow: number): Pending | undefined {
-    const slot = idLow % this.#slots.length;
+    const slot = slotOf(idLow, this.#slots);
     const pending = this.#slots[slot];
     if (pending === null || pending === undefined || pending.idLow !== idLow) return undefined;
     this.#slots[slot] = null;
@@ -96,7 +96,7 @@ export class PendingProposals {
   expire(beforeMs: number, reasonOf: (pending: Pending) => ErrorKind): number {
     let expired = 0;
     for (let id = this.#oldest; id <= this.#newest && this.#count > 0; id++) {
-      const pending = this.#slots[id % this.#slots.length];
+      const pending = this.#slots[slotOf(id, this.#slots)];
       if (pending === null || pending === undefined || pending.idLow !== id) continue;
       if (pending.startedMs >= beforeMs) break;
       this.take(id);
@@ -110,7 +110,7 @@ export class PendingProposals {
   /** Oldest first. */
   *all(): Generator<Pending, void> {
     for (let id = this.#oldest; id <= this.#newest; id++) {
-      const pending = this.#slots[id % this.#slots.length];
+      const pending = this.#slots[slotOf(id, this.#slots)];
       if (pending?.idLow === id) yield pending;
     }
   }
@@ -119,7 +119,7 @@ export class PendingProposals {
   proposedBefore(term: number): Pending[] {
     const found: Pending[] = [];
     for (let id = this.#oldest; id <= this.#newest && found.length < this.#count; id++) {
-      const pending = this.#slots[id % this.#slots.length];
+      const pending = this.#slots[slotOf(id, this.#slots)];
       if (pending === null || pending === undefined || pending.idLow !== id) continue;
       if (pending.proposedTerm > 0 && pending.proposedTerm < term) found.push(pending);
     }
@@ -133,12 +133,18 @@ export class PendingProposals {
   #grow(): void {
     const old = this.#slots;
     const slots = new Array<Pending | null>(old.length * 2).fill(null);
-    for (const pending of old) if (pending !== null) slots[pending.idLow % slots.length] = pending;
+    for (const pending of old) if (pending !== null) slots[slotOf(pending.idLow, slots)] = pending;
     this.#slots = slots;
   }
 }
 
+/** The ring's length is a power of two. */
 const FIRST_SLOTS = 1024;
+
+/** Hot. An id has 48 bits, so `%` would be the slow remainder of floating-point numbers. */
+function slotOf(idLow: number, slots: readonly unknown[]): number {
+  return idLow & (slots.length - 1);
+}
 
 const WRITES_MAX = 200_000;
 /**

@@ -146,9 +146,8 @@ export class Proposals {
   /** Call for every applied entry, those of other members included. `outcome` is borrowed until return. */
   entryApplied(idHigh: number, idLow: number, outcome: Outcome): void {
     if (idHigh !== this.#parts.ids.high) return;
-    const pending = this.#pending.take(idLow) ?? this.#changes.get(idLow);
+    const pending = this.#pending.take(idLow) ?? this.#takeChange(idLow);
     if (pending === undefined) return;
-    this.#changes.delete(idLow);
     pending.handler.applied(pending, outcome);
   }
 
@@ -164,9 +163,7 @@ export class Proposals {
   }
 
   changeDropped(change: ConfChange): void {
-    const idLow = Number(change.id & LOW_48_BITS);
-    const pending = this.#changes.get(idLow);
-    this.#changes.delete(idLow);
+    const pending = this.#takeChange(Number(change.id & LOW_48_BITS));
     pending?.handler.failed(pending, "ProposalDropped");
   }
 
@@ -231,6 +228,12 @@ export class Proposals {
     if (lag > APPLY_LAG_MAX && !(this.#hasPriority(op) && lag <= 2 * APPLY_LAG_MAX)) return "TooManyRequests";
     if (entryBytes > this.#limitBytes) return "RequestTooLarge";
     return this.#lastPlaces.admits(call, entryBytes) ? null : "TooManyRequests";
+  }
+
+  #takeChange(idLow: number): Pending | undefined {
+    const pending = this.#changes.get(idLow);
+    this.#changes.delete(idLow);
+    return pending;
   }
 
   #hasPriority(op: RaftOp): boolean {

@@ -84,8 +84,10 @@ export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptio
       receivedBytes.add(bytes);
     },
     messageSent(path, bytes, call) {
-      traffic.sent(call, bytes);
-      countersAt(path)?.sent.add();
+      const counters = countersAt(path);
+      // The answer of a unary call is booked when the call ends.
+      if (counters?.isUnary !== true) traffic.sent(call, bytes);
+      counters?.sent.add();
       sentBytes.add(bytes);
     },
   };
