@@ -3,6 +3,7 @@
  * `assert`; durations as people write them; and a few data structures. Packages below the server get these interfaces as
  * constructor arguments, so that the simulator can run the real code in a simulated world. This package imports no other.
  */
+export { plainAddress } from "./address.ts";
 export { compareBytes, copyBytes, NO_BYTES } from "./bytes.ts";
 export { crowdOf, type HolderOf, Tally } from "./crowd.ts";
 export { formatDuration, parseDurationMs, SPAN_UNIT_MS } from "./duration.ts";

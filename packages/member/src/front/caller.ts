@@ -5,6 +5,7 @@
 import { ADDRESS_BYTES_MAX } from "@quorate/api";
 import type { Identity } from "@quorate/auth";
 import type { ServerCall, ServerPeer } from "@quorate/rpc";
+import { plainAddress } from "@quorate/world";
 
 /** A user's identity; "nobody" for an anonymous caller; "stranger" for one whose token is invalid or has expired. */
 export type Caller = Identity | "nobody" | "stranger";
@@ -46,8 +47,7 @@ export function addressOf({ connection }: Pick<ServerCall, "connection">): Clien
   let address = ADDRESSES.get(connection);
   if (address === undefined) {
     const { remoteAddress = "local" } = connection.socket as { remoteAddress?: string };
-    // A port that listens on IPv6 shows its IPv4 clients with this prefix.
-    const text = remoteAddress.replace(/^::ffff:(?=\d+\.)/, "").slice(0, ADDRESS_BYTES_MAX);
+    const text = plainAddress(remoteAddress).slice(0, ADDRESS_BYTES_MAX);
     address = { text, bytes: new TextEncoder().encode(text) };
     ADDRESSES.set(connection, address);
   }

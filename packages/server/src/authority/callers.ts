@@ -4,8 +4,7 @@
  */
 import { createServer } from "node:net";
 import type { ServiceUrl } from "@quorate/membership";
-import type { Timers } from "@quorate/world";
-import { plainAddress } from "../world/sockets.ts";
+import { plainAddress, type Timers } from "@quorate/world";
 
 /** A call to a machine that was switched off is repeated within this time. */
 const LISTEN_MS = 2000;

@@ -7,14 +7,13 @@ import { once } from "node:events";
 import type { RequestListener, Server } from "node:http";
 import type { TLSSocket } from "node:tls";
 import { isTls, type ServiceUrl } from "@quorate/membership";
-import type { Clock } from "@quorate/world";
+import { type Clock, plainAddress } from "@quorate/world";
 import type { Addresses } from "../config/addresses.ts";
 
 import { WAITING_NAME } from "../config/own-address.ts";
 import { ListenError } from "../http/listener.ts";
 import { answerProbe } from "../http/probes.ts";
 import { issue, KeyUsage, NEVER_MS, Purpose } from "../tls/issue.ts";
-import { plainAddress } from "../world/sockets.ts";
 
 const SILENCE_MS = 5000;
 const CONNECTIONS_MAX = 256;

@@ -16,10 +16,10 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import type { AcceptedHttp1, ConnectionUse } from "@quorate/rpc";
-import type { Log } from "@quorate/world";
+import { type Log, plainAddress } from "@quorate/world";
 import type { TlsAcceptor } from "../tls/acceptor.ts";
 import { speaksOnlyHttp2 } from "../tls/client-hello.ts";
-import { keepAlive, plainAddress } from "../world/sockets.ts";
+import { keepAlive } from "../world/sockets.ts";
 import type { Door } from "./door.ts";
 import { type MemberHandlers, MemberRequests } from "./member-requests.ts";
 

@@ -13,7 +13,7 @@ import type { Counter, Gauge } from "@quorate/member";
 import { exponentialBounds, type Histogram, LATENCY_BOUNDS, SNAPSHOT_BOUNDS } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { NodeId } from "@quorate/raft";
-import { plainAddress } from "../world/sockets.ts";
+import { plainAddress } from "@quorate/world";
 import type { MetricsRegistry } from "./exposition.ts";
 
 /** Snapshots to, or from, one member. */

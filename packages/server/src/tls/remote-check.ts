@@ -20,8 +20,8 @@ import {
   type VerifyOptions,
 } from "@quorate/certificates";
 import { type Element, elementAt, elementsOf, MalformedDer, objectId, Tag } from "@quorate/certificates/der";
+import { plainAddress } from "@quorate/world";
 import type { TlsConfig } from "../config/tls.ts";
-import { plainAddress } from "../world/sockets.ts";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
 
 /** Finds the names of an address and the addresses of a name, as node:dns/promises does. */

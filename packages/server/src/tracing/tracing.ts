@@ -3,9 +3,8 @@
 import type { Socket } from "node:net";
 import { LeaseGrantResponse, WatchRequest } from "@quorate/api/messages";
 import { type ObservedCall, type RpcObserver, StatusCode } from "@quorate/rpc";
-import type { Clock, Random } from "@quorate/world";
+import { type Clock, plainAddress, type Random } from "@quorate/world";
 import type { TracingConfig } from "../config/tracing.ts";
-import { plainAddress } from "../world/sockets.ts";
 import { operationOf, readable, watchAttributes } from "./operations.ts";
 import { type Attributes, Span, SpanKind, type TraceContext, traceContextOf } from "./span.ts";
 import { type ExporterWorld, encodeSpan, SpanExporter } from "./span-exporter.ts";

@@ -5,6 +5,7 @@
  */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { plainAddress } from "@quorate/world";
 
 export const KEEP_ALIVE_MS = 30_000;
 const PROBE_INTERVAL_MS = 15_000;
@@ -28,9 +29,4 @@ export function remoteOf({ socket }: { readonly socket: Duplex }): string {
   if (remoteAddress === undefined) return "@";
   const address = plainAddress(remoteAddress);
   return address.includes(":") ? `[${address}]:${remotePort}` : `${address}:${remotePort}`;
-}
-
-/** The address without the prefix "::ffff:", which IPv4 addresses have on a socket for both versions. */
-export function plainAddress(address: string): string {
-  return address.startsWith("::ffff:") && address.includes(".") ? address.slice("::ffff:".length) : address;
 }
