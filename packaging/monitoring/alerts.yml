@@ -1,25 +1,28 @@
 # Alert rules for Prometheus. The members of one job count as one cluster. Most limits are those of `quorate cluster status`, which says
-# more about each. etcd's own rules can stay beside these.
+# more about each. etcd's own rules can stay beside these, if observers have a job without "etcd" in its name: those rules count every
+# target of such a job as a member.
 groups:
   - name: quorate-cluster
     rules:
       # `up` has every job, so this keeps the targets that were members within the last day.
       - alert: QuorateMemberDown
-        expr: up == 0 and on (job, instance) last_over_time(quorate_election_timeout_seconds[1d])
+        expr: >-
+          up == 0 and on (job, instance) last_over_time(quorate_election_timeout_seconds[1d])
+          unless on (job, instance) last_over_time(quorate_is_observer[1d]) == 1
         for: 3m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not answer."
           description: "Start it, or replace it: quorate cluster status"
       - alert: QuorateNoLeader
-        expr: etcd_server_has_leader == 0
+        expr: etcd_server_has_leader == 0 unless on (job, instance) quorate_is_observer == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} knows no leader, and takes no writes."
           description: quorate cluster status
       - alert: QuorateLeaderChanges
-        expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m])) > 4
+        expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m]) unless on (job, instance) quorate_is_observer == 1) > 4
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -56,6 +59,15 @@ groups:
         annotations:
           summary: "The clocks of {{ $labels.job }} differ by {{ $value | humanizeDuration }}."
           description: "Whose is wrong: quorate cluster status"
+      - alert: QuorateObserverStale
+        expr: >-
+          quorate_observer_behind_seconds > 30
+          or (up == 0 and on (job, instance) last_over_time(quorate_is_observer[1h]) == 1)
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "The observer {{ $labels.instance }} is behind, cut off or down."
+          description: quorate cluster status
 
   - name: quorate-members
     rules:

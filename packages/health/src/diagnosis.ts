@@ -9,12 +9,13 @@ import { aboutAlarm, aboutDamage, aboutData } from "./findings/data.ts";
 import { aboutDisks } from "./findings/disks.ts";
 import { type Finding, failures, isReachable } from "./findings/finding.ts";
 import { aboutClocks, aboutCuts, aboutRoundTrips } from "./findings/links.ts";
+import { aboutObservers } from "./findings/observers.ts";
 import { aboutPace } from "./findings/pace.ts";
 import { aboutLeader, aboutMargin, aboutQuorum, aboutSilent, type Quorum, quorumOf } from "./findings/quorum.ts";
 import { aboutResources } from "./findings/resources.ts";
 import { aboutShape } from "./findings/shape.ts";
 import { aboutSpace } from "./findings/space.ts";
-import { type ClusterReport, leaderOf, nameOf, type ReportedMember } from "./report.ts";
+import { type ClusterReport, isObserving, leaderOf, nameOf, type ReportedMember } from "./report.ts";
 
 /** "unknown": so many members answer but refuse to tell anything that nobody can say whether writes work. */
 export type Health = "healthy" | "degraded" | "unknown" | "down";
@@ -44,8 +45,9 @@ export function diagnose(
 ): Diagnosis {
   const { members } = report;
   const quorum = quorumOf(members);
+  const observing: readonly (string | undefined)[] = members.filter(isObserving).map(({ id }) => id);
   const found = [
-    ...aboutQuorum(members, quorum),
+    ...aboutQuorum(report, quorum),
     ...aboutSilent(report, quorum),
     ...aboutLeader(members, quorum),
     ...aboutData(members),
@@ -63,7 +65,8 @@ export function diagnose(
     ...aboutCertificates(members, nowMs),
     ...aboutBackups(members),
     ...aboutShape(members, quorum.voters),
-  ];
+    ...aboutObservers(report, nowMs),
+  ].map((each) => (observing.includes(each.memberId) ? { ...each, isAboutObserver: true } : each));
   const findings = [...found, ...aboutMargin(members, quorum, found)].sort(
     (a, b) => RANK[a.severity] - RANK[b.severity],
   );

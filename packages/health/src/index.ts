@@ -3,6 +3,7 @@ export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export { backupsText } from "./findings/backups.ts";
 export { endsSoon, remainingText } from "./findings/certificates.ts";
 export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
+export { aboutItself, conditionText, observersText, shortened } from "./findings/observers.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";
 export {
   type Fullness,
@@ -12,6 +13,8 @@ export {
   type SpaceReport,
   type SpaceUsage,
 } from "./fullness.ts";
+export type { ObserverState, SeenObserver, UpstreamReport } from "./observer-reports.ts";
+export { forPeerPort, type Observer, observersOf, unlistedCount } from "./observers.ts";
 export {
   arithmetic,
   type Change,
@@ -35,6 +38,7 @@ export {
   entriesBehind,
   type FollowerProgress,
   type GreedyClient,
+  isObserving,
   type Link,
   type LogEnd,
   leaderOf,

@@ -7,11 +7,12 @@
  *
  * Invariants:
  *  - after each step a majority of the voters answers; a step that would end otherwise is refused;
+ *  - a learner that says it is an observer gets no vote;
  *  - a voter that answers goes only after its successor votes, unless the successor needs its address;
  *  - a voter that is down goes before another gets a vote, because it would raise the majority without ever being part of one.
  */
 import { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";
-import { type ClusterReport, entriesBehind, leaderOf, nameOf } from "./report.ts";
+import { type ClusterReport, entriesBehind, isObserving, leaderOf, nameOf } from "./report.ts";
 
 /** A member, as far as a plan cares. */
 export interface Seat {
@@ -25,6 +26,8 @@ export interface Seat {
   readonly answers: boolean;
   /** It has started, and has nearly all of the leader's log. */
   readonly isCaughtUp: boolean;
+  /** It is a learner that was started as an observer. Default false. */
+  readonly isObserver?: boolean;
 }
 
 export interface Change {
@@ -58,13 +61,32 @@ export function seatsOf(report: ClusterReport, earlier: ClusterReport = report):
     const answers = kind === "reported" || kind === "foreign";
     const behind = entriesBehind(member, report, earlier) ?? FAR_BEHIND_ENTRIES;
     const isCaughtUp = answers && clientUrls.length > 0 && behind < FAR_BEHIND_ENTRIES;
-    return { id, name, peerUrls, isLearner, isLeader: member === leader, answers, isCaughtUp };
+    return {
+      id,
+      name,
+      peerUrls,
+      isLearner,
+      isLeader: member === leader,
+      answers,
+      isCaughtUp,
+      isObserver: isObserving(member),
+    };
   });
 }
 
 export function nextStep(seats: readonly Seat[], change: Change): NextStep {
   const step = wantedStep(seats, change);
   if (step === null) return { kind: "done" };
+  const observer = seats.find(
+    ({ id, isObserver, peerUrls }) =>
+      isObserver && !change.goes.includes(id) && change.comes.some((url) => peerUrls.includes(url)),
+  );
+  if (observer !== undefined) {
+    return {
+      kind: "refused",
+      why: `${seatName(observer)} is an observer, and gets no vote unless it is started without --observer`,
+    };
+  }
   if (!hasMajority(seats)) return { kind: "refused", why: `now ${arithmetic(seats)}: nothing can be changed` };
   const after = seatsAfter(seats, step);
   if (hasMajority(after)) return step;

@@ -5,6 +5,7 @@
 
 import type { BackupsReport } from "./backups.ts";
 import type { SpaceReport } from "./fullness.ts";
+import type { ObserversReport, UpstreamReport } from "./observer-reports.ts";
 
 export interface ClusterReport {
   /** The member that was asked for the list of members. */
@@ -13,6 +14,10 @@ export interface ClusterReport {
   readonly revision: number;
   readonly members: readonly ReportedMember[];
   readonly alarms: readonly Alarm[];
+  /** The reports of the observers that were asked themselves. Members tell of all others. */
+  readonly askedObservers?: readonly SelfReport[];
+  /** All that is known of the members has come through an observer, which may be the one that is cut off. */
+  readonly isSeenByObserver?: boolean;
 }
 
 export interface ReportedMember {
@@ -81,6 +86,12 @@ export interface SelfReport {
   readonly memory?: Use & { readonly limitedBy: "machine" | "container" };
   /** It runs with --unsafe-no-fsync. */
   readonly isUnsynced?: boolean;
+  /** It only serves. If it is in the list of members, it is a learner that must not get a vote. */
+  readonly isObserver?: boolean;
+  /** Present at an observer that is no member. */
+  readonly upstream?: UpstreamReport;
+  /** Present at every member that observers can follow. */
+  readonly observers?: ObserversReport;
 }
 
 /** A member's or a cluster's report as JSON. For anybody but root, every property named `forRoot` is left out, at any depth. */
@@ -169,6 +180,11 @@ export interface Alarm {
 /** For sentences. */
 export function nameOf({ id, name }: Pick<ReportedMember, "id" | "name">): string {
   return name === "" ? `member ${id}` : name;
+}
+
+/** Whether it is a learner that was started as an observer. Only its own report says so. */
+export function isObserving({ isLearner, report }: ReportedMember): boolean {
+  return isLearner && report?.isObserver === true;
 }
 
 /** The leader that members name in the highest term. undefined: they know none, or it is not in the list. */

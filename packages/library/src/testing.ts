@@ -12,11 +12,14 @@ import { KeeperLink, type MemberAddress } from "@quorate/local-cluster/keeper-li
 
 const MEMBERS_DEFAULT = 3;
 const MEMBERS_MOST = 7;
+const OBSERVERS_MOST = 16;
 const START_LIMIT_MS = 60_000;
 
 export interface TestClusterOptions {
   /** How many members, from 1 to 7. Default: 3. */
   readonly members?: number;
+  /** How many observers, which serve clients and never vote, from 0 to 16. Default: 0. */
+  readonly observers?: number;
   /**
    * Flags of `quorate serve` for every member, such as `["--max-txn-ops=1000"]`. Not those for names, addresses, folders and the
    * initial cluster.
@@ -41,11 +44,15 @@ export interface TestClusterOptions {
  */
 export class TestCluster implements AsyncDisposable {
   readonly members: readonly TestMember[];
+  /** `"o1"`, `"o2"` and so on. They can be paused, killed and cut off as members can, and are not among {@link endpoints}. */
+  readonly observers: readonly TestMember[];
   readonly #keeper: KeeperLink;
 
-  private constructor(keeper: KeeperLink, members: readonly MemberAddress[]) {
+  private constructor(keeper: KeeperLink, started: readonly MemberAddress[], memberCount: number) {
     this.#keeper = keeper;
-    this.members = members.map((member) => new RemoteMember(keeper, member));
+    const all = started.map((member) => new RemoteMember(keeper, member));
+    this.members = all.slice(0, memberCount);
+    this.observers = all.slice(memberCount);
   }
 
   /**
@@ -54,9 +61,17 @@ export class TestCluster implements AsyncDisposable {
    */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     refuseUnknown(options);
-    const { members: memberCount = MEMBERS_DEFAULT, flags = [], startLimitMs = START_LIMIT_MS } = options;
+    const {
+      members: memberCount = MEMBERS_DEFAULT,
+      observers: observerCount = 0,
+      flags = [],
+      startLimitMs = START_LIMIT_MS,
+    } = options;
     if (!Number.isInteger(memberCount) || memberCount < 1 || memberCount > MEMBERS_MOST) {
       throw new RangeError(`a test cluster has from 1 to ${MEMBERS_MOST} members, not ${memberCount}`);
+    }
+    if (!Number.isInteger(observerCount) || observerCount < 0 || observerCount > OBSERVERS_MOST) {
+      throw new RangeError(`a test cluster has from 0 to ${OBSERVERS_MOST} observers, not ${observerCount}`);
     }
     if (!Array.isArray(flags) || flags.some((flag) => typeof flag !== "string")) {
       throw new TypeError('flags are a list of strings, such as ["--max-txn-ops=1000"]');
@@ -66,8 +81,8 @@ export class TestCluster implements AsyncDisposable {
     }
     const keeper = new KeeperLink();
     try {
-      const started = await keeper.ask({ kind: "start", plan: { memberCount, flags, startLimitMs } });
-      return new TestCluster(keeper, started as readonly MemberAddress[]);
+      const started = await keeper.ask({ kind: "start", plan: { memberCount, observerCount, flags, startLimitMs } });
+      return new TestCluster(keeper, started as readonly MemberAddress[], memberCount);
     } catch (error) {
       await keeper.close();
       throw error;
@@ -94,7 +109,8 @@ export class TestCluster implements AsyncDisposable {
    * every member. Replaces an earlier partition. Rejects if a group is not a list of this cluster's members.
    */
   async partition(...groups: readonly (readonly TestMember[])[]): Promise<void> {
-    if (!groups.every((group) => Array.isArray(group) && group.every((member) => this.members.includes(member)))) {
+    const all = [...this.members, ...this.observers];
+    if (!groups.every((group) => Array.isArray(group) && group.every((member) => all.includes(member)))) {
       throw new TypeError("partition takes lists of this cluster's members, such as partition([cluster.members[0]])");
     }
     await this.#keeper.ask({ kind: "partition", groups: groups.map((group) => group.map(({ name }) => name)) });
@@ -118,7 +134,12 @@ export class TestCluster implements AsyncDisposable {
 
 /** Users of JavaScript have no compiler that tells them of a misspelt option. */
 function refuseUnknown(options: TestClusterOptions): void {
-  const known: Readonly<Record<keyof TestClusterOptions, true>> = { members: true, flags: true, startLimitMs: true };
+  const known: Readonly<Record<keyof TestClusterOptions, true>> = {
+    members: true,
+    flags: true,
+    startLimitMs: true,
+    observers: true,
+  };
   if (typeof options !== "object" || options === null) {
     throw new TypeError("TestCluster.start takes an object with options, such as { members: 3 }");
   }

@@ -18,6 +18,7 @@ const KEEPER = join(
 
 export interface ClusterPlan {
   readonly memberCount: number;
+  readonly observerCount: number;
   /** Flags of `quorate serve` for every member, after the usual ones. */
   readonly flags: readonly string[];
   readonly startLimitMs: number;
@@ -40,7 +41,7 @@ export interface MemberAddress {
   readonly clientUrl: string;
 }
 
-/** To "start" the members, to "leader" a name, to "log" the text, to anything else null. */
+/** To "start" the members and then the observers, to "leader" a name, to "log" the text, to anything else null. */
 export type Result = readonly MemberAddress[] | string | null;
 
 export type Answer =

@@ -7,7 +7,7 @@
  *       data/              what it stores
  *       own.peers          the socket on which it listens for other members
  *       m2.peers m3.peers  the sockets on which it finds them (peer-links.ts)
- *     m2/ m3/              likewise
+ *     m2/ m3/ o1/          likewise
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -54,6 +54,7 @@ class KeptCluster {
   readonly #plan: ClusterPlan;
   readonly #tellLeftovers: (leftovers: Leftovers | null) => void;
   readonly #members: Member[] = [];
+  readonly #observers: Member[] = [];
   #directory: string | null = null;
   #links: PeerLinks | null = null;
   #disposed: Promise<void> | null = null;
@@ -66,18 +67,19 @@ class KeptCluster {
 
   /** Resolves when all members serve. Rejects with an Error for people; {@link dispose} has to follow in any case. */
   async start(): Promise<readonly MemberAddress[]> {
-    const { memberCount, flags, startLimitMs } = this.#plan;
+    const { memberCount, observerCount, flags, startLimitMs } = this.#plan;
     const refused = flagAmong(OWN_FLAGS, flags);
     if (refused !== undefined) throw new Error(`a test cluster chooses --${refused} itself; leave it out of the flags`);
     const names = Array.from({ length: memberCount }, (_, i) => `m${i + 1}`);
-    const directory = makeDirectory(names);
+    const observerNames = Array.from({ length: observerCount }, (_, i) => `o${i + 1}`);
+    const directory = makeDirectory([...names, ...observerNames]);
     this.#directory = directory;
     // Paths of sockets are short that way, wherever the folder is.
     process.chdir(directory);
-    this.#links = new PeerLinks(names);
+    this.#links = new PeerLinks([...names, ...observerNames]);
     await this.#links.listen();
     const initialCluster = initialClusterOf(names.map((name) => ({ name, peerUrl: `unix://${name}.peers` })));
-    for (const name of names) {
+    const begin = async (name: string, among: Member[], ownFlags: readonly string[]): Promise<void> => {
       const place = {
         name,
         dataDirectory: join(directory, name, "data"),
@@ -85,16 +87,19 @@ class KeptCluster {
         peerUrl: `unix://${name}.peers`,
         peerListenUrl: "unix://own.peers",
       };
-      const member = new Member(place, [...placeFlags(place, initialCluster), ...TEST_FLAGS, ...flags]);
-      this.#members.push(member);
+      const member = new Member(place, [...placeFlags(place, initialCluster), ...ownFlags, ...TEST_FLAGS, ...flags]);
+      among.push(member);
       this.#begin(member);
-    }
+    };
+    for (const name of names) await begin(name, this.#members, []);
     await this.#untilServing(startLimitMs, this.#members);
-    return this.#members.map(({ name, clientUrl }) => ({ name, clientUrl }));
+    for (const name of observerNames) await begin(name, this.#observers, ["--observer"]);
+    if (observerCount > 0) await this.#untilServing(startLimitMs, this.#observers);
+    return this.#all.map(({ name, clientUrl }) => ({ name, clientUrl }));
   }
 
   member(name: string): Member {
-    return this.#members.find((member) => member.name === name)!;
+    return this.#all.find((member) => member.name === name)!;
   }
 
   async resume(member: Member): Promise<void> {
@@ -136,7 +141,7 @@ class KeptCluster {
   }
 
   async #dispose(): Promise<void> {
-    await Promise.all(this.#members.map((member) => member.end("SIGKILL")));
+    await Promise.all(this.#all.map((member) => member.end("SIGKILL")));
     this.#links?.close();
     if (this.#directory !== null) {
       process.chdir("/");
@@ -150,8 +155,12 @@ class KeptCluster {
     // It ends when its standard input does, should this process be killed.
     const args = [QUORATE, "cluster", "member", ...member.flags];
     member.launch({ program: process.execPath, args, directory: join(this.#directory!, member.name) });
-    const pids = this.#members.flatMap(({ pid }) => (pid === undefined ? [] : [pid]));
+    const pids = this.#all.flatMap(({ pid }) => (pid === undefined ? [] : [pid]));
     this.#tellLeftovers({ directory: this.#directory!, pids });
+  }
+
+  get #all(): readonly Member[] {
+    return [...this.#members, ...this.#observers];
   }
 
   get #majority(): number {
@@ -193,10 +202,20 @@ class KeptCluster {
       const seen = await this.#look();
       const leader = leaderOf(seen, this.#majority, this.#connects);
       const followers = leader === undefined ? [] : seen.filter((each) => follows(each, leader));
-      if (leader !== undefined && electors.every(({ name }) => followers.some((each) => each.name === name))) return;
+      if (leader !== undefined && electors.every(({ name }) => followers.some((each) => each.name === name))) {
+        if (await this.#areObserving(leader, followers)) return;
+      }
       if (performance.now() > deadline) throw new Error(this.#complaint("the test cluster was not ready", limitMs));
       await sleep(LOOK_EVERY_MS);
     }
+  }
+
+  /** Whether every running observer that reaches one of these followers knows their leader. */
+  async #areObserving(leader: Following, followers: readonly Following[]): Promise<boolean> {
+    const able = this.#observers.filter(
+      ({ name, state }) => state === "running" && followers.some((each) => this.#connects(name, each.name)),
+    );
+    return (await Promise.all(able.map(followingOf))).every((each) => each !== null && follows(each, leader));
   }
 
   #refuseMinority(): void {
@@ -209,7 +228,7 @@ class KeptCluster {
   }
 
   #complaint(problem: string, limitMs: number): string {
-    return [`${problem} within ${limitMs / 1000} s`, ...this.#members.map(logOf)].join("\n");
+    return [`${problem} within ${limitMs / 1000} s`, ...this.#all.map(logOf)].join("\n");
   }
 }
 

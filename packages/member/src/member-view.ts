@@ -110,9 +110,12 @@ export interface MemberView {
   readonly logWriter: Pick<LogWriter, "writtenBytes">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
   /** The observers that have lines to this member. */
-  readonly feeds: Pick<Feeds, "accept" | "hasRoom" | "observers">;
+  readonly feeds: Pick<Feeds, "accept" | "departed" | "hasRoom" | "observers">;
   /** An observer's lines to the members; null at a member of the cluster. */
-  readonly upstream: Pick<Upstream, "isFetching" | "lines" | "sourceId"> | null;
+  readonly upstream: Pick<
+    Upstream,
+    "behindMs" | "entriesBehind" | "fetchedCount" | "isFetching" | "lines" | "sourceId"
+  > | null;
 
   /** Sends answers that were given outside a turn: by a timer, or because another member has answered. */
   flush(): void;

@@ -365,9 +365,10 @@ export class Member implements MemberView {
 
   /**
    * Lets a leader hand over to the voter it has been connected with for longest, if that takes no longer than `limitMs`.
-   * Calls back in any case; {@link stop} follows.
+   * An observer says goodbye. Calls back in any case; {@link stop} follows.
    */
   prepareStop(limitMs: number, done: () => void): void {
+    this.upstream?.sayGoodbye();
     if (this.#isHalted) done();
     else this.#succession.handOver(limitMs, done);
   }

@@ -40,12 +40,15 @@ export interface ObserverHello {
   readonly name: string;
   readonly clientUrls: readonly string[];
   readonly position: LogPosition | undefined;
+  /** Its release of Quorate. */
+  readonly version: string;
 }
 export const ObserverHello: MessageType<ObserverHello> = message("quorate.ObserverHello", {
   id: uid(1),
   name: string(2),
   clientUrls: repeated(string(3, "client_urls")),
   position: embedded(4, () => LogPosition),
+  version: string(5),
 });
 
 /** The observer tells every member this several times in an election timeout, and its source whenever it has stored much. */
@@ -55,11 +58,23 @@ export interface ObserverProgress {
   /** Its log is durable up to here. */
   readonly storedIndex: number;
   readonly appliedIndex: number;
+  /** The rest is for the diagnosis, and means what it does in `ObserverState` of packages/health. */
+  readonly entriesBehind: number;
+  readonly behindMs: number;
+  readonly isFetching: boolean;
+  readonly unreached: readonly bigint[];
+  /** It is being stopped in order, so the end of this line is no failure. */
+  readonly isLeaving: boolean;
 }
 export const ObserverProgress: MessageType<ObserverProgress> = message("quorate.ObserverProgress", {
   source: uid(1),
   storedIndex: uint64(2, "stored_index"),
   appliedIndex: uint64(3, "applied_index"),
+  entriesBehind: uint64(4, "entries_behind"),
+  behindMs: uint64(5, "behind_ms"),
+  isFetching: bool(6, "is_fetching"),
+  unreached: repeated(uid(7)),
+  isLeaving: bool(8, "is_leaving"),
 });
 
 /** Asks up to which index the observer has to apply before it may answer the linearizable reads that wait. */

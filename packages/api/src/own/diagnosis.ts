@@ -1,9 +1,14 @@
 /** The messages of quorate.Diagnosis, by which a member tells more of itself than etcd's Status has room for. */
 import { ResponseHeader } from "../messages/cluster.ts";
-import { bool, embedded, type MessageType, message, type NoFields, string } from "../messages/message-type.ts";
+import { bool, embedded, type MessageType, message, string } from "../messages/message-type.ts";
 
-export type ReportRequest = NoFields;
-export const ReportRequest: MessageType<ReportRequest> = message("quorate.ReportRequest", {});
+export interface ReportRequest {
+  /** Asks for a ClusterReport instead, for which the others are asked at their peer ports. Earlier releases ignore it. */
+  readonly ofCluster: boolean;
+}
+export const ReportRequest: MessageType<ReportRequest> = message("quorate.ReportRequest", {
+  ofCluster: bool(1, "of_cluster"),
+});
 
 export interface ReportResponse {
   readonly header: ResponseHeader | undefined;

@@ -9,6 +9,8 @@
  * later, that is reported, and it is started again only with --restart or by `quorate cluster start`: a user who kills a member
  * wants to see what the others do.
  *
+ * Observers are started when the members are ready. They end and come back as members do, and count for nothing.
+ *
  * Other commands add and remove members through the cluster's API. This one asks for the cluster's list whenever that may have
  * happened, and makes its processes and its plan agree with it (places.ts), so nothing depends on those commands coming to their end.
  */
@@ -29,6 +31,7 @@ import {
   hasData,
   MEMBERS_MOST,
   type MemberPlan,
+  observerFlagsOf,
   peerUrl,
   writePlan,
 } from "./plan.ts";
@@ -79,6 +82,7 @@ export class LocalCluster implements Controlled {
   readonly #options: LocalClusterOptions;
   #plan: ClusterPlan;
   #members: Member[];
+  readonly #observers: readonly Member[];
   /** Settles when the last change of the plan that was asked for is made. */
   #changing: Promise<unknown> = Promise.resolve();
   #control: ControlServer | null = null;
@@ -97,6 +101,7 @@ export class LocalCluster implements Controlled {
     this.#options = options;
     this.#plan = options.plan;
     this.#members = options.plan.members.map(memberOf);
+    this.#observers = (options.plan.observers ?? []).map((plan, i) => memberOf(plan, this.#members.length + i));
   }
 
   /** Resolves with the exit code when every member has ended. */
@@ -122,11 +127,11 @@ export class LocalCluster implements Controlled {
   }
 
   endedMembers(): readonly string[] {
-    return this.#members.filter((member) => member.process.hasEnded).map((member) => member.plan.name);
+    return this.#all.filter((member) => member.process.hasEnded).map((member) => member.plan.name);
   }
 
   async startAgain(names: readonly string[]): Promise<readonly Outcome[]> {
-    const asked = this.#members.filter(({ plan }) => names.includes(plan.name));
+    const asked = this.#all.filter(({ plan }) => names.includes(plan.name));
     // All are started before the first is waited for, because they may need each other for a majority.
     const starts = asked.map((member) => {
       if (this.#state !== "running" || !member.process.hasEnded || this.#isLost(member)) return null;
@@ -139,7 +144,7 @@ export class LocalCluster implements Controlled {
   /** A member that was stopped by name stays away until it is started by name, also with --restart. */
   async stopMembers(names: readonly string[]): Promise<readonly Outcome[]> {
     const isAll = names.length === 0;
-    const asked = this.#members.filter(({ plan }) => isAll || names.includes(plan.name));
+    const asked = this.#all.filter(({ plan }) => isAll || names.includes(plan.name));
     if (isAll) {
       this.#say("quorate cluster stop: stopping all members");
       this.#stop();
@@ -198,6 +203,10 @@ export class LocalCluster implements Controlled {
         return { name, isDone: !hasEnded, text: hasEnded ? `has ended: ${lastWords}` : "runs" };
       });
     });
+  }
+
+  get #all(): readonly Member[] {
+    return [...this.#members, ...this.#observers];
   }
 
   #inTurn<Result>(change: () => Promise<Result>): Promise<Result> {
@@ -260,8 +269,8 @@ export class LocalCluster implements Controlled {
     return this.#plan.members.some(({ name, isLearner }) => name === plan.name && isLearner === true);
   }
 
-  #isLost({ plan }: Member): boolean {
-    return this.#plan.hasFormed && !hasData(this.#options.directory, plan);
+  #isLost(member: Member): boolean {
+    return this.#plan.hasFormed && !this.#observers.includes(member) && !hasData(this.#options.directory, member.plan);
   }
 
   #lostText({ plan: { name } }: Member): string {
@@ -293,9 +302,12 @@ export class LocalCluster implements Controlled {
       onEnd: (end) => this.#ended(member, end),
     });
     member.process = started;
+    const flags = this.#observers.includes(member)
+      ? observerFlagsOf(this.#plan, member.plan, directory)
+      : flagsOf(this.#plan, member.plan, directory, listed);
     started.launch({
       program,
-      args: [...programArgs, ...flagsOf(this.#plan, member.plan, directory, listed), ...serveFlags],
+      args: [...programArgs, ...flags, ...serveFlags],
       environment: environmentOfMembers(),
       // Ctrl-C in the terminal reaches this command alone, which then stops the members.
       hasOwnSession: true,
@@ -327,6 +339,7 @@ export class LocalCluster implements Controlled {
     this.#state = "running";
     const { directory, shownDirectory, commandFor } = this.#options;
     if (!this.#plan.hasFormed) this.#keep({ ...this.#plan, hasFormed: true });
+    const observerStarts = Promise.all(this.#observers.map((observer) => this.#start(observer)));
     for (const member of running.filter((each) => this.#isLearner(each))) {
       this.#tell(member, `has no vote yet; in another terminal: ${commandFor(`cluster add ${member.plan.name}`)}`);
     }
@@ -337,13 +350,19 @@ export class LocalCluster implements Controlled {
     } catch (error) {
       this.#say(`other commands cannot reach this one, so members that end stay away: ${(error as Error).message}`);
     }
+    await observerStarts;
+    if (!this.#isRunning()) return;
+    const serving = this.#observers.filter(({ isReady }) => isReady).map(({ plan }) => plan);
+    const observed =
+      serving.length === 0 ? "" : `  ${commandFor(`get greeting --endpoints=${endpointsOf({ members: serving })}`)}\n`;
+    const and = serving.length === 0 ? "" : ` and ${count(serving.length, "observer")}`;
     const seconds = ((performance.now() - this.#startedMs) / 1000).toFixed(1);
     const endpoints = endpointsOf(this.#plan);
     const some = running.length < this.#members.length ? `${running.length} of ` : "";
     process.stdout.write(
-      `\n${some}${count(this.#members.length)} ready after ${seconds} s. Ctrl-C stops them; the data stays in ${shownDirectory}.\n\n` +
+      `\n${some}${count(this.#members.length)}${and} ready after ${seconds} s. Ctrl-C stops them; the data stays in ${shownDirectory}.\n\n` +
         `  export ETCDCTL_ENDPOINTS=${endpoints}\n` +
-        `  ${commandFor("put greeting hello")}\n` +
+        `  ${commandFor("put greeting hello")}\n${observed}` +
         `  ${commandFor("cluster status")}\n\n`,
     );
   }
@@ -397,14 +416,12 @@ export class LocalCluster implements Controlled {
       default:
         this.#state satisfies never;
     }
-    if (this.#members.every((each) => each.process.hasEnded) && !this.#awaitsRestart()) {
-      if (this.#state === "running") {
-        this.#say("no member is left; the data stays, and the same command starts the cluster again");
-        void this.#control?.close();
-        this.#exitCode = 1;
-      }
-      this.#end();
+    if (this.#members.some((each) => !each.process.hasEnded) || this.#awaitsRestart()) return;
+    if (this.#state === "running") {
+      this.#say("no member is left; the data stays, and the same command starts the cluster again");
+      this.#stop(1);
     }
+    if (this.#observers.every((each) => each.process.hasEnded)) this.#end();
   }
 
   #endedEarly(member: Member, code: MemberEnd["code"], reason: string): void {
@@ -425,7 +442,7 @@ export class LocalCluster implements Controlled {
   }
 
   #endedAlone(member: Member, reason: string): void {
-    this.#tell(member, `ENDED: ${reason}. ${this.#outlook()}`);
+    this.#tell(member, `ENDED: ${reason}. ${this.#observers.includes(member) ? "The members go on" : this.#outlook()}`);
     if (this.#isLost(member)) {
       this.#tell(member, this.#lostText(member));
       return;
@@ -484,7 +501,7 @@ export class LocalCluster implements Controlled {
     if (performance.now() - this.#signalledMs < SAME_SIGNAL_MS) return;
     this.#say(`${signal} again: killing what still runs`);
     this.#exitCode = 1;
-    for (const member of this.#members) void member.process.end("SIGKILL");
+    for (const member of this.#all) void member.process.end("SIGKILL");
   }
 
   #stop(exitCode = 0): void {
@@ -492,8 +509,8 @@ export class LocalCluster implements Controlled {
     this.#state = "stopping";
     this.#answered = this.#control?.close() ?? this.#answered;
     this.#exitCode = exitCode;
-    for (const member of this.#members) void this.#stopOne(member);
-    if (this.#members.every((member) => member.process.hasEnded)) this.#end();
+    for (const member of this.#all) void this.#stopOne(member);
+    if (this.#all.every((member) => member.process.hasEnded)) this.#end();
   }
 
   #stopOne(member: Member): Promise<void> {
@@ -535,8 +552,8 @@ function memberOf(plan: MemberPlan, i: number): Member {
   };
 }
 
-function count(members: number): string {
-  return members === 1 ? "1 member" : `${members} members`;
+function count(many: number, what = "member"): string {
+  return many === 1 ? `1 ${what}` : `${many} ${what}s`;
 }
 
 function readyText({ plan, process: started }: Member): string {
@@ -546,7 +563,7 @@ function readyText({ plan, process: started }: Member): string {
 function prefixOf(name: string, i: number): string {
   const hasColour = process.stdout.isTTY === true && (process.env.NO_COLOR ?? "") === "";
   const padded = name.padEnd("cluster".length);
-  return hasColour ? `\x1b[${COLOURS[i]}m${padded} |\x1b[0m ` : `${padded} | `;
+  return hasColour ? `\x1b[${COLOURS[i % COLOURS.length]}m${padded} |\x1b[0m ` : `${padded} | `;
 }
 
 /**

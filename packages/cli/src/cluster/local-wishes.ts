@@ -40,7 +40,10 @@ export function resizingLocally(view: LocalView, words: readonly string[]): Loca
   if (comes.length === 0) throw new UsageError("name all members that the cluster should have");
   const twice = comes.find((name, i) => comes.indexOf(name) < i);
   if (twice !== undefined) throw new UsageError(`${twice} is named twice`);
-  return { comes, goes: view.seats.filter((seat) => !comes.some((name) => view.seatOf(name) === seat)) };
+  return {
+    comes,
+    goes: view.seats.filter((seat) => !seat.isObserver && !comes.some((name) => view.seatOf(name) === seat)),
+  };
 }
 
 export function noMember(word: string, { members }: ClusterPlan): UsageError {

@@ -123,7 +123,8 @@ async function presenceIn({ members }: ClusterPlan, ended: readonly string[]): P
 }
 
 function refuseStrangers(names: readonly string[], plan: ClusterPlan): void {
-  const stranger = names.find((name) => !plan.members.some((each) => each.name === name));
+  const known = [...plan.members, ...(plan.observers ?? [])];
+  const stranger = names.find((name) => !known.some((each) => each.name === name));
   if (stranger !== undefined) throw noMember(stranger, plan);
 }
 

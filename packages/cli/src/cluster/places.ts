@@ -15,6 +15,7 @@ import { type ClusterPlan, CUSTOMARY_CLIENT_PORTS, type MemberPlan, peerUrl } fr
 
 /** The folder beside the members' directories that has the data of those that were removed. */
 export const ASIDE = "aside";
+const FIRST_OBSERVER_PORT = 2479;
 
 /** Members and vacancies. */
 export function placesOf({ members, vacancies = [] }: ClusterPlan): MemberPlan[] {
@@ -47,7 +48,7 @@ export function withMember(
   return { ...rest, members };
 }
 
-function without(plan: ClusterPlan, name: string): Required<ClusterPlan> {
+function without(plan: ClusterPlan, name: string): ClusterPlan & Required<Pick<ClusterPlan, "vacancies">> {
   const isOther = (each: MemberPlan): boolean => each.name !== name;
   return { ...plan, members: plan.members.filter(isOther), vacancies: (plan.vacancies ?? []).filter(isOther) };
 }
@@ -61,14 +62,32 @@ export function nextName({ members }: ClusterPlan): string {
 
 /** Ports for a new member that nobody listens on: those that it had before, or else the next in the cluster's own manner. */
 export async function freePlace(plan: ClusterPlan, name: string): Promise<MemberPlan> {
-  const others = placesOf(plan).filter((each) => each.name !== name);
+  const earlier = placesOf(plan).filter((each) => each.name === name);
+  return firstFree(plan, name, earlier, CUSTOMARY_CLIENT_PORTS);
+}
+
+/** The plan with the observers o1 to o`count`. Those that it has keep their ports. */
+export async function withObservers(plan: ClusterPlan, count: number): Promise<ClusterPlan> {
+  const observers = (plan.observers ?? []).slice(0, count);
+  while (observers.length < count) {
+    const customary = FIRST_OBSERVER_PORT + 2 * observers.length;
+    observers.push(await firstFree({ ...plan, observers }, `o${observers.length + 1}`, [], [customary]));
+  }
+  return { ...plan, observers };
+}
+
+/** `earlier`: places of the plan that may be taken again. `customary`: the client ports to try if the members have the customary ones. */
+async function firstFree(
+  plan: ClusterPlan,
+  name: string,
+  earlier: readonly MemberPlan[],
+  customary: readonly number[],
+): Promise<MemberPlan> {
+  const others = [...placesOf(plan), ...(plan.observers ?? [])].filter((each) => !earlier.includes(each));
   const used = others.flatMap(({ clientPort, peerPort }) => [clientPort, peerPort]);
   const isCustomary = plan.members.every(({ clientPort }) => CUSTOMARY_CLIENT_PORTS.includes(clientPort));
-  const next = isCustomary ? CUSTOMARY_CLIENT_PORTS : [Math.max(...used) + 1];
-  const candidates = [
-    ...placesOf(plan).filter((each) => each.name === name),
-    ...next.map((clientPort) => ({ name, clientPort, peerPort: clientPort + 1 })),
-  ];
+  const next = isCustomary ? customary : [Math.max(...used) + 1];
+  const candidates = [...earlier, ...next.map((clientPort) => ({ name, clientPort, peerPort: clientPort + 1 }))];
   const isFree = async (port: number): Promise<boolean> =>
     port < 65536 && !used.includes(port) && (await portProblem(port)) === null;
   for (;;) {

@@ -6,6 +6,7 @@
  *     cluster.json      this file
  *     control.json      how to reach the command while it runs (control.ts)
  *     m1/ m2/ m3/       the members' data directories
+ *     o1.observer/      an observer's; no member can have such a name
  *     aside/            those of members that were removed (places.ts)
  *
  * Invariants:
@@ -36,6 +37,8 @@ export interface ClusterPlan {
   readonly hasFormed: boolean;
   /** Names and ports of members that have gone, or are about to come. Default: none. */
   readonly vacancies?: readonly MemberPlan[];
+  /** Default: none. */
+  readonly observers?: readonly MemberPlan[];
 }
 
 /** The directory's cluster cannot be started as asked; the message says what to do. */
@@ -44,6 +47,8 @@ export class PlanRefused extends Error {
 }
 
 export const MEMBERS_MOST = 7;
+/** Each is a process with all the data. */
+export const OBSERVERS_MOST = 16;
 export const MEMBERS_DEFAULT = 3;
 const HOST = "127.0.0.1";
 
@@ -184,6 +189,15 @@ export function flagsOf(
   return [...flags, `--initial-cluster-token=${plan.token}`];
 }
 
+/** The flags of `quorate serve` that make `observer` follow the members of `plan`. */
+export function observerFlagsOf(plan: ClusterPlan, observer: MemberPlan, directory: string): string[] {
+  const { name } = observer;
+  const dataDirectory = join(directory, `${name}.observer`);
+  const own = { name, dataDirectory, clientUrl: clientUrl(observer), peerUrl: peerUrl(observer) };
+  const members = initialClusterOf(plan.members.map((each) => ({ name: each.name, peerUrl: peerUrl(each) })));
+  return ["--observer", ...placeFlags(own, members, "existing")];
+}
+
 export function clientUrl(member: MemberPlan): string {
   return `http://${HOST}:${member.clientPort}`;
 }
@@ -193,7 +207,7 @@ export function peerUrl(member: MemberPlan): string {
 }
 
 /** The client addresses as etcdctl's --endpoints takes them. */
-export function endpointsOf(plan: ClusterPlan): string {
+export function endpointsOf(plan: Pick<ClusterPlan, "members">): string {
   return plan.members.map((member) => `${HOST}:${member.clientPort}`).join(",");
 }
 
@@ -203,7 +217,7 @@ function planFile(directory: string): string {
 
 /** Throws a plain Error that says what is wrong with the file's content. */
 function planOf(content: unknown): ClusterPlan {
-  const { format, token, members, hasFormed, vacancies } = (content ?? {}) as Record<string, unknown>;
+  const { format, token, members, hasFormed, vacancies, observers } = (content ?? {}) as Record<string, unknown>;
   if (format !== 1) throw new Error(`format is ${JSON.stringify(format)}, not 1`);
   if (typeof token !== "string" || token === "") throw new Error("token is missing");
   if (typeof hasFormed !== "boolean") throw new Error("hasFormed is missing");
@@ -211,8 +225,14 @@ function planOf(content: unknown): ClusterPlan {
     throw new Error(`members is not a list of 1 to ${MEMBERS_MOST}`);
   }
   if (vacancies !== undefined && !Array.isArray(vacancies)) throw new Error("vacancies is not a list");
-  const plan = { token, hasFormed, members: members.map(memberOf) };
-  return vacancies === undefined ? plan : { ...plan, vacancies: vacancies.map(memberOf) };
+  if (observers !== undefined && !Array.isArray(observers)) throw new Error("observers is not a list");
+  return {
+    token,
+    hasFormed,
+    members: members.map(memberOf),
+    ...(vacancies === undefined ? {} : { vacancies: vacancies.map(memberOf) }),
+    ...(observers === undefined ? {} : { observers: observers.map(memberOf) }),
+  };
 }
 
 function memberOf(content: unknown): MemberPlan {

@@ -12,7 +12,7 @@ import { replacingLocally, resizingLocally } from "./local-wishes.ts";
 import { directoryHere, HERE_OPTIONS } from "./member-here.ts";
 import { ownCommand, shellWord } from "./own-command.ts";
 import { type Arrivals, corruptIdsIn, Reshaping, seatsIn } from "./reshaping.ts";
-import type { SurveyReport } from "./survey.ts";
+import type { SurveyReport } from "./survey-report.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptionsAndNames, textOf, UsageError } from "./usage.ts";
 import { hostOf, replacing, resizing } from "./wishes.ts";
 

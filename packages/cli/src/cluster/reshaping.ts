@@ -35,7 +35,8 @@ import { type Access, ASKING } from "./access.ts";
 import { isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
 import { type Address, addressText, Endpoint, parseAddress } from "./endpoint.ts";
 import { ownCommand } from "./own-command.ts";
-import { diagnoseSurvey, type SurveyReport, survey } from "./survey.ts";
+import { diagnoseSurvey, survey } from "./survey.ts";
+import type { SurveyReport } from "./survey-report.ts";
 import type { OptionValues } from "./usage.ts";
 
 /** How new members come to run. */

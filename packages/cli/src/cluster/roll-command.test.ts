@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { commandFor, rollOrder } from "./roll-command.ts";
-import type { SurveyReport } from "./survey.ts";
+import type { SurveyReport } from "./survey-report.ts";
 
 test("members that are down come first, and the leader last", () => {
   const members = ["a", "b", "c"].map((id) => ({ id, kind: "reported", report: { id, leader: "b", term: 2 } }));

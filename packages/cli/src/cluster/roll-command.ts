@@ -15,7 +15,8 @@ import { addressText, Endpoint, parseAddress } from "./endpoint.ts";
 import { lifetimeOf } from "./invite-command.ts";
 import { shellWord } from "./own-command.ts";
 import { seatsIn } from "./reshaping.ts";
-import { diagnoseSurvey, type Survey, type SurveyedMember, type SurveyReport, statusOf, survey } from "./survey.ts";
+import { diagnoseSurvey, type Survey, statusOf, survey } from "./survey.ts";
+import type { SurveyedMember, SurveyReport } from "./survey-report.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
 import { hostOf } from "./wishes.ts";
 
@@ -221,7 +222,9 @@ function problemsOf(seen: Survey, excused: readonly SurveyedMember[]): string[] 
   const down = seen.report?.members.filter(({ kind }) => kind === "silent") ?? [];
   const isExcused = down.every(({ id }) => excused.some((each) => each.id === id));
   return diagnoseSurvey(seen, Date.now())
-    .findings.filter(({ severity, kind }) => severity !== "note" && FORBIDDING.includes(kind))
+    .findings.filter(
+      ({ severity, kind, isAboutObserver }) => severity !== "note" && !isAboutObserver && FORBIDDING.includes(kind),
+    )
     .filter(({ kind }) => !(kind === "unreachable" && isExcused))
     .map(({ title }) => title);
 }

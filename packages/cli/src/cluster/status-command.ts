@@ -8,15 +8,17 @@ import {
   leaderOf,
   medianOf,
   nameOf,
+  observersOf,
   sentencesOf,
 } from "@quorate/health";
-import { sizeText } from "../commands/printer.ts";
 import { forScreen } from "../ctl/terminal.ts";
 import { ACCESS_OPTIONS, ASKING, accessOf } from "./access.ts";
 import { type Address, addressText, parseAddress } from "./endpoint.ts";
 import { accessFlags, followUp, ownCommand } from "./own-command.ts";
+import { printable, roleOf, tablesOf } from "./status-tables.ts";
 import { keepShown, type Shown } from "./status-watch.ts";
-import { diagnoseSurvey, type Survey, type SurveyedMember, type SurveyReport, survey } from "./survey.ts";
+import { diagnoseSurvey, type Survey, survey } from "./survey.ts";
+import type { SurveyReport } from "./survey-report.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
 
 export const STATUS_OPTIONS: OptionTable = {
@@ -34,7 +36,7 @@ const HELP = `Usage:
   quorate cluster status [flags]
     Show every member of a running cluster, Quorate's or etcd's, and say what is wrong with it and which command mends it:
     members that are down or behind, slow disks, certificates that end within 30 days, clocks that differ, slow networks,
-    alarms, a full database, memory, descriptors, clients that ask too much, backups.
+    alarms, a full database, memory, descriptors, clients that ask too much, backups, observers.
 
 Flags:
 ${optionsText(STATUS_OPTIONS)}
@@ -62,7 +64,7 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
   let others: readonly Address[] = [];
   let session: Survey["session"];
   const look = async (): Promise<Shown & { readonly health: Health }> => {
-    const seen = await survey({ addresses: [...addresses, ...others], credentials, session, ...ASKING });
+    const seen = await survey({ addresses: [...addresses, ...others], credentials, session, relays: true, ...ASKING });
     const { report } = seen;
     session = seen.session;
     // A watch goes on through the others when the members that were given are down, and so must the commands that it advises.
@@ -72,7 +74,17 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
     const typed = typedWith(areDown && endpoints !== "" ? { ...values, endpoints } : values, local);
     const diagnosis = diagnoseSurvey(seen, Date.now());
     const { health, findings } = diagnosis;
-    const gist = [report && leaderOf(report)?.id, ...findings.map((each) => [each.kind, each.severity, each.memberId])];
+    const observerIds =
+      report === null
+        ? []
+        : observersOf(report)
+            .map(({ id }) => id)
+            .sort();
+    const gist = [
+      report && leaderOf(report)?.id,
+      observerIds,
+      ...findings.map((each) => [each.kind, each.severity, each.memberId]),
+    ];
     const shown =
       format === "json"
         ? `${JSON.stringify(jsonOf(report, diagnosis, typed), null, isWatching ? 0 : 2)}\n`
@@ -87,8 +99,14 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
 
 /** Where the voters have answered that are not at one of the `given` addresses. */
 function othersOf({ members }: SurveyReport, given: readonly Address[]): Address[] {
-  return members.flatMap(({ kind, isLearner, endpoint, clientUrls }) => {
-    if (kind !== "reported" || isLearner || given.some((each) => addressText(each) === endpoint)) return [];
+  return members.flatMap(({ kind, isLearner, endpoint, clientUrls, relayedFor }) => {
+    if (
+      kind !== "reported" ||
+      relayedFor !== undefined ||
+      isLearner ||
+      given.some((each) => addressText(each) === endpoint)
+    )
+      return [];
     return [parseAddress(endpoint, clientUrls.includes(`https://${endpoint}`))];
   });
 }
@@ -112,7 +130,7 @@ function clusterFollowUp(words: string, values: OptionValues): string {
 }
 
 function text(report: SurveyReport | null, { health, findings, leadership }: Diagnosis, typed: Typed): string {
-  const lines = report === null ? [] : [tableText(report), ""];
+  const lines = report === null ? [] : tablesOf(report);
   for (const [i, finding] of findings.entries()) {
     const { severity, ownCommands = [], commands = [], clusterCommand } = finding;
     const next = findings[i + 1];
@@ -135,63 +153,7 @@ function text(report: SurveyReport | null, { health, findings, leadership }: Dia
 
 const UNSEEN = "Members of etcd and of earlier releases tell nothing of their disks, memory and clients:";
 
-/** Names of members, users and keys are any text. None may begin a line of its own. */
-function printable(text: string): string {
-  return text.replaceAll("\n", "\\n");
-}
-
 const SEVERITIES = { note: "Note", degraded: "Degraded", unknown: "Unknown", down: "DOWN" } as const;
-
-const COLUMNS = [
-  "NAME",
-  "ID",
-  "ENDPOINT",
-  "VERSION",
-  "ROLE",
-  "TERM",
-  "INDEX",
-  "APPLIED",
-  "LAG",
-  "DB SIZE",
-  "IN USE",
-  "ERRORS",
-] as const;
-
-/** In plain text, with a frame like that of etcdctl 3.6 and before. Each column is as wide as its widest cell. */
-function tableText(report: SurveyReport): string {
-  const rows = report.members.map((member) => rowOf(member, report));
-  const widths = COLUMNS.map((column, i) => Math.max(column.length, ...rows.map((row) => row[i]!.length)));
-  const rule = `+${widths.map((width) => "-".repeat(width + 2)).join("+")}+`;
-  const line = (cells: readonly string[]): string =>
-    `|${cells.map((cell, i) => ` ${cell.padEnd(widths[i]!)} `).join("|")}|`;
-  return [rule, line(COLUMNS), rule, ...rows.map(line), rule].join("\n");
-}
-
-function rowOf(member: SurveyedMember, survey: SurveyReport): string[] {
-  const { report } = member;
-  const start = [member.name || "(not started)", member.id, member.endpoint];
-  if (report === null) return [...start, "", roleOf(member), "", "", "", "", "", "", member.problem ?? ""];
-  const { databaseBytes, databaseBytesInUse } = report;
-  return [
-    ...start,
-    member.apiVersion ?? "",
-    roleOf(member),
-    String(report.term),
-    String(report.committedIndex),
-    String(report.appliedIndex),
-    String(entriesBehind(member, survey)),
-    sizeText(databaseBytes),
-    databaseBytes === 0 ? "" : `${Math.round((100 * databaseBytesInUse) / databaseBytes)} %`,
-    member.errors.join("; "),
-  ];
-}
-
-function roleOf({ id, clientUrls, kind, isLearner, report }: SurveyedMember): string {
-  const trouble = clientUrls.length === 0 ? "never started" : kind === "refusing" ? "refuses us" : "unreachable";
-  if (report === null) return isLearner ? `learner, ${trouble}` : trouble;
-  if (isLearner) return "learner";
-  return report.leader === id ? "leader" : "follower";
-}
 
 function jsonOf(report: SurveyReport | null, { health, quorum, findings }: Diagnosis, typed: Typed): object {
   const members = report?.members.map((member) => ({
@@ -200,7 +162,7 @@ function jsonOf(report: SurveyReport | null, { health, quorum, findings }: Diagn
     endpoint: member.endpoint,
     role: roleOf(member),
     isLearner: member.isLearner,
-    isReachable: member.report !== null,
+    isReachable: member.report !== null || member.kind === "foreign",
     problem: member.problem,
     lag: member.report === null ? null : entriesBehind(member, report),
     ...(member.report === null
@@ -220,12 +182,25 @@ function jsonOf(report: SurveyReport | null, { health, quorum, findings }: Diagn
           databaseWriteMs: medianOf(member.report.writes?.database.lastMs ?? []) ?? null,
         }),
   }));
+  const observers = (report === null ? [] : observersOf(report)).map((observer) => ({
+    name: observer.name,
+    id: observer.id,
+    clientUrls: observer.clientUrls,
+    version: observer.version,
+    condition: observer.condition,
+    follows: observer.source,
+    raftAppliedIndex: observer.appliedIndex,
+    lag: observer.entriesBehind,
+    unreached: observer.unreached,
+    silentMs: observer.silentMs,
+  }));
   return {
     health,
     clusterId: report?.clusterId ?? null,
     leader: (report && leaderOf(report)?.id) ?? null,
     quorum,
     members: members ?? [],
+    ...(observers.length === 0 ? {} : { observers }),
     findings: findings.map((finding) => ({
       kind: finding.kind,
       severity: finding.severity,

@@ -4,7 +4,7 @@ import { setTimeout as pause } from "node:timers/promises";
 export interface Shown {
   /** Whole lines. */
   readonly text: string;
-  /** Differs when the leader or the findings do, but not when only figures have moved. */
+  /** Differs when the leader, the observers or the findings do, but not when only figures have moved. */
   readonly gist: string;
 }
 

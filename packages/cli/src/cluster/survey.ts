@@ -5,26 +5,24 @@
  *
  * A member answers these calls (Status, a serializable MemberList, and Report if it is one of Quorate) without the others, so they work in a cluster without a
  * quorum, too. Alarms are taken from Status, because listing them is a write in etcd.
+ *
+ * Members tell of the observers. Only those among the given endpoints are asked, and one of them for the members that cannot be reached.
  */
 import {
   type Member,
   MemberListRequest,
   MemberListResponse,
-  ReportRequest,
-  ReportResponse,
   StatusRequest,
   StatusResponse,
 } from "@quorate/api/messages";
 import {
   type Alarm,
-  type ClusterReport,
   type Diagnosis,
   damageIn,
   diagnose,
   entriesBehind,
   FAR_BEHIND_ENTRIES,
   type Finding,
-  type ReportedMember,
   type SelfReport,
 } from "@quorate/health";
 import { idText, VERSIONS } from "@quorate/membership";
@@ -38,6 +36,8 @@ import {
   LOG_IN_UNANSWERED,
   parseAddress,
 } from "./endpoint.ts";
+import { aboutRelayed, ownReportAt, withObservers } from "./survey-by-observer.ts";
+import type { SurveyedMember, SurveyReport } from "./survey-report.ts";
 
 export interface Survey {
   /** Null if no endpoint could list the members. */
@@ -52,25 +52,6 @@ export interface Survey {
   readonly session?: Metadata | undefined;
 }
 
-export interface SurveyReport extends ClusterReport {
-  readonly clusterId: string;
-  /** Sorted by name. */
-  readonly members: readonly SurveyedMember[];
-  /** The report after a second look at those who seemed far behind; this report itself if nobody did. */
-  readonly later: ClusterReport;
-}
-
-export interface SurveyedMember extends ReportedMember {
-  /** The address at which the member answered, or else the first that it advertises, or else its first peer address. */
-  readonly endpoint: string;
-  /** What the member complains of, in its own words. */
-  readonly errors: readonly string[];
-  /** The version of etcd that its status names; null without an answer. */
-  readonly apiVersion: string | null;
-  /** It has told no more than its status, as members of etcd and of earlier releases do. */
-  readonly isBrief: boolean;
-}
-
 export interface SurveyOptions {
   /** At least one. */
   readonly addresses: readonly Address[];
@@ -81,6 +62,8 @@ export interface SurveyOptions {
   readonly secondLookMs: number;
   /** That of an earlier survey. A log-in is an entry of the log and a password's hash, which a watch should not cost at each look. */
   readonly session?: Metadata | undefined;
+  /** An observer among the endpoints may ask for us. That is of no use to commands that go on to call the members. Default false. */
+  readonly relays?: boolean;
 }
 
 /** A given endpoint and its answers. */
@@ -116,17 +99,28 @@ async function surveyOnce(options: SurveyOptions): Promise<Survey> {
     const best = bestInformed(voices);
     if (best === undefined) return { report: null, silent, foreign: [], differing: [] };
     const own = voices.filter((voice) => clusterIdOf(voice) === clusterIdOf(best));
-    const looks = await Promise.all(
-      best.members!.members.map((member) =>
-        look(member, voices, (address) => reach(address, best.endpoint)).then(withReport),
+    const [looks, observers] = await Promise.all([
+      Promise.all(
+        best.members!.members.map((member) =>
+          look(member, voices, (address) => reach(address, best.endpoint)).then(withReport),
+        ),
       ),
-    );
+      observersAmong(own, best.members!.members),
+    ]);
+    const direct = await reportOf(best, looks, options.secondLookMs);
+    const observing = looks.flatMap(({ answer, own }) => (own?.isObserver && "at" in answer ? answer.at : []));
+    const relay = options.relays ? (observers[0]?.endpoint ?? observing[0]) : undefined;
+    const askedObservers = observers.map(({ report }) => report);
+    const differs = (voice: Voice): boolean =>
+      voice.members !== null &&
+      idsOf(voice) !== idsOf(best) &&
+      !observers.some(({ endpoint }) => endpoint === voice.endpoint);
     return {
-      report: await reportOf(best, looks, options.secondLookMs),
+      report: await withObservers(direct, askedObservers, relay),
       session: await best.endpoint.session().catch(() => undefined),
       silent,
       foreign: voices.filter((voice) => clusterIdOf(voice) !== null && !own.includes(voice)).map(textOf),
-      differing: own.filter((voice) => voice.members !== null && idsOf(voice) !== idsOf(best)).map(textOf),
+      differing: own.filter(differs).map(textOf),
     };
   } finally {
     for (const endpoint of open) endpoint.close();
@@ -162,14 +156,23 @@ interface Look {
 /** A member that does not know the method, or fails at it, is judged by its status. */
 async function withReport(look: Look): Promise<Look> {
   if (!("at" in look.answer)) return look;
-  try {
-    const { json } = await look.answer.at.call("/quorate.Diagnosis/Report", ReportRequest, ReportResponse, {});
-    const own = JSON.parse(json) as SelfReport;
-    // Behind a load balancer another member may have answered.
-    return own.id === idText(look.member.ID) ? { ...look, own } : look;
-  } catch {
-    return look;
-  }
+  const own = await ownReportAt(look.answer.at);
+  // Behind a load balancer another member may have answered.
+  return own?.id === idText(look.member.ID) ? { ...look, own } : look;
+}
+
+/** Whoever answers and is not in the list is an observer, or a member that was removed. */
+async function observersAmong(
+  voices: readonly Voice[],
+  members: readonly Member[],
+): Promise<{ readonly endpoint: Endpoint; readonly report: SelfReport }[]> {
+  const unlisted = voices.filter(
+    ({ status }) => status !== null && members.every(({ ID }) => ID !== status.header?.memberId),
+  );
+  const reports = await Promise.all(unlisted.map(({ endpoint }) => ownReportAt(endpoint)));
+  return reports.flatMap((report, i) =>
+    report?.upstream === undefined ? [] : { endpoint: unlisted[i]!.endpoint, report },
+  );
 }
 
 /** Takes the answer of a given endpoint if the member answered there, or else asks at the addresses that it advertises. */
@@ -299,8 +302,9 @@ export function diagnoseSurvey(seen: Survey, nowMs: number): Diagnosis {
     const advice = adviceFor(member.problem ?? "");
     return advice === undefined ? member : { ...member, problem: `${member.problem}. ${advice}` };
   });
-  const others = endpointFindings(seen, report);
-  return diagnose({ ...report.later, members }, nowMs, { earlier: report, others });
+  const others = [...endpointFindings(seen, report), ...aboutRelayed(report)];
+  const hasLookedTwice = report.later.members !== report.members;
+  return diagnose({ ...report.later, members }, nowMs, hasLookedTwice ? { earlier: report, others } : { others });
 }
 
 function nobodyAnswered({ silent }: Survey): Finding & { readonly severity: "unknown" | "down" } {

@@ -7,6 +7,7 @@ import { type LogFields, silentLog } from "@quorate/world";
 import { controlOf } from "./control.ts";
 import { LocalCluster } from "./local-cluster.ts";
 import { DIRECTORY_DEFAULT, directoryFlag, directoryOf, ownCommand, shownDirectory } from "./own-command.ts";
+import { withObservers } from "./places.ts";
 import {
   type ClusterPlan,
   checkAgainst,
@@ -14,6 +15,7 @@ import {
   MEMBERS_MOST,
   newPlan,
   newPlanOn,
+  OBSERVERS_MOST,
   PlanRefused,
   readPlan,
   writePlan,
@@ -25,6 +27,11 @@ export const UP_OPTIONS: OptionTable = {
     type: "string",
     value: String(MEMBERS_DEFAULT),
     help: `How many members, 1 to ${MEMBERS_MOST}. An odd number: a fourth member makes three no safer.`,
+  },
+  observers: {
+    type: "string",
+    value: "0",
+    help: `How many observers, which only serve, 0 to ${OBSERVERS_MOST}. Their number is kept, and may be changed at any start.`,
   },
   "base-port": {
     type: "string",
@@ -84,17 +91,21 @@ export async function upCommand(args: readonly string[]): Promise<number> {
   refuseOwnFlags(serveFlags);
   const memberCount = wholeNumber(values, "members", 1, MEMBERS_MOST);
   const basePort = wholeNumber(values, "base-port", 0, 65536 - 2 * (memberCount ?? MEMBERS_DEFAULT));
+  const server = textOf(values, "server");
+  const observerCount = wholeNumber(values, "observers", 0, OBSERVERS_MOST);
+  if (server !== undefined && (observerCount ?? 0) > 0) {
+    throw new UsageError("--observers follow members of Quorate, so they cannot go with --server");
+  }
   const directory = directoryOf(values);
   const command = ownCommand();
   let plan: ClusterPlan;
   try {
-    plan = await planFor(directory, memberCount, basePort);
+    plan = await planFor(directory, { memberCount, observerCount, basePort });
   } catch (error) {
     if (!(error instanceof PlanRefused)) throw error;
     process.stderr.write(`quorate cluster up: ${error.message}\n`);
     return 1;
   }
-  const server = textOf(values, "server");
   const isOwn = server === undefined;
   const cluster = new LocalCluster({
     plan,
@@ -118,21 +129,28 @@ function sayOfDebugger(message: string, fields?: LogFields): void {
 /** The plan of the cluster in the directory, or a new one. Throws {@link PlanRefused}, also if one of its ports is taken. */
 async function planFor(
   directory: string,
-  memberCount: number | undefined,
-  basePort: number | undefined,
+  {
+    memberCount,
+    observerCount,
+    basePort,
+  }: Readonly<Record<"memberCount" | "observerCount" | "basePort", number | undefined>>,
 ): Promise<ClusterPlan> {
+  const observed = async (plan: ClusterPlan): Promise<ClusterPlan> =>
+    observerCount === undefined ? plan : withObservers(plan, observerCount);
   const found = readPlan(directory);
   if (found !== null) {
     await refuseIfRunning(directory);
     checkAgainst(found, directory, { memberCount, basePort });
+    const plan = await observed(found);
     await refuseTakenPorts(
-      found,
+      plan,
       `they are the ports of the cluster in ${shownDirectory(directory)}; is it running already? `,
     );
-    return found;
+    if (plan !== found) writePlan(directory, plan);
+    return plan;
   }
   const count = memberCount ?? MEMBERS_DEFAULT;
-  const plan = basePort === 0 ? newPlanOn(await freePorts(2 * count)) : newPlan(count, basePort);
+  const plan = await observed(basePort === 0 ? newPlanOn(await freePorts(2 * count)) : newPlan(count, basePort));
   await refuseTakenPorts(plan, "");
   // Written last, so that a refused start leaves nothing behind.
   writePlan(directory, plan);
@@ -170,7 +188,7 @@ async function refuseIfRunning(directory: string): Promise<void> {
 
 async function refuseTakenPorts(plan: ClusterPlan, why: string): Promise<void> {
   const taken: string[] = [];
-  for (const { name, clientPort, peerPort } of plan.members) {
+  for (const { name, clientPort, peerPort } of [...plan.members, ...(plan.observers ?? [])]) {
     for (const [port, use] of [
       [clientPort, "clients"],
       [peerPort, "peers"],

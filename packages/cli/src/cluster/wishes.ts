@@ -25,7 +25,7 @@ export function replacing(
   const there = seats.find(({ peerUrls }) => peerUrl !== undefined && peerUrls.includes(peerUrl));
   if (seat === undefined) {
     // An earlier call has removed it. A successor has no name before it has started.
-    const learners = seats.filter(({ isLearner }) => isLearner);
+    const learners = seats.filter(({ isLearner, isObserver }) => isLearner && !isObserver);
     const coming = peerUrl === undefined && learners.length === 1 ? learners[0] : there;
     if (coming !== undefined) return { comes: [coming.peerUrls[0]!], goes: [] };
     const all = seats.map(nameOf).join(", ");
@@ -42,7 +42,7 @@ export function replacing(
   return { comes: [seat.peerUrls[0]!], goes: isSuccessor ? [] : [seat.id] };
 }
 
-/** `words`: all members that should be, each alone or with commas between. Throws {@link UsageError}. */
+/** `words`: all members that should be, each alone or with commas between. Observers stay. Throws {@link UsageError}. */
 export function resizing(seats: readonly Seat[], words: readonly string[]): Change {
   const named = words.flatMap((word) => word.split(",")).filter((word) => word.trim() !== "");
   const comes = named.map((word) => seatNamed(seats, word)?.peerUrls[0] ?? peerUrlOf(word, seats));
@@ -51,7 +51,9 @@ export function resizing(seats: readonly Seat[], words: readonly string[]): Chan
   if (comes.length === 0 || comes.length > MEMBERS_MOST) {
     throw new UsageError(`name all members that the cluster should have, from 1 to ${MEMBERS_MOST}`);
   }
-  const goes = seats.filter(({ peerUrls }) => !comes.includes(peerUrls[0]!)).map(({ id }) => id);
+  const goes = seats
+    .filter(({ peerUrls, isObserver }) => !isObserver && !comes.includes(peerUrls[0]!))
+    .map(({ id }) => id);
   return { comes, goes };
 }
 

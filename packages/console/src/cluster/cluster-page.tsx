@@ -8,9 +8,13 @@ import {
   entriesBehind,
   type Finding,
   type Health,
+  isObserving,
   leaderOf,
   nameOf,
+  type ObserverState,
+  observersOf,
   type ReportedMember,
+  type SelfReport,
 } from "@quorate/health";
 import { shownText } from "../member/bytes.ts";
 import { isUnanswered } from "../member/member.ts";
@@ -21,6 +25,7 @@ import { Notice, Trouble } from "../parts/notice.tsx";
 import type { PageProps } from "../place.ts";
 import { type Action, ActionDialog } from "./action-dialog.tsx";
 import { MemberCard } from "./member-card.tsx";
+import { ObserverList } from "./observer-list.tsx";
 
 /** With the member's own limits, a failure shows within two seconds. */
 const EVERY_MS = 400;
@@ -85,6 +90,7 @@ export function ClusterPage(_: PageProps) {
           />
         ))}
       </div>
+      {error === null && <ObserverList observers={observersOf(report)} report={report} />}
       {deed.asked !== null && (
         <ActionDialog action={deed.asked} report={report} earlier={earlier} onAction={deed.ask} onClose={deed.close} />
       )}
@@ -102,11 +108,33 @@ const HEADLINES: Readonly<Record<Health, string>> = {
 /** Names are any text: each is isolated, so that one written from right to left does not reorder its sentence. */
 function shown(report: ClusterReport): ClusterReport {
   const members = report.members.map((member) => {
-    const name = shownText(member.name);
     const problem = member.problem?.replace(/^\S+\/members\/report: /, "") ?? null;
-    return { ...member, problem, name: /^[ -~]*$/.test(name) ? name : `\u2068${name}\u2069` };
+    return {
+      ...member,
+      problem,
+      name: isolated(member.name),
+      report: member.report && withShownObservers(member.report),
+    };
   });
-  return { ...report, members };
+  return { ...report, members, askedObservers: (report.askedObservers ?? []).map(withShownObservers) };
+}
+
+function withShownObservers({ observers, upstream, ...report }: SelfReport): SelfReport {
+  const shownOf = <Told extends ObserverState>(told: Told): Told => ({
+    ...told,
+    name: isolated(told.name),
+    clientUrls: told.clientUrls.map(isolated),
+  });
+  return {
+    ...report,
+    ...(observers && { observers: { ...observers, listed: observers.listed.map(shownOf) } }),
+    ...(upstream && { upstream: shownOf(upstream) }),
+  };
+}
+
+function isolated(text: string): string {
+  const printable = shownText(text);
+  return /^[ -~]*$/.test(printable) ? printable : `\u2068${printable}\u2069`;
 }
 
 /** All members store the same, so mostly several have the same trouble at once. What helps against it is said once. */
@@ -183,11 +211,12 @@ function byName(a: ReportedMember, b: ReportedMember): number {
 /** The member that serves this page has gone, so the page can ask nobody any more. The others have the same page. */
 function LostMember({ report }: { report: ClusterReport }) {
   const asked = report.members.find(({ id }) => id === report.askedId);
+  const kind = report.isSeenByObserver === true ? "observer" : "member";
   return (
     <section class="card verdict down" aria-live="polite">
-      <h1>This page has lost its member</h1>
+      <h1>This page has lost its {kind}</h1>
       <p>
-        {asked === undefined ? "The member" : nameOf(asked)} does not answer. The page goes on trying, and shows below
+        {asked === undefined ? `The ${kind}` : nameOf(asked)} does not answer. The page goes on trying, and shows below
         what was true last.
       </p>
       <OtherConsoles members={report.members.filter(({ id }) => id !== report.askedId)} />
@@ -198,7 +227,7 @@ function LostMember({ report }: { report: ClusterReport }) {
 /** The other pages need a member that answers for the cluster. */
 function AtLearner({ report }: { report: ClusterReport }) {
   const asked = report.members.find(({ id }) => id === report.askedId);
-  if (asked?.isLearner !== true) return null;
+  if (asked?.isLearner !== true || isObserving(asked)) return null;
   return (
     <Notice kind="info">
       <p>This page comes from {nameOf(asked)}, a learner, which shows no keys, leases or users.</p>

@@ -32,6 +32,12 @@ export type FindingKind =
   | "no-margin"
   | "no-quorum"
   | "not-admitted"
+  | "observer-behind"
+  | "observer-cut-off"
+  | "observer-follows-nobody"
+  | "observer-gone"
+  | "observer-silent"
+  | "relayed"
   | "round-trip"
   | "silent-endpoint"
   | "slow"
@@ -49,8 +55,10 @@ export interface Finding {
   readonly title: string;
   /** More sentences: what follows from it, and what to do. */
   readonly advice?: string;
-  /** The member at which the trouble is, if it is one. With the kind it tells the log that a finding is the same as before. */
+  /** The member or observer at which the trouble is, if it is one. With the kind it tells the log that a finding is the same as before. */
   readonly memberId?: string;
+  /** The trouble is an observer's, so it makes nothing less safe that is done to the members. */
+  readonly isAboutObserver?: boolean;
   /** Commands of `quorate` itself that help, in order, as in "top --since 5m". They take the flags of `quorate ctl`. */
   readonly ownCommands?: readonly string[];
   /** Commands of `quorate ctl` that help, in order, as in "defrag --cluster". */

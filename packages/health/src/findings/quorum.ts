@@ -1,5 +1,5 @@
 /** Findings about who answers and who leads: whether the cluster has a majority, and how much more it survives. */
-import { type ClusterReport, leaderOf, nameOf, type ReportedMember } from "../report.ts";
+import { type ClusterReport, isObserving, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { type Finding, type FindingKind, finding, isReachable, replacement, toldBy } from "./finding.ts";
 
 export interface Quorum {
@@ -17,8 +17,17 @@ export function quorumOf(members: readonly ReportedMember[]): Quorum {
   return { voters: voters.length, needed, reachable, survives: Math.max(0, reachable - needed) };
 }
 
-export function aboutQuorum(members: readonly ReportedMember[], { voters, needed, reachable }: Quorum): Finding[] {
+export function aboutQuorum(report: ClusterReport, { voters, needed, reachable }: Quorum): Finding[] {
+  const { members, isSeenByObserver = false } = report;
   if (reachable >= needed) return [];
+  if (isSeenByObserver) {
+    const title = `The observer that was asked reaches ${reachable} of ${voters} voting members, so nobody can say from here whether the cluster takes writes.`;
+    return [
+      finding("unknown", "no-answer", title, {
+        advice: "Either they are down, or it is cut off. Ask a voting member.",
+      }),
+    ];
+  }
   const refusing = members.filter(({ isLearner, kind }) => !isLearner && kind === "refusing").length;
   if (reachable + refusing >= needed) {
     const unsure = "so nobody can say from here whether the cluster takes writes";
@@ -81,7 +90,7 @@ export function aboutSilent(report: ClusterReport, { needed, reachable, survives
 }
 
 export function aboutLeader(members: readonly ReportedMember[], { needed, reachable }: Quorum): Finding[] {
-  const told = toldBy(members);
+  const told = toldBy(members.filter((member) => !isObserving(member)));
   const leaders = [...new Set(told.map(({ leader }) => leader))].filter((leader) => leader !== null);
   if (leaders.length === 0) {
     // Without a quorum there can be no leader, and there is a finding about that already.

@@ -1,10 +1,10 @@
 /** Notes on how a cluster is set up: its learners, the number of its voters, their flags and their versions. */
-import { nameOf, type ReportedMember } from "../report.ts";
+import { isObserving, nameOf, type ReportedMember } from "../report.ts";
 import { type Finding, failures, finding, isReachable, ROLL, toldBy } from "./finding.ts";
 
 export function aboutShape(members: readonly ReportedMember[], voters: number): Finding[] {
   const findings = members
-    .filter((member) => member.isLearner && isReachable(member))
+    .filter((member) => member.isLearner && isReachable(member) && !isObserving(member))
     .map((member) => {
       const title = `${nameOf(member)} is a learner: it stores everything and has no vote.`;
       const advice = "Once it has caught up, promote it. One that came by an invitation gets its vote by itself.";
@@ -25,10 +25,13 @@ export function aboutShape(members: readonly ReportedMember[], voters: number): 
     const advice = "A power failure can lose acknowledged writes. Unless this is a test, restart without that flag.";
     findings.push(finding("note", "unsynced", title, { advice, clusterCommand: ROLL }));
   }
-  const versions = members.flatMap(({ id, name, report, etcdVersion }) => {
-    const version = report?.version ?? (etcdVersion === null ? null : `etcd ${etcdVersion}`);
-    return version === null ? [] : { name: nameOf({ id, name }), version };
-  });
+  // Beside members of etcd an observer has another version for good.
+  const versions = members
+    .filter((member) => !isObserving(member))
+    .flatMap(({ id, name, report, etcdVersion }) => {
+      const version = report?.version ?? (etcdVersion === null ? null : `etcd ${etcdVersion}`);
+      return version === null ? [] : { name: nameOf({ id, name }), version };
+    });
   if (new Set(versions.map(({ version }) => version)).size > 1) {
     const views = versions.map(({ name, version }) => `${name} ${version}`).join(", ");
     const advice = "Finish the upgrade: the cluster acts as its oldest member.";

@@ -37,6 +37,7 @@ import type { Space } from "../proposals/space.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { Consensus } from "../turn/consensus.ts";
 import type { PeerNetwork } from "../turn/peer-network.ts";
+import { Departures, type ObserverWords } from "./departures.ts";
 import {
   CONFIRMED_BYTES,
   FrameKind,
@@ -63,13 +64,7 @@ export interface FeedsParts extends History {
 export type FeedsOptions = Pick<MemberOptions, "electionTicks" | "heartbeatMs" | "log" | "maxLearners" | "timers">;
 
 /** An observer that has a line to this member. All but the last field are what it has said of itself. */
-export interface ConnectedObserver {
-  readonly id: bigint;
-  readonly name: string;
-  readonly clientUrls: readonly string[];
-  /** The member whose entries it follows; 0n: none. */
-  readonly source: NodeId;
-  readonly appliedIndex: number;
+export interface ConnectedObserver extends Omit<ObserverHello, "position">, ObserverProgress {
   /** The time since it last said anything, in steps of a heartbeat. */
   readonly silentMs: number;
 }
@@ -84,6 +79,7 @@ const HELLO_BYTES_MAX = 4096;
 export class Feeds {
   readonly #parts: FeedsParts;
   readonly #options: FeedsOptions;
+  readonly #departures = new Departures(OBSERVERS_MAX);
   #feeds: readonly Feed[] = [];
   /** The frame that was made last in this turn. Observers that keep up all get the same one. */
   #shared: { readonly from: Index; readonly last: Index; readonly frame: Uint8Array } | null = null;
@@ -103,13 +99,16 @@ export class Feeds {
   /** Each once, by its line that has spoken last. */
   get observers(): ConnectedObserver[] {
     const byId = new Map<bigint, ConnectedObserver>();
-    for (const { hello, progress, silentTicks } of this.#feeds.toSorted((a, b) => b.silentTicks - a.silentTicks)) {
-      if (hello === null) continue;
-      const { id, name, clientUrls } = hello;
-      const { source, appliedIndex } = progress;
-      byId.set(id, { id, name, clientUrls, source, appliedIndex, silentMs: silentTicks * this.#options.heartbeatMs });
+    for (const feed of this.#feeds.toSorted((a, b) => b.silentTicks - a.silentTicks)) {
+      if (feed.hello !== null) byId.set(feed.hello.id, observerOf(this.#wordsOf(feed)));
     }
     return [...byId.values()];
+  }
+
+  /** The observers that had a line within the last hour and have none now, as they were last heard. */
+  get departed(): ConnectedObserver[] {
+    const connected = new Set(this.#feeds.map(({ hello }) => hello?.id));
+    return this.#departures.list(this.#nowMs).flatMap((each) => (connected.has(each.hello.id) ? [] : observerOf(each)));
   }
 
   /** Observers that follow this member still need the entries after this index; Infinity if there is none. */
@@ -171,6 +170,14 @@ export class Feeds {
     this.#feeds = [];
   }
 
+  get #nowMs(): number {
+    return this.#ticks * this.#options.heartbeatMs;
+  }
+
+  #wordsOf({ hello, progress, silentTicks }: Feed): ObserverWords {
+    return { hello: hello!, progress, silentMs: silentTicks * this.#options.heartbeatMs };
+  }
+
   #take(feed: Feed, frame: Uint8Array): void {
     const kind = frame[0];
     if ((feed.hello === null) !== (kind === FrameKind.Hello))
@@ -180,6 +187,7 @@ export class Feeds {
         if (frame.length > HELLO_BYTES_MAX) throw new MalformedMessage("its name and URLs are too long");
         feed.hello = ObserverHello.decode(frame, 1);
         feed.unchecked = feed.hello.position ?? null;
+        this.#departures.returned(feed.hello);
         this.#options.log.info("an observer has connected", fieldsOf(feed.hello));
         this.#check(feed);
         return this.#tell(feed);
@@ -317,7 +325,10 @@ export class Feeds {
   #end(feed: Feed, why: string): void {
     feed.line.close();
     this.#feeds = this.#feeds.filter((each) => each !== feed);
-    if (feed.hello !== null) this.#options.log.info("an observer's line has ended", { ...fieldsOf(feed.hello), why });
+    if (feed.hello === null) return;
+    this.#departures.add(this.#wordsOf(feed), this.#nowMs);
+    const cause = feed.progress.isLeaving ? "it was stopped" : why;
+    this.#options.log.info("an observer's line has ended", { ...fieldsOf(feed.hello), why: cause });
   }
 }
 
@@ -339,6 +350,14 @@ class Feed {
   constructor(line: Line) {
     this.line = line;
   }
+}
+
+function observerOf({
+  hello: { id, name, clientUrls, version },
+  progress,
+  silentMs,
+}: ObserverWords): ConnectedObserver {
+  return { id, name, clientUrls, version, ...progress, silentMs };
 }
 
 function fieldsOf({ id, name }: ObserverHello): Record<string, string> {

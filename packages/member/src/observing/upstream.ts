@@ -21,7 +21,7 @@ import {
   ObserverRead,
   ObserverReadIndex,
 } from "@quorate/api/messages";
-import { idText } from "@quorate/membership";
+import { idText, VERSIONS } from "@quorate/membership";
 import {
   decodeMessage,
   Entry,
@@ -72,6 +72,8 @@ export class ObserverDiverged extends Error {
 
 /** How an observer stands with one member. */
 export interface UpstreamLine {
+  /** As in the observer's list of members; {@link NO_NODE} for a seed. */
+  readonly memberId: NodeId;
   readonly urls: readonly string[];
   /** Null unless the member is connected and has spoken lately. */
   readonly standing: MemberStanding | null;
@@ -110,6 +112,10 @@ export class Upstream implements PeerNetwork {
   #fetchPauseTicks = 0;
   #fetchesFromTick = 0;
   #ticks = 0;
+  /** The last tick at which the observer had a source, and had applied all that was due. */
+  #keptUpTick = 0;
+  #fetchedCount = 0;
+  #isLeaving = false;
   #isRejected = false;
   #isStopped = false;
 
@@ -128,6 +134,7 @@ export class Upstream implements PeerNetwork {
           name,
           clientUrls,
           position: this.#position,
+          version: VERSIONS.own,
         });
       },
       received: (line, frame) => this.#received(line, frame),
@@ -145,12 +152,36 @@ export class Upstream implements PeerNetwork {
     return this.#fetch !== null;
   }
 
+  /** How many databases it has fetched and installed since its start. */
+  get fetchedCount(): number {
+    return this.#fetchedCount;
+  }
+
+  /** Entries that it lacks although a member had applied them an election timeout ago. Later ones are only on their way. */
+  get entriesBehind(): number {
+    return Math.max(0, this.#dueIndex - this.#parts.consensus.appliedIndex);
+  }
+
+  /** For how long it has been behind or without a source; 0 while it keeps up. */
+  get behindMs(): number {
+    return (this.#ticks - this.#keptUpTick) * this.#options.heartbeatMs;
+  }
+
   get lines(): UpstreamLine[] {
-    return this.#lines.map(({ urls, isHeard, standing, problem }) => ({
+    const seeds = this.#seeds.map((seed) => [NO_NODE, seed] as const);
+    return [...this.#members, ...seeds].map(([memberId, { urls, isHeard, standing, problem }]) => ({
+      memberId,
       urls,
       standing: isHeard ? standing : null,
       problem,
     }));
+  }
+
+  /** Tells the members that this observer is about to stop in order, so that none reports it as lost. */
+  sayGoodbye(): void {
+    this.#isLeaving = true;
+    for (const line of this.#lines) this.#tellProgress(line);
+    this.flush();
   }
 
   send(message: Message): void {
@@ -209,6 +240,7 @@ export class Upstream implements PeerNetwork {
       this.#judgeRejection();
     }
     this.#reconsider();
+    if (this.#source !== null && this.entriesBehind === 0) this.#keptUpTick = this.#ticks;
     if (this.#ticks % this.#wordTicks !== 0) return;
     for (const line of this.#lines)
       if (line.standing !== null && line.waitingBytes < CONFIRMED_BYTES) this.#tellProgress(line);
@@ -328,7 +360,16 @@ export class Upstream implements PeerNetwork {
 
   #tellProgress(line: MemberLine): void {
     const { appliedIndex } = this.#parts.consensus;
-    const progress = { source: this.sourceId, storedIndex: this.#storedIndex, appliedIndex };
+    const progress: ObserverProgress = {
+      source: this.sourceId,
+      storedIndex: this.#storedIndex,
+      appliedIndex,
+      entriesBehind: this.entriesBehind,
+      behindMs: Math.round(this.behindMs),
+      isFetching: this.isFetching,
+      unreached: [...this.#members].flatMap(([id, { isHeard }]) => (isHeard ? [] : id)),
+      isLeaving: this.#isLeaving,
+    };
     line.send(frameOf(FrameKind.Progress, ObserverProgress, progress));
   }
 
@@ -427,7 +468,8 @@ export class Upstream implements PeerNetwork {
     const { electionTicks, log } = this.#options;
     if (this.#isStopped) return;
     this.#fetch = null;
-    if (error !== null) log.warn("failed to get the database of a member", { error });
+    if (error === null) this.#fetchedCount++;
+    else log.warn("failed to get the database of a member", { error });
     const longest = FETCH_PAUSE_ELECTIONS_MAX * electionTicks;
     this.#fetchPauseTicks = error === null ? 0 : Math.min(2 * this.#fetchPauseTicks + 1, longest);
     this.#fetchesFromTick = this.#ticks + this.#fetchPauseTicks;

@@ -21,7 +21,7 @@ import { trafficMethods } from "./traffic/top.ts";
 import { backupListMethod, type ListBackups } from "./upkeep/backup-list.ts";
 import { Health, healthMethods } from "./upkeep/health.ts";
 import { maintenanceMethods } from "./upkeep/maintenance.ts";
-import { type ProcessReport, reportMethod } from "./upkeep/self-report.ts";
+import { type AskCluster, type ProcessReport, reportMethod } from "./upkeep/self-report.ts";
 import { authMethods } from "./users/auth.ts";
 import { watchMethods } from "./watch/watch.ts";
 
@@ -32,6 +32,8 @@ export interface ServiceOptions extends AdmissionOptions {
   readonly leaderLink: LeaderLink;
   /** Gives the process's part of the member's report. Default: nothing. */
   readonly ofProcess?: () => ProcessReport;
+  /** Asks all members for their reports, on behalf of a client that cannot reach them. Default: nobody is asked. */
+  readonly askCluster?: AskCluster;
 }
 
 /** All methods, with the checks of front/admission.ts around them. */
@@ -46,7 +48,7 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     backupListMethod(member, options.listBackups),
     ...authMethods(member),
     ...healthMethods(health),
-    reportMethod(member, options.ofProcess),
+    reportMethod(member, options.ofProcess, options.askCluster),
     ...historyMethods(member),
     ...spaceMethods(member),
     ...trafficMethods(member),

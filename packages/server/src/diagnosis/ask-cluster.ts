@@ -1,4 +1,4 @@
-/** Makes the report of a whole cluster at one member, which asks the others at their peer ports: for its log, and for the console. */
+/** Makes the report of a whole cluster at one member or observer, which asks the members at their peer ports: for its log, and for clients. */
 import { AlarmType } from "@quorate/api";
 import type { ClusterReport, ReportedMember, SelfReport } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
@@ -7,10 +7,27 @@ import type { Clock } from "@quorate/world";
 import type { ReportOutcome } from "../peers/peer-client.ts";
 
 export interface ClusterReportSources {
-  readonly member: Pick<MemberView, "id" | "state">;
+  readonly member: Pick<MemberView, "id" | "state" | "upstream">;
   readonly selfReport: () => SelfReport;
   /** Asks another member for its report. */
   readonly askReport: (member: Member, limitMs: number) => Promise<ReportOutcome>;
+}
+
+/** A report is shown to all who ask within this time. */
+const FRESH_MS = 500;
+/** A member that takes longer counts as silent. With the time above, a failure shows within two seconds. */
+const ANSWER_LIMIT_MS = 900;
+
+/** Makes reports for clients: only when one asks, and at most two a second, however many ask. */
+export function sharedReports(sources: ClusterReportSources, clock: Clock): () => Promise<ClusterReport> {
+  let latest: { readonly askedMs: number; readonly report: Promise<ClusterReport> } | null = null;
+  return () => {
+    const nowMs = clock.monotonicMs();
+    if (latest === null || nowMs - latest.askedMs >= FRESH_MS) {
+      latest = { askedMs: nowMs, report: askCluster(sources, ANSWER_LIMIT_MS, clock) };
+    }
+    return latest.report;
+  };
 }
 
 /** A member that takes longer than `limitMs` counts as silent. The report has all that is for root. */
@@ -28,6 +45,7 @@ export async function askCluster(sources: ClusterReportSources, limitMs: number,
       memberId: idText(memberId),
       type: alarm === AlarmType.CORRUPT ? "CORRUPT" : "NOSPACE",
     })),
+    ...(member.upstream === null ? {} : { askedObservers: [sources.selfReport()], isSeenByObserver: true }),
   };
 }
 

@@ -5,9 +5,10 @@
  *   every 30 s: look ── the same findings as logged ──▶ nothing, but a reminder once a day
  *                 └──── others ── 5 s ──▶ look again ── what both looks agree on is logged
  *
- * So an election or a restart leaves no line. A look is one request to each other member, and writes nothing.
+ * So an election or a restart leaves no line. A look is one request to each other member, and writes nothing. An observer
+ * looks only at its own report: it cannot tell members that are down from its own broken network, and hundreds would ask.
  */
-import { type ClusterReport, diagnose, type Finding } from "@quorate/health";
+import { aboutItself, type ClusterReport, diagnose, type Finding, type SelfReport } from "@quorate/health";
 import type { Clock, Log, LogFields, Timer, Timers } from "@quorate/world";
 
 const FIRST_MS = 15_000;
@@ -22,7 +23,7 @@ interface Around {
 }
 
 export class FindingLog {
-  readonly #look: () => Promise<ClusterReport>;
+  readonly #look: () => Promise<ClusterReport | SelfReport>;
   readonly #around: Around;
   /** Those that were logged and have not ended, as they were last seen. */
   readonly #standing = new Map<string, { finding: Finding; loggedMs: number }>();
@@ -32,7 +33,7 @@ export class FindingLog {
   /** Null before the start and after the end. */
   #timer: Timer | null = null;
 
-  constructor(look: () => Promise<ClusterReport>, around: Around) {
+  constructor(look: () => Promise<ClusterReport | SelfReport>, around: Around) {
     this.#look = look;
     this.#around = around;
   }
@@ -56,13 +57,10 @@ export class FindingLog {
   }
 
   async #diagnose(): Promise<void> {
-    const { clock, log } = this.#around;
+    const { log } = this.#around;
     let findings: readonly Finding[] | null = null;
     try {
-      const report = await this.#look();
-      const earlier = this.#earlier ?? report;
-      this.#earlier = report;
-      findings = diagnose(report, clock.wallMs(), { earlier }).findings;
+      findings = this.#findingsIn(await this.#look());
     } catch (error) {
       // Another member's report is taken as it comes. One that makes no sense must not end this member.
       if (!(error instanceof TypeError)) throw error;
@@ -71,6 +69,14 @@ export class FindingLog {
     if (this.#timer === null) return;
     if (findings !== null) this.#compare(findings);
     this.#lookAfter(findings !== null && this.#doubted.size > 0 ? AGAIN_MS : EVERY_MS);
+  }
+
+  #findingsIn(report: ClusterReport | SelfReport): readonly Finding[] {
+    const nowMs = this.#around.clock.wallMs();
+    if (!("members" in report)) return aboutItself(report, nowMs);
+    const earlier = this.#earlier ?? report;
+    this.#earlier = report;
+    return diagnose(report, nowMs, { earlier }).findings;
   }
 
   #compare(findings: readonly Finding[]): void {

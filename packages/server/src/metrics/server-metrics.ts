@@ -20,6 +20,7 @@ import { callMetrics } from "./call-metrics.ts";
 import { watchConsensus } from "./consensus-metrics.ts";
 import { type DiagnosisSources, watchDiagnosis } from "./diagnosis-metrics.ts";
 import { MetricsRegistry } from "./exposition.ts";
+import { watchObservers } from "./observer-metrics.ts";
 import { PeerMetrics } from "./peer-metrics.ts";
 import { RUNTIME, watchCollections, watchDoors, watchProcess, watchRuntime } from "./process-metrics.ts";
 import { watchDatabase, watchStore } from "./store-metrics.ts";
@@ -62,6 +63,7 @@ export class ServerMetrics {
     watchConsensus(registry, member);
     watchDatabase(registry, member);
     watchStore(registry, member);
+    watchObservers(registry, member);
     this.#showVersions(member);
     this.#showFeatures(features);
     registry.sampled("gauge", "quorate_rpc_connections", "Client connections.", () => rpc.connectionCount);

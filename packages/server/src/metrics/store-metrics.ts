@@ -221,7 +221,7 @@ function rangeSeries({
 }
 
 /** The parts of a member that this file uses. */
-type ServedMember = Pick<MemberView, "counters" | "logWriter" | "options" | "space" | "state">;
+type ServedMember = Pick<MemberView, "counters" | "logWriter" | "options" | "space" | "state" | "upstream">;
 
 /** Metrics about the disk: the log, the database, and snapshots. */
 export function watchDatabase(registry: MetricsRegistry, member: ServedMember): void {
@@ -256,12 +256,15 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
     "Total size of the underlying database logically in use in bytes.",
     () => member.state.backend.sizeInUseBytes(),
   );
-  registry.sampled(
-    "gauge",
-    "etcd_server_quota_backend_bytes",
-    "Current backend storage quota size in bytes.",
-    () => member.options.quotaBytes,
-  );
+  // An observer has no quota, and alerts would hold its database against the default one.
+  if (member.upstream === null) {
+    registry.sampled(
+      "gauge",
+      "etcd_server_quota_backend_bytes",
+      "Current backend storage quota size in bytes.",
+      () => member.options.quotaBytes,
+    );
+  }
   registry.sampled(
     "gauge",
     "quorate_live_bytes",

@@ -10,6 +10,7 @@ import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
+import { forPeerPort } from "@quorate/health";
 import { type HashKv, OBSERVERS_MAX, PEER_TEXTS, type PeerRequests } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
 import { MalformedMessage as MalformedProto } from "@quorate/protobuf";
@@ -81,7 +82,9 @@ export class PeerHandler {
     else if (path.startsWith("/raft/stream/")) this.#stream(path, request, response, respond);
     else if (path === "/members") this.#allow("GET", request, respond, () => respond(this.#members()));
     else if (path === "/members/report") {
-      this.#allow("GET", request, respond, () => respond(json(200, JSON.stringify(this.#requests.selfReport()))));
+      this.#allow("GET", request, respond, () =>
+        respond(json(200, JSON.stringify(forPeerPort(this.#requests.selfReport())))),
+      );
     } else if (path === "/members/hashkv") this.#allow("GET", request, respond, () => this.#hashKv(request, respond));
     else if (path.startsWith(PROMOTE)) {
       this.#allow("POST", request, respond, () => this.#promote(path.slice(PROMOTE.length), request, respond));

@@ -40,7 +40,7 @@ import type { AuthorityDuties } from "../authority/duties.ts";
 import type { BackupDuty } from "../backups/duty.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
 import type { TlsConfig } from "../config/tls.ts";
-import { askCluster } from "../diagnosis/ask-cluster.ts";
+import { askCluster, sharedReports } from "../diagnosis/ask-cluster.ts";
 import { FindingLog } from "../diagnosis/finding-log.ts";
 import { processReportOf } from "../diagnosis/process-report.ts";
 import { debugRoutesOf } from "../http/debug-routes.ts";
@@ -259,7 +259,19 @@ export class RunningServer {
 
       const counting: AdmissionOptions = { clientRequests: (type, version) => metrics.clientRequests(type, version) };
       const leaderLink = leaderLinkOf(client, member.requestTimeoutMs);
-      const methods = allMethods(member, { ...counting, leaderLink, listBackups: backups?.list, ofProcess });
+      const reports = {
+        member,
+        selfReport: () => selfReportOf(member, ofProcess()),
+        askReport: (other: ClusterMember, limitMs: number) => client.report(other, clusterId, limitMs),
+      };
+      const clusterReport = sharedReports(reports, clock);
+      const methods = allMethods(member, {
+        ...counting,
+        leaderLink,
+        listBackups: backups?.list,
+        ofProcess,
+        askCluster: (done) => void clusterReport().then(done),
+      });
       const askHash = askHashOf(client, member.requestTimeoutMs);
       const corruption = new CorruptionMonitor(member, { ...config, askHash, log: log.for("corruption") });
 
@@ -267,15 +279,8 @@ export class RunningServer {
       const endpoints = new Endpoints(conditionOf(member, metrics), access, debugRoutesOf(member, config, world));
       const observer = bothOf(bothOf(metrics.observer, tracing?.calls), observers.calls);
       const maxMessageBytes = config.maxRequestBytes + MESSAGE_EXTRA_BYTES;
-      const reports = {
-        member,
-        selfReport: () => selfReportOf(member, ofProcess()),
-        askReport: (other: ClusterMember, limitMs: number) => client.report(other, clusterId, limitMs),
-      };
-      const findingLog = new FindingLog(() => askCluster(reports, REPORT_LIMIT_MS, clock), {
-        ...world,
-        log: log.for("diagnosis"),
-      });
+      const look = async () => (isObserver ? reports.selfReport() : askCluster(reports, REPORT_LIMIT_MS, clock));
+      const findingLog = new FindingLog(look, { ...world, log: log.for("diagnosis") });
       metrics.watchDiagnosis({ selfReport: reports.selfReport, findings: () => findingLog.findings });
       const web = new Web({
         endpoints,

@@ -12,12 +12,8 @@ import { type CallOrigin, httpStatusOf, type Services } from "@quorate/gateway";
 import { type ClusterReport, reportText } from "@quorate/health";
 import type { HttpExchange } from "@quorate/rpc";
 import type { Clock } from "@quorate/world";
-import { askCluster, type ClusterReportSources } from "../diagnosis/ask-cluster.ts";
+import { type ClusterReportSources, sharedReports } from "../diagnosis/ask-cluster.ts";
 
-/** A report is shown to all who ask within this time. */
-const FRESH_MS = 500;
-/** A member that takes longer counts as silent. With the time above, a failure shows within two seconds. */
-const ANSWER_LIMIT_MS = 900;
 const REPORT = { path: "/quorate.Diagnosis/Report", request: ReportRequest, response: ReportResponse } as const;
 const JSON_HEADERS = {
   "content-type": "application/json",
@@ -28,35 +24,26 @@ const JSON_HEADERS = {
 export class ClusterReports {
   readonly #sources: ClusterReportSources;
   readonly #services: Services;
-  readonly #clock: Clock;
-  #latest: { readonly askedMs: number; readonly report: Promise<ClusterReport> } | null = null;
+  readonly #report: () => Promise<ClusterReport>;
 
   constructor(sources: ClusterReportSources, services: Services, clock: Clock) {
     this.#sources = sources;
     this.#services = services;
-    this.#clock = clock;
+    this.#report = sharedReports(sources, clock);
   }
 
   /** Whoever may ask for a member's report gets as much of all. Others get what that call is refused with. */
   handle(exchange: HttpExchange): void {
     const call = this.#services.unary(originOf(exchange), REPORT, {}, (failure, own) => {
       if (failure !== null) return exchange.respond(httpStatusOf(failure.code), JSON_HEADERS, JSON.stringify(failure));
-      void this.#current().then((report) => exchange.respond(200, JSON_HEADERS, reportText(report, own!.isWhole)));
+      void this.#make().then((report) => exchange.respond(200, JSON_HEADERS, reportText(report, own!.isWhole)));
     });
     exchange.owner = { cancelled: () => call.abandon() };
   }
 
-  #current(): Promise<ClusterReport> {
-    const nowMs = this.#clock.monotonicMs();
-    if (this.#latest === null || nowMs - this.#latest.askedMs >= FRESH_MS) {
-      this.#latest = { askedMs: nowMs, report: this.#make() };
-    }
-    return this.#latest.report;
-  }
-
   /** The page does without the cluster's version; programs that read the same address have always found it. */
   async #make(): Promise<ClusterReport & { readonly clusterVersion: string | null }> {
-    const report = await askCluster(this.#sources, ANSWER_LIMIT_MS, this.#clock);
+    const report = await this.#report();
     return { ...report, clusterVersion: this.#sources.member.state.membership.clusterVersion };
   }
 }

@@ -1,7 +1,8 @@
-/** Asks all members of a cluster what their clients have used. Each knows only the calls that came to it. */
-import { type Member, TopRequest, TopResponse } from "@quorate/api/messages";
+/** Asks all members and observers of a cluster what their clients have used. Each knows only the calls that came to it. */
+import { type Member, ReportRequest, ReportResponse, TopRequest, TopResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
 import { kindOf, type Method, methods } from "@quorate/client/cluster";
+import { type ClusterReport, observersOf, type SelfReport, shortened } from "@quorate/health";
 import { RpcError } from "@quorate/rpc";
 import { quoted } from "@quorate/world";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
@@ -17,11 +18,26 @@ const TOP: Method<TopRequest, TopResponse> = {
   isLocal: true,
 };
 
+const REPORT: Method<ReportRequest, ReportResponse> = {
+  ...TOP,
+  path: "/quorate.Diagnosis/Report",
+  request: ReportRequest,
+  response: ReportResponse,
+};
+
+/** A member or an observer. */
+type Asked = Pick<Member, "ID" | "name" | "clientURLs">;
+
 /** What the members have said. Their names are printable. */
 export interface Answers {
   readonly told: readonly { readonly name: string; readonly top: TopResponse }[];
   /** `why` goes on behind the name. `keepsNone`: it runs, but has no record. */
-  readonly missing: readonly { readonly name: string; readonly why: string; readonly keepsNone: boolean }[];
+  readonly missing: readonly {
+    readonly name: string;
+    readonly why: string;
+    readonly keepsNone: boolean;
+    readonly isObserver?: boolean;
+  }[];
 }
 
 /** Keeps its connections from one round to the next, so that a user logs in once. */
@@ -30,6 +46,7 @@ export class Asker {
   /** By the URLs of their members. */
   readonly #connections = new Map<string, Connection>();
   #members: readonly Member[] = [];
+  #observers: readonly Asked[] = [];
 
   constructor(session: Session) {
     this.#session = session;
@@ -43,13 +60,19 @@ export class Asker {
       const { header, members } = await given.call(methods.memberList, {}, { isSerializable: true });
       this.#members = members;
       reachedId = header?.memberId;
+      this.#observers = await this.#observersKnownTo(given, timeoutMs);
     } catch (error) {
       if (this.#members.length === 0) throw error;
     }
     const answers = await Promise.all(
-      this.#members.map(async (member) => {
+      [...this.#members, ...this.#observers].map(async (member, i) => {
         const name = member.name === "" ? member.ID.toString(16) : quoted(member.name).slice(1, -1);
-        return { name, ...(await this.#askOne(member, member.ID === reachedId ? given : null, lastMs, timeoutMs)) };
+        const isObserver = i >= this.#members.length;
+        return {
+          name,
+          isObserver,
+          ...(await this.#askOne(member, member.ID === reachedId ? given : null, lastMs, timeoutMs)),
+        };
       }),
     );
     answers.sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -60,9 +83,30 @@ export class Asker {
     for (const { cluster } of this.#connections.values()) cluster.close();
   }
 
+  /** Every member knows the observers. An observer knows only itself, and asks the members. etcd knows none. */
+  async #observersKnownTo(given: Connection, timeoutMs: number): Promise<Asked[]> {
+    const reportOf = async <Report>(ofCluster: boolean): Promise<Report> =>
+      JSON.parse((await given.call(REPORT, { ofCluster }, { timeoutMs })).json);
+    try {
+      const own = await reportOf<SelfReport>(false);
+      const observers =
+        own.upstream === undefined
+          ? (own.observers?.listed ?? []).filter(({ line }) => line === "open")
+          : observersOf(await reportOf<ClusterReport>(true)).filter(({ condition }) => condition !== "gone");
+      return observers.map(({ id, name, clientUrls }) => ({
+        ID: BigInt(`0x${id}`),
+        name: shortened(name),
+        clientURLs: clientUrls,
+      }));
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      return [];
+    }
+  }
+
   /** `given` has led to this member before, perhaps through a tunnel from which its own URLs cannot be reached. */
   async #askOne(
-    { ID, clientURLs }: Member,
+    { ID, clientURLs }: Asked,
     given: Connection | null,
     lastMs: number,
     timeoutMs: number,

@@ -11,13 +11,13 @@ const DESCRIPTION = `Shows which clients, methods and prefixes keep the members 
 
 Without --since it shows the last ten seconds, and at a terminal goes on until Ctrl-C. The first table says who does what;
 the others sum it by client, by method and by prefix.
-  AT        the members at which the calls came in
+  AT        the members or observers at which the calls came in
   TIME      how long the calls took, added up; waiting in a watch or for a lock does not count
   IN, OUT   bytes of requests, and of answers and events
   SCANNED   keys that reads of ranges went through
   CHANGES   keys that were put or deleted
 
-Each member keeps its own record, for two days or since it started. With authentication on, only root may see it.`;
+Each member and observer keeps its own record, for two days or since it started. With authentication on, only root may see it.`;
 
 const EXAMPLES = `# Who keeps the cluster busy right now?
 quorate top
@@ -77,9 +77,9 @@ function sortOf(name: string): View["sort"] {
   throw badArguments(`--sort takes ${Object.keys(FIGURES).join(", ")}, and not ${JSON.stringify(name)}`);
 }
 
-/** A script has to learn that sums lack a member that may have had calls to tell of. */
+/** A script has to learn that sums lack a member that may have had calls to tell of. Observers may stand where they cannot be asked. */
 function checkWhole({ told, missing }: Answers): void {
-  const silent = missing.filter(({ keepsNone }) => !keepsNone).map(({ name }) => name);
+  const silent = missing.filter(({ keepsNone, isObserver }) => !keepsNone && !isObserver).map(({ name }) => name);
   if (silent.length > 0) throw new CommandError(EXIT.error, `the calls at ${silent.join(", ")} are missing`);
   if (told.length === 0) throw new CommandError(EXIT.error, "no member keeps a record of its calls");
 }

@@ -3,16 +3,20 @@
  * and to other members at its peer port. A report is made anew for each question, so every part of it has to be cheap.
  */
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
-import { damageIn, reportText, type SelfReport } from "@quorate/health";
+import { type ClusterReport, damageIn, reportText, type SelfReport } from "@quorate/health";
 import { idText, VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { Method } from "@quorate/rpc";
 import { callerOf } from "../../front/caller.ts";
 import { answer, headerOf, inTurn, unary } from "../../front/unary.ts";
 import type { MemberView } from "../../member-view.ts";
+import { observingReportOf } from "../../observing/reports.ts";
 
 /** The fields that only the process around a member knows, such as its certificates and its memory. */
 export type ProcessReport = Partial<SelfReport>;
+
+/** Calls back once, and later. */
+export type AskCluster = (done: (report: ClusterReport) => void) => void;
 
 export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}): SelfReport {
   const { id, consensus, counters, options, state } = member;
@@ -30,7 +34,7 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
     lastEntry: consensus.lastEntry,
     databaseBytes: state.backend.sizeBytes(),
     databaseBytesInUse: state.backend.sizeInUseBytes(),
-    quotaBytes: options.quotaBytes,
+    quotaBytes: member.upstream === null ? options.quotaBytes : 0,
     space: { ...member.space.usage, forRoot: member.heaviest.found },
     isDefragmenting: counters.defragmentationCount > 0,
     ...(damage === undefined ? {} : { damage }),
@@ -46,17 +50,27 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
     },
     electionTimeoutMs: options.electionTicks * options.heartbeatMs,
     greedyClients: options.traffic?.greedyClients ?? [],
+    ...observingReportOf(member),
     ...ofProcess,
   };
 }
 
-/** Whoever may ask for the status gets the report. It needs no leader. */
-export function reportMethod(member: MemberView, ofProcess: () => ProcessReport = () => ({})): [string, Method] {
-  const [path, method] = unary("/quorate.Diagnosis/Report", ReportRequest, (call) => {
+/** Whoever may ask for the status gets the report. It needs no leader. Without `askCluster` it is always the member's own. */
+export function reportMethod(
+  member: MemberView,
+  ofProcess: () => ProcessReport = () => ({}),
+  askCluster?: AskCluster,
+): [string, Method] {
+  const [path, method] = unary("/quorate.Diagnosis/Report", ReportRequest, (call, { ofCluster }) => {
     const { auth } = member.state;
     const isWhole = !auth.isEnabled || auth.authoriseAdmin(callerOf(call)) === null;
-    const json = reportText(selfReportOf(member, ofProcess()), isWhole);
-    answer(call, ReportResponse, { header: headerOf(member), json, isWhole });
+    const tell = (report: SelfReport | ClusterReport): void =>
+      answer(call, ReportResponse, { header: headerOf(member), json: reportText(report, isWhole), isWhole });
+    if (!ofCluster || askCluster === undefined) return tell(selfReportOf(member, ofProcess()));
+    askCluster((report) => {
+      tell(report);
+      member.flush();
+    });
   });
   return [path, inTurn(member, method)];
 }

@@ -1,0 +1,69 @@
+/** The observers of the cluster: whom each follows, and whether it keeps up. */
+import {
+  type ClusterReport,
+  conditionText,
+  nameOf,
+  type Observer,
+  observersText,
+  shortened,
+  unlistedCount,
+} from "@quorate/health";
+import { countText } from "../parts/figures.ts";
+import { Card } from "../parts/lists.tsx";
+
+/** Those in trouble come first, so the rest is only counted. */
+const ROWS_MAX = 20;
+
+const COLORS: Readonly<Record<Observer["condition"], string>> = {
+  gone: "bad",
+  silent: "bad",
+  sourceless: "bad",
+  behind: "warning",
+  fetching: "accent",
+  well: "",
+};
+
+export function ObserverList({ observers, report }: { observers: readonly Observer[]; report: ClusterReport }) {
+  if (observers.length === 0) return null;
+  const count = observers.length + unlistedCount(report, observers);
+  const shown = observers.slice(0, ROWS_MAX);
+  const sourceOf = ({ source }: Observer): string =>
+    source === null ? "nobody" : nameOf(report.members.find(({ id }) => id === source) ?? { id: source, name: "" });
+  return (
+    <Card title="Observers" count={count}>
+      <table class="folding">
+        <thead>
+          <tr>
+            <th>Name</th>
+            <th>State</th>
+            <th>Follows</th>
+            <th>Address</th>
+            <th>Version</th>
+          </tr>
+        </thead>
+        <tbody>
+          {shown.map((observer) => (
+            <tr key={observer.id}>
+              <td>
+                {shortened(observer.name) || observer.id}
+                {observer.id === report.askedId && <span class="faint"> (this page comes from here)</span>}
+              </td>
+              <td data-label="State">
+                <span class={`badge ${COLORS[observer.condition]}`}>{conditionText(observer)}</span>
+                {observer.entriesBehind > 0 && ` ${countText(observer.entriesBehind)} entries behind`}
+              </td>
+              <td data-label="Follows">{sourceOf(observer)}</td>
+              <td data-label="Address">{shortened(observer.clientUrls.join(" "))}</td>
+              <td data-label="Version">{shortened(observer.version)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {count > shown.length && (
+        <p class="list-end faint">
+          And {countText(count - shown.length)} more. {observersText(observers, report)}
+        </p>
+      )}
+    </Card>
+  );
+}

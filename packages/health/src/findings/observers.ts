@@ -1,0 +1,189 @@
+/** Findings about observers. Their clients suffer from these troubles, but the cluster is as safe as before. */
+import { conditionOf, type Observer, type ObserverCondition, observersOf, seenByItself } from "../observers.ts";
+import { type ClusterReport, nameOf, type ReportedMember, type SelfReport } from "../report.ts";
+import { aboutCertificates } from "./certificates.ts";
+import { aboutClients } from "./clients.ts";
+import { durationText, type Finding, type FindingKind, finding, RECENT_LOAD } from "./finding.ts";
+import { aboutResources } from "./resources.ts";
+
+/** More observers with one trouble share a finding, which names this many. */
+const NAMED_MAX = 3;
+/** An observer may have been taken away on purpose, and nobody can tell the members so. After this time its absence is a note. */
+const MISSED_MS = 600_000;
+const NAME_LENGTH_MAX = 80;
+
+interface Trouble {
+  readonly kind: FindingKind;
+  readonly severity: Finding["severity"];
+  readonly has: (observer: Observer) => boolean;
+  /** The predicate of the title for one observer, given the members that it does not reach, and for several. */
+  readonly one: (observer: Observer, unreached: string) => string;
+  readonly several: string;
+  readonly advice: string;
+  readonly ownCommands?: readonly string[];
+}
+
+const NETWORK = "firewalls, routes and certificates on the way to the members' peer ports";
+
+const GONE: Omit<Trouble, "has" | "severity"> = {
+  kind: "observer-gone",
+  one: ({ silentMs }) => `has gone without a word; it was last heard ${durationText(silentMs)} ago`,
+  several: "have gone without a word",
+  advice: `Start it again; if it runs, look at ${NETWORK}. Nothing has to be removed: members forget it after an hour.`,
+};
+
+const TROUBLES: readonly Trouble[] = [
+  { ...GONE, severity: "degraded", has: (each) => each.condition === "gone" && each.silentMs < MISSED_MS },
+  { ...GONE, severity: "note", has: (each) => each.condition === "gone" && each.silentMs >= MISSED_MS },
+  {
+    kind: "observer-silent",
+    severity: "degraded",
+    has: is("silent"),
+    one: ({ silentMs }) => `has been silent for ${durationText(silentMs)}`,
+    several: "are silent",
+    advice:
+      "Its process stands still, or its machine or its network has failed. Restart it, or send its clients elsewhere.",
+  },
+  {
+    kind: "observer-follows-nobody",
+    severity: "degraded",
+    has: is("sourceless"),
+    one: ({ behindMs }, unreached) =>
+      `follows no member, and has not kept up for ${durationText(behindMs)}${unreached && `: it does not reach ${unreached}`}`,
+    several: "follow no member",
+    advice: `Its watches and serializable reads grow old. Its log has the cause; look at ${NETWORK}.`,
+  },
+  {
+    kind: "observer-behind",
+    severity: "degraded",
+    has: is("behind"),
+    one: ({ entriesBehind, behindMs }) =>
+      `is ${entriesBehind.toLocaleString("en-US")} entries behind, and has not kept up for ${durationText(behindMs)}`,
+    several: "fall behind",
+    advice:
+      "Its disk, its processor or its network is too slow. Give it a faster one, or spread its clients over more observers.",
+    ownCommands: [RECENT_LOAD],
+  },
+  {
+    kind: "observer-behind",
+    severity: "note",
+    has: is("fetching"),
+    one: () => "fetches a whole database, because it is new or was far behind",
+    several: "fetch a whole database",
+    advice: "If that happens again and again, raise --snapshot-catchup-entries at the members.",
+  },
+  {
+    kind: "observer-cut-off",
+    severity: "note",
+    has: ({ condition, unreached }) => condition !== "sourceless" && unreached.length > 0,
+    one: (_observer, unreached) => `does not reach ${unreached}`,
+    several: "do not reach all members",
+    advice: `It works as long as it reaches one member that has a leader. If this stays, look at ${NETWORK}.`,
+  },
+];
+
+function is(condition: ObserverCondition): (observer: Observer) => boolean {
+  return (observer) => observer.condition === condition;
+}
+
+export function aboutObservers(report: ClusterReport, nowMs: number): Finding[] {
+  return about(observersOf(report), report.askedObservers ?? [], report.members, nowMs);
+}
+
+/** The findings of an observer about itself, for which it asks nobody. What is wrong with the cluster is for members to find. */
+export function aboutItself(own: SelfReport, nowMs: number): Finding[] {
+  const itself = seenByItself(own).map((seen) => ({ ...seen, condition: conditionOf(seen) }));
+  return about(itself, [own], own.upstream?.lines ?? [], nowMs);
+}
+
+/** `asked`: the reports of those among the observers that were asked themselves. */
+function about(
+  observers: readonly Observer[],
+  asked: readonly SelfReport[],
+  members: readonly Pick<ReportedMember, "id" | "name">[],
+  nowMs: number,
+): Finding[] {
+  const unreachedText = ({ id: observerId, unreached }: Observer): string => {
+    const lines = asked.find(({ id }) => id === observerId)?.upstream?.lines ?? [];
+    return unreached
+      .map((id) => {
+        const problem = lines.find((line) => line.id === id)?.problem;
+        return `${nameOf(members.find((each) => each.id === id) ?? { id, name: "" })}${problem ? ` (${problem})` : ""}`;
+      })
+      .join(", ");
+  };
+  const troubles = TROUBLES.flatMap(({ kind, severity, has, one, several, ...remedy }) => {
+    const those = observers.filter(has);
+    if (those.length <= NAMED_MAX) {
+      return those.map((each) => {
+        const title = `The observer ${labelOf(each)} ${one(each, unreachedText(each))}.`;
+        return finding(severity, kind, title, { ...remedy, memberId: each.id });
+      });
+    }
+    const named = `${those.slice(0, NAMED_MAX).map(labelOf).join(", ")} and ${those.length - NAMED_MAX} more`;
+    const advice = `The same goes for each. ${remedy.advice}`;
+    return finding(severity, kind, `${those.length} observers ${several}: ${named}.`, { ...remedy, advice });
+  });
+  const processes = asked.map(asMember);
+  const ofProcesses = [
+    ...aboutResources(processes),
+    ...aboutClients(processes),
+    ...aboutCertificates(processes, nowMs),
+  ];
+  return [...troubles, ...ofProcesses].map((each) => ({ ...each, isAboutObserver: true }));
+}
+
+/** Observers need not have names of their own, so the address goes with the name. */
+function labelOf({ id, name, clientUrls: [url] }: Observer): string {
+  const place = url === undefined ? "" : ` at ${shortened(url.replace(/^https?:\/\//, ""))}`;
+  return `${shortened(name) || id}${place}`;
+}
+
+/** An observer's name or URL as long as people can read it. */
+export function shortened(text: string): string {
+  return text.length > NAME_LENGTH_MAX ? `${text.slice(0, NAME_LENGTH_MAX)}…` : text;
+}
+
+/** An observer's process runs out of the same things as a member's. */
+function asMember(report: SelfReport): ReportedMember {
+  const { name = "", clientUrls = [] } = report.upstream ?? {};
+  const unknown = { etcdVersion: null, roundTripMs: null, problem: null };
+  return {
+    id: report.id,
+    name: shortened(name),
+    isLearner: true,
+    peerUrls: [],
+    clientUrls,
+    kind: "reported",
+    report,
+    ...unknown,
+  };
+}
+
+const CONDITION_TEXTS: Readonly<Record<ObserverCondition, string>> = {
+  gone: "gone",
+  silent: "silent",
+  sourceless: "follows nobody",
+  behind: "behind",
+  fetching: "fetches a database",
+  well: "up to date",
+};
+
+/** A few words for a table. */
+export function conditionText({ condition }: Observer): string {
+  return CONDITION_TEXTS[condition];
+}
+
+/** "40 observers (up to date: 38, silent: 2); m2 feeds 21, m3 feeds 17." */
+export function observersText(observers: readonly Observer[], { members }: ClusterReport): string {
+  const conditions = Object.entries(CONDITION_TEXTS).flatMap(([condition, text]) => {
+    const count = observers.filter((each) => each.condition === condition).length;
+    return count === 0 ? [] : `${text}: ${count}`;
+  });
+  const sources = members.flatMap((member) => {
+    const count = observers.filter(({ source }) => source === member.id).length;
+    return count === 0 ? [] : `${nameOf(member)} feeds ${count}`;
+  });
+  const all = observers.length === 1 ? "1 observer" : `${observers.length} observers`;
+  return `${all} (${conditions.reverse().join(", ")})${sources.length === 0 ? "" : `; ${sources.join(", ")}`}.`;
+}

@@ -1,0 +1,119 @@
+/**
+ * The observers of a cluster. They are in no list of members and nobody dials them, so each member reports those that have a line to it
+ * or lately had one, and {@link observersOf} makes one list of these views and of what observers that were asked say themselves.
+ */
+import type { ObserversReport, SeenObserver } from "./observer-reports.ts";
+import { type ClusterReport, leaderOf, type SelfReport } from "./report.ts";
+
+export type ObserverCondition = "gone" | "silent" | "sourceless" | "behind" | "fetching" | "well";
+
+export interface Observer extends Omit<SeenObserver, "line"> {
+  readonly condition: ObserverCondition;
+}
+
+/** Those in trouble come first. */
+const CONDITIONS: readonly ObserverCondition[] = ["gone", "silent", "sourceless", "behind", "fetching", "well"];
+/** An observer speaks four times in an election timeout. It is silent after three of those, but not before this time. */
+const SILENT_LEAST_MS = 3000;
+const SILENT_ELECTIONS = 3;
+/** A start, a change of the source or a burst of writes takes less. */
+const BEHIND_MS = 3000;
+/** Members count time in heartbeats and are asked at different moments, so their accounts of one moment differ by up to this. */
+const SAME_MOMENT_MS = 1000;
+/** Members of every release refuse a report beyond 64 KiB, and all else in it takes a few. */
+const PEER_LIST_BYTES = 40 * 1024;
+
+/** All observers but those that were stopped in order: those in trouble first, then by name. */
+export function observersOf(report: ClusterReport): Observer[] {
+  const reports = report.members.flatMap((member) => member.report ?? []);
+  const views = [
+    ...(report.askedObservers ?? []).flatMap(seenByItself),
+    ...reports.flatMap(({ observers }) => observers?.listed ?? []),
+  ];
+  const limitMs = Math.max(SILENT_LEAST_MS, ...reports.map(silenceLimitOf));
+  const committedIndex = leaderOf(report)?.report?.committedIndex ?? 0;
+  // An observer cannot have a line to an etcd or an earlier release, and one to a member that is down is not the observer's trouble.
+  const feeding = new Set(reports.flatMap(({ id, observers }) => (observers === undefined ? [] : id)));
+  const byId = new Map<string, SeenObserver[]>();
+  for (const view of views) byId.set(view.id, [...(byId.get(view.id) ?? []), view]);
+  return [...byId.values()]
+    .flatMap((those): Observer | [] => {
+      const latest = latestOf(those, limitMs);
+      if (latest === null) return [];
+      const { line: _line, ...told } = latest;
+      const condition = conditionOf(latest, limitMs);
+      if (condition !== "gone" && condition !== "silent") {
+        return { ...told, condition, unreached: told.unreached.filter((id) => feeding.has(id)) };
+      }
+      const entriesBehind = Math.max(0, committedIndex - told.appliedIndex);
+      return { ...told, condition, source: null, entriesBehind, unreached: [] };
+    })
+    .sort(
+      (a, b) =>
+        rankOf(a) - rankOf(b) || a.name.localeCompare(b.name, "en", { numeric: true }) || (a.id < b.id ? -1 : 1),
+    );
+}
+
+/** How many more observers are connected than members had room to list. */
+export function unlistedCount({ members }: ClusterReport, observers: readonly Observer[]): number {
+  const connected = Math.max(0, ...members.map(({ report }) => report?.observers?.connectedCount ?? 0));
+  const isCut = ({ connectedCount, listed }: ObserversReport): boolean =>
+    listed.filter(({ line }) => line === "open").length < connectedCount;
+  if (!members.some(({ report }) => report?.observers !== undefined && isCut(report.observers))) return 0;
+  return Math.max(0, connected - observers.filter(({ condition }) => condition !== "gone").length);
+}
+
+/** An observer as it sees itself; none if the report is a member's. */
+export function seenByItself({ id, version, appliedIndex, upstream }: SelfReport): SeenObserver[] {
+  if (upstream === undefined) return [];
+  const { lines, ...state } = upstream;
+  const unreached = lines.flatMap((line) => (line.problem === null ? [] : line.id));
+  return [{ id, ...state, version, line: "open", silentMs: 0, appliedIndex, unreached }];
+}
+
+export function conditionOf(seen: SeenObserver, silenceLimitMs: number = SILENT_LEAST_MS): ObserverCondition {
+  if (seen.line !== "open") return "gone";
+  if (seen.silentMs >= silenceLimitMs) return "silent";
+  if (seen.isFetching) return "fetching";
+  if (seen.behindMs < BEHIND_MS) return "well";
+  return seen.source === null ? "sourceless" : "behind";
+}
+
+/** The report with as many observers as other members take in: those in trouble first, and those that were stopped last. */
+export function forPeerPort(report: SelfReport): SelfReport {
+  const { observers } = report;
+  if (observers === undefined || observers.listed.length === 0) return report;
+  // A broken line proves nothing while another member may have left the open one out, so it comes after all of those.
+  const rank = (seen: SeenObserver): number =>
+    seen.line === "open"
+      ? rankOf({ ...seen, condition: conditionOf(seen, silenceLimitOf(report)) })
+      : 2 * CONDITIONS.length + Number(seen.line === "closed");
+  const encoder = new TextEncoder();
+  let leftBytes = PEER_LIST_BYTES;
+  const listed = [...observers.listed]
+    .sort((a, b) => rank(a) - rank(b) || (a.id < b.id ? -1 : 1))
+    .filter((seen) => {
+      leftBytes -= encoder.encode(JSON.stringify(seen)).length + 1;
+      return leftBytes >= 0;
+    });
+  return { ...report, observers: { ...observers, listed } };
+}
+
+/** The view that counts; null if the observer's last word was a goodbye. */
+function latestOf(views: readonly SeenObserver[], limitMs: number): SeenObserver | null {
+  const byAge = [...views].sort((a, b) => a.silentMs - b.silentMs);
+  const open = byAge.find(({ line }) => line === "open");
+  if (open !== undefined && open.silentMs < limitMs) return open;
+  const latest = byAge[0]!;
+  const hasLeft = views.some(({ line, silentMs }) => line === "closed" && silentMs <= latest.silentMs + SAME_MOMENT_MS);
+  if (hasLeft) return null;
+  return open === undefined ? latest : { ...latest, line: "open", silentMs: Math.max(limitMs, latest.silentMs) };
+}
+
+function silenceLimitOf({ electionTimeoutMs = 0 }: SelfReport): number {
+  return Math.max(SILENT_LEAST_MS, SILENT_ELECTIONS * electionTimeoutMs);
+}
+
+function rankOf({ condition, unreached }: Pick<Observer, "condition" | "unreached">): number {
+  return 2 * CONDITIONS.indexOf(condition) + Number(unreached.length === 0);
+}

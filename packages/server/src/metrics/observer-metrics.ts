@@ -1,0 +1,44 @@
+/** Metrics about observers: at a member how many it has, and at an observer how it keeps up. */
+import type { MemberView } from "@quorate/member";
+import { NO_NODE } from "@quorate/raft";
+import type { MetricsRegistry } from "./exposition.ts";
+
+export function watchObservers(
+  registry: MetricsRegistry,
+  member: Pick<MemberView, "feeds" | "id" | "isObserver" | "upstream">,
+): void {
+  const { feeds, upstream } = member;
+  const gauge = (name: string, help: string, read: () => number | boolean): void =>
+    registry.sampled("gauge", name, help, () => Number(read()));
+  gauge("quorate_is_observer", "1 if this process only serves, and never votes.", () => member.isObserver);
+  if (upstream === null) {
+    gauge("quorate_observers_connected", "Observers that have a line to this member.", () => feeds.observers.length);
+    gauge(
+      "quorate_observers_fed",
+      "Observers that follow this member's entries.",
+      () => feeds.observers.filter(({ source }) => source === member.id).length,
+    );
+    return;
+  }
+  gauge(
+    "quorate_observer_has_source",
+    "1 if this observer follows a member's entries.",
+    () => upstream.sourceId !== NO_NODE,
+  );
+  gauge(
+    "quorate_observer_entries_behind",
+    "Entries that this observer lacks although a member had applied them an election timeout ago.",
+    () => upstream.entriesBehind,
+  );
+  gauge(
+    "quorate_observer_behind_seconds",
+    "For how long this observer has been behind or without a source; 0 while it keeps up.",
+    () => upstream.behindMs / 1000,
+  );
+  registry.sampled(
+    "counter",
+    "quorate_observer_databases_fetched_total",
+    "Whole databases that this observer has fetched from members.",
+    () => upstream.fetchedCount,
+  );
+}
