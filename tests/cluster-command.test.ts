@@ -33,6 +33,18 @@ test("a cluster stops with its command and comes back with its data and its port
   assert.equal((await second.stop("SIGTERM")).code, 0);
 });
 
+test("observers come with the cluster, again at its next start, and end with its last member", async (t) => {
+  const directory = freshDirectory(t);
+  const first = new Up(directory, ["--members=1", "--observers=1", "--base-port=0"]);
+  await first.prints(/1 member and 1 observer ready/);
+  assert.equal((await first.stop("SIGINT")).code, 0);
+  const second = new Up(directory, []);
+  await second.prints(/1 member and 1 observer ready/);
+  process.kill(second.pids("m1")[0]!, "SIGKILL");
+  assert.equal((await second.end()).code, 1);
+  assert.match(second.output, /no member is left.*\no1 +\| stopped/s);
+});
+
 test("one Ctrl-C under npm stops the members in order, though the terminal and npm both send it", async (t) => {
   const up = new Up(freshDirectory(t), ["--members=1", "--base-port=0"]);
   await up.untilReady();

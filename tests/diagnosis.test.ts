@@ -186,7 +186,9 @@ describe("three members", () => {
     await until("a probe was answered", async () => (await metrics()).includes("quorate_peer_clock_ahead_seconds"));
     const backingUp = await ServerProcess.quorate({ flags: [`--backup-to=${fileOf("backups")}`, "--unsafe-no-fsync"] });
     t.after(() => backingUp.dispose());
-    const served = new Set(`${await metrics()}${await metrics(backingUp)}`.match(/^\w+/gm));
+    const observer = await ServerProcess.quorate({ name: "o1", cluster: [backingUp], flags: ["--observer"] });
+    t.after(() => observer.dispose());
+    const served = new Set(`${await metrics()}${await metrics(backingUp)}${await metrics(observer)}`.match(/^\w+/gm));
     assert.deepEqual(
       [...named].filter((name) => !served.has(name)),
       [],

@@ -16,6 +16,18 @@ type TestMember = testing.TestMember;
 /** How long to wait for an answer that is not expected. */
 const IN_VAIN_MS = 300;
 
+test("a test cluster's observer serves, can be cut off, and counts for no majority", async () => {
+  await using cluster = await TestCluster.start({ members: 1, observers: 1 });
+  const [member, observer] = [cluster.members[0]!, cluster.observers[0]!];
+  assert.deepEqual(cluster.endpoints, [member.clientUrl]);
+  await put(observer, "k", "before");
+  await cluster.partition([observer]);
+  await put(member, "k", "after");
+  assert.equal(await cluster.leader(), member);
+  await cluster.heal();
+  assert.equal(await get(observer, "k"), "after");
+});
+
 describe("a test cluster", () => {
   let cluster: testing.TestCluster;
   before(async () => {

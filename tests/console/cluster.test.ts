@@ -119,6 +119,23 @@ describe("the page about the cluster", { skip: without("chromium"), timeout: 300
         await page.untilText(`${asked.name} at ${asked.clientUrl.replace("http://", "")} does not answer`);
       });
     }));
+
+  it("lists observers with their names as text, and works at an observer's own address", () =>
+    shared.with(async (cluster) => {
+      const observer = await cluster.observe(["--name=<b>near</b>"]);
+      await observer.untilHealthy();
+      await withPage(async (page) => {
+        await page.open(`${observer.clientUrl}/ui/`);
+        await page.untilText("leads 3 voting members");
+        await page.untilText(/<b>near<\/b> \(this page comes from here\)\s+up to date\s+m\d/);
+        await page.click("Keys", "link");
+        await (await cluster.leader()).calls.put("seen-by-observer", "v");
+        await page.untilText("seen-by-observer");
+        await page.click("Leases and locks", "link");
+        await page.untilText("There are no leases.");
+      });
+      await observer.end("SIGTERM");
+    }));
 });
 
 describe("the page about the load", { skip: without("chromium"), timeout: 300_000 }, () => {

@@ -90,11 +90,22 @@ export async function weigh(
     member.call(BY_PREFIX, { prefix, sinceMs }, longWork(session)).catch(unlessUnknown);
   const connection = await session.connect();
   // A cluster that does not serve is not waited for with the long time limit.
-  await connection.call(methods.memberList, { linearizable: true });
+  const { members } = await connection.call(methods.memberList, { linearizable: true });
   const report = await weighAt(connection);
-  if (report !== null) return report;
+  const isOfMember = members.some(({ ID }) => ID === report?.header?.memberId);
+  if (report !== null) return isOfMember ? report : withVotersLimits(session, report);
   const able = (await votersOf(session)).find(({ told }) => told !== null && told.usage !== null);
   return able === undefined ? null : at(session, able.told!.endpoint, weighAt);
+}
+
+/** An observer has all the keys, but no limits of its own. */
+async function withVotersLimits(session: Session, report: SpaceByPrefixResponse): Promise<SpaceByPrefixResponse> {
+  const [usage] = (await votersOf(session)).flatMap(({ told }) => told?.usage ?? []);
+  if (usage !== undefined) return { ...report, usage };
+  session.surroundings.err(
+    "The limits are unknown: an observer has none of its own, and no voter answers from here.\n",
+  );
+  return report;
 }
 
 function usageOf(member: Connection): Promise<SpaceUsageResponse | null> {

@@ -1,0 +1,109 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { SeenObserver, UpstreamReport } from "../observer-reports.ts";
+import { forPeerPort, observersOf, unlistedCount } from "../observers.ts";
+import { planOf, seatsOf } from "../plan.ts";
+import type { ReportedMember, SelfReport } from "../report.ts";
+import { cluster, judge, kinds, member, NOW_MS, silent, titles } from "../testing/reports.ts";
+import { aboutItself } from "./observers.ts";
+
+function seen(n: number, rest: Partial<SeenObserver> = {}): SeenObserver {
+  const state = { source: "a2", entriesBehind: 0, behindMs: 0, isFetching: false, unreached: [] };
+  const known = { id: `b${n}`, name: `o${n}`, clientUrls: [`http://o${n}:2379`], version: "1.0.0" };
+  return { ...known, line: "open", silentMs: 100, appliedIndex: 100, ...state, ...rest };
+}
+
+function seeing(n: number, listed: readonly SeenObserver[]): ReportedMember {
+  return member(n, { observers: { connectedCount: listed.filter(({ line }) => line === "open").length, listed } });
+}
+
+/** Three members, each of which has its own view of the observers, or else the first. */
+function views(...all: readonly (readonly SeenObserver[])[]): ReportedMember[] {
+  return [1, 2, 3].map((n) => seeing(n, all[n - 1] ?? all[0]!));
+}
+
+function own(rest: Partial<UpstreamReport>): SelfReport {
+  const lines = [1, 2, 3].map((n) => ({ id: `a${n}`, name: `m${n}`, problem: "connection refused" }));
+  return member(9, { id: "b1", isObserver: true, upstream: { ...seen(1), lines, ...rest } }).report!;
+}
+
+for (const [state, health, title] of [
+  [{ line: "broken", silentMs: 9000 }, "degraded", "has gone without a word; it was last heard 9.0 s ago"],
+  [{ line: "broken", silentMs: 900_000 }, "healthy", "has gone without a word; it was last heard 15 min ago"],
+  [{ silentMs: 4000 }, "degraded", "has been silent for 4.0 s"],
+  [{ source: null, behindMs: 5000 }, "degraded", "follows no member, and has not kept up for 5.0 s"],
+  [{ entriesBehind: 2500, behindMs: 5000 }, "degraded", "is 2,500 entries behind, and has not kept up for 5.0 s"],
+  [{ isFetching: true, behindMs: 9000 }, "healthy", "fetches a whole database, because it is new or was far behind"],
+  [{ unreached: ["a1", "a3"] }, "healthy", "does not reach m1, m3"],
+] as const) {
+  test(`the cluster is ${health}, and as safe as before, with an observer that ${title}`, () => {
+    const diagnosis = judge(views([seen(1, state), seen(2)]));
+    assert.deepEqual(titles(diagnosis), [`The observer o1 at o1:2379 ${title}.`]);
+    assert.equal(diagnosis.health, health);
+    assert.equal(diagnosis.findings[0]!.isAboutObserver, true);
+    assert.deepEqual(diagnosis.quorum, { voters: 3, needed: 2, reachable: 3, survives: 1 });
+  });
+}
+
+test("an observer that starts, or is behind for a moment, is no finding", () => {
+  assert.deepEqual(
+    kinds(judge(views([seen(1, { source: null }), seen(2, { entriesBehind: 9000, behindMs: 900 })]))),
+    [],
+  );
+});
+
+test("an observer is not blamed for members that are down or have no lines for it", () => {
+  const listed = [seen(1, { unreached: ["a2", "a3"] })];
+  assert.deepEqual(kinds(judge([seeing(1, listed), member(2), silent(3)])), ["unreachable"]);
+});
+
+test("the latest word of an observer counts, at whichever member", () => {
+  const conditions = (...all: Partial<SeenObserver>[]): string[] =>
+    observersOf(cluster(views(...all.map((each) => [seen(1, each)])))).map(({ condition }) => condition);
+  assert.deepEqual(conditions({ line: "broken", silentMs: 0 }, { silentMs: 200 }), ["well"]);
+  assert.deepEqual(conditions({ line: "broken", silentMs: 60_000 }, { line: "closed", silentMs: 5000 }), []);
+  assert.deepEqual(conditions({ silentMs: 8000 }, { line: "closed", silentMs: 5000 }), []);
+  assert.deepEqual(conditions({ line: "closed", silentMs: 60_000 }, { line: "broken", silentMs: 5000 }), ["gone"]);
+});
+
+test("many observers with one trouble share a finding", () => {
+  const listed = Array.from({ length: 40 }, (_, i) => seen(i + 1, { silentMs: 5000 }));
+  assert.deepEqual(titles(judge(views(listed))), [
+    "40 observers are silent: o1 at o1:2379, o2 at o2:2379, o3 at o3:2379 and 37 more.",
+  ]);
+});
+
+test("a report with the most observers and the longest names fits on the peer port, and keeps those in trouble", () => {
+  for (const name of ["observer", "\u0001".repeat(4000), "語".repeat(1300)]) {
+    const listed = [...Array.from({ length: 511 }, (_, i) => seen(i, { name })), seen(999, { silentMs: 5000 })];
+    const report = forPeerPort(seeing(1, listed).report!);
+    assert.ok(Buffer.byteLength(JSON.stringify(report)) < 48 * 1024);
+    const relayed = cluster([member(1, report)]);
+    const observers = observersOf(relayed);
+    assert.equal(observers[0]!.name, "o999");
+    assert.equal(observers.length + unlistedCount(relayed, observers), 512);
+  }
+});
+
+test("an observer that is cut off finds that of itself, and advises no rescue", () => {
+  const report = own({ source: null, behindMs: 20_000 });
+  const [found, ...more] = aboutItself(report, NOW_MS);
+  assert.match(found!.title, /^The observer o1 .* follows no member, .* does not reach m1 \(connection refused\), m2 /);
+  assert.deepEqual(more, []);
+  const diagnosis = judge(
+    [1, 2, 3].map((n) => silent(n)),
+    { askedObservers: [report], isSeenByObserver: true },
+  );
+  assert.equal(diagnosis.health, "unknown");
+  assert.ok(diagnosis.findings.every(({ clusterCommand }) => clusterCommand === undefined));
+});
+
+test("a learner that observes is neither told to be promoted nor promoted by a plan", () => {
+  const observer = member(4, { isObserver: true, leader: null, term: 1, version: "9" }, { isLearner: true });
+  const members = [member(1), member(2), member(3), observer];
+  assert.deepEqual(kinds(judge(members)), []);
+  assert.deepEqual(planOf(seatsOf(cluster(members)), { comes: observer.peerUrls, goes: [] }), {
+    steps: [],
+    refusal: "m4 is an observer, and gets no vote unless it is started without --observer",
+  });
+});
