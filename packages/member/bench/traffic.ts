@@ -13,9 +13,9 @@ const SWEEPS = 5;
 /** As many as a busy member has between two sweeps. */
 const CALLS_PER_SWEEP = 100_000;
 
-function callsOf(count: number, addressOf: (i: number) => string): ObservedCall[] {
+function callsOf(count: number, addressOf: (i: number) => string, path = PUT): ObservedCall[] {
   return Array.from({ length: count }, (_, i) => {
-    const call = new FakeCall(PUT, { "user-agent": "grpc-go/1.71.0" });
+    const call = new FakeCall(path, { "user-agent": "grpc-go/1.71.0" });
     Object.assign(call.connection, { socket: { remoteAddress: addressOf(i) } });
     return Object.assign(call, { openedMs: 0, receivedBytes: 280, sentBytes: 30, trace: undefined });
   });
@@ -29,8 +29,8 @@ function book(traffic: Traffic, calls: readonly ObservedCall[], requests: readon
   for (let i = 0, c = 0, r = 0; i < CALLS_PER_SWEEP; i++) {
     const call = calls[c]!;
     const request = requests[r]!;
+    call.usage = undefined;
     traffic.received(call, request, 0, request.length);
-    traffic.sent(call, 30);
     traffic.ended(call, 0, 0.25);
     if (++c === calls.length) c = 0;
     if (++r === requests.length) r = 0;
@@ -58,6 +58,8 @@ const objects = requestsOf(1000, (i) => `/registry/resource${letters(i % 40)}/de
 const flood = requestsOf(20_011, (i) => `users/${letters(i)}/name`);
 const crowd = callsOf(199, (i) => `10.0.0.${i}`);
 measure("one client, the keys of bench/put.ts", oneClient, benchKeys);
+const reader = callsOf(10, () => "10.0.0.1", "/etcdserverpb.KV/Range");
+measure("one client that reads those keys", reader, benchKeys);
 measure("one client, 40 kinds of Kubernetes' objects", oneClient, objects);
 measure("one client, 20,000 prefixes", oneClient, flood);
 measure("199 clients, one prefix", crowd, benchKeys);

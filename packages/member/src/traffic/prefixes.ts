@@ -8,6 +8,7 @@
  */
 import { OTHERS } from "@quorate/api/messages";
 import { NO_BYTES, quoted } from "@quorate/world";
+import { Sample } from "./sample.ts";
 
 const SLASH = 0x2f;
 
@@ -49,12 +50,10 @@ export class Prefixes {
   /** Keys come in runs under one prefix, and a comparison is quicker than the search. */
   #last: Prefix = NO_PREFIX;
   #nextNumber = 2;
-  #newLeft = NEW_PREFIXES_MAX;
-  /** A congruential sequence picks the sample. A plain count could fall in step with a client's loop. */
-  #dice = 0;
+  readonly #sample = new Sample(NEW_PREFIXES_MAX, SAMPLED_ONE_IN);
 
   renew(): void {
-    this.#newLeft = NEW_PREFIXES_MAX;
+    this.#sample.renew();
   }
 
   /** The prefix of the key `buffer[start, end)`, which is borrowed. `isCostly`: the call is never left out of a sample. Hot. */
@@ -77,7 +76,9 @@ export class Prefixes {
     const slot = hash & (SLOTS - 1);
     const known = this.#slots[slot]!;
     if (known !== null && known.bytes.length === length && isAt(known.bytes, buffer, start)) return known;
-    return isCostly || this.#isSampled() ? this.#add(slot, buffer.subarray(start, start + length)) : OTHER_PREFIXES;
+    return isCostly || this.#sample.weigh() > 0
+      ? this.#add(slot, buffer.subarray(start, start + length))
+      : OTHER_PREFIXES;
   }
 
   /** The prefix of what all keys of a range begin with, so that all pages of a list count alike. `rangeEnd` as in requests. */
@@ -89,15 +90,6 @@ export class Prefixes {
     // "app/" ends at "app0".
     if (rangeEnd.length === shared + 1 && rangeEnd[shared] === key[shared]! + 1) shared++;
     return this.ofKey(key, 0, shared, true);
-  }
-
-  #isSampled(): boolean {
-    if (this.#newLeft > 0) {
-      this.#newLeft--;
-      return true;
-    }
-    this.#dice = (Math.imul(this.#dice, 1_664_525) + 1_013_904_223) | 0;
-    return this.#dice >>> 0 < 2 ** 32 / SAMPLED_ONE_IN;
   }
 
   #add(slot: number, borrowed: Uint8Array): Prefix {

@@ -153,7 +153,7 @@ test("whoever stands out in any figure outlasts a flood of clients and prefixes,
     if (i === 3000) book(traffic, reader, RANGE, RangeRequest.encode(below("big/")), 12e6);
     if (i >= 3000 && i % 4 === 0) book(traffic, poller, RANGE, get("flags/dark-mode"));
     nowMs += 40;
-    if (i % 2500 === 0) traffic.sweep(nowMs);
+    if (i % 2000 === 0) traffic.sweep(nowMs);
   }
   const { details, clients, methods, prefixes } = traffic.top(nowMs);
   for (const table of [details, clients, methods, prefixes]) {
@@ -204,4 +204,35 @@ test("a client that reads 12 MB without pause is greedy until it stops; one larg
   assert.deepEqual(traffic.greedyClients, [{ excess: "reads", perSecond: 24e6, forRoot }]);
   traffic.sweep(5000 + GREED_MS);
   assert.deepEqual(traffic.greedyClients, []);
+});
+
+test("a flood of reads of single keys is estimated within a few percent, and lists and puts among them stay exact", () => {
+  const traffic = new Traffic({ monotonicMs: () => 0 });
+  const callOf = (path: string, address: string) =>
+    Object.assign(new FakeCall(path), {
+      connection: clientAt(address, "").connection,
+      receivedBytes: 10,
+      sentBytes: 100,
+    });
+  const kinds = [
+    [callOf(RANGE, "10.0.0.1"), RangeRequest.encode({ key: bytes("a/1") })],
+    [callOf(RANGE, "10.0.0.2"), RangeRequest.encode({ key: bytes("b/1"), serializable: true })],
+    [callOf(RANGE, "10.0.0.3"), RangeRequest.encode(below("c/"))],
+    [callOf(PUT, "10.0.0.4"), PutRequest.encode({ key: bytes("d/1") })],
+  ] as const;
+  const count = 50_000;
+  for (let i = 0; i < count; i++) {
+    for (const [call, request] of kinds) {
+      call.usage = undefined;
+      traffic.received(call, request, 0, request.length);
+      traffic.ended(call as unknown as ObservedCall, 0, 1);
+    }
+  }
+  const { prefixes } = traffic.top(60_000);
+  const of = (prefix: string): Usage => prefixes.find((each) => each.prefix === prefix)!;
+  for (const { calls, bytesOut } of [of("a/*"), of("b/*")]) {
+    assert.ok(calls !== count && Math.abs(calls - count) < 0.05 * count, `${calls}`);
+    assert.equal(bytesOut, 100 * calls);
+  }
+  assert.deepEqual([of("c/*").calls, of("d/*").calls], [count, count]);
 });

@@ -9,6 +9,8 @@
  * A call is booked when it ends, for its user is not known before the gate has seen it. A stream is booked with each message that it
  * sends. Calls that the server does not tell of, such as those that a lock makes, have no `usage` and are not booked.
  *
+ * A read of one key is so cheap that booking it would add a fiftieth. So in a flood of them only a sample is booked, each for several.
+ *
  * Hot: bench/traffic.ts. A unary call of a known client and prefix reads no clock and allocates nothing.
  */
 import { METHODS_BY_PATH, type MethodRow } from "@quorate/api";
@@ -18,7 +20,8 @@ import { type ObservedCall, type ServerCall, StatusCode } from "@quorate/rpc";
 import { type Clock, NO_BYTES } from "@quorate/world";
 import { addressOf, userOf } from "../front/caller.ts";
 import { GREED_MS, greedyClientsIn } from "./greed.ts";
-import { NO_PREFIX, type Prefix, Prefixes, printable } from "./prefixes.ts";
+import { NO_PREFIX, Prefix, Prefixes, printable } from "./prefixes.ts";
+import { Sample } from "./sample.ts";
 import { UsageRecord } from "./usage-record.ts";
 
 /** Accounts between two transfers to the record. A transfer of so many holds the loop for a few milliseconds. */
@@ -27,6 +30,9 @@ const ACCOUNTS_MAX = 2048;
 const NAME_BYTES_MAX = 80;
 /** A request of this size costs more than a new prefix does. */
 const COSTLY_BYTES = 16 * 1024;
+/** So many reads of one key are booked between two sweeps, and beyond them one in {@link READS_PER_SAMPLE}. */
+const EXACT_READS_MAX = 2500;
+const READS_PER_SAMPLE = 16;
 /** Tags of the fields 1 and 2, which are the key and the end of the range. */
 const [KEY_TAG, RANGE_END_TAG] = [0x0a, 0x12];
 
@@ -54,6 +60,7 @@ export class Traffic {
   #lastMethod: CountedMethod | undefined = undefined;
   #lastWatched: WatchedKeys | null = null;
   #lastWatchedPrefix: Prefix = NO_PREFIX;
+  readonly #readSample = new Sample(EXACT_READS_MAX, READS_PER_SAMPLE);
 
   constructor(clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
@@ -64,9 +71,11 @@ export class Traffic {
   received(call: BookedCall, buffer: Uint8Array, start: number, bytes: number): void {
     const method = this.#methodOf(call.path);
     if (method === undefined) return;
+    const weight = method.isRange && namesOneKey(buffer, start, start + bytes) ? this.#readSample.weigh() : 1;
+    if (weight === 0) return;
     const prefix = method.keys === "none" ? NO_PREFIX : this.#prefixIn(method, buffer, start, start + bytes);
     if (!method.isStream) {
-      call.usage = prefix;
+      call.usage = weight === 1 ? prefix : new SampledRead(prefix);
       return;
     }
     call.usage ??= new OpenStream(prefix);
@@ -85,16 +94,17 @@ export class Traffic {
     const { usage } = call;
     if (usage === undefined) return;
     const method = this.#methodOf(call.path)!;
+    const weight = weightOf(usage);
     let account: Account;
     if (method.isStream) account = this.#bookStream(call, usage as OpenStream);
     else {
-      account = this.#accountOf(call, method, usage as Prefix);
-      account.calls++;
-      account.bytesIn += call.receivedBytes;
-      account.bytesOut += call.sentBytes;
+      account = this.#accountOf(call, method, prefixOf(usage));
+      account.calls += weight;
+      account.bytesIn += weight * call.receivedBytes;
+      account.bytesOut += weight * call.sentBytes;
       if (method.isPut && code === StatusCode.Ok) account.changes++;
     }
-    if (!method.waitsForOthers) account.timeMicros += tookMs * 1000;
+    if (!method.waitsForOthers) account.timeMicros += weight * tookMs * 1000;
   }
 
   /** A unary call is about these keys, which are not at the beginning of its request. */
@@ -118,13 +128,13 @@ export class Traffic {
   charge(call: BookedCall, figure: "changes" | "scannedKeys" | "timeMicros", amount: number): void {
     const { usage } = call;
     if (usage === undefined || amount === 0) return;
-    const prefix = usage instanceof OpenStream ? usage.prefix : (usage as Prefix);
-    this.#accountOf(call, this.#methodOf(call.path)!, prefix)[figure] += amount;
+    this.#accountOf(call, this.#methodOf(call.path)!, prefixOf(usage))[figure] += weightOf(usage) * amount;
   }
 
   /** Call about twice a second. */
   sweep(nowMs: number): void {
     this.#prefixes.renew();
+    this.#readSample.renew();
     if (!this.#record.isBucketOver(nowMs)) return;
     this.#transfer();
     this.#record.closeBucket(nowMs);
@@ -231,6 +241,7 @@ class CountedMethod {
   readonly keys: "none" | "key" | "range";
   readonly isStream: boolean;
   readonly isPut: boolean;
+  readonly isRange: boolean;
   readonly isByParts: boolean;
   /** How long its calls last says nothing of what they cost. */
   readonly waitsForOthers: boolean;
@@ -241,6 +252,7 @@ class CountedMethod {
     this.keys = RANGES.test(path) ? "range" : SINGLE_KEYS.test(path) ? "key" : "none";
     this.isStream = kind !== "unary";
     this.isPut = this.name === "Put";
+    this.isRange = this.name === "Range";
     this.isByParts = permission === "byParts";
     this.waitsForOthers = WAITING.test(path);
   }
@@ -300,12 +312,34 @@ class OpenStream {
   }
 }
 
+/** The `usage` of a read that stands for several. */
+class SampledRead {
+  readonly prefix: Prefix;
+
+  constructor(prefix: Prefix) {
+    this.prefix = prefix;
+  }
+}
+
+function prefixOf(usage: unknown): Prefix {
+  return usage instanceof Prefix ? usage : (usage as OpenStream | SampledRead).prefix;
+}
+
+function weightOf(usage: unknown): number {
+  return usage instanceof SampledRead ? READS_PER_SAMPLE : 1;
+}
+
 /** Calls over HTTP have the header under the name that etcd's gateway gives it. */
 function programOf(call: BookedCall): string {
   const agent = call.metadata("user-agent") ?? call.metadata("grpcgateway-user-agent") ?? "";
   // A browser tells its own name last, behind those of its ancestors.
   const name = agent.startsWith("Mozilla/") ? "a browser" : agent.slice(0, NAME_BYTES_MAX);
   return printable(Buffer.from(name, "latin1"));
+}
+
+function namesOneKey(buffer: Uint8Array, start: number, end: number): boolean {
+  const keyEnd = fieldEndOf(buffer, start, end, KEY_TAG);
+  return keyEnd === end || (keyEnd >= 0 && buffer[keyEnd] !== RANGE_END_TAG);
 }
 
 /** Where the field of bytes at `at` ends; -1 if it has another tag, reaches beyond `end`, or is longer than any sensible key. */
