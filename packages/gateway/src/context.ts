@@ -14,6 +14,8 @@ export interface GatewayContext {
   readonly maxMessageBytes: number;
   /** The largest write, in bytes: --max-request-bytes. */
   readonly maxRequestBytes: number;
+  /** The user in whose name requests without credentials read below /kv/: --anonymous-reader. Default: nobody. */
+  readonly anonymousReader?: string | undefined;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
@@ -22,7 +24,7 @@ export interface GatewayContext {
 /** In whose name a call is made: what the checks ask about its client. */
 export type CallOrigin = Pick<
   ServerCall,
-  "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"
+  "assumedUser" | "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"
 >;
 
 /** The status that a call ended with. */

@@ -216,6 +216,8 @@ export interface MemberFlags {
   readonly hostWhitelist?: readonly string[] | undefined;
   /** End watches whose user may no longer read the keys, as those under /kv/ always do. Default: `false`. */
   readonly recheckWatchPermissions?: boolean | undefined;
+  /** User in whose name requests without credentials read keys under /kv/ at this member; none if empty. */
+  readonly anonymousReader?: string | undefined;
   /** Token kind: simple, jwt,OPTION=VALUE,..., or nothing. Default: `"simple"`. */
   readonly authToken?: string | undefined;
   /** Cost of password hashes, 4 to 31. Default: `10`. */

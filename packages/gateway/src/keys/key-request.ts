@@ -19,15 +19,20 @@ export class KeyRequest implements CallOrigin {
   readonly parameters: URLSearchParams;
   readonly connection: ServerPeer;
   readonly deadlineMs: number = Number.POSITIVE_INFINITY;
+  /** Undefined unless the request only reads and shows no credentials, and the member has a user for such requests. */
+  readonly assumedUser: string | undefined;
 
   /** Throws URIError for a "%" without two hexadecimal digits. */
-  constructor(exchange: HttpExchange) {
-    const { target } = exchange.request;
+  constructor(exchange: HttpExchange, anonymousReader?: string) {
+    const { method, target } = exchange.request;
     const question = target.indexOf("?");
     this.exchange = exchange;
     this.key = bytesOf(question < 0 ? target.slice(PREFIX.length) : target.slice(PREFIX.length, question));
     this.parameters = new URLSearchParams(question < 0 ? "" : target.slice(question + 1));
     this.connection = exchange.connection;
+    const mayAssume = anonymousReader !== undefined && (method === "GET" || method === "HEAD");
+    const isAssumed = mayAssume && this.metadata("authorization") === undefined && this.peerCommonName === null;
+    this.assumedUser = isAssumed ? anonymousReader : undefined;
   }
 
   /** Null also for a certificate without a name: who shows one can still log in. */

@@ -36,7 +36,7 @@ export class KeyUrls {
   handle(exchange: HttpExchange): void {
     if (!exchange.request.target.startsWith("/kv/")) return answerProblem(exchange, NO_SLASH);
     try {
-      this.#answer(new KeyRequest(exchange));
+      this.#answer(new KeyRequest(exchange, this.#context.anonymousReader));
     } catch (error) {
       if (error instanceof BadRequest) answerProblem(exchange, error.problem);
       else if (error instanceof URIError) answerProblem(exchange, { status: 400, error: error.message });

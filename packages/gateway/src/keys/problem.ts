@@ -123,7 +123,7 @@ function isFromBrowser(request: HttpRequest): boolean {
 }
 
 function deniedTo(keyRequest: KeyRequest): Problem {
-  const { user, shownKey, exchange } = keyRequest;
+  const { user, assumedUser, shownKey, exchange } = keyRequest;
   const { request } = exchange;
   const change = request.method === "PUT" ? "write" : request.method === "DELETE" ? "delete" : null;
   const isConditional = request.header("if-match") !== undefined || request.header("if-none-match") !== undefined;
@@ -132,6 +132,11 @@ function deniedTo(keyRequest: KeyRequest): Problem {
   // A user who may read this key may still lack the permission for the keys below it.
   const isMany = isForMany(keyRequest);
   const what = isMany ? `all keys that begin with ${shownKey}` : shownKey;
+  // A log-in may help, and some clients send their password only after this status.
+  if (assumedUser !== undefined) {
+    const error = `requests without a log-in count as the user ${JSON.stringify(assumedUser)}, who may not read ${what}`;
+    return { status: 401, error, hint: LOG_IN };
+  }
   // It replaces what the role may do with the key so far, so it does not grant writing alone.
   const granted = `${change === null ? "read" : "readwrite"} ${isMany ? "--prefix " : ""}KEY`;
   const hint = `root can grant it: quorate ctl role grant-permission ROLE ${granted}`;

@@ -5,7 +5,8 @@
  *
  *   token? ── yes ─▶ known to Tokens? ── yes ─▶ identity
  *     │ no                └ no: resolved later ─▶ identity, "stranger", or too many tokens are being resolved
- *     └─▶ does the certificate count? ─▶ identity of its CommonName, or "nobody"
+ *     └─▶ does the certificate count? ── yes ─▶ identity of its CommonName
+ *           └ no ─▶ the user of --anonymous-reader for a read below /kv/, else "nobody"
  *
  * A stream's caller has to be known for longer than its token lasts: {@link StandingCaller}.
  */
@@ -37,7 +38,7 @@ export class Callers {
     if (!this.#member.state.auth.isEnabled) return true;
     const token = tokenOf(call);
     if (token === null) {
-      rememberCaller(call, this.#byCertificate(call));
+      rememberCaller(call, this.#withoutToken(call));
       return true;
     }
     const identity = this.#member.options.tokens.known(token);
@@ -58,7 +59,7 @@ export class Callers {
       this.#member.flush();
     };
     const token = tokenOf(call);
-    if (token === null) tell(this.#byCertificate(call));
+    if (token === null) tell(this.#withoutToken(call));
     else this.#member.options.tokens.resolve(token, (identity) => tell(identity ?? "stranger"), call.connection);
   }
 
@@ -67,10 +68,10 @@ export class Callers {
     this.#member.options.tokens.resolve(withoutBearer(token), done);
   }
 
-  #byCertificate(call: ServerCall): Caller {
-    if (!this.#member.options.trustsCertificateNames || call.metadata(FROM_GATEWAY) !== undefined) return "nobody";
-    const user = call.peerCommonName;
-    return user === null ? "nobody" : { user, revision: null };
+  #withoutToken(call: ServerCall): Caller {
+    const isNamed = this.#member.options.trustsCertificateNames && call.metadata(FROM_GATEWAY) === undefined;
+    const user = (isNamed ? call.peerCommonName : null) ?? call.assumedUser;
+    return user === undefined ? "nobody" : { user, revision: null };
   }
 }
 
@@ -107,7 +108,7 @@ export class StandingCaller {
   readonly #call: ServerCall;
   /** Without the auth revision of a signed token, which would let every change end the stream. Null until it is known. */
   #identity: Identity | null = null;
-  /** The hash of the password with which the user had logged in; null if a certificate names the user. */
+  /** The hash of the password with which the user had logged in; null if the user has shown none. */
   #passwordHash: Uint8Array | null = null;
 
   /** Call while the gate's word on the caller is fresh, and the caller was found to have the rights. */

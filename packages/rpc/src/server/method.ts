@@ -40,6 +40,8 @@ export interface ServerCall {
   readonly connection: ServerPeer;
   /** See {@link ServerPeer.peerCommonName}. */
   readonly peerCommonName: string | null;
+  /** The user whom the server takes the client for if it shows no credentials. Only calls that the server makes itself have one. */
+  readonly assumedUser?: string | undefined;
   /**
    * The clock's time at which the call's deadline passes; Infinity if it has none. The server then answers the call with
    * DEADLINE_EXCEEDED, or resets it if the client has not yet taken what was sent before, and calls `owner.cancelled`.

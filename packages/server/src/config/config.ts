@@ -49,6 +49,8 @@ export interface Config extends MemberSettings, OpeningSettings, Addresses, Boot
   readonly cors: readonly string[];
   /** Origins whose pages may read and write keys. */
   readonly keyOrigins: readonly string[];
+  /** The user in whose name requests without credentials read below /kv/; undefined: nobody. */
+  readonly anonymousReader?: string | undefined;
   readonly hostWhitelist: readonly string[];
   /** Names under which web pages may ask; null: all. */
   readonly pageHosts: readonly string[] | null;
@@ -192,6 +194,7 @@ export function configOf(
     bcryptCostConfigured: values.number("bcrypt-cost"),
     cors: values.list("cors"),
     keyOrigins: values.isSet("cors") ? values.list("cors") : [],
+    anonymousReader: values.text("anonymous-reader") || undefined,
     hostWhitelist: values.list("host-whitelist"),
     pageHosts: pageHostsOf(values, addresses),
     extensiveMetrics: values.text("metrics") === "extensive",

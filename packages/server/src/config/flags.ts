@@ -285,6 +285,12 @@ export const FLAGS: readonly Flag[] = [
     "false",
     "End watches whose user may no longer read the keys, as those under /kv/ always do.",
   ),
+  own(
+    "anonymous-reader",
+    "string",
+    "",
+    "User in whose name requests without credentials read keys under /kv/ at this member; none if empty.",
+  ),
   flag("auth-token", "string", "simple", "Token kind: simple, jwt,OPTION=VALUE,..., or nothing."),
   flag("bcrypt-cost", "unsigned", "10", "Cost of password hashes, 4 to 31."),
   flag("auth-token-ttl", "unsigned", "300", "Seconds a simple token lives unused."),

@@ -19,7 +19,11 @@ export interface FaceSources {
 }
 
 export async function loadFaces(
-  { servesConsole, maxRequestBytes }: Pick<Config, "maxRequestBytes" | "servesConsole">,
+  {
+    anonymousReader,
+    servesConsole,
+    maxRequestBytes,
+  }: Pick<Config, "anonymousReader" | "maxRequestBytes" | "servesConsole">,
   { methods, innerMethods, observer, maxMessageBytes, reports, world }: FaceSources,
 ): Promise<Faces> {
   const { JsonApi, KeyUrls } = await import("@quorate/gateway");
@@ -31,7 +35,7 @@ export async function loadFaces(
   const limits = { maxMessageBytes, maxRequestBytes };
   const context = { methods: new Map(methods), services, observer, ...limits, clock, timers, random };
   const json = new JsonApi(context);
-  const keys = new KeyUrls({ ...context, services: counted });
+  const keys = new KeyUrls({ ...context, services: counted, anonymousReader });
   const logIns = new JsonApi({ ...context, methods: new Map(innerMethods) });
   const logIn: Face = (exchange) => logIns.handle(exchange, "/v3/auth/authenticate");
   return {

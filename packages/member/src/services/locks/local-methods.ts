@@ -111,7 +111,10 @@ export interface LocalFailure {
 }
 
 /** What a call takes over from the client's request that it is made for. */
-type CallOrigin = Pick<ServerCall, "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"> &
+type CallOrigin = Pick<
+  ServerCall,
+  "assumedUser" | "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"
+> &
   Partial<Pick<ServerCall, "sendHeader">>;
 
 /** Gets the answers of a call that a service has made. */
@@ -236,6 +239,10 @@ export class LocalCall implements ServerCall, ObservedCall {
 
   get peerCommonName(): string | null {
     return this.#outer.peerCommonName;
+  }
+
+  get assumedUser(): string | undefined {
+    return this.#outer.assumedUser;
   }
 
   get isOpen(): boolean {
