@@ -14,7 +14,7 @@ import { dialMember } from "../tls/dial.ts";
 import { KEEP_ALIVE_MS, keepAlive } from "../world/sockets.ts";
 import { AnswerSocket } from "./answer-socket.ts";
 import { DIAL_EXTRA_MS, IDLE_CONNECTION_MS, SMALL_BODY_BYTES, TLS_HANDSHAKE_MS } from "./limits.ts";
-import type { FollowedRequests } from "./peer-observer.ts";
+import type { FollowedRequests } from "./peer-hooks.ts";
 
 interface DialRequest {
   readonly method: "GET" | "POST";

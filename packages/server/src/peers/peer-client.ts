@@ -36,7 +36,7 @@ import { headerOf, idOf, type LocalIdentity } from "./compatibility.ts";
 import { BEHIND, DATABASE_PATH, databaseHeaders, type SavedDatabase, saveDatabase } from "./database-transfer.ts";
 import { Dialer, readSmallBody } from "./dialer.ts";
 import { SNAPSHOT_ANSWER_MS } from "./limits.ts";
-import type { FollowedRequests } from "./peer-observer.ts";
+import type { FollowedRequests } from "./peer-hooks.ts";
 
 /** A voter of a cluster with an authority of its own asks another one for the authority's key here. */
 export const KEY_PATH = "/members/authority";

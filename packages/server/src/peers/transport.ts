@@ -39,7 +39,7 @@ import { EncodedEntries } from "./frames.ts";
 import { type LinkTimeouts, linkHeartbeatMs, REMOTES } from "./limits.ts";
 import { Peer, Remote } from "./peer.ts";
 import { answerTo, PeerHandler } from "./peer-handler.ts";
-import type { FollowedRequests } from "./peer-observer.ts";
+import type { FollowedRequests } from "./peer-hooks.ts";
 import type { PeerNews, PeerSurroundings, Received } from "./peer-surroundings.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";

@@ -21,7 +21,7 @@ import type { Replacement } from "../recovery/watch.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { MachineRandom } from "../world/random.ts";
-import type { ServerObservers } from "./observers.ts";
+import type { ServerHooks } from "./hooks.ts";
 import { RunningServer } from "./running-server.ts";
 
 /** After a mending that has failed, the member runs this long before it stops for the next: twice as long each time, up to a limit. */
@@ -36,7 +36,7 @@ export class LastingServer {
   /** Called, with sentences for people, when another cluster has taken the place of this member's; the process should end. */
   onSuperseded: (text: string) => void = () => {};
   readonly #log: ZapLog;
-  readonly #observers: ServerObservers;
+  readonly #hooks: ServerHooks;
   #current: RunningServer;
   /** Settles when the next server is the current one, or there will be none; null while no change is under way. */
   #reopening: Promise<void> | null = null;
@@ -47,13 +47,13 @@ export class LastingServer {
   #mendPauseMs = 0;
 
   /** Rejects with the reason if the start is refused. */
-  static async open(config: Config, log: ZapLog, observers: ServerObservers = {}): Promise<LastingServer> {
-    return new LastingServer(await openUsable(config, log, observers), log, observers);
+  static async open(config: Config, log: ZapLog, hooks: ServerHooks = {}): Promise<LastingServer> {
+    return new LastingServer(await openUsable(config, log, hooks), log, hooks);
   }
 
-  private constructor(first: RunningServer, log: ZapLog, observers: ServerObservers) {
+  private constructor(first: RunningServer, log: ZapLog, hooks: ServerHooks) {
     this.#log = log;
-    this.#observers = observers;
+    this.#hooks = hooks;
     this.#current = this.#listenTo(first);
   }
 
@@ -135,7 +135,7 @@ export class LastingServer {
     if (this.#isStopping) return;
     const pauseMs = Math.min(Math.max(2 * this.#mendPauseMs, MEND_PAUSE_FIRST_MS), MEND_PAUSE_LAST_MS);
     this.#mendPauseMs = isMended ? 0 : pauseMs;
-    const next = await openUsable(config, this.#log, this.#observers, isMended ? {} : { halt });
+    const next = await openUsable(config, this.#log, this.#hooks, isMended ? {} : { halt });
     next.mendsFromMs = world.clock.monotonicMs() + this.#mendPauseMs;
     this.#goOnWith(next);
   }
@@ -150,7 +150,7 @@ export class LastingServer {
     }
     // The new cluster may have another authority than the invitation by which this machine once came.
     const authority = config.authority && { ...config.authority, invitation: null };
-    if (!this.#isStopping) this.#goOnWith(await openUsable({ ...config, authority }, this.#log, this.#observers));
+    if (!this.#isStopping) this.#goOnWith(await openUsable({ ...config, authority }, this.#log, this.#hooks));
   }
 
   /** Calls `end`, unless the member hears it at its start, and was started in order to come back. */
@@ -161,7 +161,7 @@ export class LastingServer {
     this.#reopening = import("../recovery/comeback.ts").then(async ({ comeBack }) => {
       const anew = await comeBack(config, trouble, world, () => this.#stopCurrent());
       if (anew === null) end();
-      else if (!this.#isStopping) this.#goOnWith(await RunningServer.open(anew, this.#log, this.#observers));
+      else if (!this.#isStopping) this.#goOnWith(await RunningServer.open(anew, this.#log, this.#hooks));
     });
   }
 
@@ -194,7 +194,7 @@ interface Damaged {
 async function openUsable(
   config: Config,
   log: ZapLog,
-  observers: ServerObservers,
+  hooks: ServerHooks,
   { halt = null, wasMended = false }: Damaged = {},
 ): Promise<RunningServer> {
   const world = worldOf(log);
@@ -219,7 +219,7 @@ async function openUsable(
       throw new BootstrapError(problem.message, { cause: problem, advice });
     }
     if (problem !== null) world.log.warn("this member gets its data from the others", { error: problem });
-    return RunningServer.open(anew ?? config, log, observers);
+    return RunningServer.open(anew ?? config, log, hooks);
   };
   const superseded = markPath(config.dataDirectory, "superseded");
   if (existsSync(superseded)) return comingBack("superseded", new Error(readFileSync(superseded, "utf8")));
@@ -237,7 +237,7 @@ async function openUsable(
       const { finishMending } = await import("../recovery/mending.ts");
       await finishMending(config, world);
     }
-    return await RunningServer.open(config, log, observers);
+    return await RunningServer.open(config, log, hooks);
   } catch (error) {
     const hasLog = error instanceof BootstrapError && Wal.exists({ disk: world.disk, directory: config.walDirectory });
     // It was removed before it had any data, which another invitation mends.
@@ -251,7 +251,7 @@ async function openUsable(
       world.log.error("the database is damaged", { error });
       const { mend } = await import("../recovery/mending.ts");
       const isMended = await RunningServer.answeringProbes(config, log, () => mend(config, world, { canRun: false }));
-      if (isMended) return openUsable(config, log, observers, { wasMended: true });
+      if (isMended) return openUsable(config, log, hooks, { wasMended: true });
     }
     return comingBack("damaged", error);
   }

@@ -59,7 +59,7 @@ import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } fr
 import type { LocalIdentity } from "../peers/compatibility.ts";
 import { upstreamLinkOf } from "../peers/observer-lines.ts";
 import { askHashOf, askVersionsOf, leaderLinkOf, PeerClient } from "../peers/peer-client.ts";
-import { FollowedRequests } from "../peers/peer-observer.ts";
+import { FollowedRequests } from "../peers/peer-hooks.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import { markPath, removeMark, writeMark } from "../recovery/directories.ts";
 import { answerSuperseded } from "../recovery/lineage-requests.ts";
@@ -75,7 +75,7 @@ import type { DirectoryLock } from "../world/directory-lock.ts";
 import { NodeDisk, openingWith } from "../world/disk.ts";
 import { descriptorLimit, watchDescriptors } from "../world/process-figures.ts";
 import { MachineRandom } from "../world/random.ts";
-import { bothOf, nowServing, type ServerObservers } from "./observers.ts";
+import { bothOf, nowServing, type ServerHooks } from "./hooks.ts";
 import { StartWait } from "./start-wait.ts";
 
 /** When the server stops, calls under way get this long to end; watches and keep-alives do not end by themselves. */
@@ -144,7 +144,7 @@ export class RunningServer {
   #failedStart: (error: Error) => void = () => {};
 
   /** Does everything up to the point where the member would begin to work. Rejects with the reason if the start is refused. */
-  static async open(wanted: Config, log: ZapLog, observers: ServerObservers = {}): Promise<RunningServer> {
+  static async open(wanted: Config, log: ZapLog, hooks: ServerHooks = {}): Promise<RunningServer> {
     const clock = new MachineClock();
     const doors = makeDoors(descriptorLimit(), wanted.maxClientConnections, clock, log.for("http/door"));
     const world = worldOf(wanted, clock, doors, log);
@@ -157,7 +157,7 @@ export class RunningServer {
     const duties = await dutiesOf(wanted, world, log.for("authority"));
     const tls = openTls(wanted, world, log.for("tls"));
     const listeners = new Listeners(wanted, tls, doors, world, log.for("http/listener"));
-    const followed = new FollowedRequests(clock, log.for("rafthttp"), observers.peers ?? null);
+    const followed = new FollowedRequests(clock, log.for("rafthttp"), hooks.peers ?? null);
     const client = new PeerClient({
       tls: tls.peer,
       electionTimeoutMs: electionMsOf(wanted),
@@ -189,7 +189,7 @@ export class RunningServer {
       };
       const directory = await openDataDirectory(config, world, discoverOthers, askSurvivors, (text) => {
         listeners.openToEarlyProbes();
-        observers.converting?.(text);
+        hooks.converting?.(text);
       });
       locks = directory.locks;
       const tracing = await tracingOf(config, world, log);
@@ -249,7 +249,7 @@ export class RunningServer {
           damageGone: () => removeMark(config.dataDirectory, "damaged", log.for("recovery")),
           removed: () => void server.#removed(),
           flush: () => rpc.flush(),
-          resting: observers.resting ?? (() => {}),
+          resting: hooks.resting ?? (() => {}),
         },
       );
 
@@ -277,7 +277,7 @@ export class RunningServer {
 
       const access = new Access(config);
       const endpoints = new Endpoints(conditionOf(member, metrics), access, debugRoutesOf(member, config, world));
-      const observer = bothOf(bothOf(metrics.observer, tracing?.calls), observers.calls);
+      const observer = bothOf(bothOf(metrics.observer, tracing?.calls), hooks.calls);
       const maxMessageBytes = config.maxRequestBytes + MESSAGE_EXTRA_BYTES;
       const look = async () => (isObserver ? reports.selfReport() : askCluster(reports, REPORT_LIMIT_MS, clock));
       const findingLog = new FindingLog(look, { ...world, log: log.for("diagnosis") });

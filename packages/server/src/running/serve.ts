@@ -22,13 +22,13 @@ import { collectForServing, releaseMemory } from "../world/memory.ts";
 import { ServiceManager } from "../world/service-manager.ts";
 import { endOnUncaught } from "./last-resort.ts";
 import type { LastingServer } from "./lasting-server.ts";
-import type { ServerObservers } from "./observers.ts";
+import type { ServerHooks } from "./hooks.ts";
 
 /**
  * Runs a member until the process should end. Resolves with the exit code; never resolves if a signal ends the process.
- * `observers` see every request of clients and of other members.
+ * `hooks` see every request of clients and of other members.
  */
-export async function serve(args: readonly string[], observers: ServerObservers = {}): Promise<number> {
+export async function serve(args: readonly string[], hooks: ServerHooks = {}): Promise<number> {
   let settings: Settings;
   const clock = new MachineClock();
   // Lines go to standard error, as etcd's first ones do, until the configuration is known.
@@ -66,10 +66,10 @@ export async function serve(args: readonly string[], observers: ServerObservers 
     log.warn("failed to verify flags", { error });
     return 1;
   }
-  return run(config, args, log, observers);
+  return run(config, args, log, hooks);
 }
 
-async function run(config: Config, args: readonly string[], log: ZapLog, observers: ServerObservers): Promise<number> {
+async function run(config: Config, args: readonly string[], log: ZapLog, hooks: ServerHooks): Promise<number> {
   workAlone();
   collectForServing();
   log.for("main").info("Running: ", { args: ["quorate", "serve", ...shownArguments(args)] });
@@ -90,7 +90,7 @@ async function run(config: Config, args: readonly string[], log: ZapLog, observe
     server = await LastingServer.open(config, log, {
       resting: releaseMemory,
       converting: (text) => manager.working(text),
-      ...observers,
+      ...hooks,
     });
   } catch (error) {
     if (error instanceof BrokenInvariant) throw error;

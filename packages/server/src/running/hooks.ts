@@ -1,6 +1,6 @@
 /**
- * Hooks for tracing. A program that embeds a server can observe every client's call, and every request between members, from
- * beginning to end, with a slot to keep a span in. Without an observer they cost nothing.
+ * Hooks for tracing. A program that embeds a server can follow every client's call, and every request between members, from
+ * beginning to end, with a slot to keep a span in. Hooks that are not set cost nothing.
  *
  *   client ─▶ rpc ── callStarted, callEnded ───────▶ calls
  *   member ◀▶ peers ── requestStarted, requestEnded ─▶ peers
@@ -11,18 +11,18 @@
 
 import { channel } from "node:diagnostics_channel";
 import type { ObservedCall, RpcObserver } from "@quorate/rpc";
-import type { PeerObserver } from "../peers/peer-observer.ts";
+import type { PeerHooks } from "../peers/peer-hooks.ts";
 
-export interface ServerObservers {
+export interface ServerHooks {
   readonly calls?: RpcObserver;
-  readonly peers?: PeerObserver;
+  readonly peers?: PeerHooks;
   /** Called when nothing has been written for a while: a good moment to release memory. */
   readonly resting?: () => void;
   /** Called every few seconds while a start converts the database of an earlier release, with a line for people. */
   readonly converting?: (text: string) => void;
 }
 
-/** One observer that calls both: `first`, which must not use the slot, and then `second`. */
+/** Hooks that call both: `first`, which must not use the slot, and then `second`. */
 export function bothOf(first: RpcObserver, second: RpcObserver | undefined): RpcObserver {
   if (second === undefined) return first;
   return {

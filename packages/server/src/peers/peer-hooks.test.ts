@@ -1,4 +1,4 @@
-/** Requests between members as their observer sees them, over a real connection. */
+/** Requests between members as hooks see them, over a real connection. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, request as requestOver } from "node:http";
@@ -6,10 +6,10 @@ import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { type Log, silentLog } from "@quorate/world";
 import { ManualWorld } from "@quorate/world/simulated";
-import { FollowedRequests, type PeerObserver, type PeerRequest } from "./peer-observer.ts";
+import { FollowedRequests, type PeerHooks, type PeerRequest } from "./peer-hooks.ts";
 
 /** What was heard, in words. Each request's slot carries its number from its beginning to its end. */
-class Notes implements PeerObserver {
+class Notes implements PeerHooks {
   readonly ended: string[] = [];
   readonly sizes: { readonly receivedBytes: number; readonly sentBytes: number }[] = [];
   #count = 0;
@@ -76,7 +76,7 @@ test("both ends of a request are told once, with path, peer, status, sizes and d
   assert.ok(asked!.receivedBytes > 23 && asked!.receivedBytes < 500, `${asked!.receivedBytes}`);
 });
 
-test("without an observer requests are followed for the debug log alone", () => {
+test("without hooks requests are followed for the debug log alone", () => {
   const world = new ManualWorld();
   assert.equal(new FollowedRequests(world, silentLog, null).isFollowing, false);
   const debug: Log = { ...silentLog, isEnabled: (level) => level === "debug" };

@@ -1,6 +1,6 @@
 /**
- * Reports requests between members, those that arrive at the peer port and those that we make, to an observer such as a
- * tracer, and to the debug log. A stream of raft's messages is one request, for as long as it is open.
+ * Reports requests between members, those that arrive at the peer port and those that we make, to hooks such as a
+ * tracer's, and to the debug log. A stream of raft's messages is one request, for as long as it is open.
  *
  *   PeerHandler ◀─ incoming ── a member      Dialer ── outgoing ─▶ a member
  *        └──────────── requestStarted … requestEnded ────┘
@@ -25,31 +25,31 @@ export interface PeerRequest {
   /** Bytes on the connection since the request began, heads included. */
   readonly receivedBytes: number;
   readonly sentBytes: number;
-  /** For the observer to keep something of its own, such as a span. */
+  /** For the hooks to keep something of their own, such as a span. */
   trace: unknown;
 }
 
 /** Called synchronously; must be quick and must not throw. */
-export interface PeerObserver {
+export interface PeerHooks {
   requestStarted?(request: PeerRequest): void;
   /** Called once, however the request ended; its `status` is 0 if there was no answer. */
   requestEnded?(request: PeerRequest, endedMs: number): void;
 }
 
-/** Tells the observer, if there is one, when a request begins and ends, and the log at level debug when it ends. */
+/** Calls the hooks, if there are any, when a request begins and ends, and tells the log at level debug when it ends. */
 export class FollowedRequests {
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #observer: PeerObserver | null;
+  readonly #hooks: PeerHooks | null;
 
-  constructor(clock: Clock, log: Log, observer: PeerObserver | null) {
+  constructor(clock: Clock, log: Log, hooks: PeerHooks | null) {
     this.#clock = clock;
     this.#log = log;
-    this.#observer = observer;
+    this.#hooks = hooks;
   }
 
   get isFollowing(): boolean {
-    return this.#observer !== null || this.#log.isEnabled("debug");
+    return this.#hooks !== null || this.#log.isEnabled("debug");
   }
 
   incoming(request: IncomingMessage, response: ServerResponse): void {
@@ -77,13 +77,13 @@ export class FollowedRequests {
   #begin(direction: PeerRequest["direction"], method: string, target: string, remote: string): FollowedRequest {
     const path = target.replace(/\?.*$/s, "");
     const request = new FollowedRequest(direction, method, path, remote, this.#clock.monotonicMs());
-    this.#observer?.requestStarted?.(request);
+    this.#hooks?.requestStarted?.(request);
     return request;
   }
 
   #end(request: FollowedRequest): void {
     const endedMs = this.#clock.monotonicMs();
-    this.#observer?.requestEnded?.(request, endedMs);
+    this.#hooks?.requestEnded?.(request, endedMs);
     if (!this.#log.isEnabled("debug")) return;
     const { direction, method, path, remote, status, receivedBytes, sentBytes, startedMs } = request;
     const took = formatDuration(endedMs - startedMs);
