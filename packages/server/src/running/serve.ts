@@ -20,9 +20,9 @@ import { limitExposure } from "../world/exposure.ts";
 import { workAlone } from "../world/main-thread.ts";
 import { collectForServing, releaseMemory } from "../world/memory.ts";
 import { ServiceManager } from "../world/service-manager.ts";
+import type { ServerHooks } from "./hooks.ts";
 import { endOnUncaught } from "./last-resort.ts";
 import type { LastingServer } from "./lasting-server.ts";
-import type { ServerHooks } from "./hooks.ts";
 
 /**
  * Runs a member until the process should end. Resolves with the exit code; never resolves if a signal ends the process.

@@ -1,0 +1,266 @@
+/**
+ * Opens a member with everything around it, up to the point where it would begin to work:
+ *
+ *   configuration ─▶ certificates ─▶ ports ─▶ directory ─▶ member ─▶ services, metrics, web
+ *
+ *   ports ─▶ Listeners ─┬─▶ RpcServer ── methods of all services ──▶ Member ◀── CorruptionMonitor
+ *                       ├─▶ Endpoints (/health, /metrics, /debug) ──▶ Member
+ *                       └─▶ PeerTransport ◀── entries, votes, snapshots ──▶ Member
+ */
+import {
+  type AskHash,
+  type Bootstrap,
+  CorruptionMonitor,
+  damageText,
+  type FindSurvivors,
+  type LogIdentity,
+  Member,
+  type ProcessReport,
+  peerRequestsOf,
+  type World,
+} from "@quorate/member";
+import { idText, VERSIONS } from "@quorate/membership";
+import type { RpcServer } from "@quorate/rpc";
+import { assert, type Log } from "@quorate/world";
+import { tokensOf } from "../auth/configured-tokens.ts";
+import { type Passwords, passwordsOf } from "../auth/passwords.ts";
+import type { AuthorityDuties } from "../authority/duties.ts";
+import type { BackupDuty } from "../backups/duty.ts";
+import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
+import type { FindingLog } from "../diagnosis/finding-log.ts";
+import { processReportOf } from "../diagnosis/process-report.ts";
+import { Listeners, type TrafficHandlers, trafficHandlers, withBoundPorts } from "../http/listeners.ts";
+import type { ZapLog } from "../log/zap-log.ts";
+import { ServerMetrics } from "../metrics/server-metrics.ts";
+import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } from "../opening/data-directory.ts";
+import type { LocalIdentity } from "../peers/compatibility.ts";
+import { upstreamLinkOf } from "../peers/observer-lines.ts";
+import { askHashOf, askVersionsOf, PeerClient } from "../peers/peer-client.ts";
+import { FollowedRequests } from "../peers/peer-hooks.ts";
+import { PeerTransport } from "../peers/transport.ts";
+import { noteDamage, recallDamage } from "../recovery/damage-mark.ts";
+import { removeMark, writeMark } from "../recovery/directories.ts";
+import { answerSuperseded } from "../recovery/lineage-requests.ts";
+import { logTls } from "../tls/credentials.ts";
+import type { Tracing } from "../tracing/tracing.ts";
+import type { DirectoryLock } from "../world/directory-lock.ts";
+import type { ServerHooks } from "./hooks.ts";
+import { servicesOf } from "./services.ts";
+import { logStart } from "./start-log.ts";
+import { letGo, machineOf, openTls, probeListenersOf } from "./surroundings.ts";
+
+/** Everything that has been opened, and that is started and stopped. */
+export interface Opened {
+  readonly config: Config;
+  readonly log: ZapLog;
+  readonly world: World;
+  readonly locks: readonly DirectoryLock[];
+  readonly listeners: Listeners;
+  /** Makes listeners for --listen-metrics-urls alone. */
+  readonly probeListeners: () => Listeners;
+  readonly handlers: TrafficHandlers;
+  readonly tracing: Tracing | null;
+  readonly member: Member;
+  /** The member's log had entries before this start. */
+  readonly isInitialized: boolean;
+  readonly passwords: Passwords;
+  readonly rpc: RpcServer;
+  readonly askHash: AskHash;
+  readonly corruption: CorruptionMonitor;
+  readonly findingLog: FindingLog;
+  /** Null without --backup-to. */
+  readonly backups: BackupDuty | null;
+  /** Null unless the cluster has an authority of its own. */
+  readonly duties: AuthorityDuties | null;
+  readonly client: PeerClient;
+}
+
+/** Hears from the member, which says nothing before it is started. */
+export interface OpenedOwner {
+  ready(): void;
+  failed(error: Error): void;
+  removed(): void;
+}
+
+/** Rejects with the reason if the start is refused; ports and directories are free then. */
+export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks, owner: OpenedOwner): Promise<Opened> {
+  const { world, doors } = machineOf(wanted, log);
+  const { clock } = world;
+  logStart(wanted, log);
+  logTls(wanted, log);
+  refuseForeign(wanted, world.disk);
+
+  // Addresses are bound before anything is written, so that a port in use is known by then. Connections wait until the member is
+  // ready. Only certificates of our own, as for --auto-tls and --address, are written earlier, because listeners need them.
+  const duties = await dutiesOf(wanted, world, log.for("authority"));
+  const tls = openTls(wanted, world, log.for("tls"));
+  const listeners = new Listeners(wanted, tls, doors, world, log.for("http/listener"));
+  const followed = new FollowedRequests(clock, log.for("rafthttp"), hooks.peers ?? null);
+  const client = new PeerClient({
+    tls: tls.peer,
+    electionTimeoutMs: electionMsOf(wanted),
+    timers: world.timers,
+    followed,
+    localAddress: wanted.peerLocalAddress,
+  });
+  let locks: readonly DirectoryLock[] = [];
+  try {
+    await listeners.listen();
+    const config = withBoundPorts(wanted, (url) => listeners.portOf(url));
+    const tokens = await tokensOf(config, { ...world, log: log.for("auth/tokens") });
+
+    const discoverOthers = async (stored: LogIdentity | null): Promise<Bootstrap> => {
+      listeners.openToEarlyPeers();
+      if (duties !== null) listeners.openToEarlyProbes();
+      const entered = (await duties?.enter(stored, config.name)) ?? null;
+      if (entered !== null) return entered;
+      const { discover } = await import("../bootstrap/discover-cluster.ts");
+      return discover(stored, config, world, client);
+    };
+    const askSurvivors: FindSurvivors = async (others, membership) => {
+      const { Callers, findSurvivors } = await import("../bootstrap/survivors.ts");
+      const callers = new Callers(membership);
+      listeners.listenForPeers((headers) => callers.heard(headers));
+      const { timers } = world;
+      const around = { client, timers, ownUrls: config.advertisePeerUrls, callers };
+      return findSurvivors(others, membership.clusterId, around);
+    };
+    const directory = await openDataDirectory(config, world, discoverOthers, askSurvivors, (text) => {
+      listeners.openToEarlyProbes();
+      hooks.converting?.(text);
+    });
+    locks = directory.locks;
+    const tracing = await tracingOf(config, world, log);
+
+    // No function below may use `directory`: its state would stay in memory when a snapshot has taken its place.
+    const { id: memberId, isInitialized, isObserver } = directory.parts;
+    const { clusterId } = directory.parts.state.membership;
+    const metrics = new ServerMetrics(config.extensiveMetrics, config.slowRequestMs, clock, log.for("rpc"));
+    const passwords = passwordsOf(config, { ...world, log: log.for("auth/passwords") });
+    // The member makes it while it is built.
+    let transport: PeerTransport | null = null;
+    const ofProcess = (): ProcessReport => ({
+      ...processReportOf({ config, tls, clientDoor: doors.client, links: transport?.links ?? [] }),
+      ...(backups === null ? {} : { backups: backups.report() }),
+    });
+    const local: LocalIdentity = {
+      memberId,
+      clusterId,
+      serverVersion: VERSIONS.etcd,
+      minClusterVersion: VERSIONS.minCluster,
+      peerUrls: config.advertisePeerUrls,
+    };
+    const snapshotDirectory = snapshotDirectoryOf(config);
+    const seeds = config.initialCluster
+      .flatMap(({ peerUrls }) => peerUrls)
+      .filter((url) => !local.peerUrls.includes(url));
+    const member: Member = new Member(
+      directory.parts,
+      { ...memberOptionsOf(config, world, { tokens, passwords }), traffic: metrics.traffic },
+      {
+        askVersions: askVersionsOf(client),
+        upstream: upstreamLinkOf({ local, seeds, client, snapshotDirectory }),
+        network: (owner, view) => {
+          transport = new PeerTransport({
+            ...local,
+            owner,
+            requests: peerRequestsOf(view, ofProcess),
+            timers: world.timers,
+            clock,
+            log: log.for("rafthttp/transport"),
+            metrics: metrics.peers(memberId),
+            electionTimeoutMs: electionMsOf(config),
+            timeouts: { readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
+            tls: tls.peer,
+            snapshotDirectory,
+            hasForgotten: () => writeMark(config.dataDirectory, "forgetful", "", log.for("recovery")),
+            followed,
+            localAddress: config.peerLocalAddress,
+          });
+          return transport;
+        },
+      },
+      {
+        ready: () => owner.ready(),
+        failed: (error) => owner.failed(error),
+        damaged: (error) => noteDamage(damageText(error), config, log.for("recovery")),
+        damageGone: () => removeMark(config.dataDirectory, "damaged", log.for("recovery")),
+        removed: () => owner.removed(),
+        flush: () => rpc.flush(),
+        resting: hooks.resting ?? (() => {}),
+      },
+    );
+
+    recallDamage(member, config, log);
+    const backups: BackupDuty | null = await backupDutyOf(config, member, client, log.for("backups"));
+    if (backups !== null) metrics.watchBackups(backups);
+
+    const askHash = askHashOf(client, member.requestTimeoutMs);
+    const corruption = new CorruptionMonitor(member, { ...config, askHash, log: log.for("corruption") });
+
+    const serviceParts = { config, log, world, member, client, metrics, backups, tracing, hooks, ofProcess };
+    const { rpc, endpoints, web, findingLog } = servicesOf(serviceParts);
+    metrics.watch(member, { rpc, doors: Object.values(doors), features: config.features });
+    const peers = (...[request, response]: Parameters<PeerTransport["handle"]>): void => {
+      if (isObserver) return void response.writeHead(404).end("an observer is no member\n");
+      assert(transport !== null, "a member has its transport before its peer port opens");
+      if (answerSuperseded(member, request, response) || duties?.answer(member, request, response)) return;
+      transport.handle(request, response);
+    };
+    const handlers = trafficHandlers(config, { rpc, endpoints, web, peers }, idText(clusterId));
+
+    return {
+      config,
+      log,
+      world,
+      locks,
+      listeners,
+      probeListeners: () => probeListenersOf(config, tls, doors, world, log),
+      handlers,
+      tracing,
+      member,
+      isInitialized,
+      passwords,
+      rpc,
+      askHash,
+      corruption,
+      findingLog,
+      backups,
+      duties,
+      client,
+    };
+  } catch (error) {
+    letGo(listeners, locks);
+    throw error;
+  }
+}
+
+/** Null, and nothing loaded, unless --address or --join asks for an authority of the cluster's own. */
+async function dutiesOf(config: Config, world: World, log: Log): Promise<AuthorityDuties | null> {
+  const { authority } = config;
+  if (authority === null) return null;
+  const { AuthorityDuties } = await import("../authority/duties.ts");
+  return AuthorityDuties.begin({ ...config, authority }, (directory) => makePrivate(directory, world), {
+    ...world,
+    log,
+  });
+}
+
+/** Null, and nothing loaded, without --backup-to. */
+async function backupDutyOf(
+  { backups, dataDirectory }: Config,
+  member: Member,
+  client: PeerClient,
+  log: Log,
+): Promise<BackupDuty | null> {
+  if (backups === null) return null;
+  const { BackupDuty } = await import("../backups/duty.ts");
+  return new BackupDuty({ config: backups, dataDirectory, member, client, log });
+}
+
+/** Null, and nothing loaded, unless the configuration asks for tracing. */
+async function tracingOf({ tracing }: Config, world: World, log: ZapLog): Promise<Tracing | null> {
+  if (tracing === null) return null;
+  const { startTracing } = await import("../tracing/tracing.ts");
+  return startTracing(tracing, { ...world, log: log.for("tracing") });
+}

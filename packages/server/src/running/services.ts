@@ -1,0 +1,116 @@
+/** Puts together what answers a member's clients: the methods of all services, the HTTP endpoints and the web. */
+import {
+  type AdmissionOptions,
+  allMethods,
+  conditionOf,
+  gatewayMethods,
+  type Member,
+  type ProcessReport,
+  selfReportOf,
+  type World,
+} from "@quorate/member";
+import type { Member as ClusterMember } from "@quorate/membership";
+import { RpcServer } from "@quorate/rpc";
+import type { BackupDuty } from "../backups/duty.ts";
+import type { Config } from "../config/config.ts";
+import { askCluster, sharedReports } from "../diagnosis/ask-cluster.ts";
+import { FindingLog } from "../diagnosis/finding-log.ts";
+import { debugRoutesOf } from "../http/debug-routes.ts";
+import { Endpoints } from "../http/endpoints.ts";
+import type { ZapLog } from "../log/zap-log.ts";
+import type { ServerMetrics } from "../metrics/server-metrics.ts";
+import { leaderLinkOf, type PeerClient } from "../peers/peer-client.ts";
+import type { Tracing } from "../tracing/tracing.ts";
+import { loadFaces } from "../web/faces.ts";
+import { Web } from "../web/web.ts";
+import { Access, Origins, PageNames } from "../web/web-pages.ts";
+import { bothOf, type ServerHooks } from "./hooks.ts";
+
+/** For the log, another member has as long to tell how it is as for `cluster status`. */
+const REPORT_LIMIT_MS = 2000;
+/** A message has room for a request of the greatest size and what is around it. */
+const MESSAGE_EXTRA_BYTES = 512 * 1024;
+
+export interface ServiceParts {
+  readonly config: Config;
+  readonly log: ZapLog;
+  readonly world: World;
+  readonly member: Member;
+  readonly client: PeerClient;
+  readonly metrics: ServerMetrics;
+  readonly backups: BackupDuty | null;
+  readonly tracing: Tracing | null;
+  readonly hooks: ServerHooks;
+  readonly ofProcess: () => ProcessReport;
+}
+
+export interface Services {
+  readonly rpc: RpcServer;
+  readonly endpoints: Endpoints;
+  readonly web: Web;
+  readonly findingLog: FindingLog;
+}
+
+export function servicesOf(parts: ServiceParts): Services {
+  const { config, log, world, member, client, metrics, backups, tracing, hooks, ofProcess } = parts;
+  const { clock } = world;
+  const { clusterId } = member.state.membership;
+  const counting: AdmissionOptions = { clientRequests: (type, version) => metrics.clientRequests(type, version) };
+  const leaderLink = leaderLinkOf(client, member.requestTimeoutMs);
+  const access = new Access(config);
+  const endpoints = new Endpoints(conditionOf(member, metrics), access, debugRoutesOf(member, config, world));
+  const observer = bothOf(bothOf(metrics.observer, tracing?.calls), hooks.calls);
+  const maxMessageBytes = config.maxRequestBytes + MESSAGE_EXTRA_BYTES;
+  const reports = {
+    member,
+    selfReport: () => selfReportOf(member, ofProcess()),
+    askReport: (other: ClusterMember, limitMs: number) => client.report(other, clusterId, limitMs),
+  };
+  const clusterReport = sharedReports(reports, clock);
+  const methods = allMethods(member, {
+    ...counting,
+    leaderLink,
+    listBackups: backups?.list,
+    ofProcess,
+    askCluster: (done) => void clusterReport().then(done),
+  });
+  const look = async () =>
+    member.upstream === null ? askCluster(reports, REPORT_LIMIT_MS, clock) : reports.selfReport();
+  const findingLog = new FindingLog(look, { ...world, log: log.for("diagnosis") });
+  metrics.watchDiagnosis({ selfReport: reports.selfReport, findings: () => findingLog.findings });
+  const web = new Web({
+    endpoints,
+    access,
+    names: new PageNames(config.pageHosts),
+    origins: new Origins(config.keyOrigins),
+    isAuthEnabled: () => member.state.auth.isEnabled,
+    log: log.for("http"),
+    loadFaces: config.servesGateway
+      ? () => {
+          const innerMethods = gatewayMethods(member, counting);
+          return loadFaces(config, { methods, innerMethods, observer, maxMessageBytes, reports, world });
+        }
+      : null,
+  });
+  const rpc = new RpcServer({
+    methods: new Map(methods),
+    limits: {
+      maxMessageBytes,
+      maxConcurrentStreams: config.maxConcurrentStreams,
+      keepaliveMinTimeMs: config.keepaliveMinTimeMs,
+      keepaliveIntervalMs: orNever(config.keepaliveIntervalMs),
+      keepaliveTimeoutMs: orNever(config.keepaliveTimeoutMs),
+    },
+    clock,
+    timers: world.timers,
+    log: log.for("rpc"),
+    observer,
+    plainHandler: (exchange) => web.handle(exchange),
+  });
+  return { rpc, endpoints, web, findingLog };
+}
+
+/** Flags say "never" by 0, as etcd's do. */
+function orNever(durationMs: number): number {
+  return durationMs === 0 ? Number.POSITIVE_INFINITY : durationMs;
+}
