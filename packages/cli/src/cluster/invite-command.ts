@@ -1,5 +1,5 @@
-/** `quorate cluster invite`: prints the command by which one new machine joins the cluster of the member on this one. */
-import { invite } from "@quorate/server/authority";
+/** `quorate cluster invite`: prints the command by which one new machine, or any number of observers, joins the cluster of the member on this one. */
+import { invite, inviteObservers } from "@quorate/server/authority";
 import { parseDurationMs } from "@quorate/world";
 import { directoryHere, HERE_OPTIONS, membersHere } from "./member-here.ts";
 import { ownCommand } from "./own-command.ts";
@@ -7,6 +7,7 @@ import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, 
 
 export const INVITE_OPTIONS: OptionTable = {
   for: { type: "string", value: "1h", help: "How long the invitation is good." },
+  observer: { type: "boolean", help: "Invite observers, which only serve, instead of one member that votes." },
   ...HERE_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
@@ -17,13 +18,19 @@ const HELP = `Usage:
     Print the command by which one new machine joins the cluster. Run it on the machine of any member that was started with
     --address or --join.
 
+  quorate cluster invite --observer [flags]
+    Print the command by which any number of observers join. It lets in no member that votes, and may be good for up to a year.
+
 Flags:
 ${optionsText(INVITE_OPTIONS)}
 Exit codes: 0 here is the command; 1 this machine cannot invite; 2 arguments that make no sense.
 `;
 
 const MINUTE_MS = 60_000;
-const LONGEST_MS: number = 7 * 24 * 60 * MINUTE_MS;
+const HOUR_MS: number = 60 * MINUTE_MS;
+const LONGEST_HOURS: number = 7 * 24;
+/** A fleet that grows by itself has the code in its template. */
+const OBSERVERS_LONGEST_HOURS: number = 365 * 24;
 
 /** Resolves with the exit code. Throws {@link UsageError}. */
 export async function inviteCommand(args: readonly string[]): Promise<number> {
@@ -32,13 +39,15 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
     process.stdout.write(HELP);
     return 0;
   }
-  const forMs = lifetimeOf(values, "for");
+  const isForObservers = values.observer === true;
+  const forMs = lifetimeOf(values, "for", isForObservers ? OBSERVERS_LONGEST_HOURS : LONGEST_HOURS);
   try {
     const directory = directoryHere(values);
     const voters = (await membersHere(values)).filter(({ isLearner }) => !isLearner);
     const peerUrls = voters.flatMap(({ peerURLs }) => peerURLs);
-    const code = invite(directory, peerUrls, Date.now() + forMs);
-    process.stdout.write(`On the new machine, within ${durationText(forMs)}:  ${ownCommand()} serve --join ${code}\n`);
+    const code = (isForObservers ? inviteObservers : invite)(directory, peerUrls, Date.now() + forMs);
+    const [where, flag] = isForObservers ? ["any number of machines", " --observer"] : ["the new machine", ""];
+    process.stdout.write(`On ${where}, within ${durationText(forMs)}:  ${ownCommand()} serve --join ${code}${flag}\n`);
     return 0;
   } catch (error) {
     if (error instanceof UsageError) throw error;
@@ -48,11 +57,11 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
 }
 
 /** The duration that the option `name` gives an invitation; default: an hour. Throws {@link UsageError}. */
-export function lifetimeOf(values: OptionValues, name: string): number {
+export function lifetimeOf(values: OptionValues, name: string, longestHours: number = LONGEST_HOURS): number {
   const text = textOf(values, name) ?? "1h";
   const ms = parseDurationMs(text);
-  if (ms !== null && ms >= 1000 && ms <= LONGEST_MS) return ms;
-  throw new UsageError(`--${name} must be from 1s to 168h, not ${JSON.stringify(text)}`);
+  if (ms !== null && ms >= 1000 && ms <= longestHours * HOUR_MS) return ms;
+  throw new UsageError(`--${name} must be from 1s to ${longestHours}h, not ${JSON.stringify(text)}`);
 }
 
 export function durationText(ms: number): string {

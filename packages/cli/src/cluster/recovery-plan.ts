@@ -54,9 +54,10 @@ export function missingText({ members }: Roster, seenIds: readonly bigint[], bes
   );
 }
 
-export function copyText({ path, roster, revision, writtenMs, lastEntry }: Copy): string {
+export function copyText({ path, roster, revision, writtenMs, lastEntry, isObservers }: Copy): string {
   const member = roster?.members.find(({ id }) => id === roster.memberId);
-  const what = roster === null ? "a snapshot" : member === undefined ? "a member that was removed" : memberName(member);
+  const stranger = isObservers === true ? "an observer" : "a member that was removed";
+  const what = roster === null ? "a snapshot" : member === undefined ? stranger : memberName(member);
   const written = `${new Date(writtenMs).toISOString().slice(0, 19).replace("T", " ")} UTC`;
   return `${path} (${what}): up to revision ${revision}, files dated ${written}, entry ${lastEntry.index} of term ${lastEntry.term}`;
 }

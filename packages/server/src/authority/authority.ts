@@ -10,7 +10,8 @@
  *
  * A member's certificate is good for a year, and is renewed when half of that has passed. It is for the member's address, for
  * connections in both directions, and names {@link MEMBER_NAME}: the peer port lets in nobody else, also not clients with
- * certificates by the same authority.
+ * certificates by the same authority. An observer's lies in the same file and names {@link OBSERVER_NAME}, with which it may call the
+ * peer port, and never gets the key (observer-certificate.ts).
  */
 import {
   createHmac,
@@ -24,10 +25,11 @@ import {
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { isIP } from "node:net";
 import type { Clock } from "@quorate/world";
-import { MEMBER_NAME } from "../config/own-address.ts";
+import { MEMBER_NAME, OBSERVER_NAME } from "../config/own-address.ts";
 import { issue, KeyUsage, type Name, NEVER_MS, Purpose } from "../tls/issue.ts";
+import { commonNameOf } from "../tls/remote-check.ts";
 import { writePrivateFile } from "../world/private-file.ts";
-import { encodeInvitation, fingerprintOf, peerOf } from "./invitation.ts";
+import { encodeInvitation, FOR_OBSERVERS, fingerprintOf, peerOf } from "./invitation.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const VALID_MS: number = 365 * DAY_MS;
@@ -56,6 +58,11 @@ export class Authority {
 
   get hasMemberCertificate(): boolean {
     return existsSync(this.#path("member.pem"));
+  }
+
+  /** This machine's certificate; null if it has none yet. */
+  get ownCertificate(): X509Certificate | null {
+    return this.hasMemberCertificate ? new X509Certificate(this.#read("member.pem")) : null;
   }
 
   get certificatePem(): string {
@@ -88,6 +95,12 @@ export class Authority {
     const memberId = randomId();
     const invitation = { memberId, replaces, untilMs, authority: this.fingerprint, peers: peerUrls.map(peerOf) };
     return encodeInvitation(invitation, this.invitationSecret);
+  }
+
+  /** The code for any number of observers, and for no member. */
+  inviteObservers(peerUrls: readonly string[], untilMs: number): string {
+    const places = { authority: this.fingerprint, peers: peerUrls.map(peerOf) };
+    return encodeInvitation({ memberId: FOR_OBSERVERS, replaces: 0n, untilMs, ...places }, this.invitationSecret);
   }
 
   /** This machine is to join by `invitation`, with the certificate that it has. */
@@ -143,8 +156,12 @@ export class Authority {
 
   /** A certificate of a member at `host`, which is good for `names` too, followed by the authority's. */
   certify(publicKey: KeyObject, host: string, clock: Clock, names: readonly string[] = []): string {
-    const hosts = [...new Set([host, ...names, "127.0.0.1", "::1", "localhost"])];
-    return this.#sign(publicKey, MEMBER_NAME, hosts, clock.wallMs(), VALID_MS);
+    return this.#sign(publicKey, MEMBER_NAME, withLocalHosts([host, ...names]), clock.wallMs(), VALID_MS);
+  }
+
+  /** The same for an observer at these hosts. */
+  certifyObserver(publicKey: KeyObject, hosts: readonly string[], clock: Clock): string {
+    return this.#sign(publicKey, OBSERVER_NAME, withLocalHosts(hosts), clock.wallMs(), VALID_MS);
   }
 
   /**
@@ -153,6 +170,7 @@ export class Authority {
    */
   identify(name: string, validMs: number, clock: Clock): string {
     if (name === MEMBER_NAME) throw new Error(`${MEMBER_NAME} is the name of all members`);
+    if (name === OBSERVER_NAME) throw new Error(`${OBSERVER_NAME} is the name of all observers`);
     const { publicKey, privateKey } = newKeys();
     return pemOf(privateKey) + this.#sign(publicKey, name, [], clock.wallMs(), validMs);
   }
@@ -178,16 +196,19 @@ export class Authority {
    * `names`, or it `isDue` anyway. Does nothing without the authority's key.
    */
   renew(host: string, clock: Clock, isDue = false, names: readonly string[] = []): "renewed" | "still good" | "no key" {
-    if (this.hasMemberCertificate && !isDue) {
-      const own = new X509Certificate(this.#read("member.pem"));
-      const nowMs = clock.wallMs();
-      const isFresh = Date.parse(own.validFrom) <= nowMs && Date.parse(own.validTo) - nowMs > VALID_MS / 2;
-      if (isFresh && [host, ...names].every((each) => isFor(own, each))) return "still good";
-    }
+    if (!isDue && this.isFresh([host, ...names], clock)) return "still good";
     if (!this.hasKey) return "no key";
     const key = this.memberKey();
     this.#write("member.pem", this.certify(createPublicKey(key), host, clock, names));
     return "renewed";
+  }
+
+  /** Whether this machine's certificate is good now, for all `hosts`, and for more than half of its time. */
+  isFresh(hosts: readonly string[], clock: Clock): boolean {
+    const own = this.ownCertificate;
+    if (own === null || !hosts.every((each) => isFor(own, each))) return false;
+    const nowMs = clock.wallMs();
+    return Date.parse(own.validFrom) <= nowMs && Date.parse(own.validTo) - nowMs > VALID_MS / 2;
   }
 
   /** This member's own key, which is made when it is first asked for, and never leaves the machine. */
@@ -198,13 +219,13 @@ export class Authority {
 
   /**
    * Keeps what another member has signed. `certificatePem`: this member's, followed by the authority's. The invitation comes last: where
-   * it is, the rest belongs to it.
+   * it is, the rest belongs to it. An observer keeps none.
    */
-  accept(certificatePem: string, authorityPem: string, invitation: string): void {
+  accept(certificatePem: string, authorityPem: string, invitation: string | null): void {
     for (const name of ["invitation", "authority.key"]) rmSync(this.#path(name), { force: true });
     this.#write("authority.pem", authorityPem);
     this.#write("member.pem", certificatePem);
-    this.keepInvitation(invitation);
+    if (invitation !== null) this.keepInvitation(invitation);
   }
 
   /** This member votes now, and may sign. Throws an Error if the key is not the authority's. */
@@ -237,6 +258,15 @@ export function isOwnAuthority(pem: string): boolean {
 /** `host`: an IP address or a DNS name. */
 export function isFor(certificate: X509Certificate, host: string): boolean {
   return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
+}
+
+/** The certificate is taken as it is: whether the authority has signed it is not looked at. */
+export function isObservers(certificate: X509Certificate): boolean {
+  return commonNameOf(certificate.raw) === OBSERVER_NAME;
+}
+
+function withLocalHosts(hosts: readonly string[]): string[] {
+  return [...new Set([...hosts, "127.0.0.1", "::1", "localhost"])];
 }
 
 /** An id for a member or a cluster. Never 0. */

@@ -5,6 +5,7 @@
 import { createServer } from "node:net";
 import type { ServiceUrl } from "@quorate/membership";
 import { plainAddress, type Timers } from "@quorate/world";
+import { OBSERVER_MARK } from "../peers/compatibility.ts";
 
 /** A call to a machine that was switched off is repeated within this time. */
 const LISTEN_MS = 2000;
@@ -12,8 +13,8 @@ const LISTEN_MS = 2000;
 const HANDSHAKE = 0x16;
 
 /**
- * Listens at a peer URL for two seconds, and resolves with the address of one who calls twice there in that time, or with null. Null as
- * well if the port cannot be had, which the member's own listener will tell.
+ * Listens at a peer URL for two seconds, and resolves with the address of one who calls twice there in that time and is no observer, or with
+ * null. Null as well if the port cannot be had, which the member's own listener will tell.
  */
 export function callerAt({ host, port, scheme }: ServiceUrl, timers: Timers): Promise<string | null> {
   return new Promise((resolve) => {
@@ -25,6 +26,7 @@ export function callerAt({ host, port, scheme }: ServiceUrl, timers: Timers): Pr
         const caller = plainAddress(socket.remoteAddress ?? "");
         socket.destroy();
         if (scheme === "https" && bytes[0] !== HANDSHAKE) return;
+        if (bytes.includes(OBSERVER_MARK)) return;
         if (callers.has(caller)) end(caller);
         callers.add(caller);
       });

@@ -7,6 +7,7 @@
  *   later        ─ renews its certificate when half of its time has passed
  */
 
+import type { X509Certificate } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { dirname } from "node:path";
 import type { TLSSocket } from "node:tls";
@@ -22,7 +23,7 @@ import type { AuthorityConfig } from "../config/own-address.ts";
 import type { Greetings } from "../gathering/greeting.ts";
 import type { Shrinking } from "../gathering/shrinking.ts";
 import { KEY_PATH, LEAVE_PATH, type PeerClient, RENEW_PATH } from "../peers/peer-client.ts";
-import { Authority, isFor, randomId } from "./authority.ts";
+import { Authority, isFor, isObservers, randomId } from "./authority.ts";
 import { callerAt } from "./callers.ts";
 import { codeIn, decodeInvitation } from "./invitation.ts";
 import { Newcomer } from "./newcomer.ts";
@@ -202,9 +203,10 @@ export class AuthorityDuties {
     this.#authority.forgetKey();
   }
 
-  /** Answers a request to the peer port if it is about certificates. False: it is not, and has no answer yet. */
+  /** Answers a request to the peer port if it is about certificates, or its certificate does not allow it. False: it is not, and has no answer yet. */
   answer(member: Member, request: IncomingMessage, response: ServerResponse): boolean {
-    if (request.url === KEY_PATH) this.#answerKey(member, request, response);
+    if (isForMembers(request.url ?? "") && isByObserver(request)) response.writeHead(403).end("that is for members\n");
+    else if (request.url === KEY_PATH) this.#answerKey(member, request, response);
     else if (request.url === LEAVE_PATH && request.method === "POST" && this.#shrinking !== null)
       this.#shrinking.answer(request, response);
     else if (request.url !== RENEW_PATH || request.method !== "POST") return false;
@@ -218,8 +220,7 @@ export class AuthorityDuties {
    */
   #answerKey(member: Member, request: IncomingMessage, response: ServerResponse): void {
     const voters = member.state.membership.voters();
-    const { socket } = request;
-    const shown = "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
+    const shown = certificateOf(request);
     const isVoter =
       shown !== undefined && voters.some(({ peerUrls }) => peerUrls.some((url) => isFor(shown, parseUrl(url).host)));
     if (!isVoter || request.method !== "GET") response.writeHead(403).end();
@@ -277,4 +278,18 @@ export class AuthorityDuties {
       if (!member.isStopping) log.warn("this member stays without a vote", { error });
     }
   }
+}
+
+/** An observer may have a voter's address, so only the name in its certificate keeps it from the key, and from raft's messages. */
+function isForMembers(target: string): boolean {
+  return target.startsWith("/raft") || [KEY_PATH, LEAVE_PATH, RENEW_PATH].includes(target);
+}
+
+function isByObserver(request: IncomingMessage): boolean {
+  const shown = certificateOf(request);
+  return shown !== undefined && isObservers(shown);
+}
+
+function certificateOf({ socket }: IncomingMessage): X509Certificate | undefined {
+  return "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
 }

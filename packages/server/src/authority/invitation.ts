@@ -9,11 +9,14 @@
  *
  * Nobody has to remember an invitation. Its member's id is new, so the list of members, those removed included, shows whether it was
  * used; and any voter can check the proof.
+ *
+ * Observers take no place in that list, so an invitation lets any number of them in until it ends. One for observers alone has the
+ * member id 0, and a proof by another key: a release that knows no observers takes it for forged, and does not add a member 0.
  */
 import { createHash, createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
 
 export interface Invitation {
-  /** The id that the new member will have. */
+  /** The id that the new member will have; {@link FOR_OBSERVERS} if no member may come by it. */
   readonly memberId: bigint;
   /** The id of a member that is down, and is removed when the new one has caught up; 0n: none. */
   readonly replaces: bigint;
@@ -30,6 +33,7 @@ export class BadInvitation extends Error {
   readonly kind = "BadInvitation";
 }
 
+export const FOR_OBSERVERS = 0n;
 const PREFIX = "q1-";
 const FINGERPRINT_BYTES = 16;
 const PROOF_BYTES = 16;
@@ -38,6 +42,8 @@ const PROOF_AT = AUTHORITY_AT + FINGERPRINT_BYTES;
 const PEERS_AT = PROOF_AT + PROOF_BYTES;
 /** More would only make the code longer: one that answers names the others. */
 const PEERS_MAX = 3;
+/** Voters decide by their own clocks when invitations end. */
+const CLOCKS_APART_MS = 10 * 60_000;
 
 /** Identifies an authority by its public key, which stays when its certificate is renewed. */
 export function fingerprintOf(publicKey: KeyObject): Buffer {
@@ -100,13 +106,29 @@ export function isGenuine(code: string, secret: Buffer): boolean {
   return timingSafeEqual(bytes.subarray(PROOF_AT, PEERS_AT), proofOf(contents, secret));
 }
 
+export const NOT_GENUINE = "the invitation is not by a member of this cluster, or was changed on its way";
+
+export function endedText(untilMs: number): string {
+  return `the invitation was good until ${new Date(untilMs).toISOString()}; make a new one`;
+}
+
+/** Why a machine whose clock says `theirsMs` is not let in, for people; null if it is near enough to the voter's `ownMs`. */
+export function clockProblem(theirsMs: number, ownMs: number): string | null {
+  if (Math.abs(theirsMs - ownMs) <= CLOCKS_APART_MS) return null;
+  const minutes = Math.round(Math.abs(theirsMs - ownMs) / 60_000);
+  const time = new Date(ownMs).toISOString();
+  return `this machine's clock is ${minutes} minutes off the cluster's, which says ${time}: set the one that is wrong`;
+}
+
 /** `host:port` of a URL. */
 export function peerOf(url: string): string {
   return url.replace(/^[a-z]+:\/\//, "");
 }
 
 function proofOf(contents: Buffer, secret: Buffer): Buffer {
-  return createHmac("sha256", secret).update(contents).digest().subarray(0, PROOF_BYTES);
+  const isForObservers = contents.readBigUInt64BE(0) === FOR_OBSERVERS;
+  const key = isForObservers ? createHmac("sha256", secret).update("observers").digest() : secret;
+  return createHmac("sha256", key).update(contents).digest().subarray(0, PROOF_BYTES);
 }
 
 function incomplete(): BadInvitation {

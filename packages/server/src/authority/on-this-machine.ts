@@ -6,6 +6,7 @@ import { X509Certificate } from "node:crypto";
 import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
+import { hasObserverNote } from "../observing/note.ts";
 import { MachineClock } from "../world/clock.ts";
 import { Authority, isOwnAuthority } from "./authority.ts";
 
@@ -20,10 +21,12 @@ const INSTALLED = "/var/lib/quorate/data";
  */
 export function directoryWithAuthority(given: string | undefined, workingDirectory: string): string | null {
   if (given !== undefined) return has(given) ? given : null;
-  const here = namesIn(workingDirectory)
+  const found = namesIn(workingDirectory)
     .map((name) => join(workingDirectory, name))
-    .find((directory) => has(directory) && isOfThisMachine(directory));
-  return here ?? (has(INSTALLED) ? INSTALLED : null);
+    .filter((directory) => has(directory) && isOfThisMachine(directory));
+  if (has(INSTALLED)) found.push(INSTALLED);
+  // A member can do all that an observer can, and sign besides.
+  return found.find((directory) => !hasObserverNote(directory)) ?? found[0] ?? null;
 }
 
 /**
@@ -36,7 +39,7 @@ export function directoryWithData(workingDirectory: string): string | undefined 
   const here = namesIn(workingDirectory)
     .filter((name) => name.endsWith(".etcd"))
     .map((name) => join(workingDirectory, name))
-    .filter((directory) => existsSync(`${directory}/member`));
+    .filter((directory) => existsSync(`${directory}/member`) && !hasObserverNote(directory));
   if (here.length > 1)
     throw new Error(`there are several data directories, of which --data-dir has to name one: ${here.join(", ")}`);
   const closed = here.length === 0 ? closedDirectory(undefined, workingDirectory) : null;
@@ -115,6 +118,8 @@ export function ownCertificates(dataDirectory: string): { caFile: string; certFi
 /** Throws an Error for people if this machine, or this user, cannot sign. */
 function signingAuthority(dataDirectory: string): Authority {
   const authority = new Authority(`${dataDirectory}/authority`);
+  if (hasObserverNote(dataDirectory))
+    throw new Error("this is an observer, and only voters can do that: run it on the machine of one");
   if (!authority.hasKey) throw new Error("this member has no vote yet, and only voters can do that: try again soon");
   try {
     accessSync(`${authority.directory}/authority.key`, constants.R_OK);
@@ -134,6 +139,11 @@ export function signingCertificate(dataDirectory: string): X509Certificate {
 /** The code for `quorate serve --join`, as `Authority.invite` makes it. Throws an Error for people if this machine, or this user, cannot sign. */
 export function invite(dataDirectory: string, peerUrls: readonly string[], untilMs: number, replaces = 0n): string {
   return signingAuthority(dataDirectory).invite(peerUrls, untilMs, replaces);
+}
+
+/** The same for `quorate serve --join CODE --observer` on any number of machines. */
+export function inviteObservers(dataDirectory: string, peerUrls: readonly string[], untilMs: number): string {
+  return signingAuthority(dataDirectory).inviteObservers(peerUrls, untilMs);
 }
 
 /** What a client called `name` shows, and whom it trusts, as PEM. Throws an Error for people if this machine, or this user, cannot sign. */

@@ -10,6 +10,8 @@
  *
  * Before it has a place nothing has changed, so whatever is wrong with it is said before.
  *
+ * An observer asks for a certificate and nothing else (observer-admission.ts).
+ *
  * With --join-secret a machine may also greet (gathering/greeting.ts), and is given an invitation in return.
  */
 import { createPublicKey } from "node:crypto";
@@ -27,7 +29,16 @@ import { MemberRequests } from "../http/member-requests.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import type { Authority } from "./authority.ts";
-import { decodeInvitation, isGenuine, peerOf } from "./invitation.ts";
+import {
+  clockProblem,
+  decodeInvitation,
+  endedText,
+  FOR_OBSERVERS,
+  isGenuine,
+  NOT_GENUINE,
+  peerOf,
+} from "./invitation.ts";
+import { admitObserver, type ObserverAnswer, type ObserverRequest, observerRequestOf } from "./observer-admission.ts";
 
 export interface JoinRequest {
   readonly code: string;
@@ -46,6 +57,7 @@ export type JoinAnswer =
   /** `members`: each as members tell each other of it (membership/src/member-json.ts). */
   | { readonly kind: "place"; readonly clusterId: string; readonly members: readonly string[] }
   | { readonly kind: "vote" }
+  | Extract<ObserverAnswer, { readonly kind: "observer" }>
   /** Ask again in a moment. */
   | { readonly kind: "later"; readonly why: string }
   /** Ask one of these, `host:port`. */
@@ -85,7 +97,10 @@ export function hostOf(member: RunningMember): Host {
 }
 
 interface ReceptionOptions {
-  readonly authority: Pick<Authority, "hasKey" | "invitationSecret" | "invite" | "certify" | "certificatePem">;
+  readonly authority: Pick<
+    Authority,
+    "hasKey" | "invitationSecret" | "invite" | "certify" | "certifyObserver" | "certificatePem"
+  >;
   readonly host: Host;
   readonly client: Pick<PeerClient, "members">;
   readonly clock: Clock;
@@ -102,8 +117,6 @@ const SILENCE_MS = 5_000;
 const HEAD_MS = 5_000;
 const REACH_MS = 3_000;
 const INVITED_FOR_MS = 24 * 60 * 60_000;
-/** Voters decide by their own clocks when invitations end. */
-const CLOCKS_APART_MS = 10 * 60_000;
 const NO_MAJORITY =
   'most members have to be connected for 5 seconds; if most are gone for good, "quorate cluster rescue" goes on without them';
 
@@ -150,14 +163,16 @@ export class Reception {
     };
   }
 
-  async answer(asked: JoinRequest): Promise<JoinAnswer> {
+  async answer(asked: JoinRequest | ObserverRequest): Promise<JoinAnswer> {
     const { host, authority, clock, log } = this.#options;
     if (this.#options.isServing?.() === false) return { kind: "later", why: "the member that was asked is starting" };
     if (!authority.hasKey) return this.#elsewhere((member) => !member.isLearner);
-    if (!isGenuine(asked.code, authority.invitationSecret)) {
-      return refused("the invitation is not by a member of this cluster, or was changed on its way");
-    }
+    if (asked.wants === "observer") return admitObserver(asked, this.#options);
+    if (!isGenuine(asked.code, authority.invitationSecret)) return refused(NOT_GENUINE);
     const { memberId, replaces, untilMs } = decodeInvitation(asked.code);
+    if (memberId === FOR_OBSERVERS) {
+      return refused(`this invitation is for observers: add --observer, or for a member that votes ${BY_INVITATION}`);
+    }
     if (host.isRemoved(memberId))
       return {
         kind: "refused",
@@ -165,9 +180,7 @@ export class Reception {
         isRemoved: true,
       };
     const known = host.members().find(({ id }) => id === memberId);
-    if (known === undefined && clock.wallMs() > untilMs) {
-      return refused(`the invitation was good until ${new Date(untilMs).toISOString()}; make a new one`);
-    }
+    if (known === undefined && clock.wallMs() > untilMs) return refused(endedText(untilMs));
     if (known !== undefined && !known.peerUrls.includes(asked.peerUrl)) return usedBy(known);
     const there = host.members().find(({ id, peerUrls }) => id !== memberId && peerUrls.includes(asked.peerUrl));
     if (there !== undefined && asked.wants === "certificate" && host.isConnected(there.id)) {
@@ -185,7 +198,7 @@ export class Reception {
         case "vote":
           return await this.#vote(asked.peerUrl, replaces, known);
         default:
-          return asked.wants satisfies never;
+          return asked satisfies never;
       }
     } catch (error) {
       throwIfBroken(error);
@@ -199,13 +212,8 @@ export class Reception {
     if (known !== undefined && known.clientUrls.length > 0) {
       return refused(`the member of this invitation has run and lost its data: ${BY_INVITATION}`);
     }
-    if (nowMs !== undefined && Math.abs(nowMs - clock.wallMs()) > CLOCKS_APART_MS) {
-      const minutes = Math.round(Math.abs(nowMs - clock.wallMs()) / 60_000);
-      const theirs = new Date(clock.wallMs()).toISOString();
-      return refused(
-        `this machine's clock is ${minutes} minutes off the cluster's, which says ${theirs}: set the one that is wrong`,
-      );
-    }
+    const offClock = nowMs === undefined ? null : clockProblem(nowMs, clock.wallMs());
+    if (offClock !== null) return refused(offClock);
     // A certificate with the name of a voter would get the authority's key.
     const taken = host.members().flatMap(({ peerUrls }) => peerUrls.map((url) => parseUrl(url).host));
     const names = this.#options.names?.filter((name) => !taken.includes(name));
@@ -274,9 +282,11 @@ function usedBy({ peerUrls }: Member): JoinAnswer {
 const WANTS: readonly unknown[] = ["certificate", "place", "vote"];
 
 /** Null if the text is no request. */
-function joinRequestIn(text: string): JoinRequest | null {
+function joinRequestIn(text: string): JoinRequest | ObserverRequest | null {
   try {
-    const { code, peerUrl, wants, publicKey, nowMs } = JSON.parse(text) as Record<string, unknown>;
+    const fields = JSON.parse(text) as Record<string, unknown>;
+    const { code, peerUrl, wants, publicKey, nowMs } = fields;
+    if (wants === "observer") return observerRequestOf(fields);
     const isWhole = typeof code === "string" && typeof peerUrl === "string" && WANTS.includes(wants);
     if (!isWhole || (publicKey !== undefined && typeof publicKey !== "string")) return null;
     return {

@@ -78,6 +78,12 @@ export function returnAdvice(
   );
 }
 
+/** For `own`, an observer that has to be a learner and may not add itself. `former` is the learner that it was before it lost its data. */
+export function learnerAdvice(own: ClusterMember, others: readonly Member[], former: Member | undefined): string {
+  const removal = former === undefined ? "" : `${ctl(others)} member remove ${idText(former.id)} && `;
+  return `it goes on when you have run: ${removal}${addCommand(own, others, true)}${tlsNote(others)}`;
+}
+
 function addCommand({ name, peerUrls }: ClusterMember, others: readonly Member[], isLearner: boolean): string {
   const learner = isLearner ? " --learner" : "";
   // After "--" a name that begins with a dash is not taken for a flag.

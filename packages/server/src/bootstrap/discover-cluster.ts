@@ -36,7 +36,6 @@ import {
 import { type DiscoveryWorld, type MemberList, machineNames } from "./discovery-world.ts";
 import { discoverByDns } from "./dns-discovery.ts";
 import { openRegistry } from "./etcd-registry.ts";
-import { observeCluster } from "./observed-cluster.ts";
 import { joinRegistry } from "./registry-discovery.ts";
 import { joinCluster } from "./running-cluster.ts";
 
@@ -49,7 +48,12 @@ export function discover(
   world: World,
   client: PeerClient,
 ): Promise<Bootstrap> {
-  const outside: DiscoveryWorld = {
+  const outside = discoveryWorldOf(world, client);
+  return stored === null ? discoverCluster(config, outside) : discoverAgain(stored, config, outside);
+}
+
+export function discoveryWorldOf(world: World, client: PeerClient): DiscoveryWorld {
+  return {
     peers: peerQueriesOf(client),
     names: machineNames,
     openRegistry: (discovery) => openRegistry(discovery, world),
@@ -57,10 +61,6 @@ export function discover(
     timers: world.timers,
     log: world.log,
   };
-  if (stored === null ? config.observes : stored.kind === "observer") {
-    return initialCluster(config, outside).then((cluster) => observeCluster(stored, config, cluster, outside));
-  }
-  return stored === null ? discoverCluster(config, outside) : discoverAgain(stored, config, outside);
 }
 
 function peerQueriesOf(client: PeerClient): DiscoveryWorld["peers"] {

@@ -134,8 +134,8 @@ async function matchMembers(
  * A downgrade may be under way, which only members with a quorum can tell; no answer counts as no. If the others are no quorum
  * without us, as a single member that has just added us, they are not asked: they would wait for us, and we for them.
  */
-async function checkVersions(
-  config: ClusterConfig,
+export async function checkVersions(
+  config: Pick<ClusterConfig, "electionTicks" | "heartbeatMs">,
   others: readonly (readonly [ClusterMember, bigint])[],
   members: readonly Member[],
   { peers, log }: DiscoveryWorld,

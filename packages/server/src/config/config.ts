@@ -20,7 +20,7 @@ import {
 } from "./feature-gates.ts";
 import { FLAGS } from "./flags.ts";
 import { type LogConfig, logOf } from "./logging.ts";
-import { type AuthorityConfig, withAddress } from "./own-address.ts";
+import { type AuthorityConfig, OBSERVER_NAME, withAddress } from "./own-address.ts";
 import { ConfigError, isTrue, refusing, type Settings, SettingValues } from "./settings.ts";
 import { forbiddenSuites, peerListenProblem, type TlsConfig, tlsOf } from "./tls.ts";
 import { type TracingConfig, tracingOf } from "./tracing.ts";
@@ -159,7 +159,7 @@ export function configOf(
     ...bootstrap,
     authority,
     tls,
-    peerTls,
+    peerTls: authority === null ? peerTls : { ...peerTls, callersCommonName: OBSERVER_NAME },
     log: logOf(values),
     tracing: tracingOf(values),
     backups: backupsOf(values),

@@ -29,6 +29,8 @@ export interface AuthorityConfig {
   readonly host: string;
   /** What else the certificate is good for. */
   readonly names: readonly string[];
+  /** Those of `names` that --certificate-names gives. The others stand for the members, which an observer is none of. */
+  readonly givenNames: readonly string[];
   /** The code of --join; null: not given. */
   readonly invitation: string | null;
   /** Null without --join-secret. */
@@ -37,6 +39,8 @@ export interface AuthorityConfig {
 
 /** The common name in members' certificates, which the peer port asks for. */
 export const MEMBER_NAME = "quorate-member";
+/** The common name in observers' certificates. `quorate cluster client` takes no name with a blank, so no client file has it. */
+export const OBSERVER_NAME = "quorate observer";
 /** The common name in the certificate of a machine that waits to become a member. */
 export const WAITING_NAME = "no member yet";
 const CLIENT_PORT = 2379;
@@ -113,7 +117,7 @@ export function withAddress(
   ] as [string, string][]);
   const found = invitation === null ? (gathering?.places ?? []).map((place) => hostIn(place.host)!) : [];
   const names = [...found.filter((each) => isIP(each) === 0), ...more];
-  return { settings: filled, authority: { directory, host, names, invitation, gathering } };
+  return { settings: filled, authority: { directory, host, names, givenNames: more, invitation, gathering } };
 }
 
 function ownHostFor(values: SettingValues, ownAddress: (towards: string) => string | null): string {

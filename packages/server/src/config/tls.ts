@@ -25,6 +25,8 @@ export interface TlsConfig {
   readonly crlFile: string | null;
   /** If not empty, the other side's certificate has one of these common names, whichever side dials. */
   readonly allowedCommonNames: readonly string[];
+  /** A common name that is let in besides these, but only of those who connect. Default: none. */
+  readonly callersCommonName?: string;
   /** If not empty, the other side's certificate is valid for one of these hosts or addresses. */
   readonly allowedHostnames: readonly string[];
   /** If the certificate of those who connect names addresses, they must come from one of them. */

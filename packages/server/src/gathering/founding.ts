@@ -108,7 +108,8 @@ export class Founding {
   }
 }
 
-function invitedBy({ standings, doubts }: Round): Decision {
+/** What a machine does that knows of a cluster. */
+export function invitedBy({ standings, doubts }: Pick<Round, "standings" | "doubts">): Decision {
   const invitations = standings.flatMap((each) => (each.kind === "cluster" ? (each.invitation ?? []) : []));
   const authorities = new Set(invitations.map((each) => decodeInvitation(each).authority.toString("hex")));
   if (authorities.size === 1) return { kind: "join", invitation: invitations[0]! };

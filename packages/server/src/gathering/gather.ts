@@ -12,7 +12,7 @@ import { decodeInvitation } from "../authority/invitation.ts";
 import { machineNames, sleep } from "../bootstrap/discovery-world.ts";
 import type { Config } from "../config/config.ts";
 import type { GatheringConfig, Place } from "../config/gathering.ts";
-import { type Decision, Founding, type Round } from "./founding.ts";
+import { type Decision, Founding, invitedBy, type Round } from "./founding.ts";
 import { Greetings, type Standing } from "./greeting.ts";
 import { StatefulSet } from "./stateful-set.ts";
 import { WaitingRoom } from "./waiting-room.ts";
@@ -97,6 +97,13 @@ export async function wasRemoved(
     if (each.kind !== "cluster" || each.invitation === null || each.hasRemoved !== true) return false;
     return decodeInvitation(each.invitation).authority.equals(authority);
   });
+}
+
+/** Asks once, for an observer, which takes no part in beginning a cluster: an invitation by a voter, or why there is none. */
+export async function askForInvitation(places: readonly Place[], greetings: Greetings): Promise<Decision> {
+  const round = await greetAll(places, greetings);
+  if (round.standings.some(({ kind }) => kind === "cluster")) return invitedBy(round);
+  return { kind: "wait", why: ["no cluster is found at the names of --join", ...round.doubts].join("; ") };
 }
 
 /** A StatefulSet that grows has new pods enough for a cluster of their own. Those with the data are the first. */

@@ -13,6 +13,7 @@ import type { Addresses } from "../config/addresses.ts";
 import { WAITING_NAME } from "../config/own-address.ts";
 import { ListenError } from "../http/listener.ts";
 import { answerProbe } from "../http/probes.ts";
+import { OBSERVER_MARK } from "../peers/compatibility.ts";
 import { issue, KeyUsage, NEVER_MS, Purpose } from "../tls/issue.ts";
 
 const SILENCE_MS = 5000;
@@ -33,13 +34,18 @@ export class WaitingRoom {
     const https = process.getBuiltinModule("node:https");
     const tls = { ...passingCertificate(), handshakeTimeout: SILENCE_MS };
     for (const url of listenPeerUrls.filter(isTls)) {
-      const server = https.createServer(tls, greeted);
+      const observers = new WeakSet<TLSSocket>();
+      function ALPNCallback(this: TLSSocket, { protocols }: { protocols: string[] }): string | undefined {
+        if (protocols.includes(OBSERVER_MARK)) observers.add(this);
+        return protocols.find((each) => each === "http/1.1");
+      }
+      const server = https.createServer({ ...tls, ALPNCallback }, greeted);
       // Node tells of a handshake that has begun by no other event. Probes that only connect have none.
       const callers = new WeakMap<TLSSocket, string>();
       server.on("keylog", (_line, secure) => callers.set(secure, plainAddress(secure.remoteAddress ?? "")));
       server.on("tlsClientError", (_error, secure) => {
         const from = callers.get(secure);
-        if (from !== undefined) this.lastCall = { from, atMs: this.#clock.monotonicMs() };
+        if (from !== undefined && !observers.has(secure)) this.lastCall = { from, atMs: this.#clock.monotonicMs() };
       });
       await this.#listen(server, url);
     }

@@ -6,7 +6,7 @@
  *   limit of open files ─┬─ 82  the log, the database, threads, and connections to the other members
  *                        ├─ 48  members that connect to us; a 32nd of the limit where that is more
  *                        ├─ 20  metrics, and health while everything is taken
- *                        └─ the rest: clients
+ *                        └─ the rest: clients, and the lines of observers
  *
  * Up to a limit of 1,567 open files that keeps 150 back from clients, as etcd does. Below 200 the last three rows share
  * what is left in the proportions that they have at 200. etcd refuses to start with a limit of 150 or less; Quorate

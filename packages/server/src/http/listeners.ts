@@ -10,11 +10,12 @@ import { isTls, parseUrl, type ServiceUrl } from "@quorate/membership";
 import type { AcceptedSocket, ConnectionUse, HttpHandler, RpcServer } from "@quorate/rpc";
 import type { Clock, Log, Timers } from "@quorate/world";
 import type { Config } from "../config/config.ts";
+import { OBSERVE_PATH } from "../peers/peer-client.ts";
 import { TlsAcceptor, type TlsAcceptorOptions, tellRefused } from "../tls/acceptor.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { commonNameOf, NOTHING_SHOWN } from "../tls/remote-check.ts";
 import type { Web } from "../web/web.ts";
-import type { Doors } from "./door.ts";
+import type { Door, Doors } from "./door.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { type ClientHandlers, DECIDE_MS, Listener, type ListenerHandlers } from "./listener.ts";
 import { answerProbe } from "./probes.ts";
@@ -43,6 +44,7 @@ interface Bound {
 
 export class Listeners {
   readonly #all: readonly Bound[];
+  readonly #listening = new Set<Bound>();
   readonly #early = new EarlyRequests();
   #newcomers: ((socket: TLSSocket) => void) | null = null;
 
@@ -77,10 +79,14 @@ export class Listeners {
 
   /**
    * Binds every address, and rejects with a ListenError at the first that cannot be had. Connections wait until
-   * {@link openToPeers} or {@link openToClients}.
+   * {@link openToPeers} or {@link openToClients}. An observer leaves out the peer port, and may call again with it.
    */
-  async listen(): Promise<void> {
-    for (const { listener } of this.#all) await listener.listen();
+  async listen({ withPeers }: { readonly withPeers: boolean } = { withPeers: true }): Promise<void> {
+    for (const bound of this.#all) {
+      if (this.#listening.has(bound) || (bound.traffic === "peer" && !withPeers)) continue;
+      await bound.listener.listen();
+      this.#listening.add(bound);
+    }
   }
 
   /** Lets other members ask while this one finds out who it is. The requests that it cannot answer wait for {@link openToPeers}. */
@@ -194,6 +200,8 @@ interface Answerers {
   readonly web: Web;
   /** Answers a request of another member. */
   readonly peers: (request: IncomingMessage, response: ServerResponse) => void;
+  /** Observers' lines take their places here. */
+  readonly observersDoor: Door;
 }
 
 /**
@@ -203,7 +211,7 @@ interface Answerers {
  */
 export function trafficHandlers(
   { tls, listenClientHttpUrls }: Pick<Config, "tls" | "listenClientHttpUrls">,
-  { rpc, endpoints, web, peers }: Answerers,
+  { rpc, endpoints, web, peers, observersDoor }: Answerers,
   clusterId: string,
 ): TrafficHandlers {
   const accepted = (socket: Socket): AcceptedSocket => {
@@ -236,7 +244,11 @@ export function trafficHandlers(
       : { grpc: http2("grpc+http"), http: http1(http) },
     http: { grpc: http2("http"), http: http1(http) },
     metrics: { http: http1(metrics) },
-    peer: { raw: peers, isMember: ({ headers }) => headers["x-etcd-cluster-id"] === clusterId },
+    peer: {
+      raw: peers,
+      isMember: ({ headers }) => headers["x-etcd-cluster-id"] === clusterId,
+      otherDoor: ({ method, url }) => (method === "POST" && url?.startsWith(OBSERVE_PATH) ? observersDoor : null),
+    },
   };
 }
 

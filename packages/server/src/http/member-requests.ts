@@ -13,6 +13,11 @@ export interface MemberHandlers {
   raw(request: IncomingMessage, response: ServerResponse): void;
   /** Whether the head says that another member asks. Its connection is then not closed for a new one. */
   isMember?(request: IncomingMessage): boolean;
+  /**
+   * The door at which a request that never ends takes its place instead; null: the port's own. Observers' lines count as clients, so
+   * that no number of them leaves a member without a place.
+   */
+  otherDoor?(request: IncomingMessage): Door | null;
 }
 
 export class MemberRequests {
@@ -67,8 +72,26 @@ export class MemberRequests {
 
   #serve(request: IncomingMessage, response: ServerResponse): void {
     const connection = this.#connections.get(request.socket)!;
+    const other = this.handlers.otherDoor?.(request) ?? null;
+    if (other !== null) return this.#serveAt(other, connection, request, response);
     this.#door?.asks(connection, this.handlers.isMember?.(request) === true);
     response.once("close", () => this.#door?.answered(connection));
+    this.handlers.raw(request, response);
+  }
+
+  #serveAt(door: Door, connection: Socket, request: IncomingMessage, response: ServerResponse): void {
+    // The place is for this one request.
+    response.setHeader("connection", "close");
+    if (connection.destroyed) return;
+    if (!door.enter(connection) || !door.seat(connection)) {
+      door.leave(connection);
+      request.on("error", () => {}).resume();
+      const advice = "raise its --max-client-connections, or its limit of open files";
+      response.writeHead(503).end(`clients and observers have all ${door.places} places of this member: ${advice}\n`);
+      return;
+    }
+    this.#door?.leave(connection);
+    connection.once("close", () => door.leave(connection));
     this.handlers.raw(request, response);
   }
 }

@@ -61,6 +61,11 @@ async function exportMember(options: ExportOptions): Promise<ExchangeSummary> {
     });
   });
   try {
+    if (member.parts.isObserver) {
+      throw new RefusedError(
+        `${from} is an observer's, and etcd has no observers: export a member's, or give etcd a snapshot by "quorate ctl snapshot save"`,
+      );
+    }
     const theirs = await unfinishedMember(to, walDirectory, world.disk);
     try {
       const summary = await fill(theirs, member, world.disk);

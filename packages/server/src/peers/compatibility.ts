@@ -19,6 +19,12 @@ export interface LocalIdentity {
 
 export type Incompatibility = "incompatible version" | "cluster ID mismatch";
 
+/**
+ * An observer puts this into the first bytes of each connection: as its user agent, or among the protocols that it offers in a TLS
+ * handshake. A machine that listens for members who miss it can so pass over observers without any certificate.
+ */
+export const OBSERVER_MARK = "quorate-observer";
+
 /** Stands for an absent version: the sender is from a time before the header existed. */
 const OLDEST_VERSION = "2.0.0";
 

@@ -13,6 +13,7 @@ import type { Credentials } from "../tls/credentials.ts";
 import { dialMember } from "../tls/dial.ts";
 import { KEEP_ALIVE_MS, keepAlive } from "../world/sockets.ts";
 import { AnswerSocket } from "./answer-socket.ts";
+import { OBSERVER_MARK } from "./compatibility.ts";
 import { DIAL_EXTRA_MS, IDLE_CONNECTION_MS, SMALL_BODY_BYTES, TLS_HANDSHAKE_MS } from "./limits.ts";
 import type { FollowedRequests } from "./peer-hooks.ts";
 
@@ -31,10 +32,11 @@ export class Dialer {
   readonly #followed: FollowedRequests | null;
   /** The local address of our connections; without one the system chooses. */
   readonly #from: { readonly localAddress?: string };
+  readonly #isObserver: boolean;
 
   /**
    * `followed` is told of every request. `localAddress` is the address of this machine that our connections come from;
-   * null leaves that to the system.
+   * null leaves that to the system. With `isObserver` connections carry {@link OBSERVER_MARK}.
    */
   constructor(
     tls: Credentials,
@@ -42,7 +44,9 @@ export class Dialer {
     timers: Timers,
     followed: FollowedRequests | null = null,
     localAddress: string | null = null,
+    isObserver = false,
   ) {
+    this.#isObserver = isObserver;
     this.#followed = followed;
     this.#from = localAddress === null ? {} : { localAddress };
     this.#tls = tls;
@@ -71,7 +75,7 @@ export class Dialer {
     const request = http.request({
       method,
       path,
-      headers,
+      headers: this.#isObserver ? { "User-Agent": OBSERVER_MARK, ...headers } : headers,
       ...(url.path === "" ? { host: hostOf(url), port: url.port } : { host: "localhost" }),
       ...way,
     });
@@ -108,7 +112,7 @@ export class Dialer {
     }
     const raw = connect({ ...target, noDelay: true });
     keepAlive(raw);
-    socket = dialMember(this.#tls, hostOf(url), raw);
+    socket = dialMember(this.#tls, hostOf(url), raw, this.#isObserver ? ["http/1.1", OBSERVER_MARK] : []);
     this.#limit(socket, "secureConnect", this.#dialMs + TLS_HANDSHAKE_MS);
     return socket;
   }

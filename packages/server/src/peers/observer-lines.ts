@@ -13,10 +13,9 @@ import type { Line, LineOwner, PeerRequests, UpstreamLink } from "@quorate/membe
 import { type LocalIdentity, requestHeaders } from "./compatibility.ts";
 import { readSmallBody, urlsOf } from "./dialer.ts";
 import { MESSAGE_BYTES } from "./limits.ts";
-import type { PeerClient } from "./peer-client.ts";
+import { OBSERVE_PATH, type PeerClient } from "./peer-client.ts";
 import { FrameTooLarge, ReceivedBytes } from "./received-bytes.ts";
 
-export const OBSERVE_PATH = "/members/observe";
 const LENGTH_BYTES = 8;
 /** Frames up to this size are copied together, so that one flush is one chunk of the body. */
 const JOINED_BYTES = 64 * 1024;
@@ -36,7 +35,8 @@ export function acceptLine(request: IncomingMessage, response: ServerResponse, f
 export interface UpstreamLinkOptions {
   /** With the observer's own id. */
   readonly local: LocalIdentity;
-  readonly seeds: readonly string[];
+  /** See {@link UpstreamLink.seeds}. They may change, as DNS does. */
+  readonly seeds: () => readonly string[];
   readonly client: Pick<PeerClient, "database" | "dialer">;
   /** Databases are fetched into this directory. */
   readonly snapshotDirectory: string;
@@ -47,7 +47,9 @@ export function upstreamLinkOf({ local, seeds, client, snapshotDirectory }: Upst
   const dials = new WeakMap<readonly string[], number>();
   let fetchCount = 0;
   return {
-    seeds,
+    get seeds() {
+      return seeds();
+    },
     dial: (urls, owner) => {
       const count = dials.get(urls) ?? 0;
       dials.set(urls, count + 1);

@@ -45,6 +45,8 @@ export const KEY_PATH = "/members/authority";
 export const RENEW_PATH = "/members/renew";
 /** A member whose StatefulSet has shrunk asks the leader here to remove it (gathering/shrinking.ts). */
 export const LEAVE_PATH = "/members/leave";
+/** An observer opens its line to a member here (observer-lines.ts). */
+export const OBSERVE_PATH = "/members/observe";
 /** A member asks here whether another cluster has taken the place of its own (recovery/lineage.ts). */
 export const LINEAGE_PATH = "/members/lineage";
 
@@ -91,6 +93,8 @@ export interface PeerClientOptions {
   readonly followed?: FollowedRequests;
   /** See {@link Dialer}. Default null. */
   readonly localAddress?: string | null;
+  /** See {@link Dialer}. Default false. */
+  readonly isObserver?: boolean;
 }
 
 interface Answer {
@@ -132,8 +136,8 @@ export class PeerClient {
   /** By URL: keep connections to the members that were sent frequent requests, the latest last. */
   readonly #agents = new Map<string, Agent>();
 
-  constructor({ tls, electionTimeoutMs, timers, followed, localAddress }: PeerClientOptions) {
-    this.dialer = new Dialer(tls, electionTimeoutMs, timers, followed, localAddress);
+  constructor({ tls, electionTimeoutMs, timers, followed, localAddress, isObserver }: PeerClientOptions) {
+    this.dialer = new Dialer(tls, electionTimeoutMs, timers, followed, localAddress, isObserver);
     this.#timers = timers;
   }
 
@@ -159,6 +163,16 @@ export class PeerClient {
         storage: version(said.storage, "unknown"),
       };
     });
+  }
+
+  /** Whether a member serves observers. One that does takes only POST at that path; etcd and earlier releases do not know it. */
+  feedsObservers(
+    urls: readonly string[],
+    limitMs: number,
+  ): Promise<{ readonly kind: "feeds" | "does not feed" } | Unreachable> {
+    return this.#ask(urls, { method: "GET", path: OBSERVE_PATH, limitMs }, ({ status }) =>
+      status === 405 ? ({ kind: "feeds" } as const) : status === 404 ? ({ kind: "does not feed" } as const) : null,
+    );
   }
 
   /** The key of the cluster's own authority, as PEM. Voters have it. */

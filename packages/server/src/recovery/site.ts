@@ -24,6 +24,7 @@ import { sleep } from "../bootstrap/discovery-world.ts";
 import { lookFor, type Sighting } from "../bootstrap/survivors.ts";
 import { type Config, configOf } from "../config/config.ts";
 import type { Settings } from "../config/settings.ts";
+import { hasObserverNote } from "../observing/note.ts";
 import { RefusedError } from "../offline/errors.ts";
 import { buildMember } from "../offline/restored-member.ts";
 import { isInUse } from "../offline/stopped-member.ts";
@@ -76,6 +77,13 @@ export class Site {
   static async open(options: SiteOptions): Promise<Site> {
     const site = new Site(options);
     refuseForeign(site.config, site.#world.disk);
+    const { dataDirectory } = site.config;
+    if (hasObserverNote(dataDirectory)) {
+      throw new RefusedError(
+        `${dataDirectory} is an observer's, which follows a new cluster by itself and begins none: run this on the machine of a member, ` +
+          "or with --address and another --data-dir. There this directory may be named as a copy",
+      );
+    }
     makeDurably(site.#scratch, site.#world);
     site.#lock = await DirectoryLock.acquire(site.#scratch);
     rmSync(`${site.#scratch}/work`, { recursive: true, force: true });

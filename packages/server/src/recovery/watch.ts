@@ -19,7 +19,17 @@ export type Replacement =
   | { readonly kind: "mendable" }
   /** It cannot go on with its damaged database. */
   | { readonly kind: "halted"; readonly error: Error }
+  | Obsolete
   | Superseded;
+
+/** An observer's data is of no more use, so it begins anew (observing/fresh-start.ts). */
+export interface Obsolete {
+  readonly kind: "obsolete";
+  /** For the name of its files' new place. */
+  readonly reason: "damaged" | "diverged" | "superseded" | "removed";
+  /** For people. */
+  readonly why: string;
+}
 
 const LOOK_EVERY_MS = 500;
 

@@ -19,6 +19,8 @@ export interface CopyContents {
   readonly snapshotPath: string;
   /** Null for a snapshot, which does not say whose it is. */
   readonly roster: Roster | null;
+  /** It is an observer's, which is none of the roster's members. Its log has committed entries only. Default false. */
+  readonly isObservers?: boolean;
   /** The members that it knows of, those removed included. */
   readonly memberIds: readonly bigint[];
   /** The cluster that the last rescue or restore of this data has made, in which terms and indexes began anew; null: none has. */
@@ -49,13 +51,13 @@ export async function applyWholeLog(
       };
       const owner = { failed: reject, flush: nothing, ready: nothing, removed: nothing, resting: nothing };
       const outward = { network: () => NO_NETWORK, askVersions: nothing };
-      const opened = new Member(parts, options, outward, owner);
+      const opened = new Member({ ...parts, isObserver: false }, options, outward, owner);
       // It is not started: without timers it stands for no election, and lets no lease end.
       opened.consensus.begin();
       look();
     });
     const { state } = member;
-    const known = { roster: rosterOf(member), ...knownOf(state) };
+    const known = { roster: rosterOf(member), isObservers: parts.isObserver, ...knownOf(state) };
     await settled((done) => state.backend.storage.writeSnapshot(snapshotPath, done));
     await settled((done) => member.stop(done));
     return { snapshotPath, lastEntry, ...known };

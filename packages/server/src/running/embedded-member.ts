@@ -84,16 +84,11 @@ class EmbeddedMember {
     // The program is about to write, which a learner refuses.
     await server.current.untilVoter();
     if (this.#phase !== "serving") return;
-    const {
-      advertiseClientUrls: clientUrls,
-      advertisePeerUrls: peerUrls,
-      listenClientUrls,
-      dataDirectory: dataDir,
-    } = server.current.config;
+    const { advertiseClientUrls: clientUrls, listenClientUrls, dataDirectory: dataDir } = server.current.config;
     const plain = listenClientUrls.find((url) => !isTls(url) && isLoopback(url));
     this.#report({
       kind: "serving",
-      place: { clientUrls, peerUrls, localUrl: plain?.text ?? clientUrls[0]!, dataDir },
+      place: { clientUrls, peerUrls: server.current.peerUrls, localUrl: plain?.text ?? clientUrls[0]!, dataDir },
     });
   }
 

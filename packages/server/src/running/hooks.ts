@@ -20,6 +20,8 @@ export interface ServerHooks {
   readonly resting?: () => void;
   /** Called every few seconds while a start converts the database of an earlier release, with a line for people. */
   readonly converting?: (text: string) => void;
+  /** Called now and then while an observer without data waits for its cluster, with a line for people. */
+  readonly waiting?: (text: string) => void;
 }
 
 /** Hooks that call both: `first`, which must not use the slot, and then `second`. */

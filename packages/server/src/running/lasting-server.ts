@@ -6,18 +6,23 @@
  *   │     damaged database: mend ◀────┤         ├─ its database is damaged, and another can be had ─▶ stop ─▶ mend ─┤
  *   │     files of no use: come back ◀┘         └─ a new cluster goes on without it: `onSuperseded`                 │
  *   └───────────────────────────────────────────────────────────────────────────────────────────────────────────────┘
+ *
+ * An observer has nothing that the members lack. Whatever is wrong with its data, it puts that aside and begins anew.
  */
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { BootstrapError, isDatabaseDamage, isMendingUnfinished, type World } from "@quorate/member";
 import { Wal } from "@quorate/wal";
 import { throwIfBroken } from "@quorate/world";
-import type { RemovedNewcomer } from "../authority/newcomer.ts";
+import type { RemovedNewcomer } from "../authority/reception-caller.ts";
+import { sleep } from "../bootstrap/discovery-world.ts";
 import type { Config } from "../config/config.ts";
 import type { ZapLog } from "../log/zap-log.ts";
+import { hasObserverNote } from "../observing/note.ts";
 import { isDamage } from "../opening/data-directory.ts";
+import { holdDatabase } from "../opening/database-directories.ts";
 import type { Trouble } from "../recovery/comeback.ts";
 import { buildFollower, markPath, offer, successorIn, takeOver, writeMark } from "../recovery/directories.ts";
-import type { Replacement } from "../recovery/watch.ts";
+import type { Obsolete, Replacement } from "../recovery/watch.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { MachineRandom } from "../world/random.ts";
@@ -109,9 +114,11 @@ export class LastingServer {
     this.#hasServed = false;
     const { kind } = replacement;
     this.#reopening =
-      kind === "mendable" || kind === "halted"
-        ? this.#mend(kind === "halted" ? replacement.error : null)
-        : this.#reopen(replacement);
+      kind === "obsolete"
+        ? this.#beginAnew(replacement)
+        : kind === "mendable" || kind === "halted"
+          ? this.#mend(kind === "halted" ? replacement.error : null)
+          : this.#reopen(replacement);
     if (isServeWaiting) return;
     try {
       await this.#reopening;
@@ -138,6 +145,16 @@ export class LastingServer {
     const next = await openUsable(config, this.#log, this.#hooks, isMended ? {} : { halt });
     next.mendsFromMs = world.clock.monotonicMs() + this.#mendPauseMs;
     this.#goOnWith(next);
+  }
+
+  async #beginAnew(obsolete: Obsolete): Promise<void> {
+    const { config, world } = this.#current;
+    // The error is found in the middle of the member's work, which has to end first.
+    await sleep(world.timers, 0);
+    await this.#stopCurrent();
+    const { beginAnew } = await import("../observing/fresh-start.ts");
+    await this.#current.answeringProbes(() => beginAnew(config, obsolete, worldOf(this.#log)));
+    if (!this.#isStopping) this.#goOnWith(await openUsable(config, this.#log, this.#hooks));
   }
 
   async #reopen(replacement: Replacement): Promise<void> {
@@ -205,6 +222,11 @@ async function openUsable(
   await takeOver(config, world);
   /** Without `problem` the member starts as it is, if there is no way back. */
   const comingBack = async (trouble: Trouble, problem: Error | null): Promise<RunningServer> => {
+    if (hasObserverNote(config.dataDirectory)) {
+      const { beginAnew } = await import("../observing/fresh-start.ts");
+      await beginAnew(config, { reason: trouble, why: problem?.message ?? "it was removed from the cluster" }, world);
+      return RunningServer.open(config, log, hooks);
+    }
     const { comeBack, comebackAdvice } = await import("../recovery/comeback.ts");
     // With a secret the machine waits for its cluster instead of ending, so this is the time to tell.
     if (problem !== null && config.authority?.gathering) {
@@ -231,6 +253,10 @@ async function openUsable(
     return comingBack("damaged", new Error(text));
   }
   if (halt !== null) return comingBack("damaged", halt);
+  const hasLog = (): boolean => Wal.exists({ disk: world.disk, directory: config.walDirectory });
+  if (hasObserverNote(config.dataDirectory) && !hasLog() && holdDatabase(`${config.dataDirectory}/member`)) {
+    return comingBack("damaged", new Error("it has a database but no log"));
+  }
   const isFirstStart = !existsSync(config.dataDirectory);
   try {
     if (isMendingUnfinished(world.disk, `${config.dataDirectory}/member`)) {
@@ -239,15 +265,15 @@ async function openUsable(
     }
     return await RunningServer.open(config, log, hooks);
   } catch (error) {
-    const hasLog = error instanceof BootstrapError && Wal.exists({ disk: world.disk, directory: config.walDirectory });
+    const hasBegun = error instanceof BootstrapError && hasLog();
     // It was removed before it had any data, which another invitation mends.
-    if ((error as Partial<RemovedNewcomer>).wasRemoved && (hasLog || config.authority?.gathering))
+    if ((error as Partial<RemovedNewcomer>).wasRemoved && (hasBegun || config.authority?.gathering))
       return comingBack("removed", null);
     // A machine whose invitation is refused keeps no key and no code, by which a later start would try again.
     const isRefused = error instanceof BootstrapError && config.authority?.invitation && !config.authority.gathering;
-    if (isRefused && isFirstStart && !hasLog) rmSync(config.dataDirectory, { recursive: true, force: true });
+    if (isRefused && isFirstStart && !hasBegun) rmSync(config.dataDirectory, { recursive: true, force: true });
     if (!isDamage(error)) throw error;
-    if (isDatabaseDamage(error) && !wasMended) {
+    if (isDatabaseDamage(error) && !wasMended && !hasObserverNote(config.dataDirectory)) {
       world.log.error("the database is damaged", { error });
       const { mend } = await import("../recovery/mending.ts");
       const isMended = await RunningServer.answeringProbes(config, log, () => mend(config, world, { canRun: false }));

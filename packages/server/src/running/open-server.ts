@@ -32,6 +32,8 @@ import { processReportOf } from "../diagnosis/process-report.ts";
 import { Listeners, type TrafficHandlers, trafficHandlers, withBoundPorts } from "../http/listeners.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
+import type { ObserverDuties } from "../observing/duties.ts";
+import { hasObserverNote } from "../observing/note.ts";
 import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } from "../opening/data-directory.ts";
 import type { LocalIdentity } from "../peers/compatibility.ts";
 import { upstreamLinkOf } from "../peers/observer-lines.ts";
@@ -70,8 +72,10 @@ export interface Opened {
   readonly findingLog: FindingLog;
   /** Null without --backup-to. */
   readonly backups: BackupDuty | null;
-  /** Null unless the cluster has an authority of its own. */
+  /** Null unless this is a member of a cluster with an authority of its own. */
   readonly duties: AuthorityDuties | null;
+  /** Null unless this is an observer. It has no `duties` then. */
+  readonly observing: ObserverDuties | null;
   readonly client: PeerClient;
 }
 
@@ -79,6 +83,8 @@ export interface Opened {
 export interface OpenedOwner {
   ready(): void;
   failed(error: Error): void;
+  /** An observer's database is damaged. */
+  damaged(text: string): void;
   removed(): void;
 }
 
@@ -87,12 +93,14 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
   const { world, doors } = machineOf(wanted, log);
   const { clock } = world;
   logStart(wanted, log);
-  logTls(wanted, log);
+  const observes = wanted.observes || hasObserverNote(wanted.dataDirectory);
+  logTls(observes ? { ...wanted, listenPeerUrls: [] } : wanted, log);
   refuseForeign(wanted, world.disk);
 
   // Addresses are bound before anything is written, so that a port in use is known by then. Connections wait until the member is
   // ready. Only certificates of our own, as for --auto-tls and --address, are written earlier, because listeners need them.
-  const duties = await dutiesOf(wanted, world, log.for("authority"));
+  const observing = observes ? await observerDutiesOf(wanted, world, log.for("observing"), hooks) : null;
+  const duties = observes ? null : await dutiesOf(wanted, world, log.for("authority"));
   const tls = openTls(wanted, world, log.for("tls"));
   const listeners = new Listeners(wanted, tls, doors, world, log.for("http/listener"));
   const followed = new FollowedRequests(clock, log.for("rafthttp"), hooks.peers ?? null);
@@ -102,16 +110,22 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     timers: world.timers,
     followed,
     localAddress: wanted.peerLocalAddress,
+    isObserver: observes,
   });
   let locks: readonly DirectoryLock[] = [];
   try {
-    await listeners.listen();
-    const config = withBoundPorts(wanted, (url) => listeners.portOf(url));
+    const bind = async (withPeers: boolean): Promise<Config> => {
+      await listeners.listen({ withPeers });
+      return withBoundPorts(wanted, (url) => listeners.portOf(url));
+    };
+    // Nobody dials an observer, unless it turns out that it has to be a learner.
+    let config = await bind(!observes);
     const tokens = await tokensOf(config, { ...world, log: log.for("auth/tokens") });
 
     const discoverOthers = async (stored: LogIdentity | null): Promise<Bootstrap> => {
       listeners.openToEarlyPeers();
-      if (duties !== null) listeners.openToEarlyProbes();
+      if (duties !== null || observes) listeners.openToEarlyProbes();
+      if (observing !== null) return observing.enter(stored, client, () => bind(true));
       const entered = (await duties?.enter(stored, config.name)) ?? null;
       if (entered !== null) return entered;
       const { discover } = await import("../bootstrap/discover-cluster.ts");
@@ -130,6 +144,8 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       hooks.converting?.(text);
     });
     locks = directory.locks;
+    observing?.adopt(directory.parts);
+    if (!directory.parts.isObserver) config = await bind(true);
     const tracing = await tracingOf(config, world, log);
 
     // No function below may use `directory`: its state would stay in memory when a snapshot has taken its place.
@@ -148,15 +164,13 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       clusterId,
       serverVersion: VERSIONS.etcd,
       minClusterVersion: VERSIONS.minCluster,
-      peerUrls: config.advertisePeerUrls,
+      peerUrls: isObserver ? [] : config.advertisePeerUrls,
     };
     const snapshotDirectory = snapshotDirectoryOf(config);
-    const seeds = config.initialCluster
-      .flatMap(({ peerUrls }) => peerUrls)
-      .filter((url) => !local.peerUrls.includes(url));
+    const seeds = (): readonly string[] => observing?.seeds ?? [];
     const member: Member = new Member(
       directory.parts,
-      { ...memberOptionsOf(config, world, { tokens, passwords }), traffic: metrics.traffic },
+      { ...memberOptionsOf(config, world, { tokens, passwords }), traffic: metrics.traffic, observes },
       {
         askVersions: askVersionsOf(client),
         upstream: upstreamLinkOf({ local, seeds, client, snapshotDirectory }),
@@ -183,7 +197,8 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       {
         ready: () => owner.ready(),
         failed: (error) => owner.failed(error),
-        damaged: (error) => noteDamage(damageText(error), config, log.for("recovery")),
+        damaged: (error) =>
+          isObserver ? owner.damaged(damageText(error)) : noteDamage(damageText(error), config, log.for("recovery")),
         damageGone: () => removeMark(config.dataDirectory, "damaged", log.for("recovery")),
         removed: () => owner.removed(),
         flush: () => rpc.flush(),
@@ -192,7 +207,10 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     );
 
     recallDamage(member, config, log);
-    const backups: BackupDuty | null = await backupDutyOf(config, member, client, log.for("backups"));
+    // It is never an observer's turn, and it must not remove backups by what it knows.
+    const backups: BackupDuty | null = isObserver
+      ? null
+      : await backupDutyOf(config, member, client, log.for("backups"));
     if (backups !== null) metrics.watchBackups(backups);
 
     const askHash = askHashOf(client, member.requestTimeoutMs);
@@ -202,12 +220,15 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     const { rpc, endpoints, web, findingLog } = servicesOf(serviceParts);
     metrics.watch(member, { rpc, doors: Object.values(doors), features: config.features });
     const peers = (...[request, response]: Parameters<PeerTransport["handle"]>): void => {
-      if (isObserver) return void response.writeHead(404).end("an observer is no member\n");
       assert(transport !== null, "a member has its transport before its peer port opens");
       if (answerSuperseded(member, request, response) || duties?.answer(member, request, response)) return;
       transport.handle(request, response);
     };
-    const handlers = trafficHandlers(config, { rpc, endpoints, web, peers }, idText(clusterId));
+    const handlers = trafficHandlers(
+      config,
+      { rpc, endpoints, web, peers, observersDoor: doors.client },
+      idText(clusterId),
+    );
 
     return {
       config,
@@ -227,6 +248,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       findingLog,
       backups,
       duties,
+      observing,
       client,
     };
   } catch (error) {
@@ -244,6 +266,11 @@ async function dutiesOf(config: Config, world: World, log: Log): Promise<Authori
     ...world,
     log,
   });
+}
+
+async function observerDutiesOf(config: Config, world: World, log: Log, hooks: ServerHooks): Promise<ObserverDuties> {
+  const { ObserverDuties } = await import("../observing/duties.ts");
+  return ObserverDuties.begin(config, { ...world, log }, (text) => hooks.waiting?.(text));
 }
 
 /** Null, and nothing loaded, without --backup-to. */

@@ -7,12 +7,13 @@
  *
  * An opened server can be stopped at any time, even while it waits for a quorum.
  */
-import { checkBeforeServing, MemberHalted, type World } from "@quorate/member";
+import { checkBeforeServing, MemberHalted, ObserverDiverged, type World } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { Intervals } from "@quorate/world";
 import type { Config } from "../config/config.ts";
+
 import type { ZapLog } from "../log/zap-log.ts";
-import { RecoveryWatch, type Replacement } from "../recovery/watch.ts";
+import { type Obsolete, RecoveryWatch, type Replacement } from "../recovery/watch.ts";
 import { watchDescriptors } from "../world/process-figures.ts";
 import { nowServing, type ServerHooks } from "./hooks.ts";
 import { type Opened, openServer } from "./open-server.ts";
@@ -55,6 +56,7 @@ export class RunningServer {
     const opened = await openServer(wanted, log, hooks, {
       ready: () => server.#becameReady(),
       failed: (error) => server.#failed(error),
+      damaged: (why) => server.#obsolete("damaged", why),
       removed: () => void server.#removed(),
     });
     const server: RunningServer = new RunningServer(opened);
@@ -91,6 +93,12 @@ export class RunningServer {
     this.#watch.mendsFromMs = atMs;
   }
 
+  /** Where the other members reach this one. Empty for an observer that is no learner. */
+  get peerUrls(): readonly string[] {
+    const { member, config } = this.#opened;
+    return member.upstream === null ? config.advertisePeerUrls : [];
+  }
+
   /** The other members of the cluster, as far as this one knows. */
   get otherMembers(): readonly ClusterMember[] {
     const { id, state } = this.#opened.member;
@@ -119,7 +127,8 @@ export class RunningServer {
   }
 
   async #serve(): Promise<boolean> {
-    const { config, log, world, member, corruption, listeners, handlers, duties, client } = this.#opened;
+    const { config, log, world, member, corruption, listeners, handlers, duties, observing, client } = this.#opened;
+    const isMember = member.upstream === null;
     watchDescriptors(this.#intervals, log.for("main"));
     if (config.initialCorruptCheck && this.#opened.isInitialized) await this.#checkBeforeServing();
     if (this.#isEnding) return false;
@@ -131,13 +140,14 @@ export class RunningServer {
     duties?.start(member, client, this.#intervals, () => void this.#removed());
     if (config.authority?.gathering) this.#openToNewcomers();
     corruption.start();
-    this.#watch.start(this.#intervals);
+    if (isMember) this.#watch.start(this.#intervals);
+    observing?.start(member, client, this.#intervals, ({ reason, why }) => this.#obsolete(reason, why));
     const waiting = new StartWait(member, world.timers, log, (text) => this.onWaiting(text));
     await Promise.all([this.#ready, this.#warmUp()]).finally(() => waiting.end());
     // Members that return after a rescue may have elected a leader among themselves. No client must find them.
-    if (!this.#isEnding) await this.#watch.askOthers();
+    if (!this.#isEnding && isMember) await this.#watch.askOthers();
     if (this.#isEnding) return false;
-    this.#watch.keepRoster();
+    if (isMember) this.#watch.keepRoster();
     listeners.openToClients(handlers);
     if (!config.authority?.gathering) this.#openToNewcomers();
     duties?.serve(member, client, this.#intervals);
@@ -172,13 +182,14 @@ export class RunningServer {
     this.#end(() => this.onRemoved());
   }
 
-  /** Rejects if this member's keys differ from those of the other members. */
+  /** Rejects if this member's keys differ from those of the other members. An observer begins anew instead. */
   #checkBeforeServing(): Promise<void> {
     const { member, askHash, log } = this.#opened;
     return new Promise((resolve, reject) => {
       checkBeforeServing(member, askHash, log.for("corruption"), (problem) => {
-        if (problem === null) resolve();
-        else reject(problem);
+        if (problem !== null && member.upstream === null) return reject(problem);
+        if (problem !== null) this.#obsolete("diverged", "its keys differ from those of the members");
+        resolve();
       });
     });
   }
@@ -189,7 +200,7 @@ export class RunningServer {
    */
   async #warmUp(): Promise<void> {
     const { config, log, world, rpc, member } = this.#opened;
-    if (config.initialCluster.length < 2 || !config.isSynced) return;
+    if ((config.initialCluster.length < 2 && !member.options.observes) || !config.isSynced) return;
     const { clock, timers } = world;
     await new Promise<void>((resolve) => timers.after(CONNECT_MS, resolve));
     const { warmUp } = await import("../warm-up/warm-up.ts");
@@ -199,6 +210,9 @@ export class RunningServer {
   }
 
   #failed(error: Error): void {
+    if (error instanceof ObserverDiverged) return this.#obsolete("diverged", error.message);
+    if (error instanceof MemberHalted && this.#opened.member.upstream !== null)
+      return this.#obsolete("damaged", error.message);
     if (error instanceof MemberHalted) {
       // Its state may hold a part of an entry, which no client must read.
       this.#opened.listeners.abandon();
@@ -206,6 +220,12 @@ export class RunningServer {
     }
     this.#failedStart(error);
     this.onFailure(error);
+  }
+
+  /** An observer's clients are cut off at once: what it has is not what its cluster has. */
+  #obsolete(reason: Obsolete["reason"], why: string): void {
+    this.#opened.listeners.abandon();
+    this.#end(() => this.onReplaced({ kind: "obsolete", reason, why }));
   }
 
   async #removed(): Promise<void> {

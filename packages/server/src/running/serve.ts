@@ -90,6 +90,7 @@ async function run(config: Config, args: readonly string[], log: ZapLog, hooks: 
     server = await LastingServer.open(config, log, {
       resting: releaseMemory,
       converting: (text) => manager.working(text),
+      waiting: (text) => manager.status(text),
       ...hooks,
     });
   } catch (error) {

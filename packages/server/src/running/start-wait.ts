@@ -3,7 +3,7 @@
  * three members would see nothing happen until the second one runs.
  */
 
-import type { Consensus, PeerNetwork } from "@quorate/member";
+import type { Consensus, PeerNetwork, UpstreamLine } from "@quorate/member";
 import { type Member as ClusterMember, idText, type Membership } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { Log, Timers } from "@quorate/world";
@@ -20,6 +20,8 @@ export interface StartedMember {
   readonly consensus: Pick<Consensus, "leader">;
   readonly state: { readonly membership: Pick<Membership, "voters"> };
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
+  /** Null or absent unless it is an observer. */
+  readonly upstream?: { readonly lines: readonly UpstreamLine[]; readonly isFetching: boolean } | null;
 }
 
 export class StartWait {
@@ -56,6 +58,7 @@ export interface Wait {
 
 /** What `member`, which is not ready yet, waits for. */
 export function waitOf(member: StartedMember): Wait {
+  if (member.upstream) return observersWaitOf(member.upstream, member.consensus.leader !== NO_NODE);
   const voters = member.state.membership.voters();
   if (voters.length === 0)
     return { text: "waiting for the cluster's leader to send its log", isStuck: false, fields: {} };
@@ -84,6 +87,16 @@ export function waitOf(member: StartedMember): Wait {
     isStuck: false,
     fields,
   };
+}
+
+function observersWaitOf({ lines, isFetching }: NonNullable<StartedMember["upstream"]>, isLed: boolean): Wait {
+  if (isFetching) return { text: "waiting for a member's database to arrive", isStuck: false, fields: {} };
+  if (isLed) return { text: "waiting for the cluster's latest entries", isStuck: false, fields: {} };
+  const problems = lines
+    .filter(({ standing }) => standing === null)
+    .map(({ urls, problem }) => `${urls.join(" or ")}: ${problem || "no answer yet"}`);
+  const what = problems.length < lines.length ? "the members to have a leader" : "a member to follow";
+  return { text: [`waiting for ${what}`, ...problems].join("; "), isStuck: problems.length > 0, fields: {} };
 }
 
 function nameOf({ id, name }: ClusterMember): string {

@@ -7,12 +7,17 @@ import { refusalOfDialled } from "./remote-check.ts";
 
 /**
  * Makes a TLS connection to a member over `raw`, which may still be connecting. If we refuse
- * it, the socket's error says why, and it has heard nothing from us.
+ * it, the socket's error says why, and it has heard nothing from us. `protocols` are offered by ALPN; default: none.
  */
-export function dialMember(credentials: Credentials, host: string, raw: Socket): TLSSocket {
+export function dialMember(
+  credentials: Credentials,
+  host: string,
+  raw: Socket,
+  protocols: readonly string[] = [],
+): TLSSocket {
   const files = credentials.current();
   const name = credentials.config.serverName ?? host;
-  return connectVerified({ socket: raw, context: files.dialContext(), host: name }, (shown) =>
+  return connectVerified({ socket: raw, context: files.dialContext(), host: name, protocols }, (shown) =>
     refusalOfDialled(credentials, files, name, shown),
   );
 }

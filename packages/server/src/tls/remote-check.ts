@@ -42,10 +42,11 @@ export function refusalOfDialled(
   const options: VerifyOptions = { authorities: files.dialAuthorities(), purpose: "server", wallMs: clock.wallMs() };
   const verdict = judge(shown, options, host);
   if ("refusal" in verdict) return verdict.refusal;
-  const text = refusalOf(config, files, shown, verdict.chain);
+  const text = isAllowed(config, shown[0]!) ? revocationOf(files, shown, verdict.chain) : NOT_ALLOWED;
   return text === null ? null : { text, code: "CERT_REJECTED" };
 }
 
+const NOT_ALLOWED = "client certificate authentication failed";
 export const NOTHING_SHOWN = "tls: client didn't provide a certificate";
 
 export interface Rejection {
@@ -82,7 +83,8 @@ export function checkAccepted(
   if (typeof chain === "string") return done({ error: chain, names: null });
   const { names } = readCertificate(leaf);
   const finish = (error: string | null): void => done(error === null ? null : { error, names });
-  const refusal = refusalOf(config, files, shown, chain);
+  const isWelcome = isAllowed(config, leaf) || commonNameOf(leaf.raw) === config.callersCommonName;
+  const refusal = isWelcome ? revocationOf(files, shown, chain) : NOT_ALLOWED;
   if (refusal !== null) return finish(refusal);
   if (chain.length > 0) files.verified.add(leaf, Math.min(...chain.map((each) => each.notAfterMs)));
   const remote = secure.remoteAddress;
@@ -127,17 +129,15 @@ function checkRemoteAddress(
 }
 
 /**
- * Why a trusted certificate is refused all the same: its name is not allowed, or a certificate was
- * revoked. Like etcd we look up the serial numbers of all certificates that were shown, and in addition
+ * Which certificate of a trusted chain was revoked, in words; null if none was.
+ * Like etcd we look up the serial numbers of all certificates that were shown, and in addition
  * those of the authorities in the chain.
  */
-function refusalOf(
-  config: TlsConfig,
+function revocationOf(
   { revoked }: LoadedFiles,
   shown: readonly X509Certificate[],
   chain: readonly Certificate[],
 ): string | null {
-  if (!isAllowed(config, shown[0]!)) return "client certificate authentication failed";
   if (revoked === null) return null;
   for (const { serialNumber } of [...shown, ...chain.map((each) => each.x509)]) {
     if (revoked.has(BigInt(`0x${serialNumber}`))) {

@@ -127,7 +127,14 @@ export class Invitations {
     // A newcomer answers that it has not started yet.
     const notStarted = { kind: "unreachable", message: "has not started", isStranger: true } as const;
     return new Reception({
-      authority: { hasKey: true, invitationSecret: SECRET, certificatePem: "", invite: absent, certify: absent },
+      authority: {
+        hasKey: true,
+        invitationSecret: SECRET,
+        certificatePem: "",
+        invite: absent,
+        certify: absent,
+        certifyObserver: absent,
+      },
       host: {
         ...host,
         add: (added, done) => host.add(added, thenGoOn(done)),

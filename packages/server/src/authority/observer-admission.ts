@@ -1,0 +1,103 @@
+/**
+ * The reception's answer to an observer (reception.ts). It gets a certificate, and nothing changes in the cluster. It shows one of two things:
+ *
+ *   an invitation      of either kind, that has not ended
+ *   its certificate    by this authority, ended or not, with a signature by its key over the hosts that it asks for
+ *
+ * The second is asked here, and not with that certificate in a handshake, so that it works after the machine was switched off for a year.
+ * Whoever repeats such a request gets a certificate for a key that they do not have.
+ */
+import { createPublicKey, type KeyObject, sign, verify, X509Certificate } from "node:crypto";
+import { type Clock, type Log, throwIfBroken } from "@quorate/world";
+import { hostIn } from "../config/gathering.ts";
+import { type Authority, isObservers } from "./authority.ts";
+import { clockProblem, decodeInvitation, endedText, isGenuine, NOT_GENUINE } from "./invitation.ts";
+
+export interface ObserverRequest {
+  readonly wants: "observer";
+  /** The addresses and names at which clients reach it. */
+  readonly hosts: readonly string[];
+  /** Its clock, in milliseconds since 1970. */
+  readonly nowMs: number;
+  /** `publicKey` is SPKI and `certificate` X.509, both as PEM; `signature` is {@link signatureOf} the hosts. */
+  readonly proof:
+    | { readonly code: string; readonly publicKey: string }
+    | { readonly certificate: string; readonly signature: string };
+}
+
+export type ObserverAnswer =
+  /** PEM; the observer's certificate is followed by the authority's. */
+  | { readonly kind: "observer"; readonly certificate: string; readonly authority: string }
+  | { readonly kind: "refused"; readonly why: string };
+
+interface Admitting {
+  readonly authority: Pick<Authority, "certificatePem" | "certifyObserver" | "invitationSecret">;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const HOSTS_MAX = 100;
+
+export function admitObserver(asked: ObserverRequest, { authority, clock, log }: Admitting): ObserverAnswer {
+  const { hosts, proof, nowMs } = asked;
+  if (hosts.length > HOSTS_MAX)
+    return { kind: "refused", why: `an observer's certificate has at most ${HOSTS_MAX} names` };
+  try {
+    const key = "code" in proof ? invitedKey(proof, nowMs, authority, clock) : knownKey(proof, hosts, authority);
+    if (typeof key === "string") return { kind: "refused", why: key };
+    const certificate = authority.certifyObserver(key, hosts, clock);
+    log.info("code" in proof ? "let an observer in" : "renewed an observer's certificate", { hosts });
+    return { kind: "observer", certificate, authority: authority.certificatePem };
+  } catch (error) {
+    throwIfBroken(error);
+    return { kind: "refused", why: `the observer's key or certificate cannot be used: ${(error as Error).message}` };
+  }
+}
+
+/** The key to certify, or why not. */
+function invitedKey(
+  { code, publicKey }: { readonly code: string; readonly publicKey: string },
+  nowMs: number,
+  authority: Admitting["authority"],
+  clock: Clock,
+): KeyObject | string {
+  if (!isGenuine(code, authority.invitationSecret)) return NOT_GENUINE;
+  const { untilMs } = decodeInvitation(code);
+  if (clock.wallMs() > untilMs) return endedText(untilMs);
+  return clockProblem(nowMs, clock.wallMs()) ?? createPublicKey(publicKey);
+}
+
+/** The key to certify, or why not. */
+function knownKey(
+  { certificate, signature }: { readonly certificate: string; readonly signature: string },
+  hosts: readonly string[],
+  authority: Admitting["authority"],
+): KeyObject | string {
+  const shown = new X509Certificate(certificate);
+  const isKnown =
+    shown.verify(new X509Certificate(authority.certificatePem).publicKey) &&
+    isObservers(shown) &&
+    verify("sha256", signedOf(hosts), shown.publicKey, Buffer.from(signature, "base64"));
+  return isKnown
+    ? shown.publicKey
+    : "the certificate is not that of an observer of this cluster, or the key is another";
+}
+
+export function signatureOf(hosts: readonly string[], key: KeyObject): string {
+  return sign("sha256", signedOf(hosts), key).toString("base64");
+}
+
+function signedOf(hosts: readonly string[]): Buffer {
+  return Buffer.from(JSON.stringify(["quorate observer renewal", ...hosts]));
+}
+
+/** Null if the fields of a request's JSON are not those of one. */
+export function observerRequestOf({ hosts, nowMs, proof }: Record<string, unknown>): ObserverRequest | null {
+  const isHost = (each: unknown): each is string => typeof each === "string" && hostIn(each) === each;
+  if (!Array.isArray(hosts) || !hosts.every(isHost) || typeof nowMs !== "number") return null;
+  const { code, publicKey, certificate, signature } = (proof ?? {}) as Record<string, unknown>;
+  const asked = { wants: "observer", hosts, nowMs } as const;
+  if (typeof code === "string" && typeof publicKey === "string") return { ...asked, proof: { code, publicKey } };
+  if (typeof certificate !== "string" || typeof signature !== "string") return null;
+  return { ...asked, proof: { certificate, signature } };
+}

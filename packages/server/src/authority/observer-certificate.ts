@@ -1,0 +1,88 @@
+/**
+ * The certificate of an observer with --address or --join. It has no key to sign one with, so it asks a voter (observer-admission.ts):
+ * at first with an invitation, and when half of the time has passed with the certificate that it has.
+ */
+import { createPublicKey } from "node:crypto";
+
+import { throwIfBroken } from "@quorate/world";
+import type { AuthorityConfig } from "../config/own-address.ts";
+import { Authority, isObservers } from "./authority.ts";
+import { codeIn, decodeInvitation, peerOf } from "./invitation.ts";
+import { signatureOf } from "./observer-admission.ts";
+import { type CallerWorld, ReceptionCaller } from "./reception-caller.ts";
+
+/** No second renewal follows sooner. With a clock that is months ahead, each new certificate would look old. */
+const RENEWED_MS = 60 * 60_000;
+
+export class ObserverCertificate {
+  readonly #files: Authority;
+  readonly #hosts: readonly string[];
+  readonly #world: CallerWorld;
+  #isRenewing = false;
+  #restsUntilMs = 0;
+  #problem = "";
+
+  constructor({ directory, host, givenNames }: AuthorityConfig, world: CallerWorld) {
+    this.#files = new Authority(directory);
+    this.#hosts = [host, ...givenNames];
+    this.#world = world;
+  }
+
+  /** Whose certificate the directory has. One that cannot be read counts as none. */
+  get holder(): "observer" | "member" | null {
+    if (this.#files.hasKey) return "member";
+    try {
+      const own = this.#files.ownCertificate;
+      if (own === null) return null;
+      if (!isObservers(own)) return "member";
+      return this.#files.fingerprint.length > 0 && own.checkPrivateKey(this.#files.memberKey()) ? "observer" : null;
+    } catch (error) {
+      throwIfBroken(error);
+      return null;
+    }
+  }
+
+  /** Whether the invitation is by the authority that this observer has its certificate from. */
+  isBy(code: string): boolean {
+    return this.holder === "observer" && decodeInvitation(code).authority.equals(this.#files.fingerprint);
+  }
+
+  /** Resolves with the call that puts the new certificate into the directory, which must exist. Rejects with BootstrapError. */
+  async obtain(code: string): Promise<() => void> {
+    const publicKey = createPublicKey(this.#files.memberKey()).export({ type: "spki", format: "pem" }) as string;
+    const caller = new ReceptionCaller(decodeInvitation(code), this.#world);
+    const proof = { code: codeIn(code), publicKey };
+    const { certificate, authority } = await caller.ask({ wants: "observer", hosts: this.#hosts, proof });
+    return () => this.#files.accept(certificate, authority, null);
+  }
+
+  /** Asks the members at `peerUrls` once, if a new certificate is due. A failure is a warning. */
+  async renewIfDue(peerUrls: readonly string[]): Promise<void> {
+    const { clock, log } = this.#world;
+    if (this.#isRenewing || clock.monotonicMs() < this.#restsUntilMs) return;
+    this.#isRenewing = true;
+    try {
+      if (this.#files.isFresh(this.#hosts, clock)) return;
+      await this.#renew(peerUrls);
+      log.info("a voter has renewed this observer's certificate", { directory: this.#files.directory });
+      this.#restsUntilMs = clock.monotonicMs() + RENEWED_MS;
+      this.#problem = "";
+    } catch (error) {
+      throwIfBroken(error);
+      const { message } = error as Error;
+      if (message !== this.#problem) log.warn("cannot renew this observer's certificate; trying on", { error });
+      this.#problem = message;
+    } finally {
+      this.#isRenewing = false;
+    }
+  }
+
+  async #renew(peerUrls: readonly string[]): Promise<void> {
+    const files = this.#files;
+    const hosts = this.#hosts;
+    const caller = new ReceptionCaller({ authority: files.fingerprint, peers: peerUrls.map(peerOf) }, this.#world);
+    const proof = { certificate: files.ownCertificate!.toString(), signature: signatureOf(hosts, files.memberKey()) };
+    const { certificate, authority } = await caller.ask({ wants: "observer", hosts, proof }, 0);
+    files.accept(certificate, authority, null);
+  }
+}

@@ -1,0 +1,162 @@
+/** Calls the reception of a cluster (reception.ts) without a certificate: asks whichever member can answer, until one has. */
+import type { ClientRequest } from "node:http";
+import { connect } from "node:net";
+import { Authorities, judge, readCertificate } from "@quorate/certificates";
+import { clientContext, connectVerified } from "@quorate/certificates/machine";
+import { BootstrapError } from "@quorate/member";
+import { parseUrl } from "@quorate/membership";
+import type { Clock, Log, Timers } from "@quorate/world";
+import { sleep } from "../bootstrap/discovery-world.ts";
+import { readSmallBody } from "../peers/dialer.ts";
+import { isObservers } from "./authority.ts";
+import { fingerprintOf, type Invitation } from "./invitation.ts";
+import type { ObserverRequest } from "./observer-admission.ts";
+import type { JoinAnswer, JoinRequest } from "./reception.ts";
+
+export interface CallerWorld {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+  /** True ends all asking, with a BootstrapError. Default: never. */
+  readonly isStopping?: () => boolean;
+  /** Nobody watches this start, and the members' names may take a while to resolve. Default false. */
+  readonly isPatient?: boolean;
+}
+
+const AGAIN_MS = 500;
+const ANSWER_MS = 10_000;
+/** Before anything has changed, silence ends the start: a wrong address will not mend itself. */
+const SILENCE_MS = 10_000;
+const PATIENT_SILENCE_MS = 120_000;
+
+/** The member of the invitation was removed before it had any data. */
+export class RemovedNewcomer extends BootstrapError {
+  readonly wasRemoved = true;
+}
+
+/** A reception answers so to a request of a kind that it does not know. */
+const UNKNOWN_REQUEST = 400;
+const TOO_OLD = "its release has no observers: upgrade the members first";
+
+type Question = Omit<JoinRequest, "nowMs"> | Omit<ObserverRequest, "nowMs">;
+type Wanted<Kind extends JoinAnswer["kind"]> = Extract<JoinAnswer, { readonly kind: Kind }>;
+
+export class ReceptionCaller {
+  readonly #invitation: Pick<Invitation, "authority" | "peers">;
+  readonly #world: CallerWorld;
+  #peers: readonly string[];
+  /** Why members have not answered the last question. */
+  #problems: readonly string[] = [];
+
+  constructor(invitation: Pick<Invitation, "authority" | "peers">, world: CallerWorld) {
+    this.#invitation = invitation;
+    this.#world = world;
+    this.#peers = invitation.peers;
+  }
+
+  /** Rejects with {@link BootstrapError} if the question is refused, or no member answers for `silenceMs`. */
+  async ask<Asked extends Question>(
+    question: Asked,
+    silenceMs: number = this.#world.isPatient === true ? PATIENT_SILENCE_MS : SILENCE_MS,
+  ): Promise<Wanted<Asked["wants"]>> {
+    const { wants } = question;
+    const { clock, timers, log } = this.#world;
+    let told = "";
+    let isRedirected = false;
+    for (let heardMs = clock.monotonicMs(); ; ) {
+      const answer = await this.#answerOf({ ...question, nowMs: clock.wallMs() });
+      if (this.#world.isStopping?.() === true) throw new BootstrapError("the member has stopped");
+      if (answer.kind === wants) return answer as Wanted<Asked["wants"]>;
+      if (answer.kind === "refused")
+        throw new (answer.isRemoved === true ? RemovedNewcomer : BootstrapError)(answer.why);
+      const isNews = answer.kind === "elsewhere" && answer.peers.join() !== this.#peers.join();
+      if (answer.kind === "elsewhere") this.#peers = answer.peers;
+      const why = "why" in answer ? answer.why : `only ${this.#peers.join()} can tell. ${this.#problems.join("; ")}`;
+      if (answer.kind !== "silence") heardMs = clock.monotonicMs();
+      else if (clock.monotonicMs() - heardMs >= silenceMs)
+        throw new BootstrapError(`no member of the invitation answers: ${why}`);
+      // The next one may answer at once.
+      isRedirected = isNews && !isRedirected;
+      if (isRedirected) continue;
+      if (why !== told) log.info("this new member has to wait", { for: wants, why });
+      told = why;
+      await sleep(timers, AGAIN_MS);
+    }
+  }
+
+  /** The first answer of one of the members. */
+  async #answerOf(asked: JoinRequest | ObserverRequest): Promise<JoinAnswer | Silence> {
+    const problems: string[] = [];
+    this.#problems = problems;
+    const peers = new Set([...this.#peers, ...this.#invitation.peers]);
+    let tooOldCount = 0;
+    for (const peer of peers) {
+      try {
+        return JSON.parse(await this.#post(peer, JSON.stringify(asked))) as JoinAnswer;
+      } catch (error) {
+        // The invitation vouches for the authority, so it is not the certificate that is wrong.
+        const { code } = error as NodeJS.ErrnoException;
+        if (code === "CERT_NOT_YET_VALID" || code === "CERT_HAS_EXPIRED") {
+          const now = new Date(this.#world.clock.wallMs()).toISOString();
+          const off = code === "CERT_HAS_EXPIRED" ? "months ahead of" : "more than a day behind";
+          return { kind: "refused", why: `this machine's clock is ${off} the cluster's: set it, it says ${now}` };
+        }
+        const isTooOld = asked.wants === "observer" && (error as Error).cause === UNKNOWN_REQUEST;
+        if (isTooOld) tooOldCount++;
+        problems.push(`${peer}: ${isTooOld ? TOO_OLD : (error as Error).message}`);
+      }
+    }
+    if (tooOldCount > 0 && tooOldCount === peers.size) return { kind: "refused", why: problems.join("; ") };
+    return { kind: "silence", why: problems.join("; ") };
+  }
+
+  #post(peer: string, body: string): Promise<string> {
+    const { host, port } = parseUrl(`https://${peer}`);
+    const { clock, timers } = this.#world;
+    const { authority } = this.#invitation;
+    return new Promise((resolve, reject) => {
+      const raw = connect({ host, port });
+      const secure = connectVerified({ socket: raw, context: clientContext({}), host }, (shown) => {
+        const own = shown.find(({ publicKey }) => fingerprintOf(publicKey).equals(authority));
+        if (own === undefined || isObservers(shown[0]!))
+          return { text: "another cluster, or somebody in between", code: "CERT_REJECTED" };
+        const authorities = new Authorities([readCertificate(own)]);
+        const verdict = judge(shown, { authorities, purpose: "server", wallMs: clock.wallMs() }, host);
+        return "refusal" in verdict ? verdict.refusal : null;
+      });
+      const { request: begin } = process.getBuiltinModule("node:http");
+      const headers = { "content-type": "application/json", "content-length": Buffer.byteLength(body) };
+      const request: ClientRequest = begin({
+        method: "POST",
+        path: "/join",
+        host,
+        port,
+        headers,
+        createConnection: () => secure,
+      });
+      const limit = timers.after(ANSWER_MS, () => {
+        reject(new Error("no answer in time"));
+        request.destroy();
+      });
+      const end = (settle: () => void): void => {
+        limit.cancel();
+        settle();
+      };
+      raw.on("error", (error) => end(() => reject(error)));
+      request.on("error", (error) => end(() => reject(error)));
+      request.on("response", (response) => {
+        readSmallBody(response, { silenceMs: ANSWER_MS }, (bytes) => {
+          if (bytes === null || response.statusCode !== 200)
+            end(() => reject(new Error(`status ${response.statusCode}`, { cause: response.statusCode })));
+          else end(() => resolve(bytes.toString("utf8")));
+        });
+      });
+      request.end(body);
+    });
+  }
+}
+
+interface Silence {
+  readonly kind: "silence";
+  readonly why: string;
+}

@@ -1,0 +1,246 @@
+/**
+ * What the process of an observer does beyond that of a member. The observer itself is member/src/observing.
+ *
+ *   begin   before ports are bound: a certificate, by --join CODE or --join-secret (authority/observer-certificate.ts)
+ *   enter   without a log: finds the cluster, and an id or a learner's place (observed-cluster.ts)
+ *   adopt   refuses a voter's data, and notes that the directory is an observer's (note.ts)
+ *   start   keeps the note and the certificate fresh; while it has no leader, asks whether another cluster has replaced its own
+ */
+import {
+  type Bootstrap,
+  BootstrapError,
+  type LogIdentity,
+  type Member,
+  type MemberParts,
+  type World,
+} from "@quorate/member";
+import { idText } from "@quorate/membership";
+import { NO_NODE } from "@quorate/raft";
+import { Wal } from "@quorate/wal";
+import { type Intervals, throwIfBroken } from "@quorate/world";
+import { ObserverCertificate } from "../authority/observer-certificate.ts";
+import { discoverAgain, discoveryWorldOf } from "../bootstrap/discover-cluster.ts";
+import { type MemberList, machineNames } from "../bootstrap/discovery-world.ts";
+import type { Config } from "../config/config.ts";
+import type { AuthorityConfig } from "../config/own-address.ts";
+import type { Decision } from "../gathering/founding.ts";
+import { makePrivate } from "../opening/data-directory.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import type { Obsolete } from "../recovery/watch.ts";
+import { beginAnew } from "./fresh-start.ts";
+import { takeLearnersPlace } from "./learner-place.ts";
+import { membersApiOf } from "./members-api.ts";
+import { hasObserverNote, type ObserverNote, readObserverNote, removeObserverNote, writeObserverNote } from "./note.ts";
+import { observeCluster } from "./observed-cluster.ts";
+import { givenSeeds, seedsInDns } from "./seeds.ts";
+import { untilDone, type Waiting } from "./waiting.ts";
+
+const LOOK_MS = 1000;
+/** A machine that has slept for months has a good certificate again within this time. */
+const RENEW_EVERY_MS = 5000;
+const ANSWER_MS = 2000;
+
+export class ObserverDuties {
+  readonly #config: Config;
+  readonly #world: World & Waiting;
+  /** Null unless the cluster has an authority of its own. */
+  readonly #certificate: ObserverCertificate | null;
+  #note: ObserverNote;
+  #inDns: readonly string[] = [];
+  /** Null, and not loaded, without --join-secret. */
+  #askForInvitation: (() => Promise<Decision>) | null = null;
+  #hasEntered = false;
+  #isAsking = false;
+
+  private constructor(config: Config, world: World & Waiting) {
+    this.#config = config;
+    this.#world = world;
+    this.#certificate = config.authority === null ? null : new ObserverCertificate(config.authority, world);
+    this.#note = readObserverNote(config.dataDirectory);
+  }
+
+  /** `tell` hears what the start waits for. Rejects with BootstrapError if the start is refused. */
+  static async begin(config: Config, world: World, tell: (text: string) => void): Promise<ObserverDuties> {
+    const duties = new ObserverDuties(config, { ...world, tell });
+    if (!config.observes) world.log.info("this data directory is an observer's, so it starts as one");
+    if (config.backups !== null) world.log.warn("--backup-to has no effect: voters make the backups");
+    if (config.authority !== null) await duties.#certify(config.authority, duties.#certificate!);
+    return duties;
+  }
+
+  /** The members as they were last known, and as the configuration names them. */
+  get seeds(): string[] {
+    return [...new Set([...this.#note.peerUrls, ...givenSeeds(this.#config), ...this.#inDns])];
+  }
+
+  async #certify(
+    { directory, invitation, gathering }: AuthorityConfig,
+    certificate: ObserverCertificate,
+  ): Promise<void> {
+    const { dataDirectory, walDirectory } = this.#config;
+    const hasLog = Wal.exists({ disk: this.#world.disk, directory: walDirectory });
+    const { holder } = certificate;
+    if (holder === "member" || (holder === null && hasLog && !hasObserverNote(dataDirectory))) throw this.#votersData();
+    if (gathering !== null) {
+      const [{ askForInvitation }, { Greetings }] = await Promise.all([
+        import("../gathering/gather.ts"),
+        import("../gathering/greeting.ts"),
+      ]);
+      const greetings = await Greetings.of(gathering.secret, this.#world.timers);
+      this.#askForInvitation = () => askForInvitation(gathering.places, greetings);
+    }
+    const obtain = (code: string): Promise<() => void> => {
+      makePrivate(directory, this.#world);
+      return certificate.obtain(code);
+    };
+    if (invitation !== null && !certificate.isBy(invitation)) {
+      const keep = await obtain(invitation);
+      // The data goes first, or a crash could leave it with the certificate of another cluster.
+      if (hasLog)
+        await beginAnew(this.#config, { reason: "superseded", why: "it has a new certificate by --join" }, this.#world);
+      this.#note = { clusterId: "", peerUrls: [] };
+      keep();
+    } else if (invitation === null && gathering !== null && (holder === null || !hasLog)) {
+      // Without data it takes a new certificate in any case: the cluster may have another authority by now.
+      (await untilDone(() => this.#bySecret(obtain), this.#world))();
+    } else if (holder === null) {
+      throw new BootstrapError(
+        'an observer begins no cluster: start it with the --join that "quorate cluster invite --observer" prints',
+      );
+    } else await certificate.renewIfDue(this.seeds);
+  }
+
+  async #bySecret(obtain: (code: string) => Promise<() => void>): Promise<(() => void) | string> {
+    const decision = await this.#askForInvitation!();
+    if (decision.kind !== "join") return `waiting to be let in: ${"why" in decision ? decision.why : ""}`;
+    return obtain(decision.invitation).catch((error: unknown) => {
+      if (!(error instanceof BootstrapError)) throw error;
+      return `waiting to be let in: ${error.message}`;
+    });
+  }
+
+  /**
+   * Resolves with who an observer without entries is, however long it has to wait for members. `bindPeerPort` is called if it has to be a
+   * learner. Rejects with BootstrapError, or as that does.
+   */
+  async enter(stored: LogIdentity | null, client: PeerClient, bindPeerPort: () => Promise<Config>): Promise<Bootstrap> {
+    const world = discoveryWorldOf(this.#world, client);
+    const { log } = world;
+    if (stored?.kind === "new") throw this.#votersData();
+    this.#hasEntered = true;
+    if (stored?.kind === "observer") return { ...stored, members: [], token: "" };
+    if (stored !== null) return discoverAgain(stored, await bindPeerPort(), world);
+    const config = this.#config;
+    if (this.seeds.length === 0 && config.discoverySrv === null) throw new BootstrapError(noMembersText(config));
+    const becomeLearner = async (list: MemberList): Promise<Bootstrap | string> => {
+      if (config.authority !== null) return "waiting for a member whose release has observers";
+      const bound = await bindPeerPort().catch((error: unknown) => {
+        log.warn("no member serves observers, so this one has to be a learner, which needs a peer port");
+        throw error;
+      });
+      return takeLearnersPlace(bound, list, membersApiOf(list, config, world), log);
+    };
+    return untilDone(async () => {
+      const problems = await this.#askDns();
+      const { seeds } = this;
+      if (seeds.length === 0) return `waiting for DNS to name a member: ${problems.join("; ")}`;
+      await this.#certificate?.renewIfDue(seeds);
+      return observeCluster({ config, seeds, clusterId: this.#note.clusterId, client, world, becomeLearner });
+    }, this.#world);
+  }
+
+  /** Call with what the directory has. Throws BootstrapError if that is a voter's and --observer was given, or the system's error. */
+  adopt({ id, isObserver, state: { membership }, firstPeers }: MemberParts): void {
+    const { dataDirectory, observes } = this.#config;
+    const members = firstPeers.length > 0 ? firstPeers : membership.members();
+    const isLearner =
+      members.find((each) => each.id === id)?.isLearner ?? (this.#hasEntered || hasObserverNote(dataDirectory));
+    if (isObserver || isLearner) {
+      const peerUrls = members.length > 0 ? members.flatMap((each) => each.peerUrls) : this.seeds;
+      return this.#keep({ clusterId: idText(membership.clusterId), peerUrls });
+    }
+    if (observes) throw this.#votersData();
+    removeObserverNote(dataDirectory);
+  }
+
+  /** Call when the member has started. `obsolete` may be called more than once. */
+  start(
+    member: Member,
+    client: PeerClient,
+    intervals: Intervals,
+    obsolete: (news: Omit<Obsolete, "kind">) => void,
+  ): void {
+    intervals.every(RENEW_EVERY_MS, () => void this.#certificate?.renewIfDue(this.seeds));
+    intervals.every(LOOK_MS, () => {
+      this.#keepMembersOf(member);
+      if (member.upstream === null || member.consensus.leader !== NO_NODE || this.#isAsking) return;
+      this.#isAsking = true;
+      void this.#successorOf(member, client).then((why) => {
+        if (why !== null && !member.isStopping) obsolete({ reason: "superseded", why });
+        else this.#isAsking = false;
+      });
+    });
+  }
+
+  #keepMembersOf({ id, state: { membership } }: Member): void {
+    const members = membership.members();
+    try {
+      // Somebody has promoted this learner, whose files must never again be taken for disposable.
+      if (membership.member(id)?.isLearner === false) removeObserverNote(this.#config.dataDirectory);
+      else if (members.length > 0 && !this.#isAsking) {
+        this.#keep({ clusterId: idText(membership.clusterId), peerUrls: members.flatMap(({ peerUrls }) => peerUrls) });
+      }
+    } catch (error) {
+      throwIfBroken(error);
+      this.#world.log.warn("cannot write down who the members are", { error });
+    }
+  }
+
+  /** Resolves with what has replaced the observer's cluster, for people, or with null if nobody knows of anything. */
+  async #successorOf({ id, state }: Member, client: PeerClient): Promise<string | null> {
+    const { clusterId } = state.membership;
+    await this.#askDns();
+    const { seeds } = this;
+    const answers = await Promise.all(seeds.map((url) => client.supersession([url], clusterId, id, ANSWER_MS)));
+    const news = answers.find((each) => each.kind === "answered")?.news;
+    if (news !== undefined) {
+      // Members of the old cluster may still answer at some of the seeds.
+      this.#keep({ clusterId: news.clusterId, peerUrls: seeds });
+      return `the cluster was ${news.by === "rescue" ? "rescued" : "restored"} at ${new Date(news.atMs).toISOString()}`;
+    }
+    // With --join CODE it would come back with the certificate that it has.
+    const decision = this.#config.authority?.invitation === null ? await this.#askForInvitation?.() : undefined;
+    const isAnother = decision?.kind === "join" && !this.#certificate!.isBy(decision.invitation);
+    return isAnother ? "the names of --join lead to a new cluster with the same secret" : null;
+  }
+
+  /** Resolves with why DNS names no member. */
+  async #askDns(): Promise<readonly string[]> {
+    const { urls, problems } = await seedsInDns(this.#config, machineNames);
+    if (urls.length > 0) this.#inDns = urls;
+    return problems;
+  }
+
+  #keep(note: ObserverNote): void {
+    const { dataDirectory } = this.#config;
+    const isSame = JSON.stringify(note) === JSON.stringify(this.#note);
+    this.#note = note;
+    if (!isSame) writeObserverNote(dataDirectory, note);
+  }
+
+  #votersData(): BootstrapError {
+    return new BootstrapError(
+      `${this.#config.dataDirectory} is the data directory of a member that votes, which cannot become an observer: start it without ` +
+        "--observer, or give the observer a --name or a --data-dir of its own",
+    );
+  }
+}
+
+function noMembersText({ discovery, name }: Config): string {
+  if (discovery !== null)
+    return "--observer does not go with --discovery-endpoints, which begins a cluster: name members by --initial-cluster";
+  return (
+    `an observer begins no cluster, and no member is named besides this one (--name=${name}): give it --join with an invitation, ` +
+    "--initial-cluster with members' names and peer URLs, or --discovery-srv"
+  );
+}

@@ -1,0 +1,77 @@
+/**
+ * etcd sends its entries to members alone. So in a cluster of etcd an observer is a learner, which serves the whole API and never asks
+ * for a vote. It takes the place that was added for its peer URL, or adds one through the members' client API. If it has been that
+ * learner and has lost its data, the old one is removed first: a leader would take the empty log for lost entries.
+ */
+import { type Bootstrap, BootstrapError } from "@quorate/member";
+import { idText, type Member, parseUrl } from "@quorate/membership";
+import { type Log, throwIfBroken } from "@quorate/world";
+import { learnerAdvice } from "../bootstrap/advice.ts";
+import type { MemberList } from "../bootstrap/discovery-world.ts";
+import { isLoopback } from "../config/addresses.ts";
+import type { Config } from "../config/config.ts";
+import { isPlaceOf } from "./observed-cluster.ts";
+
+/** The cluster's members as clients change them. Calls reject with the member's refusal, or with why none was reached. */
+export interface MembersApi {
+  addLearner(peerUrls: readonly string[]): Promise<{ readonly id: bigint; readonly members: readonly Member[] }>;
+  remove(id: bigint): Promise<void>;
+}
+
+type LearnerConfig = Pick<Config, "advertisePeerUrls" | "initialClusterToken" | "maxLearners" | "name">;
+
+const WHY = "no member serves observers, so this one has to be a learner";
+const PEER_FLAGS = "give it --listen-peer-urls and --initial-advertise-peer-urls";
+
+/** Resolves with a text for people if it has to be tried again. Rejects with {@link BootstrapError}; nothing has changed then. */
+export async function takeLearnersPlace(
+  config: LearnerConfig,
+  { clusterId, members }: MemberList,
+  api: MembersApi,
+  log: Log,
+): Promise<Bootstrap | string> {
+  const { name, advertisePeerUrls: peerUrls, maxLearners, initialClusterToken: token } = config;
+  const place = members.find((each) => isPlaceOf(config, each));
+  const others = members.filter((each) => each !== place);
+  const learnerCount = others.filter(({ isLearner }) => isLearner).length;
+  if (learnerCount >= maxLearners) {
+    return (
+      `${WHY}, but the cluster has ${learnerCount} and --max-learners is ${maxLearners}: it goes on when one is removed or promoted. ` +
+      "Or raise --max-learners on all members, and here"
+    );
+  }
+  if (place?.name === "") return { kind: "join", memberId: place.id, clusterId, members, token };
+  refuseAddress(peerUrls, others);
+  let former = place;
+  try {
+    if (former !== undefined) await api.remove(former.id);
+    former = undefined;
+    const added = await api.addLearner(peerUrls);
+    log.info("no member serves observers, so this one has added itself as a learner", {
+      "member-id": idText(added.id),
+    });
+    return { kind: "join", memberId: added.id, clusterId, members: added.members, token };
+  } catch (error) {
+    throwIfBroken(error);
+    const { message } = error as Error;
+    // etcd refuses changes for five seconds after members have connected.
+    if (message.includes("unhealthy cluster")) return `${WHY}; waiting for the members to be connected for long enough`;
+    return `${WHY}, and cannot add itself (${message}): ${learnerAdvice({ name, peerUrls }, others, former)}`;
+  }
+}
+
+/** Throws {@link BootstrapError} if the leader could not reach a learner at `peerUrls`. */
+function refuseAddress(peerUrls: readonly string[], others: readonly Member[]): void {
+  const holder = others.find((each) => each.peerUrls.some((url) => peerUrls.includes(url)));
+  if (holder !== undefined) {
+    throw new BootstrapError(
+      `${WHY}, but the member ${holder.name || idText(holder.id)} has ${peerUrls.join()}: ${PEER_FLAGS} of its own`,
+    );
+  }
+  const isLocal = (urls: readonly string[]): boolean => urls.every((url) => isLoopback(parseUrl(url)));
+  if (isLocal(peerUrls) && !others.some((each) => isLocal(each.peerUrls))) {
+    throw new BootstrapError(
+      `${WHY}, which the members cannot reach at ${peerUrls.join()}: ${PEER_FLAGS} with this machine's address`,
+    );
+  }
+}

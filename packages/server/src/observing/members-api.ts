@@ -1,0 +1,112 @@
+/** Adds and removes a learner as a client of the cluster would, at the first of the voters' client URLs that answers for it. */
+import { connect } from "node:net";
+import {
+  type Init,
+  MemberAddRequest,
+  MemberAddResponse,
+  MemberListRequest,
+  MemberListResponse,
+  MemberRemoveRequest,
+  MemberRemoveResponse,
+  type MessageType,
+} from "@quorate/api/messages";
+import { isTls, parseUrl } from "@quorate/membership";
+import { RpcClient } from "@quorate/rpc";
+import { type Clock, type Timers, throwIfBroken } from "@quorate/world";
+import type { MemberList } from "../bootstrap/discovery-world.ts";
+import type { Config } from "../config/config.ts";
+import { ClientTls } from "../tls/client-tls.ts";
+import type { MembersApi } from "./learner-place.ts";
+
+type TlsConfigs = Pick<Config, "peerTls" | "tls">;
+
+interface ApiWorld {
+  readonly clock: Clock;
+  readonly timers: Timers;
+}
+
+type Call = <Request extends object, Response extends object>(
+  method: string,
+  types: readonly [MessageType<Request>, MessageType<Response>],
+  request: Init<Request>,
+) => Promise<Response>;
+
+const ANSWER_MS = 10_000;
+
+/** Over TLS it shows and trusts what the observer's own client port does, or else its peer port. It has no user's password. */
+export function membersApiOf(list: MemberList, config: TlsConfigs, world: ApiWorld): MembersApi {
+  return {
+    addLearner: (peerURLs) =>
+      atVoter(list, config, world, async (call) => {
+        const added = await call("MemberAdd", [MemberAddRequest, MemberAddResponse], { peerURLs, isLearner: true });
+        const members = added.members.map(
+          ({ ID: id, name, isLearner, peerURLs: peerUrls, clientURLs: clientUrls }) => ({
+            id,
+            name,
+            isLearner,
+            peerUrls,
+            clientUrls,
+          }),
+        );
+        return { id: added.member!.ID, members };
+      }),
+    remove: (ID) =>
+      atVoter(list, config, world, async (call) => {
+        await call("MemberRemove", [MemberRemoveRequest, MemberRemoveResponse], { ID });
+      }),
+  };
+}
+
+async function atVoter<T>(
+  { clusterId, members }: MemberList,
+  config: TlsConfigs,
+  world: ApiWorld,
+  work: (call: Call) => Promise<T>,
+): Promise<T> {
+  let problem = new Error("no member has told its client URLs yet");
+  for (const url of members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls))) {
+    let client: RpcClient | null = null;
+    let isReached = false;
+    try {
+      client = clientAt(url, config, world);
+      const call = callOf(client, world.clock);
+      const { header } = await call("MemberList", [MemberListRequest, MemberListResponse], {});
+      // Members that advertise localhost are not found there from another machine, but some other cluster may be.
+      if (header?.clusterId !== clusterId) throw new Error("another cluster answers there");
+      isReached = true;
+      return await work(call);
+    } catch (error) {
+      throwIfBroken(error);
+      if (isReached) throw error;
+      problem = new Error(`${url}: ${(error as Error).message}`, { cause: error });
+    } finally {
+      client?.close();
+    }
+  }
+  throw problem;
+}
+
+function clientAt(text: string, { tls, peerTls }: TlsConfigs, { clock, timers }: ApiWorld): RpcClient {
+  const url = parseUrl(text);
+  const to = url.path === "" ? { host: url.host, port: url.port } : { path: url.path };
+  const { dialKeyPair, trustedCaFile: caFile } = tls.trustedCaFile === null ? peerTls : tls;
+  const files = { certFile: dialKeyPair?.certFile ?? null, keyFile: dialKeyPair?.keyFile ?? null, caFile };
+  const secure = isTls(url) ? new ClientTls({ ...files, checksServer: true, wallMs: () => clock.wallMs() }) : null;
+  return new RpcClient({
+    connect: () => secure?.connect(to) ?? connect(to),
+    authority: url.path === "" ? text.replace(/^\w+:\/\//, "") : "localhost",
+    scheme: secure === null ? "http" : "https",
+    clock,
+    timers,
+  });
+}
+
+function callOf(client: RpcClient, clock: Clock): Call {
+  return (method, [requestType, responseType], request) =>
+    new Promise<Uint8Array>((resolve, reject) => {
+      const options = { deadlineMs: clock.monotonicMs() + ANSWER_MS };
+      client.unary(`/etcdserverpb.Cluster/${method}`, requestType.encode(request), options, (error, response) =>
+        error === null ? resolve(response!) : reject(error),
+      );
+    }).then((bytes) => responseType.decode(bytes));
+}

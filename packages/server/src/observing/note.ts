@@ -1,0 +1,39 @@
+/**
+ * `<data-dir>/observer.json` says that the directory is an observer's, also without --observer and when its log cannot be read, and
+ * where the members were last. It lies beside `member/`, so it stays when that is moved aside.
+ */
+import { existsSync, readFileSync, rmSync } from "node:fs";
+import { writePrivateFile } from "../world/private-file.ts";
+
+export interface ObserverNote {
+  /** The cluster to follow, hexadecimal; "" if that is not known. */
+  readonly clusterId: string;
+  readonly peerUrls: readonly string[];
+}
+
+export function hasObserverNote(dataDirectory: string): boolean {
+  return existsSync(pathIn(dataDirectory));
+}
+
+/** One that is missing or cannot be read says nothing. */
+export function readObserverNote(dataDirectory: string): ObserverNote {
+  try {
+    const { clusterId, peerUrls } = JSON.parse(readFileSync(pathIn(dataDirectory), "utf8")) as ObserverNote;
+    if ([clusterId, ...peerUrls].every((each) => typeof each === "string"))
+      return { clusterId, peerUrls: [...peerUrls] };
+  } catch {}
+  return { clusterId: "", peerUrls: [] };
+}
+
+/** Durably. Throws the system's error. */
+export function writeObserverNote(dataDirectory: string, note: ObserverNote): void {
+  writePrivateFile(pathIn(dataDirectory), `${JSON.stringify(note)}\n`);
+}
+
+export function removeObserverNote(dataDirectory: string): void {
+  rmSync(pathIn(dataDirectory), { force: true });
+}
+
+function pathIn(dataDirectory: string): string {
+  return `${dataDirectory}/observer.json`;
+}

@@ -1,0 +1,96 @@
+/**
+ * One attempt of an observer without a log to find its cluster, and to learn what it can be there:
+ *
+ *   seeds ─▶ the list of members ─┬─ a learner's place is kept for it ──────▶ that learner
+ *                                 ├─ a member serves observers ─────────────▶ an observer, with an id that it makes up
+ *                                 ├─ some do not say ───────────────────────▶ wait
+ *                                 └─ all are etcd, or releases without them ─▶ a new learner (learner-place.ts)
+ *
+ * Only the last changes the cluster, so it takes the word of every member.
+ */
+import { type Bootstrap, BootstrapError } from "@quorate/member";
+import { idText, type Member, parseVersion, VERSIONS } from "@quorate/membership";
+import { randomId } from "../authority/authority.ts";
+import type { DiscoveryWorld, MemberList } from "../bootstrap/discovery-world.ts";
+import { checkVersions } from "../bootstrap/running-cluster.ts";
+import type { Config } from "../config/config.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+
+export interface Search {
+  readonly config: Pick<Config, "advertisePeerUrls" | "authority" | "electionTicks" | "heartbeatMs" | "name">;
+  readonly seeds: readonly string[];
+  /** The cluster to prefer where the seeds lead to several, hexadecimal; "" for none. */
+  readonly clusterId: string;
+  readonly client: Pick<PeerClient, "feedsObservers" | "members" | "version">;
+  readonly world: DiscoveryWorld;
+  /** Resolves as {@link observeCluster} does. */
+  readonly becomeLearner: (list: MemberList) => Promise<Bootstrap | string>;
+}
+
+const ANSWER_MS = 2000;
+
+/** Resolves with a text for people if it has to be tried again. Rejects with {@link BootstrapError}, or as `becomeLearner` does. */
+export async function observeCluster(search: Search): Promise<Bootstrap | string> {
+  const { config, client, becomeLearner } = search;
+  const list = await listOf(search);
+  if (typeof list === "string") return list;
+  const { clusterId, members } = list;
+  const own = config.authority === null ? members.find((each) => isPlaceOf(config, each)) : undefined;
+  const others = members.filter((each) => each !== own);
+  const answers = await Promise.all(others.map(({ peerUrls }) => client.feedsObservers(peerUrls, ANSWER_MS)));
+  const silences = answers.flatMap((each) => (each.kind === "unreachable" ? [each.message] : []));
+  const isFed = answers.some(({ kind }) => kind === "feeds");
+  if (own === undefined && !isFed && silences.length > 0) {
+    return `waiting for a member that serves observers, or for all to say that they do not: ${silences.join("; ")}`;
+  }
+  const answering = others.filter((_, i) => answers[i]!.kind !== "unreachable");
+  if (!(await hasFittingVersion(answering, members, search)))
+    return "waiting for the members to elect their first leader";
+  if (own !== undefined || !isFed) return becomeLearner(list);
+  return { kind: "observer", memberId: randomId(), clusterId, members, token: "" };
+}
+
+/** Whether `member` is a learner that was added for this observer, or that it was before it lost its data. */
+export function isPlaceOf(
+  own: Pick<Config, "advertisePeerUrls" | "name">,
+  { isLearner, name, peerUrls }: Member,
+): boolean {
+  return isLearner && ["", own.name].includes(name) && peerUrls.some((url) => own.advertisePeerUrls.includes(url));
+}
+
+async function listOf({ seeds, clusterId, client }: Search): Promise<MemberList | string> {
+  const answers = await Promise.all(seeds.map((url) => client.members([url], ANSWER_MS)));
+  const lists = answers.filter((each) => each.kind === "answered");
+  if (lists.length === 0) {
+    const problems = answers.flatMap((each) => (each.kind === "unreachable" ? [each.message] : []));
+    return ["waiting for a member to answer", ...problems].join("; ");
+  }
+  const ids = new Set(lists.map((each) => idText(each.clusterId)));
+  if (ids.has(clusterId)) return lists.find((each) => idText(each.clusterId) === clusterId)!;
+  return ids.size === 1 ? lists[0]! : `waiting, because ${seeds.join(", ")} are members of different clusters`;
+}
+
+/** False while no member knows the cluster's version. Rejects with {@link BootstrapError} if this release cannot work with it. */
+async function hasFittingVersion(
+  answering: readonly Member[],
+  members: readonly Member[],
+  { config, client, world }: Search,
+): Promise<boolean> {
+  const answers = await Promise.all(answering.map(({ peerUrls }) => client.version(peerUrls, ANSWER_MS)));
+  const versions = answers.flatMap((each) => (each.kind === "answered" ? (each.cluster ?? []) : []));
+  const version = versions.find((each) => parseVersion(each) !== null);
+  if (version === undefined) return false;
+  try {
+    await checkVersions(
+      config,
+      answering.map((each) => [each, each.id]),
+      members,
+      world,
+    );
+    return true;
+  } catch (error) {
+    if (!(error instanceof BootstrapError)) throw error;
+    const advice = `the cluster's version is ${version}, which this release, at ${VERSIONS.etcd}, cannot follow: run the members' release, or a later one`;
+    throw new BootstrapError(error.message, { cause: error, advice });
+  }
+}

@@ -1,0 +1,40 @@
+/** The peer URLs at which an observer looks for members, while it knows none that answers. */
+import { isIPv6 } from "node:net";
+import { silentLog } from "@quorate/world";
+import { decodeInvitation } from "../authority/invitation.ts";
+import { isWrittenTheSame } from "../bootstrap/configured-cluster.ts";
+import type { NameService } from "../bootstrap/discovery-world.ts";
+import { discoverByDns } from "../bootstrap/dns-discovery.ts";
+import { parseClusterMap } from "../config/bootstrap.ts";
+import type { Config } from "../config/config.ts";
+
+export type SeedConfig = Pick<
+  Config,
+  "advertisePeerUrls" | "authority" | "discoverySrv" | "discoverySrvName" | "initialCluster" | "name"
+>;
+
+/** Those that --join or --initial-cluster names. The latter may name the observer too, and names only it if it is not given. */
+export function givenSeeds({ authority, initialCluster, name, advertisePeerUrls }: SeedConfig): string[] {
+  if (authority === null) {
+    const others = initialCluster.filter(
+      (each) => each.name !== name || !isWrittenTheSame(each.peerUrls, advertisePeerUrls),
+    );
+    return others.flatMap(({ peerUrls }) => peerUrls);
+  }
+  const invited = authority.invitation === null ? [] : decodeInvitation(authority.invitation).peers;
+  const places = authority.gathering?.places ?? [];
+  const named = places.map(({ host, port }) => `${isIPv6(host) ? `[${host}]` : host}:${port}`);
+  return [...invited, ...named].map((peer) => `https://${peer}`);
+}
+
+/** Those in the records of --discovery-srv, which need not have the observer; none without that flag. */
+export async function seedsInDns(
+  { discoverySrv: domain, discoverySrvName: serviceName, name }: SeedConfig,
+  names: NameService,
+): Promise<{ readonly urls: readonly string[]; readonly problems: readonly string[] }> {
+  if (domain === null) return { urls: [], problems: [] };
+  const asked = { domain, serviceName, name, advertisePeerUrls: [], names, log: silentLog };
+  const { nodes, problems } = await discoverByDns(asked);
+  const urls = parseClusterMap(nodes.join(",")).flatMap(({ peerUrls }) => peerUrls);
+  return { urls, problems: urls.length === 0 ? problems : [] };
+}

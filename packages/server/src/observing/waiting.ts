@@ -1,0 +1,34 @@
+/** An observer that is started before its cluster waits for it, for as long as that takes, and says for what. */
+import type { Clock, Log, Timers } from "@quorate/world";
+import { sleep } from "../bootstrap/discovery-world.ts";
+
+export interface Waiting {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+  /** Gets what is logged, for the service manager. */
+  readonly tell: (text: string) => void;
+}
+
+/** The pause between two attempts grows from the first to the second. */
+const PAUSE_MS = 250;
+const PAUSE_MS_MAX = 3000;
+const REPEAT_MS = 30_000;
+
+/** Repeats `attempt` while it resolves with a text, which says for people why it has to. Rejects as it does. */
+export async function untilDone<T extends object>(
+  attempt: () => Promise<T | string>,
+  { clock, timers, log, tell }: Waiting,
+): Promise<T> {
+  let told = { text: "", atMs: 0 };
+  for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(1.2 * pauseMs, PAUSE_MS_MAX)) {
+    const text = await attempt();
+    if (typeof text !== "string") return text;
+    if (text !== told.text || clock.monotonicMs() - told.atMs >= REPEAT_MS) {
+      log.warn(text);
+      tell(text);
+      told = { text, atMs: clock.monotonicMs() };
+    }
+    await sleep(timers, pauseMs);
+  }
+}

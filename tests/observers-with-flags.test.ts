@@ -1,0 +1,157 @@
+/** Observers that are started with etcd's flags: beside members of Quorate, of etcd, and of both. */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { promisify } from "node:util";
+import { connect } from "@quorate/client";
+import { Cluster, type ClusterMember, withCluster } from "./harness/cluster.ts";
+import { MAIN, NODE, until } from "./harness/processes.ts";
+import { pathOf, without } from "./harness/programs.ts";
+
+const READY = /ready to serve client requests/;
+
+/** Resolves with all that `quorate` prints, whatever its exit code. */
+async function quorate(...words: string[]): Promise<string> {
+  const { stdout, stderr } = await promisify(execFile)(NODE, [MAIN, ...words]).catch((failed) => failed);
+  return stdout + stderr;
+}
+
+function ctl(at: ClusterMember, words: string): Promise<string> {
+  return quorate("ctl", `--endpoints=${at.clientUrl}`, ...words.split(" "));
+}
+
+async function untilLogged(member: ClusterMember, text: RegExp): Promise<void> {
+  await until(`${member.name} logs ${text}`, () => {
+    assert.ok(!member.hasEnded || text.test(member.log), `${member.name} has ended`);
+    return text.test(member.log);
+  });
+}
+
+/** A write, a linearizable read, and a lease that is renewed and asked about. */
+async function servesAll(observer: ClusterMember): Promise<void> {
+  await observer.untilHealthy();
+  const store = connect(observer.clientUrl);
+  try {
+    await store.put(observer.name, "written");
+    assert.equal((await store.get(observer.name))?.version, 1);
+  } finally {
+    await store.close();
+  }
+  const [, lease] = /lease (\w+) granted/.exec(await ctl(observer, "lease grant 60"))!;
+  assert.match(await ctl(observer, `lease keep-alive --once ${lease}`), /keepalived with TTL\(60\)/);
+}
+
+describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
+  it("is refused if no member is named", async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), "quorate-observer-"));
+    t.after(() => rmSync(directory, { recursive: true }));
+    const urls = ["--listen-client-urls=http://127.0.0.1:0", "--advertise-client-urls=http://127.0.0.1:0"];
+    assert.match(
+      await quorate("serve", "--observer", `--data-dir=${directory}`, ...urls),
+      /an observer begins no cluster/,
+    );
+  });
+
+  it("waits for its members, needs no peer port, and begins anew when they have", async () => {
+    const cluster = await Cluster.make({ size: 1 });
+    try {
+      const member = cluster.members[0]!;
+      const observer = await cluster.observe([
+        `--listen-peer-urls=${member.peerUrl}`,
+        `--initial-advertise-peer-urls=${member.peerUrl}`,
+      ]);
+      await untilLogged(observer, /waiting for a member to answer; http.*ECONNREFUSED/);
+      await member.start();
+      await servesAll(observer);
+
+      await member.end("SIGKILL");
+      await member.start(["--observer"]);
+      await untilLogged(member, /is the data directory of a member that votes/);
+      await member.ended();
+      member.wipe();
+      await member.start();
+      await untilLogged(observer, /this observer begins anew.*not in its cluster's history/);
+      await until("it serves again", () => observer.log.split(READY).length === 3);
+      assert.equal(await ctl(observer, `get ${observer.name}`), "");
+
+      await observer.end("SIGTERM");
+      const data = join(observer.directory, "data");
+      assert.match(
+        await quorate("utl", "export-etcd", data, `--data-dir=${data}-etcd`),
+        /is an observer's, and etcd has no observers/,
+      );
+    } catch (error) {
+      throw new Error(`${(error as Error).stack}\n${cluster.logs()}`, { cause: error });
+    } finally {
+      await cluster.dispose();
+    }
+  });
+
+  it("takes the place of a client at a member, and is told when there is none", () =>
+    withCluster({ size: 1, flags: ["--max-client-connections=2"] }, async (cluster) => {
+      const store = connect(cluster.members[0]!.clientUrl);
+      cluster.attach({ abandon: () => void store.close() });
+      const watching = store
+        .watch("key")
+        [Symbol.asyncIterator]()
+        .next()
+        .catch(() => {});
+      await store.get("key");
+      const observer = await cluster.observe();
+      await untilLogged(
+        observer,
+        /clients and observers have all 2 places of this member: raise its --max-client-connections/,
+      );
+      await store.close();
+      await watching;
+      await untilLogged(observer, READY);
+    }));
+
+  it(
+    "is a learner among etcd, feeds the next observer, and takes a new place when its disk is lost",
+    { skip: without("etcd") },
+    () =>
+      withCluster({ size: 1, program: [pathOf("etcd")] }, async (cluster) => {
+        const etcd = cluster.members[0]!;
+        const learner = await cluster.observe();
+        await servesAll(learner);
+        const second = await cluster.observe();
+        await servesAll(second);
+        const learners = async (): Promise<string[]> =>
+          (await ctl(etcd, "member list")).split("\n").filter((line) => line.endsWith("true"));
+        const [before] = await learners();
+        assert.match(before!, new RegExp(`, ${learner.name}, `));
+
+        await learner.end("SIGKILL");
+        learner.wipe();
+        for (const words of ["user add root:x", "user grant-role root root", "auth enable"]) await ctl(etcd, words);
+        await learner.start();
+        await untilLogged(learner, /cannot add itself/);
+        const [, advice] = /it goes on when you have run: (.*?)"/.exec(learner.log)!;
+        for (const command of advice!.split(" && "))
+          await quorate("ctl", "--user=root:x", ...command.split(" ").slice(2));
+        await untilLogged(learner, READY);
+        assert.match(await ctl(second, "--user=root:x put key value"), /OK/);
+      }),
+  );
+
+  it("passes through a member of Quorate to an etcd that leads", { skip: without("etcd") }, async () => {
+    const cluster = await Cluster.make({ size: 2 });
+    try {
+      const etcd = cluster.members[0]!;
+      etcd.program = [pathOf("etcd")];
+      await Promise.all(cluster.members.map((each) => each.start()));
+      await cluster.lead(etcd);
+      await servesAll(await cluster.observe());
+      assert.equal(await cluster.leader(), etcd);
+      assert.equal((await ctl(etcd, "member list")).trim().split("\n").length, 2);
+    } catch (error) {
+      throw new Error(`${(error as Error).stack}\n${cluster.logs()}`, { cause: error });
+    } finally {
+      await cluster.dispose();
+    }
+  });
+});
