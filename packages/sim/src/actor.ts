@@ -1,5 +1,5 @@
 /** What the simulation asks of a client, the operator, the source of faults or an oracle. Each is built from a cluster. */
-import type { ClusterObserver } from "./cluster/observers.ts";
+import type { ClusterHooks } from "./cluster/hooks.ts";
 import type { Oracle } from "./oracles/verdict.ts";
 import type { World } from "./world/world.ts";
 
@@ -11,8 +11,8 @@ export interface Awaited {
   readonly detail: string;
 }
 
-/** An actor that wants to be told what happens passes itself to `cluster.observe`. */
-export interface Actor extends ClusterObserver {
+/** An actor that wants to be told what happens passes itself to `cluster.listen`. */
+export interface Actor extends ClusterHooks {
   /** The time of the faults is over, but the actor has something to see through first. */
   delaysHealing?(): boolean;
   /** The faults have ended: the actor undoes whatever it has broken. */

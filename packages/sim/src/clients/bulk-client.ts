@@ -38,7 +38,7 @@ export class BulkClient implements Actor {
     this.#quotaBytes = theme === "storage" ? world.chance.trait("quota", QUOTAS_BYTES) : 0;
     this.#compactsForSpace = this.#quotaBytes > 0 && world.chance.trait("compacts for space", [false, false, true]);
     if (theme !== "storage" && (theme !== "everything" || world.chance.trait("small values", [true, false]))) return;
-    cluster.observe({ opening: (node) => this.#setQuota(node) });
+    cluster.listen({ opening: (node) => this.#setQuota(node) });
     world.every("bulk", world.chance.trait("large values every", [100, 300]), (dice) => this.#call(dice));
   }
 

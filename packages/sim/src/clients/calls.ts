@@ -5,7 +5,7 @@
 import type { Init, MessageType } from "@quorate/api/messages";
 import { FakeCall } from "@quorate/member/testing";
 import type { SimNode } from "../cluster/node.ts";
-import type { ClusterView } from "../cluster/observers.ts";
+import type { ClusterView } from "../cluster/hooks.ts";
 import type { SimProcess } from "../cluster/process.ts";
 
 /** An answer's bytes (with all messages, if it is a stream), or an error. If both are null, the client gave up or the member's process ended. */
@@ -25,7 +25,7 @@ export class Calls {
 
   constructor(cluster: ClusterView) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   /** Makes a call to this member without sending it. Every call of every client, streams included, is made here. */

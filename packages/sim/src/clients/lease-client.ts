@@ -39,7 +39,7 @@ export class LeaseClient {
     cluster.world.every(`l${number}`, everyMs, (dice) => this.#step(dice));
     const { scenario, chance } = cluster.world;
     if (scenario.theme === "leases" && chance.trait("renewals meet checkpoints", [true, false, false, false])) {
-      cluster.observe(this);
+      cluster.listen(this);
     }
   }
 

@@ -18,7 +18,7 @@ export class UpkeepClient {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
     cluster.ledger.onChange(({ revision, events }) => {
       if (events.some(({ state }) => state === null)) this.#lastDelete = revision;
     });

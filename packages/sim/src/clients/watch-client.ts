@@ -42,7 +42,7 @@ export class WatchClient {
     this.#name = name;
     this.#cluster = cluster;
     this.#era = cluster.ledger.era;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   step(dice: Dice, choices: KvChoices): void {

@@ -161,7 +161,7 @@ export class Workload implements Actor {
         probe(node, believesToLead(node) ? "a deposed leader" : "a member of an older term");
       }
     });
-    cluster.observe({
+    cluster.listen({
       moment: (node, name) => {
         if (node.state === "up" && (name === "elected" || name === "started")) probe(node, `a member just ${name}`);
       },

@@ -1,6 +1,6 @@
 /**
  * One simulated cluster: its machines, the network between them, and the way in for clients. Actors and oracles are built from it,
- * and learn what happens in it as observers.
+ * and learn what happens in it through hooks.
  */
 import { type Bootstrap, identityOf, type MemberParts, type ProcessWorld } from "@quorate/member/testing";
 import { type NodeId, Role, roleName } from "@quorate/raft";
@@ -13,7 +13,7 @@ import type { World } from "../world/world.ts";
 import { simLeaderLink } from "./leader-link.ts";
 import { SimNetwork } from "./network.ts";
 import { peerUrlOf, SimNode, type SimNodeOwner } from "./node.ts";
-import type { ClusterObserver, ClusterView, Listeners } from "./observers.ts";
+import type { ClusterHooks, ClusterView, Listeners } from "./hooks.ts";
 import { Supervisor } from "./supervisor.ts";
 
 export class Cluster implements ClusterView, SimNodeOwner {
@@ -40,10 +40,10 @@ export class Cluster implements ClusterView, SimNodeOwner {
     this.operator = new Operator(this);
   }
 
-  observe(observer: ClusterObserver): () => void {
-    const ends = (Object.keys(this.on) as (keyof ClusterObserver)[]).map((name) => {
+  listen(hooks: ClusterHooks): () => void {
+    const ends = (Object.keys(this.on) as (keyof ClusterHooks)[]).map((name) => {
       const listeners: unknown[] = this.on[name];
-      const listener = observer[name]?.bind(observer);
+      const listener = hooks[name]?.bind(hooks);
       if (listener === undefined) return null;
       listeners.push(listener);
       return () => listeners.splice(listeners.indexOf(listener), 1);

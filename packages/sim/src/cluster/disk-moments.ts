@@ -5,14 +5,14 @@
 import { SECTOR_BYTES, type SimDiskCall } from "@quorate/wal/testing";
 import type { Actor } from "../actor.ts";
 import type { SimNode } from "./node.ts";
-import type { ClusterView } from "./observers.ts";
+import type { ClusterView } from "./hooks.ts";
 
 export class DiskMoments implements Actor {
   readonly #cluster: ClusterView;
 
   constructor(cluster: ClusterView) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   opening(node: SimNode): void {

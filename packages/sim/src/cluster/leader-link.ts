@@ -6,7 +6,7 @@
 import type { LeaderLink, PeerRequests } from "@quorate/member/testing";
 import type { SimNetwork } from "./network.ts";
 import { peerUrlOf, type SimNode } from "./node.ts";
-import type { ClusterView } from "./observers.ts";
+import type { ClusterView } from "./hooks.ts";
 
 interface Failed {
   readonly kind: "failed";

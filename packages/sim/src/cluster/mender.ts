@@ -44,7 +44,7 @@ export class Mender implements Actor {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   opening(node: SimNode): void {
@@ -58,7 +58,7 @@ export class Mender implements Actor {
 
   started(node: SimNode): void {
     const { damage } = node.member.state;
-    // Another observer may have read the database already.
+    // Another hook may have read the database already.
     if (damage.text !== null) this.#expectRot(node, damage.text);
     const recalled = this.#recalled.get(node);
     if (recalled !== undefined && hasRottenDatabase(node)) damage.recall(recalled);

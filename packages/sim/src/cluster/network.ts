@@ -17,7 +17,7 @@ import type { NetworkPace } from "../world/scenario.ts";
 import type { World } from "../world/world.ts";
 import { type Carrier, SimEndpoint } from "./endpoint.ts";
 import { type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
-import type { ClusterView } from "./observers.ts";
+import type { ClusterView } from "./hooks.ts";
 import { ProcessEnded } from "./process.ts";
 
 /** The state of the way from one member to another. */
@@ -56,7 +56,7 @@ export class SimNetwork implements Carrier {
     this.#world = cluster.world;
     this.#dice = cluster.world.chance.dice("network");
     this.pace = { ...cluster.world.scenario.network };
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   /** The endpoint for the node's present process. */

@@ -54,7 +54,7 @@ export class SimNode {
   serverVersion: string = VERSIONS.etcd;
   /** Finds out who the member is while its log has no entries; null: the machine knows that by itself. */
   discover: NonNullable<ProcessWorld["discover"]> | null = null;
-  /** An observer of `opening` sets this to have the process do something before it opens the member. */
+  /** A hook for `opening` sets this to have the process do something before it opens the member. */
   prepare: (() => Promise<void>) | null = null;
   readonly #owner: SimNodeOwner;
   readonly #identity: Bootstrap;

@@ -4,7 +4,7 @@
  */
 import type { Actor } from "../actor.ts";
 import type { SimNode } from "./node.ts";
-import type { ClusterView } from "./observers.ts";
+import type { ClusterView } from "./hooks.ts";
 import type { SimProcess } from "./process.ts";
 
 export class Supervisor implements Actor {
@@ -13,7 +13,7 @@ export class Supervisor implements Actor {
 
   constructor(cluster: ClusterView) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   /** Ends the member by a power failure or by kill -9, and starts it again after `downMs`. */

@@ -50,16 +50,16 @@ function changeInDoubt(strike: Strike): boolean {
     if (dice.oneIn(3)) return cutOff(strike, leader);
   }
   // The leader is the first to know of the commit, and may stay the only one.
-  const stopObserving = cluster.observe({
+  const stopListening = cluster.listen({
     moment: (node, name) => {
       if (name !== `${isPromotion ? "promote" : "remove"} is committed`) return;
-      world.time.after(0, stopObserving);
+      world.time.after(0, stopListening);
       const lastsMs = strike.lastsMs + 2 * electionMs;
       if (dice.oneIn(2)) cutOff({ ...strike, lastsMs }, node);
       else later(dice.between(0, 4 * network.delayMs), () => supervisor.end(node, "crash", lastsMs));
     },
   });
-  undoLater(stopObserving, (isPromotion ? 10 : 1) * electionMs);
+  undoLater(stopListening, (isPromotion ? 10 : 1) * electionMs);
   return true;
 }
 

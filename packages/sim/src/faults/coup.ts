@@ -70,7 +70,7 @@ function overthrow(strike: Strike, leader: SimNode, left: number): void {
   let vainElections = ending === "siege" ? dice.below(3) : 0;
   let lastTerm = 0;
   waiting.add(
-    cluster.observe({
+    cluster.listen({
       moment(node, name) {
         if (node === leader || name !== (ending === "siege" ? "asks for votes" : "elected")) return;
         if (node.raft.term === lastTerm) return;

@@ -82,7 +82,7 @@ export function failPowerAfterNextStart({ cluster, victim, dice, lastsMs, undoLa
   ]);
   const { process } = victim;
   let disarm: (() => void) | null = null;
-  const end = cluster.observe({
+  const end = cluster.listen({
     [when]: (node: SimNode) => {
       if (node !== victim || node.process === process) return;
       disarm ??= arm(cluster, victim, { pattern, later, how: "crash", downMs: lastsMs });
@@ -109,7 +109,7 @@ export class Cuts implements Actor {
     this.#firstStartsOneIn = chance.trait("first starts are cut", isOften ? [2] : [0, 0, 0, 2]);
     this.#startsOneIn = chance.trait("starts are cut", choices);
     this.#installationsOneIn = isOften ? 1.5 : chance.trait("installations are cut", choices);
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   opening(node: SimNode): void {

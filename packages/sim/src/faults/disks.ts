@@ -120,7 +120,7 @@ export const DISK_FAULTS: readonly Fault[] = [
 /** Calls `arm` for the victim's present process and for each that starts within this time. What it returns is called afterwards. */
 function inEveryProcess({ cluster, victim, undoLater }: Strike, forMs: number, arm: () => unknown): void {
   let disarm = arm();
-  const end = cluster.observe({
+  const end = cluster.listen({
     opening: (node) => {
       if (node === victim) disarm = arm();
     },

@@ -71,7 +71,7 @@ function ambush(
   spring: (victim: SimNode) => void,
 ): void {
   let isSprung = false;
-  const end = cluster.observe({
+  const end = cluster.listen({
     ran(node) {
       const victim = isSprung ? undefined : victimAfter(node);
       if (victim === undefined) return;

@@ -14,7 +14,7 @@ import type { Actor } from "../actor.ts";
 import { LeaseCalls, type LeaseOracles } from "../clients/lease-calls.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { ClusterObserver } from "../cluster/observers.ts";
+import type { ClusterHooks } from "../cluster/hooks.ts";
 import type { Dice } from "../world/chance.ts";
 import type { Strike } from "./fault.ts";
 import { leaderOf } from "./leaders.ts";
@@ -161,7 +161,7 @@ export class LeasePlots implements Actor {
       this.#calls.renew(leaseId, leader);
       later(heartbeatMs, renew);
     };
-    const stopWaiting = cluster.observe({
+    const stopWaiting = cluster.listen({
       sent: (node, { type }) => {
         if (stage !== "leads" || node !== leader || type !== MessageType.TimeoutNow) return;
         stage = "is deaf";
@@ -209,14 +209,14 @@ function dropRevocation(plot: Plot): void {
   const asksMs = electionMs / 2 + NOTICED_WITHIN_MS;
   const lastsMs = asksMs + 1.2 * electionMs;
   const ttlSeconds = follower.member.state.lessor.timeToLive(leaseId)?.grantedTtlSeconds ?? 0;
-  const loseTimeoutNow: ClusterObserver = {
+  const loseTimeoutNow: ClusterHooks = {
     sent(node, { type, to }) {
       if (type === MessageType.TimeoutNow) undoLater(cluster.network.swallow(node.id, to, "swallowsAll"), 0);
     },
   };
   later((ttlSeconds * 1000) / leader.clock.rate - heartbeatMs, () => {
     cluster.world.trace.line(leader.name, () => `IS ASKED AGAIN AND AGAIN TO HAND OVER to ${follower.name}, in vain`);
-    undoLater(cluster.observe(loseTimeoutNow), lastsMs);
+    undoLater(cluster.listen(loseTimeoutNow), lastsMs);
     for (let afterMs = 0; afterMs < asksMs; afterMs += heartbeatMs / 4) later(afterMs, () => askToHandOver(plot));
     later(lastsMs, end);
   });

@@ -71,7 +71,7 @@ export class Nemesis implements Actor {
     this.#weights = new Map(FAULTS.map((fault) => [fault, weightOf(fault)]));
     this.#isNoisy = world.step("noise") !== null;
     if (!this.#isNoisy) this.heal();
-    cluster.observe(this);
+    cluster.listen(this);
     const everyMs =
       scenario.electionMs * chance.trait("faults every", scenario.theme === "storage" ? [1, 4, 8] : [0.5, 1, 2, 4]);
     // The faults of extremes.ts need a cluster that works, so the others come seldom beside them.

@@ -109,7 +109,7 @@ function* grow({ cluster }: Strike, leader: SimNode, growth: (typeof GROWTHS)[nu
   const newName = (): string => `l${100 - ++operator.nameCount}`;
   const isLeftEmpty = growth === "empty";
   const mends: (() => void)[] = [];
-  const stopObserving = cluster.observe({
+  const stopListening = cluster.listen({
     moment(_node, name) {
       if (isLeftEmpty && mends.length === 0 && name === "add is committed") mends.push(mute(cluster, leader));
     },
@@ -124,7 +124,7 @@ function* grow({ cluster }: Strike, leader: SimNode, growth: (typeof GROWTHS)[nu
     else requests.add(leader, newName(), false);
     yield passing(cluster.world, mishapMsOf(cluster.world));
   } finally {
-    stopObserving();
+    stopListening();
     for (const mend of mends) mend();
   }
 }
@@ -140,7 +140,7 @@ function* shrink(
   const [goes, stays] = of === "follower" ? [follower, leader] : [leader, follower];
   const mends = mishap === "unsent" ? [mute(cluster, leader)] : [];
   let isOver = false;
-  const stopObserving = cluster.observe({
+  const stopListening = cluster.listen({
     sent(node, { entries }) {
       if (mishap !== "untold" || node !== leader || entries.every(({ type }) => type === EntryType.Normal)) return;
       later(0, () => {
@@ -162,7 +162,7 @@ function* shrink(
     operator.requests.remove(leader, goes.id);
     yield passing(world, mishapMsOf(world));
   } finally {
-    stopObserving();
+    stopListening();
     isOver = true;
     for (const mend of mends) mend();
   }

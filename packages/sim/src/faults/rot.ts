@@ -51,7 +51,7 @@ export const ROT_FAULTS: readonly Fault[] = [
         cluster.world.time.after(0, () => cluster.operator.replace(victim));
         return true;
       };
-      cluster.observe({
+      cluster.listen({
         opening(node) {
           if (node === victim) cluster.supervisor.excuse(node, isReplaced);
         },
@@ -196,7 +196,7 @@ function forNextStart(strike: Strike, flipOf: () => Flip | null, kinds: readonly
     if (victim.calls.unwatched(() => disk.contents(path))[at] === to) disk.damage(path, at, Uint8Array.of(from));
     disk.forgetDamage(path);
   };
-  const end = cluster.observe({
+  const end = cluster.listen({
     opening(node) {
       if (node !== victim || hasOpened) return;
       hasOpened = true;

@@ -69,7 +69,7 @@ class Siege {
     this.#minority = cluster.live().filter((node) => !majority.includes(node));
     this.#config = configOf(majority[0]!);
     this.#sinceMs = cluster.world.time.nowMs;
-    this.#ends = [truce(), cluster.observe(this)];
+    this.#ends = [truce(), cluster.listen(this)];
     // New entries would bring logs level that the faults have left uneven, and the operator would disturb.
     if (!dice.oneIn(4)) this.#ends.push(cluster.world.hush());
   }

@@ -131,12 +131,12 @@ class OldCopy {
     putBack(node.disk, this.#image);
     durability.forget(node.id);
     invariants.forgetVotesOf(node.id);
-    const stopObserving = this.#cluster.observe(this);
+    const stopListening = this.#cluster.listen(this);
     supervisor.startLater(node, 0);
     this.#when(
       () => node.state === "retired" || this.#isPast(node),
       () => {
-        stopObserving();
+        stopListening();
         const isSound = this.#isPast(node);
         world.count(isSound ? "oldCopiesCaughtUp" : this.#isFoundOut ? "oldCopiesFoundOut" : "oldCopiesGivenUp");
         if (isSound) operator.keep(node);
@@ -186,9 +186,9 @@ function startStranger({ cluster, victim, lastsMs, undoLater }: Strike): void {
       judge(machine.failure ?? ([NO_NODE, victim.id].includes(raft.lead) ? null : "it follows")),
   });
   stranger.start();
-  const stopObserving = cluster.observe({ opening: (node) => node === victim && stranger.retire() });
+  const stopListening = cluster.listen({ opening: (node) => node === victim && stranger.retire() });
   undoLater(() => {
-    stopObserving();
+    stopListening();
     stranger.retire();
   });
 }
@@ -208,7 +208,7 @@ function withOldFlags(cluster: Cluster, node: SimNode, dice: Dice): NonNullable<
   };
 }
 
-/** Makes a machine of which no observer of the cluster hears. */
+/** Makes a machine of which no hook of the cluster hears. */
 function besideCluster(cluster: Cluster, name: string, identity: Bootstrap, told: Partial<SimNodeOwner>): SimNode {
   const ignore = (): void => {};
   const deaf = { opening: ignore, opened: ignore, openFailed: ignore, started: ignore, ran: ignore, ended: ignore };

@@ -25,7 +25,7 @@ export class Machines implements Actor {
     this.#cluster = cluster;
     this.#history = cluster.operator.history;
     this.#dice = world.chance.dice("machines");
-    cluster.observe(this);
+    cluster.listen(this);
     this.#history.onChange.push((change, node) => {
       world.count(`changes ${change.kind}`);
       const voterCount = votersOf(this.#history.latest).length;

@@ -28,7 +28,7 @@ export class MemberChanges implements Actor {
     const { chance, scenario } = world;
     this.#cluster = cluster;
     this.#size = chance.trait("members wanted", scenario.theme === "members" ? [1, 2, 2, 3, 3, 4] : [3, 3, 4]);
-    cluster.observe(this);
+    cluster.listen(this);
     const every = (actor: string, timeouts: number, act: (dice: Dice) => void): void => {
       if (timeouts === 0) return;
       world.every(actor, timeouts * scenario.electionMs, (dice) => world.phase === "faults" && act(dice));

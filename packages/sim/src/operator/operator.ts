@@ -83,7 +83,7 @@ export class Operator implements Actor {
     if (node.state !== "retired") this.#writtenOff.delete(node.id);
   }
 
-  /** Scraps the machine of a member that is written off, and has a new member take its place. Not for use within an observer. */
+  /** Scraps the machine of a member that is written off, and has a new member take its place. Not for use within a hook. */
   replace(node: SimNode): void {
     if (node.state === "retired") return;
     this.#cluster.world.trace.line(node.name, () => "IS SCRAPPED");

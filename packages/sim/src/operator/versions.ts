@@ -39,7 +39,7 @@ export class Versions implements Actor {
     const first = cluster.ledger.era > 0 ? NEW : chosen;
     for (const node of cluster.nodes) node.serverVersion = first.server;
     if (first === OLD) for (const node of cluster.nodes) this.#neverNew.add(node);
-    cluster.observe(this);
+    cluster.listen(this);
     world.every("versions", 600, (dice) => world.phase === "faults" && this.#step(dice));
   }
 

@@ -34,7 +34,7 @@ export class AbleLeader {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
     this.#look();
   }
 

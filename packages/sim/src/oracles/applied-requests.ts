@@ -26,7 +26,7 @@ export class AppliedRequests {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   /** False once the cluster has been restored from a backup, which takes back what it has promised about leases and users. */

@@ -30,7 +30,7 @@ export class CorruptionAlarms implements Actor {
     this.#cluster = cluster;
     this.#check = isChecked ? chance.trait("corruption check", ["all keys", "compactions", "compactions"]) : "none";
     this.#hasDiffering = chance.trait("differing member", [true, false, false]);
-    if (this.#check !== "none") cluster.observe(this);
+    if (this.#check !== "none") cluster.listen(this);
   }
 
   started(node: SimNode): void {

@@ -35,7 +35,7 @@ export class DiskAtRest implements Actor {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   started(node: SimNode): void {

@@ -9,7 +9,7 @@ import type { MemberParts } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
 import { type Entry, type HardState, index, type NodeId } from "@quorate/raft";
 import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
-import type { ClusterView } from "../cluster/observers.ts";
+import type { ClusterView } from "../cluster/hooks.ts";
 import { DurableLog } from "./durable-log.ts";
 import type { Violation } from "./verdict.ts";
 
@@ -34,7 +34,7 @@ export class Durability {
 
   constructor(cluster: ClusterView) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   /** What the member's log holds durably; undefined before its first start. */

@@ -15,7 +15,7 @@ import { RECORD_OVERHEAD_BYTES, RecordSpan, StorageDamagedError, type Store } fr
 import { type Entry, EntryType } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { ClusterView } from "../cluster/observers.ts";
+import type { ClusterView } from "../cluster/hooks.ts";
 import {
   describeEvents,
   describeKey,
@@ -60,7 +60,7 @@ export class EqualState implements Actor {
   constructor(cluster: ClusterView, ledger: Ledger) {
     this.#cluster = cluster;
     this.#ledger = ledger;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   started(node: SimNode): void {

@@ -22,7 +22,7 @@ export class LeaderRules implements Actor {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   started(node: SimNode): void {

@@ -54,7 +54,7 @@ export class LeaseDeadlines implements Actor {
     this.#requests = requests;
     this.#lives = lives;
     this.#leader = leader;
-    cluster.observe(this);
+    cluster.listen(this);
     leader.onLook((reign) => this.#look(reign));
     requests.onApplied(({ op, decode, node }) => {
       if (op !== RaftOp.LeaseCheckpoint) return;

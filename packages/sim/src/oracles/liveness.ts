@@ -23,7 +23,7 @@ export class Liveness implements Actor {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   sent(node: SimNode, { type, reject, term, index }: Message): void {

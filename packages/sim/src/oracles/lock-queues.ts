@@ -96,12 +96,12 @@ export class LockQueues implements Actor {
     throw this.#broken("an election with a candidate has a leader", first.key);
   }
 
-  /** An observer that was last told of `tokenBefore` is told of this leader. */
+  /** A client of Observe that was last told of `tokenBefore` is told of this leader. */
   observed({ key, createRevision, modRevision, value }: KeyState, tokenBefore: number): void {
     this.toldHolder(key, createRevision, 0);
     if (createRevision < tokenBefore) throw this.#broken("tokens rise", `${createRevision} follows ${tokenBefore}`);
     if (this.#cluster.ledger.keyAt(key, modRevision)?.value === value) return;
-    throw this.#broken("observers are told what was proclaimed", `${key} never was ${value}`);
+    throw this.#broken("clients of Observe are told what was proclaimed", `${key} never was ${value}`);
   }
 
   verify(): void {

@@ -5,7 +5,7 @@
 import { decodeChange, type MembershipChange, subjectOf } from "@quorate/membership";
 import { decodeConfChange, type Entry, EntryType, type NodeId } from "@quorate/raft";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
-import type { ClusterView } from "../cluster/observers.ts";
+import type { ClusterView } from "../cluster/hooks.ts";
 
 export interface Listed {
   readonly id: NodeId;
@@ -35,7 +35,7 @@ export class MemberHistory {
   constructor(cluster: ClusterView) {
     const members = cluster.nodes.map(({ id, name }) => ({ id, peerUrls: [peerUrlOf(name)], isLearner: false }));
     this.lists = [{ index: members.length, members, removed: [], change: null }];
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   get latest(): MemberList {

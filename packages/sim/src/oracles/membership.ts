@@ -21,7 +21,7 @@ export class MembershipRules implements Actor {
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
     this.#history = cluster.operator.history;
-    cluster.observe(this);
+    cluster.listen(this);
     this.#history.onChange.push((change) => {
       if (change.kind !== "promote" || cluster.durability.logOf(change.id) !== undefined) return;
       throw this.#broken("a learner that has never run is not promoted", cluster.nameOf(change.id));

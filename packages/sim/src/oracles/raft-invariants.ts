@@ -23,7 +23,7 @@ import {
 } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { ClusterView } from "../cluster/observers.ts";
+import type { ClusterView } from "../cluster/hooks.ts";
 import type { Durability } from "./durability.ts";
 import type { DurableLog } from "./durable-log.ts";
 import type { Verdict } from "./verdict.ts";
@@ -42,7 +42,7 @@ interface Watched {
   role: Role;
   /** The last entry of a new leader; its log is checked when that entry is durable. 0 once that is done. */
   unprovenIndex: number;
-  /** The last entry that observers were told of. */
+  /** The last entry that the hooks were told of. */
   announcedIndex: number;
 }
 
@@ -80,7 +80,7 @@ export class RaftInvariants implements Actor {
     this.#cluster = cluster;
     this.#verdict = cluster.world.verdict;
     this.#names = (id) => cluster.nameOf(id);
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   /** Called when the member is about to start. */

@@ -32,7 +32,7 @@ export class StampRules implements Actor {
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
     this.#firstRevision = cluster.ledger.revision;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   applying(_node: SimNode, entry: Entry): void {

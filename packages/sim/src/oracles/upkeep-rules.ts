@@ -7,7 +7,7 @@ import type { Backend } from "@quorate/mvcc";
 import { type Message, type NodeId, Role } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
 import type { SimNode } from "../cluster/node.ts";
-import type { ClusterView } from "../cluster/observers.ts";
+import type { ClusterView } from "../cluster/hooks.ts";
 
 /** A commit waits for one step of tidying. Each renewal of a rotten manifest may repeat that step. */
 const TIDYING_STEPS_MAX = 4;
@@ -19,7 +19,7 @@ export class UpkeepRules implements Actor {
 
   constructor(cluster: ClusterView) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   started(node: SimNode): void {

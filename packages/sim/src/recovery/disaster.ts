@@ -46,7 +46,7 @@ export class Disaster implements Actor {
     if (theme !== "recovery" && theme !== "everything") return;
     const timeouts = world.chance.trait("disaster after", theme === "recovery" ? [0, 2, 4, 4, 8] : [0, 0, 0, 10]);
     if (timeouts === 0) return;
-    cluster.observe(this);
+    cluster.listen(this);
     // Just after a write, followers have it in their logs and do not know that it is committed.
     const isAfterWrites = world.chance.trait("disaster after a write", [true, false]);
     world.every("disaster", timeouts * electionMs, (dice) => {

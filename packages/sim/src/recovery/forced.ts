@@ -53,7 +53,7 @@ class ForcedCluster implements Actor {
     this.#heldRevision = heldRevision;
     this.#isFlagForgotten = !dice.oneIn(4);
     next.ledger.continueFrom(old.ledger, { revision: heldRevision, compactRevision: old.ledger.compactRevision });
-    next.observe(this);
+    next.listen(this);
     next.world.every("regrow", next.world.scenario.electionMs / 4, (each) => this.#regrow(each));
   }
 
@@ -141,7 +141,7 @@ export class MistakenForce implements Actor {
     this.#cluster = cluster;
     const isAboutIt = theme === "recovery" || theme === "members" || theme === "everything";
     if (!isAboutIt || !world.chance.trait("mistaken force", [true, theme === "recovery", false])) return;
-    cluster.observe(this);
+    cluster.listen(this);
     world.every("force", 4 * electionMs, (dice) => this.#step(dice));
   }
 

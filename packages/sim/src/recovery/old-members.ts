@@ -48,7 +48,7 @@ export class OldMembers implements Actor {
     this.#next = next;
     this.#first = first;
     this.#away = new Set(lost);
-    old.observe(this);
+    old.listen(this);
     // The survivors have been open to clients all along.
     for (const node of old.served()) this.#watch(node).isReady = true;
     next.world.every("returns", 2 * next.world.scenario.electionMs, (dice) => this.#comeBack(dice));

@@ -61,7 +61,7 @@ export class Beginning implements Actor {
     this.#firstRevision = (this.#isBumped && revision === FIRST_REVISION ? 0 : revision) + bumpRevision;
     const compactRevision = this.#isBumped ? this.#firstRevision : source.compactRevision;
     ledger.continueFrom(ledger, { revision, compactRevision, raisedTo: this.#firstRevision });
-    next.observe(this);
+    next.listen(this);
     if (this.#isBumped) world.every("oldclient", 4 * world.scenario.electionMs, (dice) => this.#readOldRevision(dice));
   }
 

@@ -23,7 +23,7 @@ export class RaftSituations implements Actor {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    cluster.observe(this);
+    cluster.listen(this);
   }
 
   sent(node: SimNode, message: Message): void {

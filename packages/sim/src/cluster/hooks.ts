@@ -5,7 +5,7 @@ import type { SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
 /** `ran`, `sent` and `applying` are called very often. None of these may end a process: it may be in the midst of its work. */
-export interface ClusterObserver {
+export interface ClusterHooks {
   /** The member is about to be opened. */
   opening?(node: SimNode): void;
   /** The member is built and about to start. */
@@ -21,7 +21,7 @@ export interface ClusterObserver {
   ended?(node: SimNode, process: SimProcess): void;
 }
 
-export type Listeners = { readonly [Name in keyof ClusterObserver]-?: NonNullable<ClusterObserver[Name]>[] };
+export type Listeners = { readonly [Name in keyof ClusterHooks]-?: NonNullable<ClusterHooks[Name]>[] };
 
 /** What the cluster's own parts know of it. */
 export interface ClusterView {
@@ -30,8 +30,8 @@ export interface ClusterView {
   readonly nodes: readonly SimNode[];
   readonly on: Listeners;
   readonly ledger: { readonly inheritedIndex: number };
-  /** Returns the function that ends the observing. */
-  observe(observer: ClusterObserver): () => void;
+  /** Returns the function that takes the hooks away. */
+  listen(hooks: ClusterHooks): () => void;
   /** Tells that something has just happened at this member, by a constant name such as "elected". Faults lie in wait for these. */
   moment(node: SimNode, name: string): void;
   nameOf(id: NodeId): string;
