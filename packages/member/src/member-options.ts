@@ -81,6 +81,16 @@ export interface WatchLimits {
   readonly replayRevisionCount?: number;
 }
 
+/** The sizes of the lines between members and observers. Both ends of a line need the same. */
+export interface LineLimits {
+  /** A source sends no more while so many bytes of entries are not stored. */
+  readonly windowBytes: number;
+  /** An observer tells its source when it has stored so many. */
+  readonly confirmedBytes: number;
+  /** A frame has no more entries than fit into this, and at least one. */
+  readonly frameBytes: number;
+}
+
 export interface MemberOptions extends MemberSettings {
   /** The version of etcd that this member is like: "major.minor.patch". */
   readonly serverVersion: string;
@@ -91,6 +101,8 @@ export interface MemberOptions extends MemberSettings {
   /** The memory for the newest records, and its pieces. Default: those of the backend. */
   readonly recordMemory?: RecordMemory | undefined;
   readonly watchLimits?: WatchLimits;
+  /** Default: LINE_LIMITS of observing/line.ts, which are made for megabytes. */
+  readonly lineLimits?: LineLimits | undefined;
   /** Counts what clients use. It comes from the server, which sees all their calls. Default: nothing is counted. */
   readonly traffic?: Traffic;
   readonly tokens: Tokens;

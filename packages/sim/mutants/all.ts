@@ -5,6 +5,7 @@ import { LEASES } from "./leases.ts";
 import { LOG } from "./log.ts";
 import { MEMBERS } from "./members.ts";
 import type { KnownFault } from "./mutant.ts";
+import { OBSERVERS } from "./observers.ts";
 import { RAFT } from "./raft.ts";
 import { RECOVERY } from "./recovery.ts";
 import { REPORTS } from "./reports.ts";
@@ -24,4 +25,5 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
   ...RECOVERY,
   ...LEASES,
   ...WATCHES,
+  ...OBSERVERS,
 ];

@@ -25,6 +25,8 @@ export interface Mutant {
   /** Whether the fault can lose or change a write that was acknowledged. */
   readonly losesData: boolean;
   readonly edits: readonly Edit[];
+  /** The search has only worlds with observers; otherwise it has none. */
+  readonly needsObservers?: true;
   /** Seconds of processor time; `USUAL_SECONDS` if it is left out. */
   readonly allowedSeconds?: number;
   /** The world in which the simulator found this fault in the product itself, at the commit before the fix. */

@@ -12,6 +12,7 @@ import { Cuts } from "./faults/cuts.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { Machines } from "./operator/machines.ts";
 import { MemberChanges } from "./operator/member-changes.ts";
+import { Observers } from "./operator/observers.ts";
 import { Versions } from "./operator/versions.ts";
 import { Bounds } from "./oracles/bounds.ts";
 import { CorruptionAlarms } from "./oracles/corruption-alarms.ts";
@@ -20,6 +21,7 @@ import { EqualState } from "./oracles/equal-state.ts";
 import { LeaderRules } from "./oracles/leader-rules.ts";
 import { Liveness } from "./oracles/liveness.ts";
 import { MembershipRules } from "./oracles/membership.ts";
+import { ObserverRules } from "./oracles/observer-rules.ts";
 import { StampRules } from "./oracles/stamps.ts";
 import { UpkeepRules } from "./oracles/upkeep-rules.ts";
 import { Backups } from "./recovery/backups.ts";
@@ -68,6 +70,9 @@ export function castOf(cluster: Cluster, stage: Stage): Actor[] {
     new MemberChanges(cluster),
     new Versions(cluster),
     cluster.operator,
+
+    // Observers
+    ...(cluster.world.hasObservers ? [new ObserverRules(cluster), new Observers(cluster)] : []),
 
     // Backups and rescues
     new MistakenForce(cluster),

@@ -12,13 +12,14 @@ const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
 
   WORLD               replays a world and tells its story: a seed such as 42, or what a failure has printed
     --shrink          first leaves out all steps that its failure does not need
-  --seeds FROM..TO    simulates the world of each seed
+  --seeds FROM..TO    simulates the world of each seed, and every fourth once more with observers
     --seconds N       with so many seconds of faults (default ${DEFAULT_SECONDS})
     --counts          prints how often everything happened
   --search SECONDS    steers towards rare situations, until a promise is broken or the processor time is used up
     --from SEED       the seed of the search (default 1)
     --blind           tries new worlds only, without steering
   --theme THEME       only worlds of one theme: ${THEMES.join(", ")}
+  --observers         only worlds with observers; a search has none without this
   --details           a story has every message between members
   --last LINES        a story has only its end
   --repeat-with TEXT  a story names this command as the one that repeats it (default: npm run sim --)
@@ -33,6 +34,8 @@ const KEPT_WORLDS = new URL("../kept-worlds.txt", import.meta.url);
 const SHRINK_SECONDS = 30;
 /** The story of a shrunk world is cut to its last lines. */
 const STORY_LINES = 150;
+/** One in so many seeds of a range is also simulated with observers. */
+const OBSERVED_EVERY = 4;
 /** These options would do nothing in the other kinds of run. */
 const ONLY_WITH: Readonly<Record<string, readonly string[]>> = {
   seconds: ["--seeds"],
@@ -40,6 +43,7 @@ const ONLY_WITH: Readonly<Record<string, readonly string[]>> = {
   from: ["--search"],
   blind: ["--search"],
   theme: ["--seeds", "--search"],
+  observers: ["--seeds", "--search"],
   json: ["WORLD", "--search"],
 };
 
@@ -78,9 +82,9 @@ async function runSeeds(text: string): Promise<void> {
   const counts = new Map<string, number>();
   const total = { worlds: 0, failed: 0, events: 0, simulatedMs: 0, servedAfterMs: 0 };
   let first: Outcome | null = null;
-  for (let seed = Number(from); seed <= Number(to); seed++) {
-    if (!themes.includes(scenarioOf(new Chance(seed)).theme)) continue;
-    const outcome = await simulate(recipeOf(seed, seconds));
+  for (const recipe of recipesOf(Number(from), Number(to), seconds)) {
+    if (!themes.includes(scenarioOf(new Chance(recipe.seed)).theme)) continue;
+    const outcome = await simulate(recipe);
     total.worlds++;
     total.events += outcome.events;
     total.simulatedMs += outcome.simulatedMs;
@@ -107,8 +111,21 @@ async function runSeeds(text: string): Promise<void> {
   if (first !== null) await followUp(first);
 }
 
+function* recipesOf(from: number, to: number, seconds: number): Generator<Recipe> {
+  const isOnlyObserved = values.observers === true;
+  for (let seed = from; seed <= to; seed++) {
+    if (!isOnlyObserved) yield recipeOf(seed, seconds);
+    if (isOnlyObserved || seed % OBSERVED_EVERY === 0) yield recipeOf(seed, seconds, true);
+  }
+}
+
 async function runSearch(seconds: number): Promise<void> {
-  const search = new Search(numberOf("--from", values.from ?? "1"), values.blind !== true, chosenThemes());
+  const search = new Search(
+    numberOf("--from", values.from ?? "1"),
+    values.blind !== true,
+    chosenThemes(),
+    values.observers,
+  );
   let outcome = await search.next();
   let runs = 1;
   for (; outcome.violation === null && processorSeconds() < seconds; runs++) outcome = await search.next();
@@ -187,6 +204,7 @@ function parseArguments() {
     "no-shrink": flag,
     counts: flag,
     blind: flag,
+    observers: flag,
     keep: flag,
     json: flag,
     help: { ...flag, short: "h" },

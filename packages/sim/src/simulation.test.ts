@@ -15,6 +15,8 @@ import { formatRecipe, parseRecipe, type Recipe, recipeOf } from "./world/recipe
 
 const SEEDS = 56;
 const SECONDS = 15;
+const OBSERVED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
+const OBSERVED_SECONDS = 10;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
 
@@ -42,17 +44,29 @@ test(`no promise is broken, and the cluster recovers, in ${SEEDS} worlds`, async
   assert.ok(missing.length * 8 <= FAULTS.length, `these faults never struck: ${missing}`);
 });
 
+test(`no promise is broken in ${OBSERVED_SEEDS.length} worlds with observers`, async () => {
+  const happened = new Set<string>();
+  for (const seed of OBSERVED_SEEDS) {
+    for (const name of Object.keys((await kept(recipeOf(seed, OBSERVED_SECONDS, true))).counts)) happened.add(name);
+  }
+  const wanted = ["sourcesChosen", "linesBroken", "databasesFetched", "blockadesServed", "boundsKept", "boundsRefused"];
+  assert.deepEqual(
+    wanted.filter((name) => !happened.has(name)),
+    [],
+  );
+});
+
 test("the worlds that have failed before keep every promise", async () => {
-  const worlds = textOf("../kept-worlds.txt").match(/^\d\S*/gm)!;
+  const worlds = textOf("../kept-worlds.txt").match(/^o?\d\S*/gm)!;
   for (const world of worlds) await kept(parseRecipe(world)!);
 });
 
 test("a world replays exactly, line by line, however many ran before, and a trace changes nothing", async () => {
-  for (const seed of [2, 3]) {
+  for (const recipe of [recipeOf(2, 8), recipeOf(3, 8, true)]) {
     const traces: string[][] = [[], []];
-    const silent = await simulate(recipeOf(seed, 8));
+    const silent = await simulate(recipe);
     for (const lines of traces) {
-      const loud = await simulate(recipeOf(seed, 8), { wantsDetails: true, write: (line) => lines.push(line) });
+      const loud = await simulate(recipe, { wantsDetails: true, write: (line) => lines.push(line) });
       assert.deepEqual(loud, silent);
     }
     assert.ok(traces[0]!.length > 100, `${traces[0]!.length} lines`);

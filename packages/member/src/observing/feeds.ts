@@ -31,7 +31,7 @@ import {
   type NodeId,
   nextIndex,
 } from "@quorate/raft";
-import type { MemberOptions } from "../member-options.ts";
+import type { LineLimits, MemberOptions } from "../member-options.ts";
 import { checkForwarded } from "../proposals/forwarded-proposals.ts";
 import type { Space } from "../proposals/space.ts";
 import type { StateMachine } from "../state/state-machine.ts";
@@ -39,15 +39,14 @@ import type { Consensus } from "../turn/consensus.ts";
 import type { PeerNetwork } from "../turn/peer-network.ts";
 import { Departures, type ObserverWords } from "./departures.ts";
 import {
-  CONFIRMED_BYTES,
   FrameKind,
   frameOf,
   isMalformed,
+  LINE_LIMITS,
   type Line,
   type LineOwner,
   raftFrameOf,
   SILENT_ELECTIONS_MAX,
-  WINDOW_BYTES,
   windowBytesOf,
   wordTicksOf,
 } from "./line.ts";
@@ -61,7 +60,10 @@ export interface FeedsParts extends History {
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
 }
 
-export type FeedsOptions = Pick<MemberOptions, "electionTicks" | "heartbeatMs" | "log" | "maxLearners" | "timers">;
+export type FeedsOptions = Pick<
+  MemberOptions,
+  "electionTicks" | "heartbeatMs" | "lineLimits" | "log" | "maxLearners" | "timers"
+>;
 
 /** An observer that has a line to this member. All but the last field are what it has said of itself. */
 export interface ConnectedObserver extends Omit<ObserverHello, "position">, ObserverProgress {
@@ -71,7 +73,6 @@ export interface ConnectedObserver extends Omit<ObserverHello, "position">, Obse
 
 /** Every observer has a line to every member, so this is the most observers of a cluster. */
 export const OBSERVERS_MAX = 512;
-const FRAME_BYTES = 1024 * 1024;
 /** An observer has one round of reads under way, for which it asks again twice a second. */
 const READS_MAX = 64;
 const HELLO_BYTES_MAX = 4096;
@@ -80,6 +81,7 @@ export class Feeds {
   readonly #parts: FeedsParts;
   readonly #options: FeedsOptions;
   readonly #departures = new Departures(OBSERVERS_MAX);
+  readonly #limits: LineLimits;
   #feeds: readonly Feed[] = [];
   /** The frame that was made last in this turn. Observers that keep up all get the same one. */
   #shared: { readonly from: Index; readonly last: Index; readonly frame: Uint8Array } | null = null;
@@ -89,6 +91,7 @@ export class Feeds {
   constructor(parts: FeedsParts, options: FeedsOptions) {
     this.#parts = parts;
     this.#options = options;
+    this.#limits = options.lineLimits ?? LINE_LIMITS;
   }
 
   /** False if {@link accept} may not be called: the member stops, or has as many observers as it can have. */
@@ -118,7 +121,7 @@ export class Feeds {
 
   /** Takes over a line that an observer has opened. */
   accept(line: Line): LineOwner {
-    const feed = new Feed(line);
+    const feed = new Feed(line, this.#limits.windowBytes);
     this.#feeds = [...this.#feeds, feed];
     return {
       received: (frame) => {
@@ -158,7 +161,7 @@ export class Feeds {
   tellStanding(): void {
     for (const feed of this.#feeds) {
       // An observer that reads nothing gets nothing more.
-      if (feed.hello === null || feed.line.waitingBytes > WINDOW_BYTES) continue;
+      if (feed.hello === null || feed.line.waitingBytes > this.#limits.windowBytes) continue;
       this.#tell(feed);
       feed.line.flush();
     }
@@ -229,10 +232,10 @@ export class Feeds {
         this.#tell(feed);
         break;
       }
-      if (feed.line.waitingBytes > WINDOW_BYTES) break;
+      if (feed.line.waitingBytes > this.#limits.windowBytes) break;
       if (this.#shared?.from !== from) {
         const message = new Message(MessageType.App, NO_NODE, NO_NODE);
-        message.entries = logStorage.entries(from, index(consensus.appliedIndex + 1), FRAME_BYTES)!;
+        message.entries = logStorage.entries(from, index(consensus.appliedIndex + 1), this.#limits.frameBytes)!;
         this.#shared = { from, last: message.entries.at(-1)!.index, frame: raftFrameOf(FrameKind.Entries, message) };
       }
       const { last, frame } = this.#shared;
@@ -314,7 +317,7 @@ export class Feeds {
       firstIndex: logStorage.firstIndex(),
       appliedIndex,
       isFeeding: feed.sentIndex !== null,
-      isQueued: feed.sentIndex !== null && feed.window.sizeBytes > 4 * CONFIRMED_BYTES,
+      isQueued: feed.sentIndex !== null && feed.window.sizeBytes > 4 * this.#limits.confirmedBytes,
       hasDiverged: feed.hasDiverged,
       electionTimeoutMs: electionTicks * heartbeatMs,
       maxLearners,
@@ -336,7 +339,7 @@ export class Feeds {
 class Feed {
   readonly line: Line;
   /** Frames of entries that the observer has not said to have stored. */
-  readonly window: Inflights = new Inflights(WINDOW_BYTES, WINDOW_BYTES);
+  readonly window: Inflights;
   hello: ObserverHello | null = null;
   progress: ObserverProgress = ObserverProgress.zero();
   /** The observer has been sent the entries up to here; null while it does not follow this member. */
@@ -347,8 +350,9 @@ class Feed {
   readCount = 0;
   silentTicks = 0;
 
-  constructor(line: Line) {
+  constructor(line: Line, windowBytes: number) {
     this.line = line;
+    this.window = new Inflights(windowBytes, windowBytes);
   }
 }
 

@@ -21,6 +21,7 @@
 import type { Init, MessageType } from "@quorate/api/messages";
 import { InexactInteger, MalformedMessage as MalformedWire } from "@quorate/protobuf";
 import { MalformedMessage, type Message, messageSizeBytes, type SnapshotMetadata, writeMessage } from "@quorate/raft";
+import type { LineLimits } from "../member-options.ts";
 
 export interface Line {
   /** Sends the frame with the next {@link flush} at the latest. The frame must not change any more. */
@@ -76,10 +77,12 @@ export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 
 /** A line on which nothing has come for so many election timeouts is closed. */
 export const SILENT_ELECTIONS_MAX = 10;
-/** A source sends no more while so many bytes of entries are not stored. It is enough for 80 MB/s at a round trip of 50 ms. */
-export const WINDOW_BYTES: number = 4 * 1024 * 1024;
-/** An observer tells its source when it has stored so many. */
-export const CONFIRMED_BYTES: number = WINDOW_BYTES / 32;
+/** The window is enough for 80 MB/s at a round trip of 50 ms. */
+export const LINE_LIMITS: LineLimits = {
+  windowBytes: 4 * 1024 * 1024,
+  confirmedBytes: 128 * 1024,
+  frameBytes: 1024 * 1024,
+};
 const FRAME_BYTES_LEAST = 256;
 
 /** Each end says something after so many heartbeats, which is four times in an election timeout. */

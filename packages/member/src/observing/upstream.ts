@@ -41,10 +41,10 @@ import type { Consensus } from "../turn/consensus.ts";
 import type { PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
 import { type Leader, leaderAmong, sourceAmong } from "./choice.ts";
 import {
-  CONFIRMED_BYTES,
   type FetchedDatabase,
   FrameKind,
   frameOf,
+  LINE_LIMITS,
   raftFrameOf,
   type UpstreamLink,
   windowBytesOf,
@@ -62,7 +62,15 @@ export interface UpstreamParts extends History {
 
 export type UpstreamOptions = Pick<
   MemberOptions,
-  "advertiseClientUrls" | "clock" | "electionTicks" | "heartbeatMs" | "log" | "maxLearners" | "name" | "timers"
+  | "advertiseClientUrls"
+  | "clock"
+  | "electionTicks"
+  | "heartbeatMs"
+  | "lineLimits"
+  | "log"
+  | "maxLearners"
+  | "name"
+  | "timers"
 >;
 
 /** The cluster has another history than the observer's log. The observer can only begin again without its data. */
@@ -92,6 +100,7 @@ export class Upstream implements PeerNetwork {
   readonly #failed: (error: Error) => void;
   readonly #lineOwner: MemberLineOwner;
   readonly #wordTicks: number;
+  readonly #confirmedBytes: number;
   /** By the id in the observer's list of members. Another member may have that address by now, and says so in its standing. */
   readonly #members = new Map<NodeId, MemberLine>();
   /** There are lines to the link's seeds only while no other is of use. */
@@ -125,6 +134,7 @@ export class Upstream implements PeerNetwork {
     this.#options = options;
     this.#failed = failed;
     this.#wordTicks = wordTicksOf(options.electionTicks);
+    this.#confirmedBytes = (options.lineLimits ?? LINE_LIMITS).confirmedBytes;
     this.#storedIndex = parts.logStorage.lastIndex();
     this.#lineOwner = {
       hello: () => {
@@ -243,7 +253,7 @@ export class Upstream implements PeerNetwork {
     if (this.#source !== null && this.entriesBehind === 0) this.#keptUpTick = this.#ticks;
     if (this.#ticks % this.#wordTicks !== 0) return;
     for (const line of this.#lines)
-      if (line.standing !== null && line.waitingBytes < CONFIRMED_BYTES) this.#tellProgress(line);
+      if (line.standing !== null && line.waitingBytes < this.#confirmedBytes) this.#tellProgress(line);
     this.flush();
   }
 
@@ -353,7 +363,7 @@ export class Upstream implements PeerNetwork {
 
   #stored(storedIndex: number): void {
     this.#storedIndex = Math.max(this.#storedIndex, storedIndex);
-    if (this.#source === null || this.#unconfirmedBytes < CONFIRMED_BYTES) return;
+    if (this.#source === null || this.#unconfirmedBytes < this.#confirmedBytes) return;
     if (storedIndex >= this.#parts.consensus.lastEntry.index) this.#unconfirmedBytes = 0;
     this.#tellProgress(this.#source);
   }

@@ -1,8 +1,8 @@
 /** For tests of other rooms and the simulator: a simulated machine with a member, and calls without a connection. */
 
 export type { Member } from "../member.ts";
-export type { WatchLimits } from "../member-options.ts";
-export type { LineOwner, UpstreamLink } from "../observing/line.ts";
+export type { LineLimits, WatchLimits } from "../member-options.ts";
+export type { FetchedDatabase, Line, LineOwner, UpstreamLink } from "../observing/line.ts";
 export type { Bootstrap } from "../opening/bootstrap.ts";
 export type { MemberParts, RaftLimits } from "../opening/open-member.ts";
 export type { LeaderLink, PeerRequests } from "../peers/peer-requests.ts";

@@ -68,7 +68,7 @@ export class BulkClient implements Actor {
 
   #call(dice: Dice): void {
     const { calls, world } = this.#cluster;
-    const at = dice.pickIfAny(this.#cluster.served());
+    const at = dice.pickIfAny(this.#cluster.fronts());
     if (at === null) return;
     this.#countAlarms();
     const isLate = world.time.nowMs > WRITES_FOR_MS;

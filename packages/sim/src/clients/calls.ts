@@ -4,14 +4,16 @@
  */
 import type { Init, MessageType } from "@quorate/api/messages";
 import { FakeCall } from "@quorate/member/testing";
-import type { SimNode } from "../cluster/node.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
+import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
 
 /** An answer's bytes (with all messages, if it is a stream), or an error. If both are null, the client gave up or the member's process ended. */
 export type CallResult =
   | { readonly bytes: Buffer; readonly messages: readonly Buffer[]; readonly error: null }
   | { readonly bytes: null; readonly error: { readonly code: number; readonly message: string } | null };
+
+export type Metadata = Readonly<Record<string, string>>;
 
 const NO_ANSWER: CallResult = { bytes: null, error: null };
 
@@ -29,8 +31,13 @@ export class Calls {
   }
 
   /** Makes a call to this member without sending it. Every call of every client, streams included, is made here. */
-  newCall(at: SimNode, path: string, token: string | null = this.rootTokens.get(at) ?? null): FakeCall {
-    const call = new FakeCall(path, token === null ? {} : { token });
+  newCall(
+    at: SimNode,
+    path: string,
+    token: string | null = this.rootTokens.get(at) ?? null,
+    metadata: Metadata = {},
+  ): FakeCall {
+    const call = new FakeCall(path, token === null ? metadata : { ...metadata, token });
     Object.assign(call.connection, { socket: { remoteAddress: `10.0.0.${path.length % 10}` } });
     this.#made.set(at.process, [...this.openAt(at), call]);
     return call;
@@ -50,6 +57,7 @@ export class Calls {
     patienceMs: number,
     done: (result: CallResult) => void,
     token?: string | null,
+    metadata?: Metadata,
   ): void {
     const { time } = this.#cluster.world;
     const { process } = at;
@@ -57,7 +65,7 @@ export class Calls {
       time.after(0, () => done(NO_ANSWER));
       return;
     }
-    const call = this.newCall(at, path, token);
+    const call = this.newCall(at, path, token, metadata);
     const calls = this.#waiting.get(process) ?? new Map();
     this.#waiting.set(process, calls);
     const end = (result: CallResult): void => {

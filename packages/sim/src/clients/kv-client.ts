@@ -2,14 +2,14 @@
  * A client that reads and writes keys, with several calls in flight, and has the history judge every outcome. It gives some calls up
  * early. For the others it is the oracle that a member ends each call in time.
  */
-import { ERRORS, type ErrorKind } from "@quorate/api";
+import { type Bound, ERRORS, type ErrorKind, MAX_AGE, MIN_REVISION } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { History, Question } from "../oracles/history.ts";
 import type { KvOperation, ModelRefusal } from "../oracles/kv-model.ts";
 import { describeAnswer, describeOperation } from "../oracles/kv-words.ts";
 import type { Dice } from "../world/chance.ts";
-import type { CallResult } from "./calls.ts";
+import type { CallResult, Metadata } from "./calls.ts";
 import { callOf } from "./kv-wire.ts";
 
 const MODEL_REFUSALS: readonly ModelRefusal[] = ["Compacted", "FutureRevision", "KeyNotFound"];
@@ -53,17 +53,36 @@ export class KvClient {
     return this.#cluster.world.scenario.electionMs * (dice.oneIn(8) ? dice.between(0, 0.1) : dice.between(0.5, 4));
   }
 
-  /** `done` learns whether there was an answer. */
-  ask(at: SimNode, operation: KvOperation, patienceMs: number, done?: (isAnswered: boolean) => void): void {
+  /** `done` learns whether there was an answer. A read with a `bound` names no revision of its own. */
+  ask(
+    at: SimNode,
+    operation: KvOperation,
+    patienceMs: number,
+    done?: (isAnswered: boolean) => void,
+    bound?: Bound,
+  ): void {
     const { world, ledger, calls } = this.#cluster;
     const { revision, compactRevision } = isSerializable(operation) ? at.member.state.store : ledger;
-    const question = { client: this.name, operation, era: ledger.era, floor: { revision, compactRevision } };
+    const question = {
+      client: this.name,
+      operation,
+      era: ledger.era,
+      floor: {
+        revision: bound === undefined ? revision : Math.max(revision, this.#floorOf(at, bound)),
+        compactRevision,
+      },
+    };
+    const metadata = bound === undefined ? {} : metadataOf(bound);
     const { path, type, request, read } = callOf(operation);
     this.#history.asked(question);
-    world.trace.line(this.name, () => `asks ${at.name}: ${describeOperation(operation)}`);
+    world.trace.line(
+      this.name,
+      () =>
+        `asks ${at.name}: ${describeOperation(operation)}${bound === undefined ? "" : ` ${JSON.stringify(metadata)}`}`,
+    );
     const ended = this.#demandEnd(at, operation);
     this.inFlight++;
-    calls.call(at, path, type, request, patienceMs, (result) => {
+    const told = (result: CallResult): void => {
       this.inFlight--;
       ended();
       if (result.bytes === null) this.#failed(at, question, result.error);
@@ -74,7 +93,18 @@ export class KvClient {
         this.#history.answered(question, answer);
       }
       done?.(result.bytes !== null);
-    });
+    };
+    calls.call(at, path, type, request, patienceMs, told, undefined, metadata);
+  }
+
+  /** The oldest revision that keeps the bound. No write is acknowledged before it is applied, so this asks no less than the promise. */
+  #floorOf(at: SimNode, { maxAgeMs, minRevision }: Bound): number {
+    const { world, ledger } = this.#cluster;
+    // A wall clock that was set back may hide a pause in which the other clock stood still.
+    if (at.clock.wallAheadMs !== 0) return minRevision;
+    let revision = ledger.revision;
+    while (revision > minRevision && (ledger.change(revision)?.atMs ?? 0) >= world.time.nowMs - maxAgeMs) revision--;
+    return maxAgeMs === Number.POSITIVE_INFINITY ? minRevision : revision;
   }
 
   #failed(at: SimNode, question: Question, error: CallResult["error"]): void {
@@ -111,6 +141,13 @@ export class KvClient {
     });
     return () => timer.cancel();
   }
+}
+
+function metadataOf({ maxAgeMs, minRevision }: Bound): Metadata {
+  return {
+    ...(maxAgeMs === Number.POSITIVE_INFINITY ? {} : { [MAX_AGE]: `${maxAgeMs}ms` }),
+    ...(minRevision === 0 ? {} : { [MIN_REVISION]: `${minRevision}` }),
+  };
 }
 
 /** The ranges of a read; null if the operation goes through the log. */

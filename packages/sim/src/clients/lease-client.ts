@@ -66,7 +66,7 @@ export class LeaseClient {
 
   #step(dice: Dice): void {
     const replaced = dice.oneIn(3) ? this.#replacedLeader() : null;
-    const at = replaced ?? dice.pickIfAny(this.#cluster.served());
+    const at = replaced ?? dice.pickIfAny(this.#cluster.fronts());
     if (at === null) return;
     const calls = this.#calls;
     const held = dice.pickIfAny(this.#held);
@@ -85,7 +85,7 @@ export class LeaseClient {
     const own = BigInt(10 * ++this.#grantCount + this.#number);
     const id = dice.pick([0n, own, own, own, -own, -own, LARGEST_ID - own, own - LARGEST_ID, this.#goneId]);
     const neglectedMs = time.nowMs + dice.pick([0, 2000, 10_000, 60_000]);
-    const next = dice.oneIn(3) ? null : dice.pick(this.#cluster.served());
+    const next = dice.oneIn(3) ? null : dice.pick(this.#cluster.fronts());
     this.#calls.grant(at, id, dice.pick(TTLS_SECONDS), (granted) => {
       if (granted === null) return;
       this.#held = [...this.#held.slice(1 - LEASES_MAX), { id: granted, neglectedMs }];
@@ -98,7 +98,7 @@ export class LeaseClient {
   /** A member that believes that it leads, although it has a successor. Clients seek it out, because its answers are the ones to doubt. */
   #replacedLeader(): SimNode | null {
     const leader = this.#cluster.leader();
-    const replaced = this.#cluster.served().find((node) => node !== leader && node.member.consensus.isLeader) ?? null;
+    const replaced = this.#cluster.fronts().find((node) => node !== leader && node.member.consensus.isLeader) ?? null;
     if (replaced !== null) this.#cluster.world.coverage.reach("a replaced leader is asked about leases");
     return replaced;
   }

@@ -86,7 +86,7 @@ export class LockClient implements Actor {
 
   #step(dice: Dice): void {
     const { world, ledger } = this.#cluster;
-    const at = dice.pickIfAny(this.#cluster.served());
+    const at = dice.pickIfAny(this.#cluster.fronts());
     if (at === null || world.time.nowMs < this.#pausedUntilMs || ledger.era > 0) return;
     const lease = this.#lease;
     if (dice.oneIn(10)) this.#leases.hangUp();

@@ -13,6 +13,8 @@ export function probe(cluster: Cluster, node: SimNode, done: (isTaken: boolean) 
 }
 
 /** Makes the member ask for a read index, which oracles/leader-rules.ts judges. */
-export function probeRead(cluster: Cluster, node: SimNode): void {
-  cluster.calls.call(node, "/etcdserverpb.KV/Range", RangeRequest, REQUEST, PATIENCE_MS, () => {});
+export function probeRead(cluster: Cluster, node: SimNode, done?: (isAnswered: boolean) => void): void {
+  cluster.calls.call(node, "/etcdserverpb.KV/Range", RangeRequest, REQUEST, PATIENCE_MS, ({ bytes }) =>
+    done?.(bytes !== null),
+  );
 }

@@ -34,7 +34,7 @@ export class UpkeepClient {
     world.count("compactionsResumed");
     node.process.after(world.scenario.electionMs, () => {
       if (world.phase === "stopped" || world.step("rehash") === null) return;
-      for (const each of this.#cluster.served()) this.#hash(each, compactRevision);
+      for (const each of this.#cluster.fronts()) this.#hash(each, compactRevision);
     });
   }
 
@@ -44,7 +44,7 @@ export class UpkeepClient {
   }
 
   step(dice: Dice, choices: KvChoices): void {
-    const served = this.#cluster.served();
+    const served = this.#cluster.fronts();
     const at = dice.pickIfAny(served);
     if (at === null) return;
     const revision = dice.pick([choices.revision(), this.#cluster.ledger.revision, this.#lastDelete]);
@@ -57,7 +57,7 @@ export class UpkeepClient {
   hashAroundCompaction(at: SimNode, revision: number): void {
     this.#hash(at, revision);
     this.#compact(at, revision, true, () => {
-      for (const node of this.#cluster.served()) this.#hash(node, revision);
+      for (const node of this.#cluster.fronts()) this.#hash(node, revision);
     });
   }
 

@@ -61,7 +61,7 @@ export class Users implements Actor {
 
   awaitedToServe(): Awaited | null {
     const cluster = this.#cluster;
-    const refusing = cluster.served().find((node) => refusesRoot(cluster, node));
+    const refusing = cluster.fronts().find((node) => refusesRoot(cluster, node));
     if (refusing === undefined) return null;
     return { oracle: "permissions", rule: "every member takes root's token once all is well", detail: refusing.name };
   }
@@ -73,7 +73,7 @@ function refusesRoot(cluster: Cluster, node: SimNode): boolean {
 
 /** A member passes the token of a promotion on to its leader, which has to know it as well. */
 function isGood(cluster: Cluster, token: string, at: SimNode): boolean {
-  const asked = cluster.served().filter((node) => node === at || node.id === at.member.consensus.leader);
+  const asked = cluster.fronts().filter((node) => node === at || node.id === at.member.consensus.leader);
   return asked.every(({ member }) => member.options.tokens.known(token) !== undefined);
 }
 
@@ -90,7 +90,7 @@ class RootLogins {
   #look(): void {
     const { world, calls } = this.#cluster;
     world.time.after(world.scenario.heartbeatMs, () => this.#look());
-    for (const at of this.#cluster.served()) {
+    for (const at of this.#cluster.fronts()) {
       if (!refusesRoot(this.#cluster, at) || this.#waitingAt.has(at)) continue;
       // A learner takes no log-ins, but learns of those at other members from the log.
       const known = [...calls.rootTokens.values()].find((token) => isGood(this.#cluster, token, at));
@@ -126,7 +126,7 @@ class Administrator {
   }
 
   #step(dice: Dice): void {
-    const at = dice.pickIfAny(this.#cluster.served());
+    const at = dice.pickIfAny(this.#cluster.fronts());
     if (at === null) return;
     const { isEnabled, users, roles } = this.#permissions.latest;
     const call = <Request extends object>(method: string, type: MessageType<Request>, request: Init<Request>): void =>
@@ -195,7 +195,7 @@ class LimitedUser {
 
   /** Returns false once the cluster has been restored, which may have brought back any earlier users. */
   #step(dice: Dice): boolean {
-    const served = this.#cluster.served();
+    const served = this.#cluster.fronts();
     const at = dice.pickIfAny(served);
     const newest = Math.max(...served.map(({ member }) => member.state.auth.revision));
     const behind = served.find(({ member }) => member.state.auth.revision < newest);

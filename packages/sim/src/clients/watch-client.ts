@@ -2,7 +2,7 @@
  * A client with a few watchers on one stream. It adds and cancels them, asks for progress, stops reading for a while, and moves to
  * other members. When its stream breaks, or a compaction cancels a watcher, it resumes where it was. watch-history.ts judges each watcher.
  */
-import { EventType, FilterType } from "@quorate/api";
+import { EventType, FilterType, MAX_AGE } from "@quorate/api";
 import { type Event, type Init, WatchRequest, WatchResponse } from "@quorate/api/messages";
 import type { FakeCall, FakeStream } from "@quorate/member/testing";
 import type { Awaited } from "../actor.ts";
@@ -144,10 +144,13 @@ export class WatchClient {
   #connect(dice: Dice): void {
     this.#hangUp();
     if (this.#watchers.length === 0) return;
-    const at = dice.pickIfAny(this.#cluster.served());
+    const at = dice.pickIfAny(this.#cluster.fronts());
     if (at === null) return this.#connectLater();
     const { process } = at;
-    const call = this.#cluster.calls.newCall(at, "/etcdserverpb.Watch/Watch");
+    const { calls, world } = this.#cluster;
+    // A stream with a greatest age is ended when its member falls behind, and the client moves on.
+    const metadata = world.hasObservers && dice.oneIn(2) ? { [MAX_AGE]: `${world.scenario.electionMs}ms` } : {};
+    const call = calls.newCall(at, "/etcdserverpb.Watch/Watch", undefined, metadata);
     const connection: Connection = { at, process, call, stream: null, creating: [], created: new Map() };
     this.#connection = connection;
     call.onEnd = () => this.#lose(connection);

@@ -48,18 +48,22 @@ export class Workload implements Actor {
     this.#prober = new KvClient("probe", cluster, this.#history);
     this.#clients = [this.#prober];
     for (let number = chance.trait("kv clients", [2, 3, 4]); number > 0; number--) this.#addKvClient(`c${number}`);
-    const watchClients = chance.trait("watch clients", isAboutKeys ? [1, 2, 3] : [0, 1, 1]);
+    const watchClients = chance.trait(
+      "watch clients",
+      isAboutKeys || cluster.world.hasObservers ? [1, 2, 3] : [0, 1, 1],
+    );
     for (let number = watchClients; number > 0; number--) this.#addWatchClient(`w${number}`);
     const upkeepMs = scenario.electionMs * chance.trait("upkeep every", isAboutKeys ? [0, 0.3, 1, 3] : [0, 1, 3]);
     const upkeep = new UpkeepClient(cluster);
     if (upkeepMs > 0) cluster.world.every("upkeep", upkeepMs, (dice) => upkeep.step(dice, this.#choices(dice)));
+    if (cluster.world.hasObservers) this.#addBoundedReader();
     if (scenario.isExtreme) this.#addWiper(upkeep);
     if (theme === "reads" || chance.trait("probes", [true, false, false, false])) this.#lookForStaleReads();
   }
 
   awaitedToServe(): Awaited | null {
     const probed = this.#probed;
-    const silent = this.#cluster.served().filter((node) => !node.member.isLearner && probed.get(node) !== true);
+    const silent = this.#cluster.fronts().filter((node) => !node.member.isLearner && probed.get(node) !== true);
     for (const node of silent.filter((each) => !probed.has(each))) {
       probed.set(node, false);
       this.#prober.ask(node, COUNT, PROBE_PATIENCE_MS, (isAnswered) => {
@@ -68,7 +72,7 @@ export class Workload implements Actor {
       });
     }
     if (silent.length === 0) return null;
-    const rule = "every voter answers linearizable reads once all is well";
+    const rule = "every voter and observer answers linearizable reads once all is well";
     return { oracle: "liveness", rule, detail: this.#cluster.describe() };
   }
 
@@ -100,11 +104,30 @@ export class Workload implements Actor {
       if (client.inFlight >= inFlightMax) return;
       // A client that follows leaders stays with one for as long as that believes that it leads.
       const stays = at?.state === "up" && (habit === "stays" || (habit === "follows leaders" && believesToLead(at)));
-      if (!stays) at = (habit === "follows leaders" ? cluster.leader() : null) ?? dice.pickIfAny(cluster.served());
+      if (!stays) at = (habit === "follows leaders" ? cluster.leader() : null) ?? dice.pickIfAny(cluster.fronts());
       if (at === null) return;
       const choices = this.#choices(dice);
       const operation = dice.below(10) < readsInTen ? choices.read() : choices.write(`${name}.${++writes}`);
       client.ask(at, operation, client.patienceMs(dice));
+    });
+  }
+
+  /** Reads without a round, but no older than some time or revision. It seeks out whoever lags most. */
+  #addBoundedReader(): void {
+    const cluster = this.#cluster;
+    const { world, ledger } = cluster;
+    const { heartbeatMs, electionMs } = world.scenario;
+    const client = new KvClient("bounded", cluster, this.#history);
+    const read: Range = { kind: "range", ...prefixed(KEY_PREFIX), serializable: true };
+    const counted = (isAnswered: boolean): void => world.count(isAnswered ? "boundsKept" : "boundsRefused");
+    this.#clients.push(client);
+    world.every(client.name, 2 * heartbeatMs, (dice) => {
+      const fronts = cluster.fronts().sort((a, b) => a.member.state.store.revision - b.member.state.store.revision);
+      const at = dice.oneIn(2) ? fronts[0] : dice.pickIfAny(fronts);
+      if (!at || client.inFlight >= PROBES_IN_FLIGHT_MAX) return;
+      const maxAgeMs = dice.pick([0, heartbeatMs, electionMs, electionMs, 3 * electionMs, Number.POSITIVE_INFINITY]);
+      const minRevision = dice.oneIn(2) ? 0 : Math.max(0, ledger.revision - dice.below(4));
+      client.ask(at, read, client.patienceMs(dice), counted, { maxAgeMs, minRevision });
     });
   }
 
@@ -155,7 +178,7 @@ export class Workload implements Actor {
       this.#prober.ask(node, COUNT, world.scenario.electionMs * dice.between(0.5, 3));
     };
     cluster.ledger.onChange((_change, first) => {
-      for (const node of cluster.served()) {
+      for (const node of cluster.fronts()) {
         if (node.raft.term >= first.raft.term) continue;
         if (believesToLead(node)) world.count("readsAtDeposedLeaders");
         probe(node, believesToLead(node) ? "a deposed leader" : "a member of an older term");

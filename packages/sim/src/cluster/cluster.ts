@@ -10,17 +10,21 @@ import { Durability } from "../oracles/durability.ts";
 import { Ledger } from "../oracles/ledger.ts";
 import { RaftInvariants } from "../oracles/raft-invariants.ts";
 import type { World } from "../world/world.ts";
+import type { ClusterHooks, ClusterView, Listeners } from "./hooks.ts";
 import { simLeaderLink } from "./leader-link.ts";
+import { SimLines } from "./lines.ts";
 import { SimNetwork } from "./network.ts";
 import { peerUrlOf, SimNode, type SimNodeOwner } from "./node.ts";
-import type { ClusterHooks, ClusterView, Listeners } from "./hooks.ts";
 import { Supervisor } from "./supervisor.ts";
 
 export class Cluster implements ClusterView, SimNodeOwner {
   readonly world: World;
   readonly nodes: SimNode[] = [];
+  /** Every machine of an observer there has been. */
+  readonly observers: SimNode[] = [];
   readonly on: Listeners = { opening: [], started: [], ran: [], sent: [], applying: [], moment: [], ended: [] };
   readonly network: SimNetwork;
+  readonly lines: SimLines;
   readonly durability: Durability;
   readonly invariants: RaftInvariants;
   readonly supervisor: Supervisor;
@@ -32,6 +36,9 @@ export class Cluster implements ClusterView, SimNodeOwner {
   constructor(world: World, founders: ReadonlyMap<string, Bootstrap> = foundersOf(world.scenario.memberCount)) {
     this.world = world;
     this.network = new SimNetwork(this);
+    this.lines = new SimLines(this, this.network, () =>
+      this.operator.history.latest.members.map(({ peerUrls }) => peerUrls[0]!),
+    );
     this.durability = new Durability(this);
     this.invariants = new RaftInvariants(this, this.durability);
     this.supervisor = new Supervisor(this);
@@ -60,11 +67,15 @@ export class Cluster implements ClusterView, SimNodeOwner {
   /** Makes a machine, whose member the caller starts. */
   addNode(name: string, identity: Bootstrap): SimNode {
     const node = new SimNode(this, name, identity);
-    this.nodes.push(node);
+    (node.isObserver ? this.observers : this.nodes).push(node);
     return node;
   }
 
-  /** All nodes whose machines are not scrapped. */
+  get machines(): readonly SimNode[] {
+    return this.observers.length === 0 ? this.nodes : [...this.nodes, ...this.observers];
+  }
+
+  /** The members whose machines are not scrapped. */
   live(): SimNode[] {
     return this.nodes.filter((node) => node.state !== "retired");
   }
@@ -72,6 +83,16 @@ export class Cluster implements ClusterView, SimNodeOwner {
   /** The members that take calls now. */
   served(): SimNode[] {
     return this.nodes.filter((node) => node.state === "up");
+  }
+
+  /** The observers whose machines are not scrapped. */
+  liveObservers(): SimNode[] {
+    return this.observers.filter((node) => node.state !== "retired");
+  }
+
+  /** The members and observers that take calls now. Clients choose among these. */
+  fronts(): SimNode[] {
+    return this.machines.filter((node) => node.state === "up");
   }
 
   /** The running member that believes that it leads, in the highest term if there are several. */
@@ -90,10 +111,10 @@ export class Cluster implements ClusterView, SimNodeOwner {
   }
 
   nameOf(id: NodeId): string {
-    return this.nodes.find((node) => node.id === id)?.name ?? id.toString(16);
+    return this.machines.find((node) => node.id === id)?.name ?? id.toString(16);
   }
 
-  /** Says in one line how every member stands. */
+  /** Says in one line how every member and observer stands. */
   describe(): string {
     const describeNode = (node: SimNode): string => {
       if (node.state !== "up") return `${node.name} ${node.state}`;
@@ -101,7 +122,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
       const { role, term, lastIndex } = node.raft;
       return `${node.name} ${roleName(role)} term ${term} last ${lastIndex} commit ${consensus.commitIndex} applied ${consensus.appliedIndex} flushed ${state.backend.flushedIndex}`;
     };
-    return this.live().map(describeNode).join("; ");
+    return [...this.live(), ...this.liveObservers()].map(describeNode).join("; ");
   }
 
   linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward" | "survivors"> {
@@ -115,6 +136,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
       leaderLink: simLeaderLink(node, this, this.network),
       outward: {
         network: (owner) => this.network.endpoint(node, owner),
+        upstream: node.isObserver ? this.lines.linkOf(node) : undefined,
         askVersions: (members, done) =>
           this.#askVersions(
             node,
@@ -163,6 +185,22 @@ export class Cluster implements ClusterView, SimNodeOwner {
     };
     this.world.time.after(2 * this.network.pace.delayMs, () => done(ids.map(versionOf)), from.process);
   }
+}
+
+/** Makes a machine of which no hook of the cluster hears. */
+export function besideCluster(
+  cluster: Cluster,
+  name: string,
+  identity: Bootstrap,
+  told: Partial<SimNodeOwner>,
+): SimNode {
+  const ignore = (): void => {};
+  const deaf = { opening: ignore, opened: ignore, openFailed: ignore, started: ignore, ran: ignore, ended: ignore };
+  return new SimNode(
+    { world: cluster.world, linksOf: (node) => cluster.linksOf(node), ...deaf, ...told },
+    name,
+    identity,
+  );
 }
 
 /** The members m1, m2 and so on of a new cluster with this --initial-cluster-token. */

@@ -4,8 +4,8 @@
  */
 import { SECTOR_BYTES, type SimDiskCall } from "@quorate/wal/testing";
 import type { Actor } from "../actor.ts";
-import type { SimNode } from "./node.ts";
 import type { ClusterView } from "./hooks.ts";
+import type { SimNode } from "./node.ts";
 
 export class DiskMoments implements Actor {
   readonly #cluster: ClusterView;

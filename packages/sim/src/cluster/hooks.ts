@@ -4,7 +4,10 @@ import type { World } from "../world/world.ts";
 import type { SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
-/** `ran`, `sent` and `applying` are called very often. None of these may end a process: it may be in the midst of its work. */
+/**
+ * Hooks hear of members and of observers. `ran`, `sent` and `applying` are called very often. None of these may end a process: it may
+ * be in the midst of its work.
+ */
 export interface ClusterHooks {
   /** The member is about to be opened. */
   opening?(node: SimNode): void;
@@ -26,8 +29,10 @@ export type Listeners = { readonly [Name in keyof ClusterHooks]-?: NonNullable<C
 /** What the cluster's own parts know of it. */
 export interface ClusterView {
   readonly world: World;
-  /** Every machine there has been, in the order of their making. */
+  /** Every machine of a member there has been, in the order of their making. */
   readonly nodes: readonly SimNode[];
+  /** Those, and then the observers'. */
+  readonly machines: readonly SimNode[];
   readonly on: Listeners;
   readonly ledger: { readonly inheritedIndex: number };
   /** Returns the function that takes the hooks away. */

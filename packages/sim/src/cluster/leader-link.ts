@@ -4,9 +4,9 @@
  * client's would.
  */
 import type { LeaderLink, PeerRequests } from "@quorate/member/testing";
+import type { ClusterView } from "./hooks.ts";
 import type { SimNetwork } from "./network.ts";
 import { peerUrlOf, type SimNode } from "./node.ts";
-import type { ClusterView } from "./hooks.ts";
 
 interface Failed {
   readonly kind: "failed";

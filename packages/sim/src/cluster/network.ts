@@ -16,8 +16,8 @@ import type { Dice } from "../world/chance.ts";
 import type { NetworkPace } from "../world/scenario.ts";
 import type { World } from "../world/world.ts";
 import { type Carrier, SimEndpoint } from "./endpoint.ts";
-import { type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
 import type { ClusterView } from "./hooks.ts";
+import { type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
 import { ProcessEnded } from "./process.ts";
 
 /** The state of the way from one member to another. */
@@ -38,7 +38,7 @@ interface Link {
 
 /** How soon the sender of a snapshot notices that the receiver's process has ended. */
 const BROKEN_CONNECTION_MS = 50;
-const SNAPSHOT_BYTES_PER_MS = 10_000;
+export const SNAPSHOT_BYTES_PER_MS = 10_000;
 
 export class SimNetwork implements Carrier {
   readonly pace: NetworkPace;
@@ -68,6 +68,12 @@ export class SimNetwork implements Carrier {
 
   isCut(from: NodeId, to: NodeId): boolean {
     return this.#link(from, to).cuts > 0;
+  }
+
+  /** Whether a fault keeps what `from` sends from `to`, so that a connection between them waits or breaks. */
+  isBlocked(from: NodeId, to: NodeId, hasEntries: boolean): boolean {
+    const { cuts, stalls, swallowsAll, swallowsEntries } = this.#link(from, to);
+    return cuts + stalls + swallowsAll + (hasEntries ? swallowsEntries : 0) > 0;
   }
 
   /** Whether `to` listens, and the link is open both ways. */
@@ -125,7 +131,8 @@ export class SimNetwork implements Carrier {
    * Called when a member's process has ended. Each member connected with it notices at once, or not at all. Now and
    * then they take another member for the one that ended, although it still runs.
    */
-  ended({ id }: SimNode): void {
+  ended({ id, isObserver }: SimNode): void {
+    if (isObserver) return;
     const ids = [...this.#endpoints.keys()];
     const believed = this.#dice.oneIn(10) ? (this.#dice.pickIfAny(ids) ?? id) : id;
     for (const other of ids) {
@@ -296,7 +303,7 @@ export class SimNetwork implements Carrier {
 }
 
 /** Writes a file. False if the disk fails. */
-function store(disk: SimDisk, path: string, bytes: Uint8Array): boolean {
+export function store(disk: SimDisk, path: string, bytes: Uint8Array): boolean {
   try {
     const file = disk.open(path, "create");
     file.write(bytes, 0, bytes.length, 0);

@@ -42,6 +42,7 @@ export interface SimNodeOwner {
 export class SimNode {
   readonly name: string;
   readonly id: NodeId;
+  readonly isObserver: boolean;
   readonly machine: SimulatedMachine;
   readonly calls: DiskCalls;
   readonly pace: MachinePace;
@@ -65,6 +66,7 @@ export class SimNode {
     this.#owner = owner;
     this.name = name;
     this.id = identity.memberId;
+    this.isObserver = identity.kind === "observer";
     this.#identity = identity;
     this.pace = { ...scenario.machine };
     this.clock = { rate: 1 + clockDrift * chance.dice(`clock of ${name}`).between(-1, 1), wallAheadMs: 0 };
@@ -164,6 +166,7 @@ export class SimNode {
         applyPace: owner.world.scenario.applyPace,
         snapshotHoldMs: owner.world.scenario.snapshotHoldMs,
         watchLimits: owner.world.scenario.watchLimits,
+        lineLimits: owner.world.scenario.lineLimits,
       },
       opened: (parts) => owner.opened(this, parts),
     });

@@ -3,8 +3,8 @@
  * oracle that a member ends by itself only if it was removed, or if a fault has given it a reason.
  */
 import type { Actor } from "../actor.ts";
-import type { SimNode } from "./node.ts";
 import type { ClusterView } from "./hooks.ts";
+import type { SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
 export class Supervisor implements Actor {
@@ -55,7 +55,7 @@ export class Supervisor implements Actor {
   heal(): void {
     // Other actors mend the machines in this same event.
     this.#cluster.world.time.after(0, () => {
-      for (const node of this.#cluster.nodes) this.#start(node);
+      for (const node of this.#cluster.machines) this.#start(node);
     });
   }
 
@@ -80,7 +80,7 @@ export class Supervisor implements Actor {
 
   /** An event has thrown, which ends the process that it belongs to. Throws the error on unless that is excused. */
   uncaught(error: unknown): void {
-    const node = this.#cluster.nodes.find(({ process }) => process === this.#cluster.world.time.process);
+    const node = this.#cluster.machines.find(({ process }) => process === this.#cluster.world.time.process);
     if (node === undefined || this.#excused.get(node.process)?.(error) !== true) throw error;
     this.failed(node, "nothing is thrown", error);
   }

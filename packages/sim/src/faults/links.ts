@@ -148,8 +148,10 @@ export const NETWORK_FAULTS: readonly Fault[] = [
   },
 ];
 
-function othersOf({ cluster, victim }: Strike): SimNode[] {
-  return cluster.live().filter((node) => node !== victim);
+/** Some observers are spared, so that they still reach a member that is cut off from the others. */
+function othersOf({ cluster, victim, dice }: Strike): SimNode[] {
+  const observers = cluster.liveObservers().filter(() => dice.oneIn(2));
+  return [...cluster.live(), ...observers].filter((node) => node !== victim);
 }
 
 /** Cuts links for as long as the fault lasts. False if there are none. */

@@ -8,6 +8,7 @@ import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { Dice } from "../world/chance.ts";
+import { BLOCKADE } from "./blockade.ts";
 import { CHANGE_FAULTS } from "./changes.ts";
 import { COUP } from "./coup.ts";
 import { DISK_FAULTS } from "./disks.ts";
@@ -15,6 +16,7 @@ import { EXTREME_FAULTS } from "./extremes.ts";
 import type { Fault } from "./fault.ts";
 import { LEADER_FAULTS } from "./leaders.ts";
 import { NETWORK_FAULTS } from "./links.ts";
+import { OBSERVER_FAULTS } from "./observers.ts";
 import { openingOf } from "./openings.ts";
 import { PROCESS_FAULTS } from "./processes.ts";
 import { ROT_UNDER_ENTRY } from "./rot.ts";
@@ -76,6 +78,18 @@ export class Nemesis implements Actor {
       scenario.electionMs * chance.trait("faults every", scenario.theme === "storage" ? [1, 4, 8] : [0.5, 1, 2, 4]);
     // The faults of extremes.ts need a cluster that works, so the others come seldom beside them.
     world.every("faults", scenario.isExtreme ? 8 * scenario.electionMs : everyMs, (dice) => this.#step(dice));
+    if (world.hasObservers) {
+      const timeouts = chance.trait("observers fail every", [0.5, 1, 2, 4]);
+      world.every("observerFaults", timeouts * scenario.electionMs, (dice) =>
+        this.#attack(dice.pickIfAny(cluster.observers.filter(isRunning)), dice, "any time"),
+      );
+      const blockadeTimeouts = chance.trait("blockades every", [0, 3, 10]);
+      if (blockadeTimeouts > 0) {
+        world.every("blockades", blockadeTimeouts * scenario.electionMs, (dice) =>
+          this.#strike(BLOCKADE, dice.pickIfAny(cluster.observers.filter(isRunning)), dice, "any time"),
+        );
+      }
+    }
     const opening = openingOf(world);
     const dice = opening && world.step("opening");
     if (opening && dice) world.time.after(0, () => this.#strike(opening, cluster.nodes[0]!, dice, "the start"));
@@ -95,7 +109,7 @@ export class Nemesis implements Actor {
     this.#healings++;
     for (const undo of this.#undos) undo();
     this.#cluster.network.heal();
-    for (const node of this.#cluster.nodes) node.pace.stallOneIn = 0;
+    for (const node of this.#cluster.machines) node.pace.stallOneIn = 0;
   }
 
   /** Strikes with another actor's fault, unless there is a truce, fire is held or no member runs. */
@@ -139,7 +153,11 @@ export class Nemesis implements Actor {
   /** Strikes the victim with one fault, and sometimes with a second: a leader that is cut off and paused meets cases of its own. */
   #attack(victim: SimNode | null, dice: Dice, moment: string): void {
     for (let left = dice.oneIn(3) ? 2 : 1; left > 0; left--) {
-      const fault = dice.weighted(FAULTS, (each) => this.#weights.get(each)!);
+      const fault = victim?.isObserver
+        ? dice.weighted(OBSERVER_FAULTS, ({ name }) =>
+            this.#cluster.world.chance.trait(`observers' ${name}`, [0, 1, 1, 4]),
+          )
+        : dice.weighted(FAULTS, (each) => this.#weights.get(each)!);
       if (fault !== null) this.#strike(fault, victim, dice, moment);
     }
   }
@@ -176,20 +194,21 @@ export class Nemesis implements Actor {
       fault.strike({ cluster, victim, dice, lastsMs, undoLater, later, holdFire, truce: () => this.#truce() }) === false
     )
       return;
-    world.count(fault.name);
-    world.coverage.reach(`${fault.name} at ${moment}`);
-    for (const method of underWay) world.coverage.reach(`${fault.name} during ${method}`);
+    const name = victim.isObserver ? `${fault.name} of an observer` : fault.name;
+    world.count(name);
+    world.coverage.reach(`${name} at ${moment}`);
+    for (const method of underWay) world.coverage.reach(`${name} during ${method}`);
   }
 
   #truce(): () => void {
-    const { network, nodes, world } = this.#cluster;
+    const { network, world } = this.#cluster;
     this.#isInTruce = true;
     this.heal();
     return () => {
       this.#isInTruce = false;
       if (world.phase !== "faults" || !this.#isNoisy) return;
       Object.assign(network.pace, world.scenario.network);
-      for (const node of nodes) node.pace.stallOneIn = world.scenario.machine.stallOneIn;
+      for (const node of this.#cluster.machines) node.pace.stallOneIn = world.scenario.machine.stallOneIn;
     };
   }
 }

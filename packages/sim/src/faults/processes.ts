@@ -23,7 +23,8 @@ export const PROCESS_FAULTS: readonly Fault[] = [
     name: "blackout",
     themes: ["storage"],
     strike({ cluster, dice, lastsMs }) {
-      for (const node of cluster.live()) cluster.supervisor.end(node, "crash", dice.between(0, lastsMs));
+      for (const node of [...cluster.live(), ...cluster.liveObservers()])
+        cluster.supervisor.end(node, "crash", dice.between(0, lastsMs));
     },
   },
   {

@@ -4,9 +4,9 @@
  */
 import type { Bootstrap } from "@quorate/member/testing";
 import { EntriesForgotten, NO_NODE } from "@quorate/raft";
-import type { Cluster } from "../cluster/cluster.ts";
+import { besideCluster, type Cluster } from "../cluster/cluster.ts";
 import { type DiskImage, imageOf, putBack } from "../cluster/disk-image.ts";
-import { peerUrlOf, SimNode, type SimNodeOwner } from "../cluster/node.ts";
+import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import { discover, isRefusedStart, StartCalledOff } from "../operator/first-start.ts";
 import { votersOf } from "../oracles/member-history.ts";
 import type { Dice } from "../world/chance.ts";
@@ -206,15 +206,4 @@ function withOldFlags(cluster: Cluster, node: SimNode, dice: Dice): NonNullable<
     world.count("startsWithoutDiskUnnoticed");
     throw new StartCalledOff("nobody answered who knows that this member has run");
   };
-}
-
-/** Makes a machine of which no hook of the cluster hears. */
-function besideCluster(cluster: Cluster, name: string, identity: Bootstrap, told: Partial<SimNodeOwner>): SimNode {
-  const ignore = (): void => {};
-  const deaf = { opening: ignore, opened: ignore, openFailed: ignore, started: ignore, ran: ignore, ended: ignore };
-  return new SimNode(
-    { world: cluster.world, linksOf: (node) => cluster.linksOf(node), ...deaf, ...told },
-    name,
-    identity,
-  );
 }

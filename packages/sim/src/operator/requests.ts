@@ -15,9 +15,9 @@ import {
 import type { MembershipChange } from "@quorate/membership";
 import type { NodeId } from "@quorate/raft";
 import type { CallResult, Calls } from "../clients/calls.ts";
+import type { ClusterView } from "../cluster/hooks.ts";
 import type { SimNetwork } from "../cluster/network.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
-import type { ClusterView } from "../cluster/hooks.ts";
 import { type MemberHistory, votersOf } from "../oracles/member-history.ts";
 
 /** What the operator knows of a cluster. */

@@ -13,7 +13,7 @@ export class Bounds implements Actor {
   }
 
   awaitedToRest(): Awaited | null {
-    for (const node of this.#cluster.served()) {
+    for (const node of this.#cluster.fronts()) {
       const { state, proposals, longReads, requestTurns } = node.member;
       const isWatched = this.#cluster.calls.openAt(node).some(({ path }) => WATCHING.test(path));
       const kept = {

@@ -54,7 +54,7 @@ export class DiskAtRest implements Actor {
   }
 
   awaitedToServe(): null {
-    for (const node of this.#cluster.served()) {
+    for (const node of this.#cluster.fronts()) {
       const { backend } = node.member.state;
       if (!this.#healedAt.has(backend)) this.#healedAt.set(backend, backend.flushedIndex);
     }
@@ -62,7 +62,7 @@ export class DiskAtRest implements Actor {
   }
 
   awaitedToRest(): Awaited | null {
-    for (const node of this.#cluster.served()) {
+    for (const node of this.#cluster.fronts()) {
       const [rule, detail] = this.#unflushed(node) ?? this.#leftOver(node) ?? this.#notGivenBack(node) ?? [];
       if (rule !== undefined) return { oracle: "bounds", rule, detail: `${node.name} ${detail}` };
     }

@@ -8,8 +8,8 @@
 import type { MemberParts } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
 import { type Entry, type HardState, index, type NodeId } from "@quorate/raft";
-import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
+import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
 import { DurableLog } from "./durable-log.ts";
 import type { Violation } from "./verdict.ts";
 

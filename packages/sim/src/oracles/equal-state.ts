@@ -14,8 +14,8 @@ import type { Member } from "@quorate/member/testing";
 import { RECORD_OVERHEAD_BYTES, RecordSpan, StorageDamagedError, type Store } from "@quorate/mvcc";
 import { type Entry, EntryType } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
-import type { SimNode } from "../cluster/node.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
+import type { SimNode } from "../cluster/node.ts";
 import {
   describeEvents,
   describeKey,

@@ -182,7 +182,7 @@ export class LeaseDeadlines implements Actor {
   }
 
   #checkFollowers(): void {
-    for (const { name, member } of this.#cluster.served()) {
+    for (const { name, member } of this.#cluster.fronts()) {
       const { scheduledCount } = member.state.lessor;
       if (member.consensus.isLeader || member.consensus.leadsInRaft || scheduledCount === 0) continue;
       const detail = `${name} has scheduled ${scheduledCount} expiries and checkpoints`;

@@ -48,15 +48,15 @@ export class Liveness implements Actor {
   awaitedToServe(): Awaited | null {
     const cluster = this.#cluster;
     if (cluster.leader() === null) return this.#awaited("a leader is elected once all is well");
-    const silent = cluster
-      .live()
-      .filter((node) => node.state !== "up" || !(node.member.isLearner || this.#served.has(node)));
+    const silent = [...cluster.live(), ...cluster.liveObservers()].filter(
+      (node) => node.state !== "up" || !(node.member.isLearner || this.#served.has(node)),
+    );
     for (const node of silent) if (node.state === "up" && !this.#probing.has(node)) this.#probe(node);
-    return silent.length === 0 ? null : this.#awaited("every voter takes writes once all is well");
+    return silent.length === 0 ? null : this.#awaited("every voter and observer takes writes once all is well");
   }
 
   awaitedToRest(): Awaited | null {
-    const nodes = this.#cluster.live();
+    const nodes = [...this.#cluster.live(), ...this.#cluster.liveObservers()];
     const isAtOne = nodes.every((node) => {
       if (node.state !== "up") return false;
       const { consensus, state } = node.member;

@@ -4,8 +4,8 @@
  */
 import { decodeChange, type MembershipChange, subjectOf } from "@quorate/membership";
 import { decodeConfChange, type Entry, EntryType, type NodeId } from "@quorate/raft";
-import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
+import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 
 export interface Listed {
   readonly id: NodeId;

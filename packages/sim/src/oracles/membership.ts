@@ -59,7 +59,7 @@ export class MembershipRules implements Actor {
   }
 
   verify(): void {
-    for (const node of this.#cluster.served()) this.#check(node);
+    for (const node of this.#cluster.fronts()) this.#check(node);
   }
 
   #check(node: SimNode): void {

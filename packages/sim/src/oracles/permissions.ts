@@ -121,7 +121,7 @@ export class Permissions {
   #applied(request: AppliedRequest): void {
     const { nowMs } = this.#cluster.world.time;
     if (request.op === RaftOp.Authenticate) {
-      const stores = new WeakSet(this.#cluster.served().map((node) => node.member.state.store));
+      const stores = new WeakSet(this.#cluster.fronts().map((node) => node.member.state.store));
       this.#logins.set(request.index, { atMs: nowMs, stores });
     }
     const change = CHANGES[request.op];

@@ -22,8 +22,8 @@ import {
   roleName,
 } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
-import type { SimNode } from "../cluster/node.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
+import type { SimNode } from "../cluster/node.ts";
 import type { Durability } from "./durability.ts";
 import type { DurableLog } from "./durable-log.ts";
 import type { Verdict } from "./verdict.ts";

@@ -47,7 +47,7 @@ export class StampRules implements Actor {
   }
 
   verify(): void {
-    for (const node of this.#cluster.served()) this.#judge(node, node.member.state.store.pendingCompactions === 0);
+    for (const node of this.#cluster.fronts()) this.#judge(node, node.member.state.store.pendingCompactions === 0);
   }
 
   #judge(node: SimNode, isCompacted: boolean): void {

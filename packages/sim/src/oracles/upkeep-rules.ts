@@ -4,10 +4,10 @@
  */
 import type { OutgoingSnapshot } from "@quorate/member/testing";
 import type { Backend } from "@quorate/mvcc";
-import { type Message, type NodeId, Role } from "@quorate/raft";
+import { type Message, NO_NODE, type NodeId, Role } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
-import type { SimNode } from "../cluster/node.ts";
 import type { ClusterView } from "../cluster/hooks.ts";
+import type { SimNode } from "../cluster/node.ts";
 
 /** A commit waits for one step of tidying. Each renewal of a rotten manifest may repeat that step. */
 const TIDYING_STEPS_MAX = 4;
@@ -86,6 +86,8 @@ export class UpkeepRules implements Actor {
     };
     const open = outgoingSnapshots.open.bind(outgoingSnapshots);
     outgoingSnapshots.open = (message, done, form) => {
+      // An observer asks for each database itself.
+      if (message.to === NO_NODE) return open(message, done, form);
       const requests = (unanswered.get(message.to) ?? new Set<Message>()).add(message);
       unanswered.set(message.to, requests);
       const count = [...requests].filter(({ term }) => term === consensus.term).length;

@@ -17,6 +17,7 @@ export const ORACLES = [
   "membership",
   "versions",
   "one-cluster",
+  "observers",
   "bounds",
   "no-failure",
   "stable-leader",

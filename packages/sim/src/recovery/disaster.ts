@@ -13,6 +13,7 @@ import { FIRST_REVISION } from "../oracles/ledger.ts";
 import type { Dice } from "../world/chance.ts";
 import type { Backups } from "./backups.ts";
 import { forceNewCluster } from "./forced.ts";
+import { OldObservers } from "./old-observers.ts";
 import { isSound, type Recovered, type WayBack } from "./recovery.ts";
 import { rescue } from "./rescue.ts";
 import { restore } from "./restore.ts";
@@ -121,7 +122,8 @@ export class Disaster implements Actor {
     next.operator.nameCount = Math.max(next.operator.nameCount, this.#cluster.operator.nameCount);
     next.world.trace.line("", () => `A NEW CLUSTER of ${next.nodes.map(({ name }) => name).join(" ")} begins`);
     this.#stage.supervisor = next.supervisor;
-    this.#stage.actors = [next.supervisor, next.invariants, ...actors, ...this.#castOf(next)];
+    const oldObservers = new OldObservers(this.#cluster, next);
+    this.#stage.actors = [next.supervisor, next.invariants, ...actors, oldObservers, ...this.#castOf(next)];
     for (const node of next.live()) node.start();
   }
 

@@ -33,9 +33,9 @@ export class Search {
   readonly #themes: readonly ThemeSearch[];
 
   /** Without `isSteered` it tries only new worlds, which shows what the steering is worth. */
-  constructor(seed: number, isSteered = true, themes: readonly Theme[] = THEMES) {
+  constructor(seed: number, isSteered = true, themes: readonly Theme[] = THEMES, hasObservers = false) {
     this.#themes = themes.map(
-      (theme) => new ThemeSearch(theme, new Dice(hashOf(seed, theme)), isSteered ? BRANCH_SHARE : 0),
+      (theme) => new ThemeSearch(theme, new Dice(hashOf(seed, theme)), isSteered ? BRANCH_SHARE : 0, hasObservers),
     );
   }
 
@@ -56,10 +56,12 @@ class ThemeSearch {
   readonly #theme: Theme;
   readonly #dice: Dice;
   readonly #branchShare: number;
+  readonly #hasObservers: boolean;
   readonly #candidates: Situation[] = [];
   #branchEvents = 0;
 
-  constructor(theme: Theme, dice: Dice, branchShare: number) {
+  constructor(theme: Theme, dice: Dice, branchShare: number, hasObservers: boolean) {
+    this.#hasObservers = hasObservers;
     this.#theme = theme;
     this.#dice = dice;
     this.#branchShare = branchShare;
@@ -77,7 +79,11 @@ class ThemeSearch {
   #newWorld(): Recipe {
     let seed = this.#dice.below(1e6);
     while (scenarioOf(new Chance(seed)).theme !== this.#theme) seed++;
-    return recipeOf(seed, Math.ceil((this.#dice.pick(NEW_WORLD_TIMEOUTS) * electionMsOf(seed)) / 1000));
+    return recipeOf(
+      seed,
+      Math.ceil((this.#dice.pick(NEW_WORLD_TIMEOUTS) * electionMsOf(seed)) / 1000),
+      this.#hasObservers,
+    );
   }
 
   #branch(): Recipe {
@@ -92,7 +98,7 @@ class ThemeSearch {
     const atMs = Math.floor(rarest.atMs) + 1;
     const seconds = Math.ceil((atMs + dice.pick(BRANCH_TIMEOUTS) * electionMsOf(seed)) / 1000);
     const earlier = branches.filter((each) => each.atMs < atMs);
-    return { seed, seconds, branches: [...earlier, { atMs, seed: dice.below(1000) }], only: null };
+    return { ...rarest.recipe, seconds, branches: [...earlier, { atMs, seed: dice.below(1000) }], only: null };
   }
 
   #learn({ recipe, reached }: Outcome): void {

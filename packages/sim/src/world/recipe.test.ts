@@ -3,7 +3,15 @@ import { test } from "node:test";
 import { formatRecipe, parseRecipe, recipeOf } from "./recipe.ts";
 
 test("a recipe reads back as it was written", () => {
-  for (const text of ["42", "42:8s", "42:0.5s/5120=7/6000=0", "42@", "42:8s/10=1@faults.2.5,kv1.9-11.13"]) {
+  for (const text of [
+    "42",
+    "o42",
+    "o42:8s",
+    "42:8s",
+    "42:0.5s/5120=7/6000=0",
+    "42@",
+    "42:8s/10=1@faults.2.5,kv1.9-11.13",
+  ]) {
     assert.equal(formatRecipe(parseRecipe(text)!), text);
   }
   assert.deepEqual(parseRecipe("42"), recipeOf(42));

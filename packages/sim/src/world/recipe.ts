@@ -2,6 +2,7 @@
  * A recipe says which world to simulate. It is written as one word, which `npm run sim` takes and every failure prints:
  *
  *   42                        seed 42, with 60 seconds of calls and faults
+ *   o42                       the same world with observers
  *   42:8s                     the same world, in which everything heals after 8 seconds
  *   42:8s/5120=7              the same until 5,120 ms, when all chance is drawn anew from seed 7
  *   42:8s@faults.2.5,c1.9-11  only steps 2 and 5 of `faults` and 9 to 11 of `c1` are taken, and none of any other actor
@@ -18,6 +19,7 @@ export type StepNumbers = ReadonlyMap<string, readonly number[]>;
 
 export interface Recipe {
   readonly seed: number;
+  readonly hasObservers: boolean;
   /** How long clients call and faults strike before everything heals. */
   readonly seconds: number;
   /** In the order of their times. */
@@ -29,31 +31,32 @@ export interface Recipe {
 export const DEFAULT_SECONDS = 60;
 const SECONDS_MAX = 86_400;
 const STEP_MAX = 10_000_000;
-const RECIPE = /^(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
+const RECIPE = /^(o?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
 const STEPS = /^([a-zA-Z][a-zA-Z\d]*)((?:\.\d+(?:-\d+)?)+)$/;
 
-export function recipeOf(seed: number, seconds: number = DEFAULT_SECONDS): Recipe {
-  return { seed, seconds, branches: [], only: null };
+export function recipeOf(seed: number, seconds: number = DEFAULT_SECONDS, hasObservers = false): Recipe {
+  return { seed, hasObservers, seconds, branches: [], only: null };
 }
 
 /** Null if the text is no recipe. */
 export function parseRecipe(text: string): Recipe | null {
-  const [, seed, seconds = DEFAULT_SECONDS, branchesText = "", onlyText] = RECIPE.exec(text) ?? [];
+  const [, mark, seed, seconds = DEFAULT_SECONDS, branchesText = "", onlyText] = RECIPE.exec(text) ?? [];
   if (seed === undefined || Number(seed) >= 2 ** 32 || Number(seconds) > SECONDS_MAX) return null;
   const branches = [...branchesText.matchAll(/(\d+)=(\d+)/g)]
     .map(([, atMs, each]) => ({ atMs: Number(atMs), seed: Number(each) }))
     .sort((a, b) => a.atMs - b.atMs);
   const only = onlyText === undefined ? null : parseSteps(onlyText);
   if (onlyText !== undefined && only === null) return null;
-  return { seed: Number(seed), seconds: Number(seconds), branches, only };
+  return { seed: Number(seed), hasObservers: mark === "o", seconds: Number(seconds), branches, only };
 }
 
-export function formatRecipe({ seed, seconds, branches, only }: Recipe): string {
+export function formatRecipe({ seed, hasObservers, seconds, branches, only }: Recipe): string {
+  const name = `${hasObservers ? "o" : ""}${seed}`;
   const length = seconds === DEFAULT_SECONDS ? "" : `:${seconds}s`;
   const turns = branches.map((each) => `/${each.atMs}=${each.seed}`).join("");
-  if (only === null) return `${seed}${length}${turns}`;
+  if (only === null) return `${name}${length}${turns}`;
   const steps = [...only].map(([actor, numbers]) => [actor, ...runsOf(numbers)].join("."));
-  return `${seed}${length}${turns}@${steps.join(",")}`;
+  return `${name}${length}${turns}@${steps.join(",")}`;
 }
 
 function parseSteps(text: string): StepNumbers | null {

@@ -5,7 +5,7 @@
  * Clients and faults choose their own traits, and look at the theme: a cluster in which everything goes wrong at once never gets
  * far, so each world has some troubles often and others not at all.
  */
-import type { MachineSettings, RaftLimits, WatchLimits } from "@quorate/member/testing";
+import type { LineLimits, MachineSettings, RaftLimits, WatchLimits } from "@quorate/member/testing";
 import type { Chance } from "./chance.ts";
 
 export const THEMES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
@@ -56,11 +56,16 @@ export interface Scenario {
   /** How long a leader keeps the entries behind a snapshot. With the usual time a follower needs one snapshot a world at most. */
   readonly snapshotHoldMs: number;
   readonly watchLimits: WatchLimits;
+  /** Undefined: those of real members. */
+  readonly lineLimits: LineLimits | undefined;
   readonly network: Readonly<NetworkPace>;
   readonly machine: Readonly<MachinePace>;
   /** How far the machines' clocks run apart: 0.02 is 2 % faster or slower. */
   readonly clockDrift: number;
 }
+
+/** A window holds eight frames. */
+const TINY_LINES: LineLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
 
 export function scenarioOf(chance: Chance): Scenario {
   const trait = chance.trait.bind(chance);
@@ -112,6 +117,11 @@ export function scenarioOf(chance: Chance): Scenario {
       {},
       { backlogBytes: 2048, fragmentBytes: 150 },
       { backlogBytes: 2048, fragmentBytes: 150, turnWork: 20, replayRevisionCount: 5 },
+    ]),
+    lineLimits: trait<LineLimits | undefined>("line limits", [
+      undefined,
+      { windowBytes: 16_384, confirmedBytes: 512, frameBytes: 4096 },
+      ...(isRoomy ? [] : [TINY_LINES, { ...TINY_LINES, frameBytes: 1 }]),
     ]),
     network: {
       delayMs: isLockstep ? heartbeatMs / 4 : trait("delay", [0.5, 5, heartbeatMs / 4]),

@@ -64,6 +64,10 @@ export class World {
     this.#changeWeatherLater();
   }
 
+  get hasObservers(): boolean {
+    return this.#recipe.hasObservers;
+  }
+
   get isStorm(): boolean {
     return this.#weather === "storm" && this.phase === "faults";
   }

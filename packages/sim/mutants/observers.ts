@@ -1,0 +1,87 @@
+/** Puts faults into observers and into the members' side of their lines. Only worlds with observers can show them. */
+import type { Edit, Mutant } from "./mutant.ts";
+
+const FEEDS = "member/src/observing/feeds.ts";
+const UPSTREAM = "member/src/observing/upstream.ts";
+
+function mutant(name: string, fault: string, losesData: boolean, ...edits: Edit[]): Mutant {
+  return { id: `observer-${name}`, fault, losesData, needsObservers: true, edits };
+}
+
+/** The source sends entries up to this index instead of the applied one. */
+function sendsUpTo(limit: string): Edit[] {
+  return [
+    { file: FEEDS, find: "feed.sentIndex < consensus.appliedIndex", put: `feed.sentIndex < ${limit}` },
+    { file: FEEDS, find: "index(consensus.appliedIndex + 1)", put: `index(${limit} + 1)` },
+  ];
+}
+
+export const OBSERVERS: readonly Mutant[] = [
+  mutant(
+    "gets-unapplied",
+    "A source sends what its log in memory has up to the commit index, applied or not.",
+    false,
+    ...sendsUpTo("Math.min(consensus.commitIndex, logStorage.lastIndex())"),
+  ),
+  mutant("gets-uncommitted", "A source sends its whole log.", true, ...sendsUpTo("logStorage.lastIndex()")),
+  mutant(
+    "read-without-round",
+    "A leader gives an observer a read index without asking a majority.",
+    false,
+    {
+      file: FEEDS,
+      find: "consensus.read({",
+      put: "((waiter) => (consensus.isLeader ? waiter.readReady() : consensus.read(waiter)))({",
+    },
+    {
+      file: FEEDS,
+      find: "if (lastIndex > consensus.appliedIndex || term > consensus.term) this.#refuse(feed);",
+      put: "",
+    },
+  ),
+  mutant("read-without-wait", "An observer answers a confirmed read from the entries that it has.", false, {
+    file: UPSTREAM,
+    find: "message.index = index(readIndex);",
+    put: "message.index = index(Math.min(readIndex, consensus.lastEntry.index));",
+  }),
+  mutant(
+    "relayed-in-any-term",
+    "A member passes an observer's proposals on in a later term, in which they are made again.",
+    true,
+    {
+      file: FEEDS,
+      find: "consensus.relay(message.entries, message.term)",
+      put: "consensus.relay(message.entries, 0)",
+    },
+  ),
+  mutant("overlap-kept", "An observer does not skip the entries of a frame that it has already.", false, {
+    file: UPSTREAM,
+    find: "knownCount === 0 ? entries : entries.slice(knownCount)",
+    put: "entries",
+  }),
+  mutant("window-never-freed", "A source does not free its window when the observer has stored the entries.", false, {
+    file: FEEDS,
+    find: "feed.window.freeUpTo(index(feed.progress.storedIndex));",
+    put: "",
+  }),
+  mutant("stopped-source-kept", "An observer stays with a source that has stopped sending.", false, {
+    file: UPSTREAM,
+    find: "if (line === this.#source && !standing.isFeeding) this.#source = null;",
+    put: "",
+  }),
+  mutant("silent-line-kept", "An observer keeps a line that has broken without a word.", false, {
+    file: "member/src/observing/member-line.ts",
+    find: 'this.#end("it has fallen silent");',
+    put: "",
+  }),
+  mutant("silent-feed-kept", "A member keeps the line of an observer that is gone.", false, {
+    file: FEEDS,
+    find: 'this.#end(feed, "it has fallen silent");',
+    put: ";",
+  }),
+  mutant("history-unchecked", "A member takes any observer's log for a beginning of its own.", false, {
+    file: FEEDS,
+    find: "if (!leadsThrough(this.#parts, position)) this.#refuse(feed);",
+    put: "",
+  }),
+];

@@ -1,0 +1,94 @@
+/**
+ * The oracle for what sets an observer apart from a member. Its answers, its state and its disk are judged by the same oracles as a
+ * member's, and the supervisor takes its end, by ObserverDiverged too, for a failure.
+ */
+import { type Entry, MessageType, NO_NODE, Role } from "@quorate/raft";
+import type { Actor, Awaited } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import type { Violation } from "./verdict.ts";
+
+export class ObserverRules implements Actor {
+  readonly #cluster: Cluster;
+  /** By index, the entries that members were handed to apply. */
+  readonly #committed = new Map<number, Entry>();
+  readonly #sources = new Map<SimNode, bigint>();
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    cluster.listen(this);
+  }
+
+  applying(node: SimNode, entry: Entry): void {
+    if (!node.isObserver) this.#committed.set(entry.index, entry);
+  }
+
+  started(node: SimNode): void {
+    if (!node.isObserver) return;
+    const { consensus } = node.member;
+    const step = consensus.step.bind(consensus);
+    consensus.step = (message) => {
+      if (message.type === MessageType.App) for (const entry of message.entries) this.#checkEntry(node, entry);
+      step(message);
+    };
+  }
+
+  ran(node: SimNode): void {
+    if (!node.isObserver) return;
+    const { world } = this.#cluster;
+    const { raft, member } = node;
+    if (raft.role !== Role.Follower || this.#cluster.durability.logOf(node.id)!.vote !== NO_NODE) {
+      throw this.#broken("an observer neither votes nor stands for election", `${node.name} in term ${raft.term}`);
+    }
+    if (raft.committed < raft.lastIndex) {
+      throw this.#broken(
+        "an observer knows that all its entries are committed",
+        `${node.name} has ${raft.committed} of ${raft.lastIndex}`,
+      );
+    }
+    const { sourceId } = member.upstream!;
+    if (sourceId === NO_NODE || sourceId === this.#sources.get(node)) return;
+    this.#sources.set(node, sourceId);
+    world.trace.line(node.name, () => `follows ${this.#cluster.nameOf(sourceId)} after ${raft.lastIndex}`);
+    world.count("sourcesChosen");
+    this.#cluster.moment(node, "source changes");
+  }
+
+  awaitedToServe(): Awaited | null {
+    const unready = this.#cluster.liveObservers().find(({ state, machine }) => state !== "up" || !machine.isReady);
+    if (unready === undefined) return null;
+    return {
+      oracle: "liveness",
+      rule: "every observer lets clients in once all is well",
+      detail: this.#cluster.describe(),
+    };
+  }
+
+  awaitedToRest(): Awaited | null {
+    const due = String(
+      this.#cluster
+        .liveObservers()
+        .map(({ name }) => name)
+        .sort(),
+    );
+    for (const { name, member } of this.#cluster.served()) {
+      const listed = String(member.feeds.observers.map((each) => each.name).sort());
+      if (listed === due) continue;
+      const detail = `${name} lists [${listed}], due is [${due}]`;
+      return { oracle: "observers", rule: "at rest every member knows the observers that run, and no others", detail };
+    }
+    return null;
+  }
+
+  #checkEntry({ name }: SimNode, { index, term, data }: Entry): void {
+    const known = this.#committed.get(index);
+    // A forced cluster's first member has applied its early entries in the cluster before.
+    if (known === undefined && index <= this.#cluster.ledger.inheritedIndex) return;
+    if (known?.term === term && Buffer.compare(known.data, data) === 0) return;
+    throw this.#broken("an observer gets only entries that a member has applied", `${name} gets ${term}/${index}`);
+  }
+
+  #broken(rule: string, detail: string): Violation {
+    return this.#cluster.world.verdict.broken("observers", rule, detail);
+  }
+}

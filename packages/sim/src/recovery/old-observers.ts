@@ -1,0 +1,112 @@
+/**
+ * Observers that have outlived their cluster, and meet a new one with the same id. The new history may lead through their logs or not.
+ * Either way they must not mix the two: each goes on with exactly the new cluster's keys, or ends by ObserverDiverged.
+ *
+ * Their logs may hold what the new cluster never had, so they stand beside it, and no other oracle or client hears of them.
+ */
+import { ObserverDiverged } from "@quorate/member";
+import { MEMBER_DIRECTORY } from "@quorate/member/testing";
+import type { Actor, Awaited } from "../actor.ts";
+import { besideCluster, type Cluster } from "../cluster/cluster.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { copyDirectory } from "./files.ts";
+import { differenceOfKeys, keysOf } from "./snapshot-file.ts";
+
+const COUNT_MAX = 3;
+/** They come back within so many election timeouts, by when the new log may be shorter or longer than theirs. */
+const RETURN_TIMEOUTS = [0, 2, 10];
+
+export class OldObservers implements Actor {
+  readonly #next: Cluster;
+  /** Those that have neither been let in nor turned away yet. */
+  readonly #undecided = new Set<SimNode>();
+  readonly #nodes: SimNode[] = [];
+
+  constructor(old: Cluster, next: Cluster) {
+    const { world } = next;
+    this.#next = next;
+    const stored = old.observers.filter(({ id }) => (old.durability.logOf(id)?.lastIndex ?? 0) > 0);
+    for (const node of stored.slice(-COUNT_MAX)) {
+      const dice = world.step("oldObservers");
+      if (dice === null) continue;
+      world.time.after(dice.between(0, dice.pick(RETURN_TIMEOUTS)) * world.scenario.electionMs, () =>
+        this.#comeBack(node),
+      );
+    }
+  }
+
+  /** The next disaster ends them. */
+  heal(): void {
+    if (this.#next.world.phase === "stopped") this.#endAll();
+  }
+
+  awaitedToServe(): Awaited | null {
+    const waiting = [...this.#undecided].find((node) => !this.#next.lines.isStranded(node));
+    if (waiting === undefined) return null;
+    const detail = `${waiting.name} with ${waiting.raft.lastIndex} entries; ${this.#next.describe()}`;
+    return { oracle: "observers", rule: "an observer of an earlier cluster serves the new one, or ends", detail };
+  }
+
+  awaitedToRest(): null {
+    this.#endAll();
+    return null;
+  }
+
+  #endAll(): void {
+    for (const node of this.#nodes) node.retire();
+  }
+
+  #comeBack(old: SimNode): void {
+    const next = this.#next;
+    const { world } = next;
+    const { clusterId } = old.member.state.membership;
+    // The server refuses the lines of another cluster by their headers.
+    if (world.phase !== "faults" || next.served()[0]?.member.state.membership.clusterId !== clusterId) return;
+    let oldIndex = 0;
+    let judgedIndex = 0;
+    const identity = { kind: "observer", memberId: old.id, clusterId, members: [], token: "" } as const;
+    const node = besideCluster(next, `old${old.name}`, identity, {
+      openFailed: (_node, error) => {
+        throw error;
+      },
+      started: () => {
+        oldIndex = node.raft.lastIndex;
+        this.#undecided.add(node);
+        world.trace.line(node.name, () => `COMES BACK with ${oldIndex} entries, in term ${node.raft.term}`);
+      },
+      ran: () => {
+        const { failure, isReady } = node.machine;
+        if (failure !== null) return this.#failed(node, failure);
+        if (isReady && this.#undecided.delete(node)) world.count("oldObserversLetIn");
+        const { backend, store } = node.member.state;
+        if ((!isReady && backend.appliedIndex <= oldIndex) || backend.appliedIndex === judgedIndex || store.isWriting)
+          return;
+        judgedIndex = backend.appliedIndex;
+        this.#judge(node);
+      },
+    });
+    this.#nodes.push(node);
+    copyDirectory(old.disk, MEMBER_DIRECTORY, node.disk, MEMBER_DIRECTORY);
+    node.start();
+  }
+
+  #failed(node: SimNode, failure: Error): void {
+    const { world } = this.#next;
+    if (!(failure instanceof ObserverDiverged)) throw failure;
+    world.trace.line(node.name, () => `ENDS: ${failure}`);
+    world.count("oldObserversDiverged");
+    this.#undecided.delete(node);
+    node.retire();
+  }
+
+  #judge(node: SimNode): void {
+    const { ledger, world } = this.#next;
+    const { store } = node.member.state;
+    const difference =
+      store.revision > ledger.revision
+        ? `is at revision ${store.revision} of ${ledger.revision}`
+        : differenceOfKeys(keysOf(store), ledger.keysAt(store.revision));
+    if (difference !== null)
+      throw world.verdict.broken("observers", "no observer mixes two histories", `${node.name} ${difference}`);
+  }
+}
