@@ -52,6 +52,7 @@ const QUESTIONS = [
   "cluster-catch-up",
   "cluster-memory",
   "cluster-steady",
+  "observers",
 ];
 const OUT = join(import.meta.dirname, "out");
 const ANSWERS = join(OUT, "answers.jsonl");
@@ -87,13 +88,14 @@ function ask(question: string): { readonly isAnswered: boolean; readonly text: s
   return { isAnswered: status === 0, text };
 }
 
-/** Replaces the table between the two marks and keeps the rest of the page. */
+/** Replaces the first table, or the question's own if it was asked alone and has one, and keeps the rest of the page. */
 function writeResults(figures: string): void {
-  const begin = "<!-- figures: written by bench/run.ts -->";
-  const end = "<!-- end of figures -->";
   const before = readFileSync(RESULTS, "utf8");
+  const own = `<!-- figures of ${asked.join(" ")}: written by bench/run.ts -->`;
+  const begin = before.includes(own) ? own : "<!-- figures: written by bench/run.ts -->";
+  const end = "<!-- end of figures -->";
   const from = before.indexOf(begin);
-  const to = before.indexOf(end);
+  const to = before.indexOf(end, from);
   if (from < 0 || to < from) throw new Error("RESULTS.md has lost the marks around its figures");
   const text = `${begin}\n\n${figures}\n\n${end}`;
   writeFileSync(RESULTS, before.slice(0, from) + text + before.slice(to + end.length));

@@ -23,12 +23,13 @@ export interface Measurement {
   readonly unit: string;
   readonly p50Ms?: number;
   readonly p99Ms?: number;
+  readonly longestMs?: number;
   readonly cpuMicrosPerCall?: number;
   readonly [extra: string]: number | string | undefined;
 }
 
 /** What a row takes out of a measurement that it shares with others. */
-export type Figures = Pick<Measurement, "value" | "p50Ms" | "p99Ms" | "cpuMicrosPerCall">;
+export type Figures = Pick<Measurement, "value" | "p50Ms" | "p99Ms" | "longestMs" | "cpuMicrosPerCall">;
 
 /** How many times better Quorate is than another server: by the medians, and in the lowest and the highest round. */
 export interface Ratio {
@@ -118,9 +119,10 @@ function medianOf(measurements: readonly Measurement[], field: keyof Figures): n
 /** The medians of one server's rounds, in words. */
 export function cellOf(measurements: readonly Measurement[]): string {
   const of = (field: keyof Figures): string => figure(medianOf(measurements, field));
-  const { unit, p50Ms, cpuMicrosPerCall } = measurements[0]!;
+  const { unit, p50Ms, longestMs, cpuMicrosPerCall } = measurements[0]!;
   const parts = [`${of("value")}${unit}`];
   if (p50Ms !== undefined) parts.push(`p50 ${of("p50Ms")} ms, p99 ${of("p99Ms")} ms`);
+  if (longestMs !== undefined) parts.push(`longest ${of("longestMs")} ms`);
   if (cpuMicrosPerCall !== undefined) parts.push(`${of("cpuMicrosPerCall")} us CPU`);
   return parts.join("; ");
 }

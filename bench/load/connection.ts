@@ -31,6 +31,8 @@ const TOP_UP_BYTES = 2 ** 24;
 const INITIAL_PEER_WINDOW_BYTES = 65535;
 /** From this size on, a write is not copied first. */
 const COPIED_BYTES_MAX = 8192;
+/** All connections without TLS read into this. Node would make a buffer for each read, which costs as much as the read. */
+const READ_BUFFER = Buffer.allocUnsafeSlow(256 * 1024);
 
 export class LoadConnection {
   readonly #socket: Socket;
@@ -39,7 +41,7 @@ export class LoadConnection {
   readonly #scheme: number;
   readonly #dynamicTable: string[] = [];
   #nextStreamId = 1;
-  #out: Buffer = Buffer.allocUnsafe(256 * 1024);
+  #out: Buffer = Buffer.allocUnsafe(COPIED_BYTES_MAX);
   #outEnd = 0;
   #torn: Buffer | null = null;
   #isLost = false;
@@ -58,7 +60,7 @@ export class LoadConnection {
     this.#sink = sink;
     this.#scheme = isTls ? 0x87 : 0x86;
     socket.setNoDelay(true);
-    socket.on("data", (chunk) => this.#receive(chunk));
+    if (isTls) socket.on("data", (chunk) => this.#receive(chunk));
     socket.on("error", (error) => this.#lost(error));
     socket.on("close", () => this.#lost(null));
     this.#write(Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"));
@@ -79,11 +81,19 @@ export class LoadConnection {
   static open(port: number, sink: StreamSink, isTls = false, token: string | null = null): Promise<LoadConnection> {
     const to = { port, host: "127.0.0.1" };
     return new Promise((resolve, reject) => {
-      const socket = isTls ? connectTls({ ...to, ALPNProtocols: ["h2"], rejectUnauthorized: false }) : connect(to);
+      let connection: LoadConnection;
+      const callback = (length: number): boolean => {
+        connection.#receive(READ_BUFFER.subarray(0, length));
+        return true;
+      };
+      const socket = isTls
+        ? connectTls({ ...to, ALPNProtocols: ["h2"], rejectUnauthorized: false })
+        : connect({ ...to, onread: { buffer: READ_BUFFER, callback } });
       socket.once("error", reject);
       socket.once(isTls ? "secureConnect" : "connect", () => {
         socket.off("error", reject);
-        resolve(new LoadConnection(socket, sink, isTls, token));
+        connection = new LoadConnection(socket, sink, isTls, token);
+        resolve(connection);
       });
     });
   }
@@ -145,25 +155,36 @@ export class LoadConnection {
     else if (error !== null) throw error;
   }
 
-  #receive(chunk: Buffer): void {
-    let buffer = chunk;
-    if (this.#torn !== null) {
-      buffer = Buffer.concat([this.#torn, chunk]);
-      this.#torn = null;
-    }
-    let at = 0;
+  #receive(buffer: Buffer): void {
+    let at = this.#torn === null ? 0 : this.#mend(buffer);
     while (buffer.length - at >= 9) {
-      const length = (buffer[at]! << 16) | (buffer[at + 1]! << 8) | buffer[at + 2]!;
+      const length = lengthAt(buffer, at);
       if (buffer.length - at < 9 + length) break;
       this.#frame(buffer, at, length);
       at += 9 + length;
     }
-    if (at < buffer.length) this.#torn = at === 0 ? buffer : Buffer.from(buffer.subarray(at));
+    if (at < buffer.length) this.#torn = Buffer.from(buffer.subarray(at));
     if (this.#consumed > TOP_UP_BYTES) {
       this.#topUp(this.#consumed);
       this.#consumed = 0;
     }
     this.flush();
+  }
+
+  /** Adds to the torn frame what `buffer` has of it, and reads it if it is whole. Returns how many bytes that took. */
+  #mend(buffer: Buffer): number {
+    let torn = this.#torn!;
+    let at = 0;
+    const fillTo = (length: number): boolean => {
+      const end = Math.min(buffer.length, at + length - torn.length);
+      if (end > at) torn = Buffer.concat([torn, buffer.subarray(at, end)]);
+      at = Math.max(at, end);
+      return torn.length >= length;
+    };
+    const isWhole = fillTo(9) && fillTo(9 + lengthAt(torn, 0));
+    this.#torn = isWhole ? null : torn;
+    if (isWhole) this.#frame(torn, 0, torn.length - 9);
+    return at;
   }
 
   #frame(buffer: Buffer, at: number, length: number): void {
@@ -281,6 +302,11 @@ export class LoadConnection {
     this.#out.copy(grown, 0, 0, this.#outEnd);
     this.#out = grown;
   }
+}
+
+/** The length of the payload of the frame that begins there. */
+function lengthAt(buffer: Buffer, at: number): number {
+  return (buffer[at]! << 16) | (buffer[at + 1]! << 8) | buffer[at + 2]!;
 }
 
 function headersOf(path: string, token: string | null): [string, string][] {

@@ -17,6 +17,7 @@ import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { freePort } from "@quorate/local-cluster/ports";
 import { sleep } from "./closed-loop.ts";
 import { callOnce } from "./connection.ts";
+import { distantPort } from "./distance.ts";
 import { type Call, NO_FIELDS, PATHS } from "./requests.ts";
 
 export type ServerKind = "etcd" | "before" | "quorate";
@@ -26,6 +27,10 @@ export interface ServerOptions {
   readonly isTls?: boolean;
   /** Default: 8 GiB. */
   readonly quotaBytes?: number;
+  /** Flags behind the usual ones. Default: none. */
+  readonly flags?: readonly string[];
+  /** Others reach the peer port through a proxy that makes a round trip take so long. Default 0: directly. */
+  readonly peerRoundTripMs?: number;
 }
 
 const ETCD = process.env.ETCD ?? "etcd";
@@ -80,15 +85,17 @@ export class MeasuredServer extends MemberProcess {
     name: string,
     dataDirectory: string,
     keyDirectory: string,
-    { isTls = false, quotaBytes = QUOTA_BYTES }: ServerOptions,
+    { isTls = false, quotaBytes = QUOTA_BYTES, flags = [], peerRoundTripMs = 0 }: ServerOptions,
   ): Promise<MeasuredServer> {
     const port = await freePort();
     const host = `${isTls ? "https" : "http"}://127.0.0.1`;
-    const place = { name, dataDirectory, clientUrl: `${host}:${port}`, peerUrl: `${host}:${await freePort()}` };
-    const quota = `--quota-backend-bytes=${quotaBytes}`;
-    if (!isTls) return new MeasuredServer(kind, port, place, place.clientUrl, [quota]);
+    const peerPort = await freePort();
+    const peerUrl = `${host}:${peerRoundTripMs === 0 ? peerPort : await distantPort(peerPort, peerRoundTripMs)}`;
+    const place = { name, dataDirectory, clientUrl: `${host}:${port}`, peerUrl, peerListenUrl: `${host}:${peerPort}` };
+    const own = [`--quota-backend-bytes=${quotaBytes}`, ...flags];
+    if (!isTls) return new MeasuredServer(kind, port, place, place.clientUrl, own);
     const healthUrl = `http://127.0.0.1:${await freePort()}`;
-    return new MeasuredServer(kind, port, place, healthUrl, [quota, ...tlsFlags(keyDirectory, healthUrl)]);
+    return new MeasuredServer(kind, port, place, healthUrl, [...own, ...tlsFlags(keyDirectory, healthUrl)]);
   }
 
   /** One member alone, which serves when this resolves. */
@@ -121,6 +128,16 @@ export class MeasuredServer extends MemberProcess {
       await sleep(POLL_MS);
     }
     this.readyMs = performance.now() - this.#startedMs;
+  }
+
+  /** Waits until it has the revision that `leader` has at this moment. A learner of etcd is never ready, but answers this. */
+  async untilFollowing(leader: MeasuredServer): Promise<void> {
+    const { revision } = (await leader.status()).header!;
+    while (((await this.status().catch(() => null))?.header?.revision ?? 0) < revision) {
+      if (this.hasEnded || this.uptimeMs > READY_LIMIT_MS)
+        throw new Error(`${this.kind} ${this.name} does not follow: ${this.lastWords}`);
+      await sleep(10 * POLL_MS);
+    }
   }
 
   async status(): Promise<StatusResponse> {
@@ -183,10 +200,16 @@ export async function withServer<T>(
 export class MeasuredCluster {
   readonly kind: ServerKind;
   readonly members: readonly MeasuredServer[];
+  /** Those that {@link observe} has started. */
+  readonly observers: MeasuredServer[] = [];
   readonly #initialCluster: string;
+  readonly #directory: string;
+  readonly #options: ServerOptions;
 
-  private constructor(kind: ServerKind, members: readonly MeasuredServer[]) {
+  private constructor(kind: ServerKind, members: readonly MeasuredServer[], directory: string, options: ServerOptions) {
     this.kind = kind;
+    this.#directory = directory;
+    this.#options = options;
     this.members = members;
     this.#initialCluster = initialClusterOf(members.map(({ place }) => place));
   }
@@ -201,13 +224,13 @@ export class MeasuredCluster {
     const members: MeasuredServer[] = [];
     for (let i = 1; i <= MEMBERS; i++)
       members.push(await MeasuredServer.make(kind, `m${i}`, join(directory, `m${i}`), directory, options));
-    const cluster = new MeasuredCluster(kind, members);
+    const cluster = new MeasuredCluster(kind, members, directory, options);
     try {
       for (const member of members) cluster.begin(member, "new");
       for (const member of members) await member.untilReady();
       return await use(cluster);
     } finally {
-      await Promise.all(members.map((member) => member.stop()));
+      await Promise.all([...cluster.observers, ...members].map((each) => each.stop()));
       rmSync(directory, { recursive: true, force: true });
     }
   }
@@ -215,6 +238,27 @@ export class MeasuredCluster {
   /** Starts the member's process and does not wait for it. */
   begin(member: MeasuredServer, state: "new" | "existing" = "existing"): void {
     member.begin(this.#initialCluster, state);
+  }
+
+  /** Starts an observer and does not wait for it. etcd gets a learner, which has all keys too, but serves no watchers. */
+  async observe(): Promise<MeasuredServer> {
+    const { kind, members, observers } = this;
+    const name = `o${observers.length + 1}`;
+    const flags = [...(this.#options.flags ?? []), ...(kind === "etcd" ? [] : ["--observer"])];
+    const options = { ...this.#options, flags };
+    const observer = await MeasuredServer.make(kind, name, join(this.#directory, name), this.#directory, options);
+    observers.push(observer);
+    if (kind !== "etcd") {
+      this.begin(observer);
+      return observer;
+    }
+    const message = MemberAddRequest.encode({ peerURLs: [observer.place.peerUrl], isLearner: true });
+    const leader = await this.leader();
+    await this.#change(leader.port, { path: PATHS.memberAdd, message });
+    observer.begin(initialClusterOf([...members, ...observers].map(({ place }) => place)), "existing");
+    // It does not start if the next one is added before it has asked for the members.
+    await observer.untilFollowing(leader);
+    return observer;
   }
 
   /** The member that leads; waits for the end of an election. */

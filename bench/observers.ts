@@ -1,0 +1,284 @@
+/**
+ * What do observers give, and what do they cost? Three members, their observers and the load share this machine's cores. etcd has
+ * no observers, so its followers serve the watchers and reads, and its learners stand in where more processes are asked for.
+ *
+ *   node bench/observers.ts [fan-out] [idle-watchers] [leader] [join] [reads]      default: all
+ */
+import { RangeResponse, TxnRequest } from "@quorate/api/messages";
+import { Audience, type AudienceOptions } from "./load/audience.ts";
+import { ClosedLoop, closedLoop, countedLoop, sleep } from "./load/closed-loop.ts";
+import { type Figures, inTurns, median, roundsOr, rowsOf } from "./load/compare.ts";
+import { callOnce, LoadConnection } from "./load/connection.ts";
+import { type Call, keyOf, noiseOf, PATHS, randomPut, rangeCall } from "./load/requests.ts";
+import { MeasuredCluster, type MeasuredServer } from "./load/servers.ts";
+
+/** Each round measures several times on the same cluster. */
+const ROUNDS = roundsOr(1);
+const WATCHERS = 100_000;
+const WATCHED = Buffer.from("bench/watched");
+/** The last is what a process with 20,000 descriptors can open. */
+const CONNECTIONS = (process.env.BENCH_CONNECTIONS ?? "100,1000,19000").split(",").map(Number);
+/** Puts are made for so long, and at least so many. The first third of them is not counted. */
+const FAN_OUT = { ms: 3000, puts: 9 };
+/** The load is the same as in cluster-put.ts. */
+const PUTS = { connections: 10, inFlight: 100, next: randomPut };
+const HEAT_MS = 3000;
+const SPELL_MS = 1200;
+const SETTLE_MS = 300;
+/** How often each kind of idle watchers comes and goes. */
+const VISITS = 3;
+const OBSERVER_COUNTS = [0, 2, 8];
+const JOIN_KEYS = Number(process.env.BENCH_CLUSTER_KEYS ?? 1_000_000);
+/** etcd would take minutes over single puts. */
+const PUTS_PER_TXN = 50;
+const JOINS = 3;
+const JOIN_LIMIT_MS = 120_000;
+const ROUND_TRIP_MS = 20;
+
+const PARTS: Readonly<Record<string, () => Promise<void>>> = {
+  "fan-out": fanOut,
+  "idle-watchers": idleWatchers,
+  leader: leaderCost,
+  join,
+  reads,
+};
+
+for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(PARTS)) {
+  const part = PARTS[name];
+  if (part === undefined) throw new Error(`"${name}" is none of ${Object.keys(PARTS).join(", ")}`);
+  const startedMs = performance.now();
+  await part();
+  console.log(`observers: ${name} took ${Math.round((performance.now() - startedMs) / 1000)} s`);
+}
+
+/** One put at the leader to all watchers of its key, until the last event has been read. CPU is the two servers', per event. */
+async function fanOut(): Promise<void> {
+  const seen = await inTurns(ROUNDS, (kind) =>
+    MeasuredCluster.with(kind, async (cluster) => {
+      const readers = await twoReaders(cluster);
+      const leader = await cluster.leader();
+      const figures: Figures[] = [];
+      for (const connections of CONNECTIONS) {
+        const options = audienceAt(readers, connections, () => ({ key: WATCHED }));
+        figures.push(await Audience.with(options, (audience) => timePuts(audience, leader, readers)));
+      }
+      return figures;
+    }),
+  );
+  for (const [i, connections] of CONNECTIONS.entries()) {
+    const name = `one put to 100,000 watchers on two observers, ${connections.toLocaleString("en-US")} connections`;
+    await rowsOf(seen)(name, 2, 5, (figures) => figures[i]!, " ms");
+  }
+}
+
+async function timePuts(audience: Audience, leader: MeasuredServer, readers: MeasuredServer[]): Promise<Figures> {
+  const writer = await LoadConnection.open(leader.port, { data: () => {}, ended: () => {} });
+  const send = ({ path, message }: Call): void => {
+    writer.call(path, message, true);
+    writer.flush();
+  };
+  const times: number[] = [];
+  const cpuSeconds: number[] = [];
+  for (const endMs = performance.now() + FAN_OUT.ms; times.length < FAN_OUT.puts || performance.now() < endMs; ) {
+    cpuSeconds.push(cpuSecondsOf(readers));
+    times.push(await audience.time(WATCHED, send));
+  }
+  writer.close();
+  const first = Math.floor(times.length / 3);
+  const counted = times.slice(first).sort((a, b) => a - b);
+  return {
+    value: median(counted),
+    longestMs: counted.at(-1)!,
+    cpuMicrosPerCall: ((cpuSecondsOf(readers) - cpuSeconds[first]!) / (counted.length * WATCHERS)) * 1e6,
+  };
+}
+
+/**
+ * Puts at the leader while watchers wait for other keys, in percent of the spells before and after them, in which the same cluster has
+ * no watchers. The different keys and prefixes lie between the keys that are put. CPU is the two servers', per put.
+ */
+async function idleWatchers(): Promise<void> {
+  const shapes = [
+    { name: "one key", keysOf: () => ({ key: WATCHED }) },
+    { name: "as many keys and prefixes", keysOf: besidePutKey },
+  ];
+  const seen = await inTurns(ROUNDS, (kind) =>
+    MeasuredCluster.with(kind, async (cluster) => {
+      const readers = await twoReaders(cluster);
+      const loop = await ClosedLoop.open({ ...PUTS, port: (await cluster.leader()).port });
+      const spell = async (settleMs = SETTLE_MS) => {
+        await untilQuiet(readers);
+        loop.begin();
+        await sleep(settleMs);
+        const result = await loop.measure(() => sleep(SPELL_MS), { cpuSeconds: () => cpuSecondsOf(readers) });
+        await loop.rest();
+        return result;
+      };
+      const without = [await spell(HEAT_MS)];
+      const visits = shapes.map((): { percent: number; cpuMicrosPerCall: number }[] => []);
+      for (let visit = 0; visit < VISITS; visit++) {
+        for (const [i, { keysOf }] of shapes.entries()) {
+          const { perSecond, cpuMicrosPerCall } = await Audience.with(audienceAt(readers, 1000, keysOf), () => spell());
+          without.push(await spell());
+          const around = (without.at(-2)!.perSecond + without.at(-1)!.perSecond) / 2;
+          visits[i]!.push({ percent: (100 * perSecond) / around, cpuMicrosPerCall });
+        }
+      }
+      loop.close();
+      return { without, visits };
+    }),
+  );
+  const row = rowsOf(seen, "higher");
+  const name = "puts at the leader beside two observers";
+  await row(`${name}, no watchers`, 2, 4, ({ without }) => mediansOf(without, "perSecond"), "/s");
+  for (const [i, shape] of shapes.entries()) {
+    const share = `${name}, 100,000 watchers of ${shape.name}, share of those without`;
+    await row(share, 0.95, 1, ({ visits }) => mediansOf(visits[i]!, "percent"), " %");
+  }
+}
+
+/** A letter stands for the last digit of a key that is put, so that none matches. Every other watcher has a prefix. */
+function besidePutKey(watcher: number): ReturnType<AudienceOptions["keysOf"]> {
+  const endingIn = (letter: number): Buffer =>
+    Buffer.concat([keyOf(watcher).subarray(0, -1), Buffer.of(0x61 + letter)]);
+  const digit = watcher % 10;
+  return digit % 2 === 0 ? { key: endingIn(digit) } : { key: endingIn(digit), rangeEnd: endingIn(digit + 1) };
+}
+
+/** The leader's own processor time for a put, which says what observers would cost it if they had machines of their own. */
+async function leaderCost(): Promise<void> {
+  const flags = [`--max-learners=${Math.max(...OBSERVER_COUNTS)}`];
+  const seen = await inTurns(ROUNDS, (kind) =>
+    MeasuredCluster.with(
+      kind,
+      async (cluster) => {
+        const server = await cluster.leader();
+        const micros: number[] = [];
+        for (const count of OBSERVER_COUNTS) {
+          while (cluster.observers.length < count) await cluster.observe();
+          await Promise.all(cluster.observers.map((each) => each.untilFollowing(server)));
+          const load = { ...PUTS, port: server.port, server, warmupMs: count === 0 ? HEAT_MS : 1000, measureMs: 2000 };
+          micros.push((await closedLoop(load)).cpuMicrosPerCall);
+        }
+        return micros;
+      },
+      { flags },
+    ),
+  );
+  for (const [i, count] of OBSERVER_COUNTS.entries())
+    await rowsOf(seen)(`the leader's CPU for a put, ${count} observers`, 2, 5, (micros) => micros[i]!, " us");
+}
+
+/** From the start of a process without data until it has answered a linearizable read. For etcd it is a member that was added anew. */
+async function join(): Promise<void> {
+  const seen = await inTurns(ROUNDS, (kind) =>
+    MeasuredCluster.with(kind, async (cluster) => {
+      await fill((await cluster.leader()).port);
+      const times: number[] = [];
+      for (let i = 0; i < JOINS; i++) {
+        await untilQuiet(cluster.members);
+        const newcomer = kind === "etcd" ? await addedAnew(cluster) : await cluster.observe();
+        await untilLastKeyIsRead(newcomer);
+        times.push(newcomer.uptimeMs);
+        if (kind !== "etcd") await newcomer.dispose();
+      }
+      return { value: median(times), longestMs: Math.max(...times) };
+    }),
+  );
+  const name = `an observer joins, ${JOIN_KEYS.toLocaleString("en-US")} keys, until it answers a linearizable read`;
+  await rowsOf(seen)(name, 1, 2, (figures) => figures, " ms");
+}
+
+/** Puts the keys in an order that jumps about, from which an index is harder to build than from their own. */
+async function fill(port: number): Promise<void> {
+  let n = 0;
+  const put = () => ({ requestPut: { key: keyOf((++n * 611_953) % JOIN_KEYS), value: noiseOf(n, 256) } });
+  const next = (): Call => ({
+    path: PATHS.txn,
+    message: TxnRequest.encode({ success: Array.from({ length: PUTS_PER_TXN }, put) }),
+  });
+  await countedLoop({ port, connections: 10, inFlight: 2, total: JOIN_KEYS / PUTS_PER_TXN, next });
+}
+
+async function addedAnew(cluster: MeasuredCluster): Promise<MeasuredServer> {
+  const member = await cluster.aFollower();
+  await cluster.replace(member);
+  cluster.begin(member);
+  return member;
+}
+
+async function untilLastKeyIsRead(server: MeasuredServer): Promise<void> {
+  while (!server.hasEnded && server.uptimeMs < JOIN_LIMIT_MS) {
+    const answer = await callOnce(server.port, rangeCall(keyOf(0))).catch(() => null);
+    if (answer === null) await sleep(10);
+    else if (RangeResponse.decode(answer).kvs.length === 1) return;
+    else throw new Error(`${server.kind} ${server.name} has answered without the key that was put last`);
+  }
+  throw new Error(`${server.kind} ${server.name} does not serve: ${server.lastWords}`);
+}
+
+/** One client's linearizable reads: as they are, and with all peer ports at a known distance, which makes round trips countable. */
+async function reads(): Promise<void> {
+  for (const peerRoundTripMs of [0, ROUND_TRIP_MS]) {
+    const seen = await inTurns(ROUNDS, (kind) =>
+      MeasuredCluster.with(
+        kind,
+        async (cluster) => {
+          const [reader] = await twoReaders(cluster);
+          const leader = await cluster.leader();
+          const oneClient = { connections: 1, inFlight: 1, warmupMs: peerRoundTripMs === 0 ? 2000 : 200 };
+          const readAt = async ({ port }: MeasuredServer): Promise<number> =>
+            (await closedLoop({ ...oneClient, port, measureMs: 1500, next: () => rangeCall(WATCHED) })).p50Ms;
+          const times = [await readAt(leader), await readAt(reader!)];
+          if (peerRoundTripMs === 0) return times;
+          const meanwhile = async (): Promise<void> => void times.push(await readAt(reader!));
+          const writers = { connections: 1, inFlight: 10, port: leader.port, next: randomPut };
+          await closedLoop({ ...writers, warmupMs: 0, measureMs: 0, meanwhile });
+          return times;
+        },
+        { peerRoundTripMs },
+      ),
+    );
+    const apart = peerRoundTripMs === 0 ? "" : `, ${peerRoundTripMs} ms for a round trip between processes`;
+    const places = ["the leader", "an observer", ...(peerRoundTripMs === 0 ? [] : ["an observer beside puts"])];
+    for (const [i, place] of places.entries())
+      await rowsOf(seen)(`linearizable read at ${place}, 1 client${apart}`, 0.9, 1, (times) => times[i]!, " ms");
+  }
+}
+
+/** Two new observers that serve, or etcd's followers. */
+async function twoReaders(cluster: MeasuredCluster): Promise<MeasuredServer[]> {
+  const leader = await cluster.leader();
+  if (cluster.kind === "etcd") return cluster.members.filter((member) => member !== leader);
+  const observers = [await cluster.observe(), await cluster.observe()];
+  for (const observer of observers) await observer.untilReady();
+  return observers;
+}
+
+function audienceAt(
+  readers: MeasuredServer[],
+  connections: number,
+  keysOf: AudienceOptions["keysOf"],
+): AudienceOptions {
+  return { ports: readers.map(({ port }) => port), connections, watchers: WATCHERS, keysOf };
+}
+
+/** Waits, five seconds at most, until the servers are done with what came before, such as forgetting watchers. */
+async function untilQuiet(servers: readonly MeasuredServer[]): Promise<void> {
+  for (let look = 0; look < 50; look++) {
+    const before = cpuSecondsOf(servers);
+    await sleep(100);
+    if (cpuSecondsOf(servers) - before < 0.025) return;
+  }
+}
+
+function cpuSecondsOf(servers: readonly MeasuredServer[]): number {
+  return servers.reduce((sum, server) => sum + server.cpuSeconds(), 0);
+}
+
+function mediansOf<Field extends string>(all: Record<Field | "cpuMicrosPerCall", number>[], field: Field): Figures {
+  return {
+    value: median(all.map((each) => each[field])),
+    cpuMicrosPerCall: median(all.map((each) => each.cpuMicrosPerCall)),
+  };
+}
