@@ -26,7 +26,7 @@ export class ReplayRun implements MatchOwner {
   readonly #limits: ReplayLimits;
   readonly #work: Work;
   /** The keys and ranges of the watchers that this run serves. */
-  readonly #index = new WatcherIndex();
+  readonly #index = new WatcherIndex(null);
   readonly #scan: HistoryScan;
   #isReading = false;
   /** The watchers that this run serves, and how many of them have been served. */

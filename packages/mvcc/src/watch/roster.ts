@@ -7,12 +7,13 @@ import { assert } from "@quorate/world";
 import type { Work } from "./limits.ts";
 import { STREAM_WORK } from "./limits.ts";
 import type { SharedEvents } from "./shared-events.ts";
+import { WatchedFilter } from "./watched-filter.ts";
 import type { Watcher, WatchStream } from "./watcher.ts";
 import { Chain } from "./watcher.ts";
 import { WatcherIndex } from "./watcher-index.ts";
 
 export class Roster {
-  readonly index: WatcherIndex = new WatcherIndex();
+  readonly index: WatcherIndex = new WatcherIndex(new WatchedFilter());
   /** Streams that take deliveries and have unsynced watchers, in the order in which they are served. */
   readonly ready: Chain<WatchStream> = new Chain();
   /** The watcher that `LiveRun` serves next within its group; moved on here when that watcher leaves the chain. */

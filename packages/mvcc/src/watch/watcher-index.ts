@@ -7,11 +7,18 @@ import { KeyView, keyText } from "./key-bytes.ts";
 import { FOUND_WORK, FRESH_BYTES_PER_WORK, GROUPS_AT_ONCE, type Work } from "./limits.ts";
 import { RangeTree } from "./range-tree.ts";
 import { ChangeEvent } from "./shared-events.ts";
+import type { WatchedFilter } from "./watched-filter.ts";
 import { WatchGroup } from "./watcher.ts";
 
 export class WatcherIndex {
   readonly #keys = new SpreadMap<string, WatchGroup>();
   readonly #ranges = new RangeTree<WatchGroup>();
+  readonly #filter: WatchedFilter | null;
+
+  /** `filter` is empty. An index that is small and short-lived does better without one. */
+  constructor(filter: WatchedFilter | null) {
+    this.#filter = filter;
+  }
 
   get groupCount(): number {
     return this.#keys.size + this.#ranges.size;
@@ -25,6 +32,7 @@ export class WatcherIndex {
       if (group === undefined) {
         group = new WatchGroup(copyOf(key), null);
         this.#keys.set(text, group);
+        this.#filter?.count(key, null, 1);
       }
       return group;
     }
@@ -32,21 +40,23 @@ export class WatcherIndex {
     let group = this.#ranges.get(key, end);
     if (group === undefined) {
       group = new WatchGroup(copyOf(key), rangeEnd === "open" ? "open" : end);
-      this.#ranges.set(group.key, end, group);
+      this.add(group);
     }
     return group;
   }
 
-  /** Adds a group that another index made. */
+  /** Adds a group, which another index may have made. */
   add(group: WatchGroup): void {
     const { key, rangeEnd } = group;
     if (rangeEnd === null) this.#keys.set(keyText(key, 0, key.length), group);
     else this.#ranges.set(key, boundOf(rangeEnd), group);
+    this.#filter?.count(key, rangeEnd, 1);
   }
 
   clear(): void {
     this.#keys.clear();
     this.#ranges.clear();
+    this.#filter?.clear();
   }
 
   /** Removes a group that has no watchers left. */
@@ -54,6 +64,7 @@ export class WatcherIndex {
     const { key, rangeEnd } = group;
     if (rangeEnd === null) this.#keys.delete(keyText(key, 0, key.length));
     else this.#ranges.remove(key, boundOf(rangeEnd));
+    this.#filter?.count(key, rangeEnd, -1);
   }
 
   /**
@@ -68,11 +79,12 @@ export class WatcherIndex {
     limit: number,
     last: WatchGroup | null,
   ): void {
-    if (last === null && this.#keys.size > 0) {
+    const filter = this.#filter;
+    if (last === null && this.#keys.size > 0 && filter?.mayHaveKey(buffer, keyStart, keyEnd) !== false) {
       const group = this.#keys.get(keyText(buffer, keyStart, keyEnd));
       if (group !== undefined) into.push(group);
     }
-    if (this.#ranges.size === 0) return;
+    if (this.#ranges.size === 0 || filter?.mayHaveRange(buffer, keyStart, keyEnd) === false) return;
     if (last === null || last.rangeEnd === null) this.#ranges.stab(buffer, keyStart, keyEnd, into, limit);
     else this.#ranges.stabBehind(last.key, boundOf(last.rangeEnd), buffer, keyStart, keyEnd, into, limit);
   }
@@ -84,7 +96,7 @@ function boundOf(rangeEnd: Uint8Array | "open"): Uint8Array | null {
 }
 
 function copyOf(bytes: Uint8Array): Uint8Array {
-  return Uint8Array.from(bytes);
+  return new Uint8Array(bytes);
 }
 
 export interface MatchOwner {
