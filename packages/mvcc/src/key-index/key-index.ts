@@ -378,6 +378,26 @@ export class KeyIndex {
     }
   }
 
+  /**
+   * Shows about `budget` keys to `visit`, in the order of their places in memory, which is several times faster than their own. The
+   * cursor is as that of {@link compactSlice}.
+   */
+  visitSlice(cursor: number, budget: number, visit: (slot: number) => void): number {
+    const slab = this.#slab;
+    const resumeAt = Math.max(0, cursor - 1);
+    let block = resumeAt % CURSOR_STRIDE;
+    let left = budget;
+    for (let chunk = Math.floor(resumeAt / CURSOR_STRIDE); chunk < slab.chunkCount; chunk++, block = 0) {
+      for (const count = slab.blockCountOf(chunk); block < count; block++) {
+        const slot = slab.keyAt(chunk, block);
+        if (slot === NONE) continue;
+        if (left-- <= 0) return chunk * CURSOR_STRIDE + block + 1;
+        visit(slot);
+      }
+    }
+    return -1;
+  }
+
   // Compaction.
 
   /**

@@ -17,7 +17,6 @@ import { KeyIndex } from "../key-index/key-index.ts";
 import { NONE } from "../key-index/limits.ts";
 import { type Compactor, storedCompactions } from "./compactor.ts";
 import { RecordView } from "./key-value.ts";
-import { RangeWalk } from "./range-walk.ts";
 import { NEVER_COMPACTED, type StoreState } from "./state.ts";
 
 /** Records indexed per slice unless the caller says otherwise: as many as etcd takes at a time. */
@@ -75,30 +74,26 @@ export class IndexRestore implements RecordVisitor {
  * Attaches keys to their leases again, as their newest records say. The leases must have been restored before. A lease
  * that no longer exists is logged and ignored: its revocation deleted the key.
  */
-export class LeaseAttachment extends RangeWalk {
+export class LeaseAttachment {
   readonly #state: StoreState;
+  #cursor = 0;
 
   constructor(state: StoreState) {
-    super(state.index);
     this.#state = state;
   }
 
-  /** Looks at `budget` keys; false when there are no more. */
+  /** Looks at `budget` keys; false when there are no more. Hot: bench/observers.ts, join. */
   step(budget: number): boolean {
-    this.allow(budget);
-    return this.walk();
-  }
-
-  override visit(slot: number): boolean {
-    if (this.left <= 0) return this.pause(slot);
-    this.left--;
-    if (this.index.hasLease(slot)) this.#attach(slot);
-    return true;
+    const { index } = this.#state;
+    this.#cursor = index.visitSlice(this.#cursor, budget, (slot) => {
+      if (index.hasLease(slot)) this.#attach(slot);
+    });
+    return this.#cursor !== -1;
   }
 
   #attach(slot: number): void {
-    const { leases, log } = this.#state;
-    const node = this.index.newest(slot);
+    const { index, leases, log } = this.#state;
+    const node = index.newest(slot);
     if (node === NONE) return;
     const view = this.#state.view(node);
     if (leases.exists(view.lease)) {
