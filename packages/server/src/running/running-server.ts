@@ -195,12 +195,12 @@ export class RunningServer {
   }
 
   /**
-   * Compiles hot code while the member waits for a leader. A lone member waits for nobody, and would only start later. So would
+   * Compiles hot code while the member waits for a leader. A lone member or an observer waits for nobody, and would only start later. So would
    * one that does not sync: it is there for a test, which wants it soon and asks little of it.
    */
   async #warmUp(): Promise<void> {
     const { config, log, world, rpc, member } = this.#opened;
-    if ((config.initialCluster.length < 2 && !member.options.observes) || !config.isSynced) return;
+    if (config.initialCluster.length < 2 || member.options.observes || !config.isSynced) return;
     const { clock, timers } = world;
     await new Promise<void>((resolve) => timers.after(CONNECT_MS, resolve));
     const { warmUp } = await import("../warm-up/warm-up.ts");
