@@ -13,6 +13,8 @@ const NO_SOCKET = new PassThrough();
 
 export class FakeCall implements ServerCall {
   readonly path: string;
+  /** It is about that of gRPC's calls, so that services take the same ways. */
+  readonly sharedTailBytesMin = 4096;
   /** The test may set `peerCommonName`, the name in the client's certificate. */
   readonly connection: ServerPeer & { peerCommonName: string | null } = {
     socket: NO_SOCKET,

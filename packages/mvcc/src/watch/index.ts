@@ -5,6 +5,7 @@ export {
   FRAGMENT_OVERHEAD_SIZE_BYTES,
   fragmentEnds,
   NO_WATCH_ID,
+  watchIdSizeBytes,
   writeControl,
   writeEventsHead,
 } from "./response.ts";

@@ -81,7 +81,7 @@ test("heads of responses are what etcd sends, zero fields left out", () => {
     "10ffffffffffffffffff011801200132026e6f",
   );
   const writer = new Writer();
-  writeEventsHead(writer, Uint8Array.of(0x10, 5), true);
-  writeEventsHead(writer, new Uint8Array(0), false);
+  writeEventsHead(writer, { id: 5n, smallId: 5 }, true);
+  writeEventsHead(writer, { id: 0n, smallId: 0 }, false);
   assert.equal(Buffer.from(writer.bytes()).toString("hex"), "10053801");
 });

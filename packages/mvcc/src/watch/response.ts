@@ -6,9 +6,11 @@
  *
  * The watch service writes the header first, then these fields, then the events.
  */
-import type { Writer } from "@quorate/protobuf";
+import { varintSizeBig, type Writer } from "@quorate/protobuf";
 import type { SharedEvents } from "./shared-events.ts";
+import type { Watcher } from "./watcher.ts";
 
+const WATCH_ID = 0x10;
 const CREATED = 0x18;
 const CANCELED = 0x20;
 const COMPACT_REVISION = 0x28;
@@ -21,9 +23,24 @@ const FRAGMENT_FIELD_SIZE_BYTES = 2;
 /** The watch_id of an answer that concerns no watcher: to a refused create request, or progress of the whole stream. */
 export const NO_WATCH_ID: bigint = -1n;
 
-/** Appends watch_id from `Watcher.idField`, then the fragment mark: all that a response with events has. Hot. */
-export function writeEventsHead(writer: Writer, idField: Uint8Array, isFragment: boolean): void {
-  writer.raw(idField, 0, idField.length);
+/** Bytes of the field watch_id. */
+export function watchIdSizeBytes(id: bigint): number {
+  return id === 0n ? 0 : 1 + varintSizeBig(id);
+}
+
+function writeWatchId(writer: Writer, id: bigint): void {
+  if (id === 0n) return;
+  writer.byte(WATCH_ID);
+  writer.varintBig(id);
+}
+
+/** Appends watch_id, then the fragment mark: all that a response with events has. Hot. */
+export function writeEventsHead(writer: Writer, watcher: Pick<Watcher, "id" | "smallId">, isFragment: boolean): void {
+  if (watcher.smallId === 0) writeWatchId(writer, watcher.id);
+  else {
+    writer.byte(WATCH_ID);
+    writer.varint(watcher.smallId);
+  }
   if (isFragment) {
     writer.byte(FRAGMENT);
     writer.byte(1);
@@ -41,10 +58,7 @@ export interface ControlFields {
 
 /** Appends the fields of an answer to a create or cancel request, of a compaction, or of progress. */
 export function writeControl(writer: Writer, fields: ControlFields): void {
-  if (fields.watchId !== 0n) {
-    writer.byte(0x10);
-    writer.varintBig(fields.watchId);
-  }
+  writeWatchId(writer, fields.watchId);
   if (fields.created) {
     writer.byte(CREATED);
     writer.byte(1);

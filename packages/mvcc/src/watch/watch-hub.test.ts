@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Writer } from "@quorate/protobuf";
 import { BrokenInvariant } from "@quorate/world";
 import { GROUPS_AT_ONCE } from "./limits.ts";
+import { writeEventsHead } from "./response.ts";
 import { NaiveStore } from "./testing/naive-store.ts";
 import { RecordingSink } from "./testing/recording-sink.ts";
 import { WatchHub, type WatchHubOptions } from "./watch-hub.ts";
@@ -186,14 +188,16 @@ test("ids count from 0 per stream, skip those taken, and are free again after a 
   assert.equal(scene.watch("a").id, 4n);
 });
 
-test("watch_id is ready to be sent, and left out for 0", () => {
+test("watch_id is sent whatever its size and sign, and left out for 0", () => {
   const scene = new Scene();
-  const ids = [0n, 1n, 300n, -1n];
+  const ids = [0n, 1n, 300n, 2n ** 30n, -1n];
   assert.deepEqual(
-    [scene.watch("a"), ...ids.slice(1).map((id) => scene.watch("a", { id }))].map((watcher) =>
-      Buffer.from(watcher.idField).toString("hex"),
-    ),
-    ["", "1001", "10ac02", "10ffffffffffffffffff01"],
+    [scene.watch("a"), ...ids.slice(1).map((id) => scene.watch("a", { id }))].map((watcher) => {
+      const writer = new Writer();
+      writeEventsHead(writer, watcher, false);
+      return writer.buffer.toString("hex", 0, writer.position);
+    }),
+    ["", "1001", "10ac02", "108080808004", "10ffffffffffffffffff01"],
   );
 });
 

@@ -18,8 +18,7 @@
  * never moves back. It moves forward only by a delivery, or past changes that the watcher does not match: otherwise a
  * slow watcher would lose events without an error.
  */
-import { varintSizeBig, writeVarintBig } from "@quorate/protobuf";
-import { NO_BYTES, SpreadMap } from "@quorate/world";
+import { SpreadMap } from "@quorate/world";
 import type { FoundEvents } from "./event-batch.ts";
 import type { SharedEvents } from "./shared-events.ts";
 
@@ -151,11 +150,14 @@ export class WatchGroup {
   }
 }
 
+/** V8 keeps numbers up to this one within the object. */
+const SMALL_ID_MAX = 2n ** 30n - 1n;
+
 export class Watcher implements Linked<Watcher> {
   readonly stream: WatchStream;
   readonly id: bigint;
-  /** The field watch_id = 2 of its responses; empty for 0. */
-  readonly idField: Uint8Array;
+  /** The id as a number, which is far cheaper to encode; 0 if it is negative or large. */
+  readonly smallId: number;
   /** The start revision that the client asked for. */
   readonly startRevision: number;
   /** The form in which it gets events (shared-events.ts). */
@@ -185,19 +187,11 @@ export class Watcher implements Linked<Watcher> {
   ) {
     this.stream = stream;
     this.id = id;
-    this.idField = encodeIdField(id);
+    this.smallId = id > 0n && id <= SMALL_ID_MAX ? Number(id) : 0;
     this.startRevision = startRevision;
     this.variant = variant;
     this.group = group;
     this.state = state;
     this.next = next;
   }
-}
-
-function encodeIdField(id: bigint): Uint8Array {
-  if (id === 0n) return NO_BYTES;
-  const field = new Uint8Array(1 + varintSizeBig(id));
-  field[0] = 0x10;
-  writeVarintBig(field, 1, id);
-  return field;
 }

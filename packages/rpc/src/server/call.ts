@@ -13,7 +13,7 @@ import { GrpcStream, MESSAGE_PREFIX_BYTES } from "../grpc/grpc-stream.ts";
 import { decodeBinaryValue, firstValue } from "../grpc/headers.ts";
 import { StatusCode } from "../grpc/status.ts";
 import { ErrorCode, FRAME_HEADER_BYTES, FrameType, writeFrameHeader, writeUint32 } from "../http2/frames.ts";
-import type { BodySource } from "../http2/output.ts";
+import { type BodySource, SHARED_PIECE_BYTES } from "../http2/output.ts";
 import type { AbortReason } from "../http2/streams.ts";
 import {
   failureOnly,
@@ -81,6 +81,9 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed 
   }
   get queuedBytes(): number {
     return this.sending === null ? 0 : this.sending.bytes;
+  }
+  get sharedTailBytesMin(): number {
+    return SHARED_PIECE_BYTES;
   }
 
   metadata(name: string): string | undefined {

@@ -93,6 +93,8 @@ export interface ServerCall {
    * is large, so its bytes must never change afterwards. Returns what `send` does.
    */
   sendShared(head: Uint8Array, headStart: number, headEnd: number, tail: Uint8Array): boolean;
+  /** A tail of fewer bytes is only copied, so `send` of the whole message does as well. Default 0: sharing always helps. */
+  readonly sharedTailBytesMin?: number;
   /** Does what `sendShared` does, for a large tail in several pieces, `tailBytes` in all, so that they need not be joined. */
   sendPieces(
     head: Uint8Array,

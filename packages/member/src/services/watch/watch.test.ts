@@ -79,6 +79,27 @@ test("a created answer precedes events, and each revision is one response", asyn
   assert.deepEqual(seen(stream).sort(), ["0 -a:4 @4", "1 -a:4 @4"]);
 });
 
+test("many watchers of one key each get their own id, and the events that they asked for", async () => {
+  const simulated = await SimulatedMember.serving();
+  const stream = simulated.openStream(WATCH);
+  const ids = [0n, 1n, 2n, 3n, 4n, 5n, 127n, 128n, 6n, 20_000n, -1n, 2n ** 30n - 1n, 2n ** 40n, 129n, 7n];
+  for (const watchId of ids) create(stream, "a", { watchId });
+  for (const watchId of [8n, 9n, 10n, 11n, 12n]) create(stream, "a", { watchId, prevKv: true });
+  put(simulated, "a", "1");
+  for (const [revision, before] of [
+    [3, 1],
+    [4, 3],
+  ]) {
+    seen(stream);
+    put(simulated, "a", `${revision}`);
+    const event = `+a=${revision}:${revision}`;
+    assert.deepEqual(seen(stream), [
+      ...ids.map((id) => `${id} ${event} @${revision}`),
+      ...[8, 9, 10, 11, 12].map((id) => `${id} ${event}(${before}) @${revision}`),
+    ]);
+  }
+});
+
 // covers: AP-13
 test("no event is sent before its entry is durable", async () => {
   const simulated = await SimulatedMember.serving();
@@ -614,7 +635,7 @@ test("a revision larger than any message ends the stream with the reason, and it
   const sizeBytes = 2 ** 31;
   const events = { count: 1, sizeBytes, endOf: (count: number) => count * sizeBytes, pieces: () => [] };
   const sink = stream.call.owner as unknown as WatchSink;
-  sink.deliver({ notes: 0, idField: Buffer.alloc(0) } as unknown as Watcher, 2, events as unknown as SharedEvents);
+  sink.deliver({ notes: 0, id: 0n, smallId: 0 } as unknown as Watcher, 2, events as unknown as SharedEvents);
   assert.match(stream.call.status!.message, /^grpc: trying to send message larger than max/);
   simulated.settle();
   assert.equal(simulated.member.state.hub.watcherCount, 0);

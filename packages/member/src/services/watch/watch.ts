@@ -32,6 +32,7 @@ import {
   WatchFilter,
   type WatchSink,
   type WatchStream,
+  watchIdSizeBytes,
   writeControl,
   writeEventsHead,
 } from "@quorate/mvcc";
@@ -51,6 +52,7 @@ import {
   WANTS_FRAGMENTS,
   WANTS_PROGRESS,
 } from "./progress-notifications.ts";
+import { RepeatedMessage } from "./repeated-message.ts";
 import { UnreadAnswers, WatchBacklog } from "./watch-backlog.ts";
 
 /** The parts of a member that this file uses. */
@@ -71,10 +73,11 @@ export function watchMethods(
   backlog: WatchBacklog = new WatchBacklog(member.options.watchLimits?.backlogBytes),
 ): [string, Method][] {
   const answers = new WatchBacklog();
+  const repeated = new RepeatedMessage();
   return [
     [
       "/etcdserverpb.Watch/Watch",
-      { kind: "stream", open: (call) => new WatchStreamCall(member, call, backlog, answers) },
+      { kind: "stream", open: (call) => new WatchStreamCall(member, call, backlog, answers, repeated) },
     ],
   ];
 }
@@ -89,6 +92,8 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
    * reading is cut off, in a way that makes the client connect again.
    */
   readonly #answers: WatchBacklog;
+  /** All streams share it. */
+  readonly #repeated: RepeatedMessage;
   readonly #stream: WatchStream;
   /** null until a watcher asks for progress notifications. */
   #notifications: ProgressNotifications | null = null;
@@ -106,11 +111,18 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   /** Those that are still to be judged. */
   #unjudged: Iterator<Watcher> | null = null;
 
-  constructor(member: ServedMember, call: ServerCall, backlog: WatchBacklog, answers: WatchBacklog) {
+  constructor(
+    member: ServedMember,
+    call: ServerCall,
+    backlog: WatchBacklog,
+    answers: WatchBacklog,
+    repeated: RepeatedMessage,
+  ) {
     this.#member = member;
     this.#call = call;
     this.#backlog = backlog;
     this.#answers = answers;
+    this.#repeated = repeated;
     this.#stream = member.state.hub.openStream(this);
     member.state.damage.readers.add(this);
     call.owner = this;
@@ -322,7 +334,7 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
     const { header } = this.#member;
     const { appliedTerm } = this.#member.state;
     const { maxRequestBytes, watchLimits } = this.#member.options;
-    const headBytes = header.sizeBytes(revision, appliedTerm) + watcher.idField.length;
+    const headBytes = header.sizeBytes(revision, appliedTerm) + watchIdSizeBytes(watcher.id);
     const ends = fragmentEnds(
       headBytes,
       events,
@@ -338,25 +350,43 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   }
 
   #send(watcher: Watcher, revision: number, events: SharedEvents, from: number, to: number, isFragment: boolean): void {
-    const { counters } = this.#member;
+    const { counters, header, state } = this.#member;
     const startedMs = counters.deliveries.begin();
+    const isCopiedWhole = to - from === events.count && events.sizeBytes < (this.#call.sharedTailBytesMin ?? 0);
+    const message = isCopiedWhole ? this.#repeated.of(watcher, header, revision, state.appliedTerm, events) : null;
+    if (message !== null) {
+      this.#call.send(message, 0, message.length);
+      this.#sentBytes += message.length;
+    } else if (!this.#compose(watcher, revision, events, from, to, isFragment)) return;
+    counters.watchEvents += to - from;
+    counters.deliveries.end(startedMs, to - from);
+  }
+
+  /** Sends a head of the watcher's own, and the events behind it. Returns false, and ends the stream, if they are too large for that. */
+  #compose(
+    watcher: Watcher,
+    revision: number,
+    events: SharedEvents,
+    from: number,
+    to: number,
+    isFragment: boolean,
+  ): boolean {
     const writer = answerWriter;
     writer.reset();
     this.#member.header.write(writer, revision, this.#member.state.appliedTerm);
-    writeEventsHead(writer, watcher.idField, isFragment);
+    writeEventsHead(writer, watcher, isFragment);
     const pieces = events.pieces(from, to);
     const tailBytes = events.endOf(to) - events.endOf(from);
     if (writer.position + tailBytes > MESSAGE_SIZE_MAX) {
       failTooLarge(this.#call, writer.position + tailBytes);
       // Not in this call: the hub is in the middle of a delivery.
       this.#member.options.timers.nextTurn(() => this.#close());
-      return;
+      return false;
     }
     if (pieces.length === 1) this.#call.sendShared(writer.buffer, 0, writer.position, pieces[0]!);
     else this.#call.sendPieces(writer.buffer, 0, writer.position, pieces, tailBytes);
     this.#sentBytes += writer.position + tailBytes;
-    counters.watchEvents += to - from;
-    counters.deliveries.end(startedMs, to - from);
+    return true;
   }
 
   /** Sends a message without events. `revision` is for its header, by default the store's. */
