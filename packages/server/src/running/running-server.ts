@@ -195,8 +195,8 @@ export class RunningServer {
   }
 
   /**
-   * Compiles hot code while the member waits for a leader. A lone member or an observer waits for nobody, and would only start later. So would
-   * one that does not sync: it is there for a test, which wants it soon and asks little of it.
+   * Compiles hot code while the member waits for a leader. A lone member or an observer waits for nobody, and would only start
+   * later. So would one that does not sync: it is there for a test, which wants it soon and asks little of it.
    */
   async #warmUp(): Promise<void> {
     const { config, log, world, rpc, member } = this.#opened;
