@@ -39,32 +39,7 @@ export class ControlPlane {
 
   async start(): Promise<void> {
     this.#store = await ServerProcess.quorate({ flags: ["--unsafe-no-fsync"] });
-    this.port = await freePort();
-    const [key, tokens] = [join(this.#directory, "accounts.key"), join(this.#directory, "tokens.csv")];
-    writeFileSync(
-      key,
-      generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ type: "sec1", format: "pem" }),
-    );
-    writeFileSync(tokens, `${this.#token},admin,admin,system:masters\n`);
-    this.#writeKubeconfig();
-    this.#apiServer.launch({
-      program: pathOf("kube-apiserver"),
-      args: [
-        `--etcd-servers=http://${this.#store.endpoint}`,
-        `--bind-address=${this.address}`,
-        `--advertise-address=${this.address}`,
-        `--secure-port=${this.port}`,
-        `--cert-dir=${this.#directory}`,
-        `--token-auth-file=${tokens}`,
-        "--authorization-mode=RBAC",
-        "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
-        `--service-account-key-file=${key}`,
-        `--service-account-signing-key-file=${key}`,
-        "--service-cluster-ip-range=10.96.0.0/16",
-        "--endpoint-reconciler-type=none",
-      ],
-    });
-    await this.#until(this.#apiServer, "/api/v1/namespaces/default/services/kubernetes");
+    await this.startApiServer(`http://${this.#store.endpoint}`);
     this.#controllers.launch({
       program: pathOf("kube-controller-manager"),
       args: [
@@ -77,8 +52,48 @@ export class ControlPlane {
     await this.#until(this.#controllers, "/api/v1/namespaces/default/serviceaccounts/default");
   }
 
+  /** In place of {@link start}: the API server alone, on a store that somebody else runs. */
+  async startApiServer(storeUrl: string, flags: readonly string[] = []): Promise<void> {
+    this.port = await freePort();
+    const [key, tokens] = [join(this.#directory, "accounts.key"), join(this.#directory, "tokens.csv")];
+    writeFileSync(
+      key,
+      generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ type: "sec1", format: "pem" }),
+    );
+    writeFileSync(tokens, `${this.#token},admin,admin,system:masters\n`);
+    this.#writeKubeconfig();
+    this.#apiServer.launch({
+      program: pathOf("kube-apiserver"),
+      args: [
+        `--etcd-servers=${storeUrl}`,
+        `--bind-address=${this.address}`,
+        `--advertise-address=${this.address}`,
+        `--secure-port=${this.port}`,
+        `--cert-dir=${this.#directory}`,
+        `--token-auth-file=${tokens}`,
+        "--authorization-mode=RBAC",
+        "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
+        `--service-account-key-file=${key}`,
+        `--service-account-signing-key-file=${key}`,
+        "--service-cluster-ip-range=10.96.0.0/16",
+        "--endpoint-reconciler-type=none",
+        ...flags,
+      ],
+    });
+    await this.#until(this.#apiServer, "/api/v1/namespaces/default/services/kubernetes");
+  }
+
   /** The object that the API server answers with; null if there is no such thing. Rejects with its message if it refuses. */
   async call<Answer>(method: "GET" | "POST" | "PATCH" | "DELETE", path: string, body?: object): Promise<Answer | null> {
+    const answer = await this.open(method, path, body);
+    const object = await json(answer);
+    if (answer.statusCode === 404) return null;
+    if (answer.statusCode! >= 400) throw new Error(`${method} ${path}: ${(object as Error).message}`);
+    return object as Answer;
+  }
+
+  /** The answer as it begins, whatever its status: for watches, and for what is no JSON. */
+  open(method: string, path: string, body?: object): Promise<IncomingMessage> {
     const text = body === undefined ? "" : JSON.stringify(body);
     const headers = {
       authorization: `Bearer ${this.#token}`,
@@ -86,15 +101,11 @@ export class ControlPlane {
       "content-length": Buffer.byteLength(text),
     };
     const options = { host: this.address, port: this.port, method, path, headers, agent: this.#agent };
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+    return new Promise<IncomingMessage>((resolve, reject) => {
       request({ ...options, ca: readFileSync(this.authority) }, resolve)
         .once("error", reject)
         .end(text);
     });
-    const object = await json(answer);
-    if (answer.statusCode === 404) return null;
-    if (answer.statusCode! >= 400) throw new Error(`${method} ${path}: ${(object as Error).message}`);
-    return object as Answer;
   }
 
   async list<Item>(path: string): Promise<Item[]> {
