@@ -1,0 +1,185 @@
+/**
+ * Ten thousand watchers move between voters and observers while these are killed, paused, cut off and replaced. audience.ts says what
+ * must hold afterwards. In each round one voter and one observer have a fault, and four rounds bring each of them every kind.
+ *
+ * QUORATE_WATCHERS_SECONDS asks for more rounds than those four, for so long. QUORATE_WATCHERS_SEED repeats the faults and the keys;
+ * the machine's timing and the clients' choice of members are not repeated.
+ */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SeededRandom } from "@quorate/world/simulated";
+import { type Cluster, type ClusterMember, withCluster } from "../harness/cluster.ts";
+import { NamespacedNetwork, withoutNamespaces } from "../harness/network.ts";
+import { sleep, until } from "../harness/processes.ts";
+import { Audience, WATCHERS } from "./audience.ts";
+
+const SEED = Number(process.env.QUORATE_WATCHERS_SEED ?? Date.now() % 2 ** 31);
+const LEAST_MS = Number(process.env.QUORATE_WATCHERS_SECONDS ?? 0) * 1000;
+/** The log holds less than a second of writes, and a member may be added at once after a fault. */
+const FLAGS = ["--snapshot-count=40", "--snapshot-catchup-entries=10", "--strict-reconfig-check=false"];
+const FAULTS = ["killed", "paused", "cut off", "replaced"] as const;
+type Fault = (typeof FAULTS)[number];
+const FETCHED = /^.*fetching the database.*$/gm;
+
+test(`${WATCHERS} watchers get every event once and in order through faults, seed ${SEED}`, {
+  skip: withoutNamespaces(),
+  timeout: LEAST_MS + 240_000,
+}, (t) => {
+  assert.ok(Number.isInteger(SEED) && LEAST_MS >= 0, "the seed and the seconds are numbers");
+  const network = new NamespacedNetwork();
+  return withCluster({ size: 3, network, flags: FLAGS }, async (cluster) => {
+    for (let i = 0; i < 2; i++) await cluster.observe();
+    for (const observer of cluster.observers) await observer.untilHealthy();
+    const audience = new Audience(cluster, new SeededRandom(SEED + 1));
+    const rounds = new Rounds(cluster, network, audience);
+    await rounds.untilAllWatch();
+    for (const member of rounds.everybody) assert.ok((await watchersAt(member)) > 0, `${member.name} has watchers`);
+
+    audience.beginWrites();
+    const endMs = performance.now() + LEAST_MS;
+    await rounds.everyFault({ mayBeLong: false });
+    while (performance.now() < endMs) await rounds.everyFault({ mayBeLong: true });
+    // By chance, faults may have hit only members whose watchers had left before.
+    if (rounds.missing.length > 0) await rounds.everyFault({ mayBeLong: false });
+    t.diagnostic(await audience.judge());
+
+    const { counts, fetches } = rounds;
+    t.diagnostic(
+      Array.from(counts, ([what, count]) => `${what}: ${count}`)
+        .sort()
+        .join("; "),
+    );
+    t.diagnostic(`observers fetched ${fetches.size} databases`);
+    assert.deepEqual(rounds.missing, [], "all of this has to happen");
+  });
+});
+
+class Rounds {
+  /** How often each thing has happened. */
+  readonly counts = new Map<string, number>();
+  /** The lines of observers' logs that tell of a database. */
+  readonly fetches = new Set<string>();
+  readonly #cluster: Cluster;
+  readonly #network: NamespacedNetwork;
+  readonly #audience: Audience;
+  readonly #random = new SeededRandom(SEED);
+  /** The cluster's own list changes its order when a member is replaced. */
+  readonly #voters: readonly ClusterMember[];
+
+  constructor(cluster: Cluster, network: NamespacedNetwork, audience: Audience) {
+    this.#cluster = cluster;
+    this.#network = network;
+    this.#audience = audience;
+    this.#voters = [...cluster.members];
+  }
+
+  get everybody(): ClusterMember[] {
+    return [...this.#voters, ...this.#cluster.observers];
+  }
+
+  /** What has not happened yet. */
+  get missing(): string[] {
+    const wanted = ["voters", "observers"].flatMap((role) => [
+      ...FAULTS.map((fault) => `${role} ${fault}`),
+      `watchers that left ${role}`,
+      `watchers that came to ${role}`,
+    ]);
+    const missing = wanted.filter((what) => (this.counts.get(what) ?? 0) === 0);
+    return this.fetches.size > 0 ? missing : [...missing, "an observer fetched a database"];
+  }
+
+  /** Four rounds. `mayBeLong`: some last until clients have given a paused member up, and members a silent observer. */
+  async everyFault({ mayBeLong }: { readonly mayBeLong: boolean }): Promise<void> {
+    const random = this.#random;
+    const [ofVoters, ofObservers] = [[...FAULTS], [...FAULTS]];
+    while (ofVoters.length > 0) {
+      const [ofVoter, ofObserver] = [ofVoters, ofObservers].map(
+        (left) => left.splice(random.below(left.length), 1)[0]!,
+      );
+      const someVoter = random.pick(this.#voters);
+      const voter = random.oneIn(3) ? await this.#cluster.leader() : someVoter;
+      const faults = new Map([
+        [voter, ofVoter!],
+        [random.pick(this.#cluster.observers), ofObserver!],
+      ]);
+      await this.#round(faults, mayBeLong && random.oneIn(4));
+    }
+  }
+
+  /** Waits until the members that are not among `victims` have all watchers that can come to them. Returns how many each has. */
+  async untilAllWatch(victims: readonly ClusterMember[] = []): Promise<Map<ClusterMember, number>> {
+    const others = this.everybody.filter((member) => !victims.includes(member));
+    const due = WATCHERS - sum(victims.map((victim) => this.#audience.stayingAt(victim)));
+    return until(`${others.map(({ name }) => name)} have ${due} watchers`, async () => {
+      const counts = await Promise.all(others.map(watchersAt));
+      return sum(counts) === due && new Map(others.map((member, i) => [member, counts[i]!]));
+    });
+  }
+
+  async #round(faults: ReadonlyMap<ClusterMember, Fault>, isLong: boolean): Promise<void> {
+    const random = this.#random;
+    const leader = await this.#cluster.leader();
+    const before = await this.untilAllWatch();
+    for (const [victim, fault] of faults) {
+      await this.#begin(victim, fault);
+      this.#count(`${this.#roleOf(victim)} ${fault}`);
+      if (victim === leader) this.#count("leaders among the voters");
+      await sleep(random.below(500));
+    }
+    await sleep(isLong ? 6000 : 1000 + random.below(1000));
+    // Clients need many seconds to give up a member that is silent. After a short pause, their watchers go on there.
+    if (isLong || ![...faults.values()].includes("paused")) {
+      const during = await this.untilAllWatch([...faults.keys()]);
+      for (const [member, count] of before) {
+        const gained = (during.get(member) ?? this.#audience.stayingAt(member)) - count;
+        this.#count(`watchers that ${gained < 0 ? "left" : "came to"} ${this.#roleOf(member)}`, Math.abs(gained));
+      }
+    }
+    this.#network.heal();
+    for (const [victim, fault] of faults) await this.#end(victim, fault);
+    await this.#cluster.untilHealthy();
+    for (const observer of this.#cluster.observers) {
+      await observer.untilHealthy();
+      for (const [line] of observer.log.matchAll(FETCHED)) this.fetches.add(line);
+    }
+    for (const { name, hasEnded } of this.everybody) assert.ok(!hasEnded, `${name} has ended by itself`);
+  }
+
+  async #begin(victim: ClusterMember, fault: Fault): Promise<void> {
+    // It is removed by its id, which it cannot tell afterwards.
+    if (fault === "replaced") await victim.id();
+    if (fault === "paused") victim.pause();
+    else if (fault !== "cut off") await victim.end("SIGKILL");
+    else for (const other of this.everybody) if (other !== victim) this.#network.cutBothWays(victim.host, other.host);
+  }
+
+  async #end(victim: ClusterMember, fault: Fault): Promise<void> {
+    if (fault === "cut off") return;
+    if (fault === "paused") return victim.resume();
+    if (fault === "killed") return victim.start();
+    if (this.#voters.includes(victim)) {
+      await this.#cluster.remove(victim);
+      await this.#cluster.addAgain(victim);
+    } else {
+      victim.wipe();
+      await victim.start();
+    }
+  }
+
+  #roleOf(member: ClusterMember): string {
+    return this.#voters.includes(member) ? "voters" : "observers";
+  }
+
+  #count(what: string, more = 1): void {
+    this.counts.set(what, (this.counts.get(what) ?? 0) + more);
+  }
+}
+
+async function watchersAt({ clientUrl }: ClusterMember): Promise<number> {
+  const metrics = await (await fetch(`${clientUrl}/metrics`)).text();
+  return Number(/^etcd_debugging_mvcc_watcher_total (\S+)$/m.exec(metrics)![1]);
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, each) => total + each, 0);
+}
