@@ -11,7 +11,16 @@ import { type Finding, failures, isReachable } from "./findings/finding.ts";
 import { aboutClocks, aboutCuts, aboutRoundTrips } from "./findings/links.ts";
 import { aboutObservers } from "./findings/observers.ts";
 import { aboutPace } from "./findings/pace.ts";
-import { aboutLeader, aboutMargin, aboutQuorum, aboutSilent, type Quorum, quorumOf } from "./findings/quorum.ts";
+import {
+  aboutLeader,
+  aboutMargin,
+  aboutQuorum,
+  aboutSilent,
+  aboutVouched,
+  type Quorum,
+  quorumOf,
+  vouchedFor,
+} from "./findings/quorum.ts";
 import { aboutResources } from "./findings/resources.ts";
 import { aboutShape } from "./findings/shape.ts";
 import { aboutSpace } from "./findings/space.ts";
@@ -38,12 +47,14 @@ export interface DiagnosisOptions {
 
 const RANK = { down: 0, unknown: 1, degraded: 2, note: 3 } as const;
 
-export function diagnose(
-  report: ClusterReport,
-  nowMs: number,
-  { earlier = report, others = [] }: DiagnosisOptions = {},
-): Diagnosis {
-  const { members } = report;
+export function diagnose(given: ClusterReport, nowMs: number, options: DiagnosisOptions = {}): Diagnosis {
+  // An observer's network is no trouble of the cluster's. Such members count as those that answer and tell nothing.
+  const vouched = vouchedFor(given);
+  const members = given.members.map(
+    (each): ReportedMember => (vouched.includes(each) ? { ...each, kind: "foreign" } : each),
+  );
+  const report = vouched.length === 0 ? given : { ...given, members };
+  const { earlier = report, others = [] } = options;
   const quorum = quorumOf(members);
   const observing: readonly (string | undefined)[] = members.filter(isObserving).map(({ id }) => id);
   const found = [
@@ -65,6 +76,7 @@ export function diagnose(
     ...aboutCertificates(members, nowMs),
     ...aboutBackups(members),
     ...aboutShape(members, quorum.voters),
+    ...aboutVouched(vouched),
     ...aboutObservers(report, nowMs),
   ].map((each) => (observing.includes(each.memberId) ? { ...each, isAboutObserver: true } : each));
   const findings = [...found, ...aboutMargin(members, quorum, found)].sort(

@@ -8,7 +8,7 @@
  * does not come back, no further member is touched, and --undo is run for those that were. Called again, it begins anew.
  */
 import { spawn } from "node:child_process";
-import { arithmetic, type FindingKind, hasMajority, leaderOf, nameOf } from "@quorate/health";
+import { arithmetic, type FindingKind, hasMajority, isObserving, leaderOf, nameOf } from "@quorate/health";
 import { ACCESS_OPTIONS, type Access, ASKING, accessOf } from "./access.ts";
 import { CONSENT_OPTIONS, isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
 import { addressText, Endpoint, parseAddress } from "./endpoint.ts";
@@ -103,9 +103,10 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
   const others = advertised.filter((each) =>
     given.addresses.every((known) => addressText(known) !== addressText(each)),
   );
-  const rolling = { access: { ...given, addresses: [...given.addresses, ...others] }, waitMs };
+  const observers = report.members.filter(isObserving);
+  const rolling = { access: { ...given, addresses: [...given.addresses, ...others] }, waitMs, observers };
   const touched: SurveyedMember[] = [];
-  const failure = await roll(report.members, template, rolling, touched);
+  const failure = await roll(rolledIn(report), template, rolling, touched);
   if (failure === null) return 0;
   const undo = textOf(values, "undo");
   if (undo === undefined || touched.length === 0) throw failure;
@@ -116,11 +117,23 @@ export async function rollCommand(args: readonly string[]): Promise<number> {
   );
 }
 
+interface Rolling {
+  readonly access: Access;
+  readonly waitMs: number;
+  /** The learners that have said at the beginning that they are observers. They may be down at any time. */
+  readonly observers: readonly SurveyedMember[];
+}
+
+/** Observers are not restarted, also if they are learners. */
+function rolledIn({ members }: SurveyReport): SurveyedMember[] {
+  return members.filter((member) => !isObserving(member));
+}
+
 /** Resolves with what has stopped it, or with null. Each member is added to `touched` before its command runs; null: on the way back. */
 async function roll(
   members: readonly SurveyedMember[],
   template: string,
-  { access, waitMs }: { readonly access: Access; readonly waitMs: number },
+  { access, waitMs, observers }: Rolling,
   touched: SurveyedMember[] | null,
 ): Promise<Refusal | null> {
   let left = members;
@@ -132,7 +145,7 @@ async function roll(
       seen.report === null
         ? touched === null && left === members
         : seen.report.members.some(({ id, kind }) => id === member.id && kind === "silent");
-    const before = isDown ? [] : problemsOf(seen, []);
+    const before = isDown ? [] : problemsOf(seen, observers);
     if (before.length > 0) return refusal(`not all is well before the restart of ${nameOf(member)}`, before);
     left = rest;
     touched?.push(member);
@@ -149,8 +162,8 @@ async function roll(
         adviceOn(member, await look(access)),
       );
     }
-    seen = await untilWell(access, left, waitMs);
-    const after = problemsOf(seen, left);
+    seen = await untilWell(access, [...left, ...observers], waitMs);
+    const after = problemsOf(seen, [...left, ...observers]);
     if (after.length > 0) {
       const reason = `not all is well after the restart of ${nameOf(member)}; no further member was touched`;
       return refusal(reason, [...after, ...adviceOn(member, seen)]);
@@ -242,7 +255,7 @@ async function untilWell(access: Access, excused: readonly SurveyedMember[], wai
 
 function planText(report: SurveyReport, template: string, snapshot: string | null): string {
   const seats = seatsIn(report);
-  const order = rollOrder(report.members, report);
+  const order = rollOrder(rolledIn(report), report);
   const steps = order.map((member, i) => {
     // Those before it are back by then.
     const during = seats.map((seat) => {

@@ -98,6 +98,25 @@ test("an observer that is cut off finds that of itself, and advises no rescue", 
   assert.ok(diagnosis.findings.every(({ clusterCommand }) => clusterCommand === undefined));
 });
 
+test("members that only the asked observer does not reach count for the quorum, and nobody is told to replace them", () => {
+  const seenWith = (clockAheadMs?: number) => {
+    const links = ["a1", "a3"].map((id) => ({
+      id,
+      isCut: false,
+      ...(clockAheadMs === undefined ? {} : { clockAheadMs }),
+    }));
+    return judge([silent(1), member(2, { links }), silent(3)], { isSeenByObserver: true });
+  };
+  assert.deepEqual(titles(seenWith(0)), ["The observer that was asked does not reach m1, m3, while other members do."]);
+  assert.equal(seenWith(0).leadership, "m1 leads 3 voting members; the cluster survives 1 failure.");
+  assert.equal(seenWith().health, "unknown");
+});
+
+test("among members of etcd, which tell nothing at their peer ports, a learner that observes says who leads", () => {
+  const etcd = member(1, {}, { kind: "foreign", report: null, etcdVersion: "3.7.1" });
+  assert.deepEqual(kinds(judge([etcd, member(2, { isObserver: true }, { isLearner: true })])), []);
+});
+
 test("a learner that observes is neither told to be promoted nor promoted by a plan", () => {
   const observer = member(4, { isObserver: true, leader: null, term: 1, version: "9" }, { isLearner: true });
   const members = [member(1), member(2), member(3), observer];

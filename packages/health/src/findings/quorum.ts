@@ -17,6 +17,22 @@ export function quorumOf(members: readonly ReportedMember[]): Quorum {
   return { voters: voters.length, needed, reachable, survives: Math.max(0, reachable - needed) };
 }
 
+/** The members that the observer which has made the report does not reach, although they have answered another member's last probe. */
+export function vouchedFor({ members, isSeenByObserver = false }: ClusterReport): ReportedMember[] {
+  if (!isSeenByObserver) return [];
+  const links = members.flatMap((member) => (isObserving(member) ? [] : (member.report?.links ?? [])));
+  return members.filter(
+    ({ id, kind }) => kind === "silent" && links.some((link) => link.id === id && link.clockAheadMs !== undefined),
+  );
+}
+
+export function aboutVouched(vouched: readonly ReportedMember[]): Finding[] {
+  if (vouched.length === 0) return [];
+  const title = `The observer that was asked does not reach ${vouched.map(nameOf).join(", ")}, while other members do.`;
+  const advice = `Look at firewalls, routes and certificates on its way to ${vouched.flatMap(({ peerUrls }) => peerUrls).join(", ")}.`;
+  return [finding("note", "observer-cut-off", title, { advice, isAboutObserver: true })];
+}
+
 export function aboutQuorum(report: ClusterReport, { voters, needed, reachable }: Quorum): Finding[] {
   const { members, isSeenByObserver = false } = report;
   if (reachable >= needed) return [];
@@ -90,7 +106,9 @@ export function aboutSilent(report: ClusterReport, { needed, reachable, survives
 }
 
 export function aboutLeader(members: readonly ReportedMember[], { needed, reachable }: Quorum): Finding[] {
-  const told = toldBy(members.filter((member) => !isObserving(member)));
+  // An observer's opinion counts only if no other member tells one, as members of etcd do not.
+  const counted = toldBy(members.filter((member) => !isObserving(member)));
+  const told = counted.length > 0 ? counted : toldBy(members);
   const leaders = [...new Set(told.map(({ leader }) => leader))].filter((leader) => leader !== null);
   if (leaders.length === 0) {
     // Without a quorum there can be no leader, and there is a finding about that already.

@@ -7,7 +7,7 @@ import type { Clock } from "@quorate/world";
 import type { ReportOutcome } from "../peers/peer-client.ts";
 
 export interface ClusterReportSources {
-  readonly member: Pick<MemberView, "id" | "state" | "upstream">;
+  readonly member: Pick<MemberView, "id" | "isObserver" | "state" | "upstream">;
   readonly selfReport: () => SelfReport;
   /** Asks another member for its report. */
   readonly askReport: (member: Member, limitMs: number) => Promise<ReportOutcome>;
@@ -45,7 +45,8 @@ export async function askCluster(sources: ClusterReportSources, limitMs: number,
       memberId: idText(memberId),
       type: alarm === AlarmType.CORRUPT ? "CORRUPT" : "NOSPACE",
     })),
-    ...(member.upstream === null ? {} : { askedObservers: [sources.selfReport()], isSeenByObserver: true }),
+    ...(member.upstream === null ? {} : { askedObservers: [sources.selfReport()] }),
+    ...(member.isObserver ? { isSeenByObserver: true } : {}),
   };
 }
 

@@ -24,7 +24,7 @@ export interface Condition {
 }
 
 export function conditionOf(
-  member: Pick<MemberView, "consensus" | "isLearner" | "isObserver" | "options" | "state">,
+  member: Pick<MemberView, "consensus" | "isLearner" | "isObserver" | "options" | "state" | "upstream">,
   metrics: { render(): string } & Pick<Condition, "checked">,
 ): Condition {
   /** Rendered once for all requests of a turn: over HTTP/2 a client may send a thousand. */
@@ -40,6 +40,8 @@ export function conditionOf(
     // A local read cannot fail here: the state is in this process.
     probeRead: (isSerializable, done) => {
       if (isSerializable) done(null);
+      // A load balancer should not have to wait for the time limit to hear that an observer is cut off.
+      else if (member.upstream?.sourceId === NO_NODE) done("this observer follows no member");
       else member.consensus.read({ readReady: () => done(null), readFailed: (reason) => done(ERRORS[reason].message) });
     },
     metricsText: () => {
