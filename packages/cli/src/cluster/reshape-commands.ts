@@ -67,7 +67,8 @@ export async function replaceCommand(args: readonly string[]): Promise<number> {
   const locally = (view: LocalView): LocalWish => replacingLocally(view, name, textOf(values, "with"));
   return run(values, locally, (report) => {
     const change = replacing(seatsIn(report), name, textOf(values, "with"), corruptIdsIn(report));
-    if (values.with === undefined && planOf(seatsIn(report), change).steps.length === 0 && change.goes.length === 0) {
+    const { steps, refusal } = planOf(seatsIn(report), change);
+    if (values.with === undefined && steps.length === 0 && refusal === null && change.goes.length === 0) {
       say(
         `${name} answers and votes, so it stays. To give it a new disk, stop it first; --with moves it to another machine.`,
       );

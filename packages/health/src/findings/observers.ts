@@ -58,7 +58,7 @@ const TROUBLES: readonly Trouble[] = [
     severity: "degraded",
     has: is("behind"),
     one: ({ entriesBehind, behindMs }) =>
-      `is ${entriesBehind.toLocaleString("en-US")} entries behind, and has not kept up for ${durationText(behindMs)}`,
+      `is ${entriesBehind.toLocaleString("en-US")} ${entriesBehind === 1 ? "entry" : "entries"} behind, and has not kept up for ${durationText(behindMs)}`,
     several: "fall behind",
     advice:
       "Its disk, its processor or its network is too slow. Give it a faster one, or spread its clients over more observers.",
