@@ -101,10 +101,10 @@ export class KvClient {
   #floorOf(at: SimNode, { maxAgeMs, minRevision }: Bound): number {
     const { world, ledger } = this.#cluster;
     // A wall clock that was set back may hide a pause in which the other clock stood still.
-    if (at.clock.wallAheadMs !== 0) return minRevision;
+    if (at.clock.wallAheadMs !== 0 || maxAgeMs === Number.POSITIVE_INFINITY) return minRevision;
     let revision = ledger.revision;
-    while (revision > minRevision && (ledger.change(revision)?.atMs ?? 0) >= world.time.nowMs - maxAgeMs) revision--;
-    return maxAgeMs === Number.POSITIVE_INFINITY ? minRevision : revision;
+    while ((ledger.change(revision)?.atMs ?? Number.NEGATIVE_INFINITY) >= world.time.nowMs - maxAgeMs) revision--;
+    return Math.max(minRevision, revision);
   }
 
   #failed(at: SimNode, question: Question, error: CallResult["error"]): void {
