@@ -1,7 +1,7 @@
 /** Observers that are started with etcd's flags: beside members of Quorate, of etcd, and of both. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
@@ -89,6 +89,32 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
       await cluster.dispose();
     }
   });
+
+  it("builds on its member's checkpoint of the key index, and does without one that is damaged", () =>
+    withCluster({ size: 1 }, async (cluster) => {
+      const member = cluster.members[0]!;
+      const store = connect(member.clientUrl);
+      cluster.attach({ abandon: () => void store.close() });
+      const putMany = (prefix: string) =>
+        Promise.all(Array.from({ length: 300 }, (_, i) => store.put(prefix + i, "v")));
+      await putMany("old/");
+      // A member writes a checkpoint when it stops.
+      await member.end("SIGTERM");
+      await member.start();
+      await member.untilHealthy();
+      await putMany("new/");
+      await store.delete("old/7");
+      const keys = await ctl(member, "get --from-key a");
+      assert.match(keys, /new\/299\nv\n.*old\/299\nv\n/s);
+      for (const isDamaged of [false, true]) {
+        if (isDamaged) truncateSync(join(member.directory, "data/member/index"), 1000);
+        const observer = await cluster.observe();
+        await untilLogged(observer, READY);
+        assert.match(observer.log, /"checkpoint-bytes":[1-9]/);
+        assert.equal(observer.log.includes("the checkpoint of the key index is not used"), isDamaged);
+        assert.equal(await ctl(observer, "get --from-key a"), keys);
+      }
+    }));
 
   it("takes the place of a client at a member, and is told when there is none", () =>
     withCluster({ size: 1, flags: ["--max-client-connections=2"] }, async (cluster) => {

@@ -180,7 +180,7 @@ export class OtherMembers {
         checkForwarded(message);
         consensus.step(message);
       },
-      receiveSnapshot: (message, path, done) => installation.receive(message, path, done),
+      receiveSnapshot: (message, path, done, checkpoint) => installation.receive(message, path, done, checkpoint),
       peerGone: (id) => this.#owner.gone(id, "has ended"),
       peerConnected: () => consensus.greet(),
       reportUnreachable: (id) => {

@@ -61,6 +61,8 @@ export interface UpstreamLink {
 export interface FetchedDatabase {
   readonly path: string;
   readonly metadata: SnapshotMetadata;
+  /** The member's checkpoint of the key index, which need not fit the database. Default: none. */
+  readonly checkpoint?: Uint8Array | undefined;
 }
 
 export const FrameKind = {

@@ -465,13 +465,14 @@ export class Upstream implements PeerNetwork {
     this.#fetch = { line, cancel };
   }
 
-  #install({ path, metadata }: FetchedDatabase): void {
+  #install({ path, metadata, checkpoint }: FetchedDatabase): void {
     const { consensus, observerId, snapshots } = this.#parts;
+    this.#options.log.info("reading the database of a member", { "checkpoint-bytes": checkpoint?.length ?? 0 });
     // Raft takes the sender for its leader. It is told the true one as soon as it has seen the snapshot.
     const message = new Message(MessageType.Snap, observerId, NO_NODE);
     message.term = term(Math.max(consensus.term, metadata.term));
     message.snapshot = { data: NO_BYTES, metadata };
-    snapshots.receiveSnapshot(message, path, (error) => this.#fetched(error));
+    snapshots.receiveSnapshot(message, path, (error) => this.#fetched(error), checkpoint);
   }
 
   #fetched(error: Error | null): void {

@@ -27,6 +27,7 @@ import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { AppliedState, type AppliedStateOptions, confStateJson } from "../state/applied-state.ts";
 import type { Databases } from "../state/databases.ts";
+import { readerOver } from "../state/index-file.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { Consensus } from "../turn/consensus.ts";
 import type { LogWriter } from "../turn/log-writer.ts";
@@ -78,9 +79,9 @@ export class SnapshotInstallation {
   /**
    * Takes over the file at `path`, which holds the snapshot that `message` announces, and removes it when it is no longer
    * needed. `done(null)` when raft has heard of the snapshot, whether it takes it up or not; the error says why the snapshot
-   * is of no use here.
+   * is of no use here. `checkpoint` is the sender's of its key index, which is used if it fits.
    */
-  receive(message: Message, path: string, done: (error: Error | null) => void): void {
+  receive(message: Message, path: string, done: (error: Error | null) => void, checkpoint?: Uint8Array): void {
     const { databases, consensus } = this.#parts;
     if (this.#isFromRemoved(message)) {
       databases.removeFile(path);
@@ -111,7 +112,7 @@ export class SnapshotInstallation {
       if (error !== null || storage === null) return this.#refuse(error!, done);
       let state: AppliedState;
       try {
-        state = this.#stateOver(storage, metadata);
+        state = this.#stateOver(storage, metadata, checkpoint);
       } catch (cause) {
         throwIfBroken(cause);
         databases.discard(storage);
@@ -154,8 +155,12 @@ export class SnapshotInstallation {
   }
 
   /** The state over the new database: its keys are yet to be read. Throws if it does not fit the message. */
-  #stateOver(storage: AppliedState["backend"]["storage"], metadata: SnapshotMetadata): AppliedState {
-    const state = new AppliedState(storage, this.#options);
+  #stateOver(
+    storage: AppliedState["backend"]["storage"],
+    metadata: SnapshotMetadata,
+    checkpoint?: Uint8Array,
+  ): AppliedState {
+    const state = new AppliedState(storage, this.#options, checkpoint && readerOver(checkpoint));
     // Installed, it would be refused by the next start.
     if (!state.storageVersion.isSupported) throw new UselessSnapshot(state.storageVersion.complaint);
     const { appliedIndex, appliedTerm } = state.backend;

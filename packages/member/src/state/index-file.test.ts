@@ -101,6 +101,15 @@ test("the file is written when enough is new, a slice a turn, and put in place w
   assert.equal(bench.disk.exists(`${PATH}.tmp`), false, "not due again");
 });
 
+test("a transaction counts with each key that it changes, because a start reads each", () => {
+  const bench = new Bench();
+  const write = bench.store.begin();
+  for (let i = 0; i < 50; i++) write.put(Buffer.of(0x6b, i), 0, 2, Buffer.of(), 0, 0, 0n);
+  write.commit();
+  bench.file.saveIfDue();
+  assert.equal(bench.disk.exists(`${PATH}.tmp`), true);
+});
+
 test("a file being written holds compaction back, and says when it no longer does", () => {
   const bench = new Bench();
   bench.put(60);

@@ -13,7 +13,7 @@ export interface IndexFileOptions {
   readonly path: string;
   readonly timers: Timers;
   readonly log: Log;
-  /** New revisions after which a running member writes the file again. Default 500000. */
+  /** New revisions of keys, of which a transaction may make many, after which a running member writes the file again. Default 500000. */
   readonly dueRevisions?: number;
   /** Keys and revisions written in one turn. Default 20000, about 2 ms. */
   readonly slice?: number;
@@ -36,6 +36,10 @@ export class IndexFile {
 
   constructor(options: IndexFileOptions) {
     this.#options = options;
+  }
+
+  get path(): string {
+    return this.#options.path;
   }
 
   /** Reads the file; undefined if there is none. */
@@ -63,6 +67,8 @@ export class IndexFileWriter {
   readonly #owner: IndexFileOwner;
   /** Revision of the newest file, which may still be written. */
   #savedRevision: number;
+  /** How many keys the store had put and deleted by then. */
+  #savedChanges: number;
   /** The file that is being written in slices. */
   #writing: Writing | null = null;
 
@@ -71,12 +77,20 @@ export class IndexFileWriter {
     this.#store = store;
     this.#owner = owner;
     this.#savedRevision = options.disk.exists(options.path) ? store.revision : 0;
+    this.#savedChanges = this.#changes;
+  }
+
+  get #changes(): number {
+    const { puts, deletes } = this.#store.counts;
+    return puts + deletes;
   }
 
   /** Begins to write the file, one slice a turn, if enough has changed since the last time. */
   saveIfDue(): void {
     const { dueRevisions = DUE_REVISIONS, slice: budget = SLICE } = this.#options;
-    if (this.#writing !== null || this.#store.revision - this.#savedRevision < dueRevisions) return;
+    // Of the time before the store was opened, only the revisions are known.
+    const unsaved = Math.max(this.#store.revision - this.#savedRevision, this.#changes - this.#savedChanges);
+    if (this.#writing !== null || unsaved < dueRevisions) return;
     const writing = this.#begin();
     if (writing === null) return;
     this.#writing = writing;
@@ -121,6 +135,7 @@ export class IndexFileWriter {
       const writing = new Writing(disk, path, log);
       if (!writing.begin(this.#store)) return null;
       this.#savedRevision = this.#store.revision;
+      this.#savedChanges = this.#changes;
       return writing;
     } catch (error) {
       throwIfBroken(error);
@@ -227,6 +242,15 @@ class Writing {
       this.#log.warn("cannot remove an unfinished checkpoint", { path: this.#temporary, error });
     }
   }
+}
+
+/** Reads a checkpoint that has come from another member. */
+export function readerOver(checkpoint: Uint8Array): CheckpointReader {
+  let at = 0;
+  return (length) => {
+    at += length;
+    return checkpoint.subarray(at - length, at);
+  };
 }
 
 /**

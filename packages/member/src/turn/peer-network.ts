@@ -47,9 +47,10 @@ export interface PeerNetworkOwner {
   /**
    * Takes a snapshot that has arrived completely, in a file at `path` that belongs to the owner from here on. The file is not
    * synced: what the owner makes of it has to be. Calls back with null when raft has got the message, with an error if the
-   * snapshot is of no use.
+   * snapshot is of no use. `checkpoint` is the sender's of its key index: if it fits, it is read within one turn, in place of the
+   * records that it knows.
    */
-  receiveSnapshot(message: Message, path: string, done: (error: Error | null) => void): void;
+  receiveSnapshot(message: Message, path: string, done: (error: Error | null) => void, checkpoint?: Uint8Array): void;
   /**
    * A member's connections have broken and nothing listens at its address any more, so its process has ended. Called once
    * until the member is back.

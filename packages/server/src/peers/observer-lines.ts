@@ -10,6 +10,7 @@
 import { rmSync } from "node:fs";
 import type { ClientRequest, IncomingMessage, ServerResponse } from "node:http";
 import type { Line, LineOwner, PeerRequests, UpstreamLink } from "@quorate/member";
+import { fetchCheckpoint } from "./checkpoint-transfer.ts";
 import { type LocalIdentity, requestHeaders } from "./compatibility.ts";
 import { readSmallBody, urlsOf } from "./dialer.ts";
 import { MESSAGE_BYTES } from "./limits.ts";
@@ -74,10 +75,21 @@ export function upstreamLinkOf({ local, seeds, client, snapshotDirectory }: Upst
       const path = `${snapshotDirectory}/tmp${process.pid}-${fetchCount++}`;
       const cancel = new AbortController();
       // Members know an observer's request by the id 0.
-      void client.database(urls, { ...local, memberId: 0n }, leastIndex, path, cancel.signal).then(
-        ({ metadata }) =>
-          done(metadata === null ? removed(path, new Error("the answer is no database")) : { path, metadata }),
-        (error: Error) => done(removed(path, error)),
+      const asker = { ...local, memberId: 0n };
+      // Reading a checkpoint holds the loop, which an observer that has entries, and so may have clients, cannot afford.
+      const url = leastIndex === 1 ? urlsOf(urls)?.[0] : undefined;
+      const checkpoint = url === undefined ? null : fetchCheckpoint(client.dialer, url, asker, cancel.signal);
+      const failed = (error: Error): void => {
+        cancel.abort();
+        done(removed(path, error));
+      };
+      void Promise.all([client.database(urls, asker, leastIndex, path, cancel.signal), checkpoint]).then(
+        ([{ metadata }, checkpoint]) => {
+          if (metadata === null) failed(new Error("the answer is no database"));
+          else if (cancel.signal.aborted) failed(new Error("the transfer was given up"));
+          else done({ path, metadata, checkpoint: checkpoint ?? undefined });
+        },
+        failed,
       );
       return () => cancel.abort();
     },

@@ -119,6 +119,12 @@ for (const [what, asked, status, body] of [
   ["an unknown path of raft", { path: "/raft/nothing" }, 404, "404 page not found\n"],
   ["/health, which is for clients", { path: "/health" }, 404, "404 page not found\n"],
   ["POST /members", { method: "POST", path: "/members" }, 405, NOT_ALLOWED],
+  [
+    "another cluster's wish for a checkpoint",
+    { path: "/members/key-index", headers: peerHeaders(1n) },
+    412,
+    "cluster ID mismatch\n",
+  ],
   ["a wish for a database", database("7"), 200, ""],
   ["a wish for a later database", database("8"), 409, "this member has not applied enough entries yet\n"],
   ["a wish for a database at no index", database("-1"), 400, "error unmarshalling request\n"],

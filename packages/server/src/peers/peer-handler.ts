@@ -17,6 +17,7 @@ import { MalformedMessage as MalformedProto } from "@quorate/protobuf";
 import { decodeMessage, MalformedMessage, type Message, type NodeId } from "@quorate/raft";
 import { type HttpResponse, json, text } from "../http/responses.ts";
 import { UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
+import { CHECKPOINT_PATH, type CheckpointGiver } from "./checkpoint-transfer.ts";
 import { headerOf, idOf, incompatibilityOf } from "./compatibility.ts";
 import { DATABASE_PATH, DatabaseGiver } from "./database-transfer.ts";
 import { readSmallBody } from "./dialer.ts";
@@ -55,14 +56,22 @@ export class PeerHandler {
   readonly #requests: PeerRequests;
   readonly #snapshots: SnapshotReceiver;
   readonly #giver: DatabaseGiver;
+  readonly #checkpoints: CheckpointGiver;
   /** How much memory the messages that are being posted may take together. */
   #reservedBytes = 0;
 
-  constructor(around: PeerSurroundings, streams: StreamsOfPeers, requests: PeerRequests, snapshots: SnapshotReceiver) {
+  constructor(
+    around: PeerSurroundings,
+    streams: StreamsOfPeers,
+    requests: PeerRequests,
+    snapshots: SnapshotReceiver,
+    checkpoints: CheckpointGiver,
+  ) {
     this.#around = around;
     this.#streams = streams;
     this.#requests = requests;
     this.#snapshots = snapshots;
+    this.#checkpoints = checkpoints;
     this.#giver = new DatabaseGiver(around, requests);
   }
 
@@ -78,6 +87,7 @@ export class PeerHandler {
     else if (path === FILES_PATH && request.method === "GET") respond(text(200, FILES_FORMAT));
     else if (path === FILES_PATH) this.#snapshot(request, respond);
     else if (path === DATABASE_PATH) this.#database(request, response, respond);
+    else if (path === CHECKPOINT_PATH) this.#checkpoint(request, response, respond);
     else if (path === OBSERVE_PATH) this.#observe(request, response, respond);
     else if (path === "/raft/probing") respond(this.#probe());
     else if (path.startsWith("/raft/stream/")) this.#stream(path, request, response, respond);
@@ -156,6 +166,12 @@ export class PeerHandler {
   #database(request: IncomingMessage, response: ServerResponse, respond: Respond): void {
     this.#allow(request.method === "GET" ? "GET" : "POST", request, respond, () => {
       if (!this.#isRefused(request, respond)) this.#giver.answer(request, response, respond);
+    });
+  }
+
+  #checkpoint(request: IncomingMessage, response: ServerResponse, respond: Respond): void {
+    this.#allow("GET", request, respond, () => {
+      if (!this.#isRefused(request, respond)) void this.#checkpoints.answer(response, respond);
     });
   }
 

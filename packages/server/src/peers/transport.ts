@@ -33,6 +33,7 @@ import type { Clock, Log, Timers } from "@quorate/world";
 import { Intervals } from "@quorate/world";
 import type { PeerMetrics } from "../metrics/peer-metrics.ts";
 import type { Credentials } from "../tls/credentials.ts";
+import { CheckpointGiver } from "./checkpoint-transfer.ts";
 import type { LocalIdentity } from "./compatibility.ts";
 import { Dialer, urlsOf } from "./dialer.ts";
 import { EncodedEntries } from "./frames.ts";
@@ -59,6 +60,8 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly tls: Credentials;
   /** The directory for snapshots that arrive. It must exist when the first one does. */
   readonly snapshotDirectory: string;
+  /** The checkpoint of the key index, which new observers ask for. Default: there is none. */
+  readonly checkpointPath?: string;
   /** Is told of every request between members. Default: none is followed. */
   readonly followed?: FollowedRequests;
   /** Is called before the process ends because this member's log lacks entries that it has confirmed. Default: nothing. */
@@ -128,7 +131,8 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       introduce: (id: NodeId, urls: readonly string[]) => this.#introduce(id, urls),
       attach: (id: NodeId, kind: StreamKind, response: ServerResponse) => this.#attach(id, kind, response),
     };
-    this.#handler = new PeerHandler(this.#around, streams, requests, receiver);
+    const checkpoints = new CheckpointGiver(options.checkpointPath ?? null);
+    this.#handler = new PeerHandler(this.#around, streams, requests, receiver, checkpoints);
     this.#intervals = new Intervals(timers);
     this.#intervals.every(linkHeartbeatMs(timeouts), () => {
       for (const peer of this.#peerList) peer.heartbeat();

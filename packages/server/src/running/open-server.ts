@@ -167,6 +167,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       peerUrls: isObserver ? [] : config.advertisePeerUrls,
     };
     const snapshotDirectory = snapshotDirectoryOf(config);
+    const checkpointPath = directory.parts.indexFile.path;
     const seeds = (): readonly string[] => observing?.seeds ?? [];
     const member: Member = new Member(
       directory.parts,
@@ -187,6 +188,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
             timeouts: { readMs: config.raftReadTimeoutMs, writeMs: config.raftWriteTimeoutMs },
             tls: tls.peer,
             snapshotDirectory,
+            checkpointPath,
             hasForgotten: () => writeMark(config.dataDirectory, "forgetful", "", log.for("recovery")),
             followed,
             localAddress: config.peerLocalAddress,

@@ -17,7 +17,7 @@ import { NO_NODE } from "@quorate/raft";
 import type { Dice } from "../world/chance.ts";
 import type { ClusterView } from "./hooks.ts";
 import { type SimNetwork, SNAPSHOT_BYTES_PER_MS, store } from "./network.ts";
-import { peerUrlOf, type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
+import { CHECKPOINT_PATH, peerUrlOf, type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
 interface End {
@@ -218,6 +218,8 @@ export class SimLines {
       return () => {};
     }
     world.trace.line(node.name, () => `asks ${giver.node.name} for its database`);
+    const { disk } = giver.node;
+    const checkpoint = leastIndex === 1 && disk.exists(CHECKPOINT_PATH) ? disk.contents(CHECKPOINT_PATH) : undefined;
     const ask = (): void =>
       giver.node.requests!.database({ memberId: NO_NODE, leastIndex, form: network.snapshotForm() }, (outcome) => {
         if (outcome.kind !== "given") return network.convey(giver.node.id, node.id, () => fail(outcome.kind), broken);
@@ -230,8 +232,9 @@ export class SimLines {
             const path = `${SNAPSHOT_DIRECTORY}/tmp1-${++this.#fetchCount}`;
             if (!store(node.disk, path, bytes)) return new Error("its disk fails");
             world.count("databasesFetched");
+            if (checkpoint !== undefined) world.count("checkpointsFetched");
             this.#cluster.moment(node, "snapshot arrives");
-            return { path, metadata: snapshot.message.snapshot!.metadata };
+            return { path, metadata: snapshot.message.snapshot!.metadata, checkpoint };
           };
           if (this.#dice.oneIn(network.pace.snapshotBrokenOneIn)) broken();
           else network.convey(giver.node.id, node.id, () => end(save), broken);

@@ -22,6 +22,7 @@ import { DiskCalls } from "./disk-calls.ts";
 import { type MachineClock, SimProcess } from "./process.ts";
 
 export const SNAPSHOT_DIRECTORY: string = `${MEMBER_DIRECTORY}/snap`;
+export const CHECKPOINT_PATH: string = `${MEMBER_DIRECTORY}/index`;
 
 /** The time that the server gives a leader to hand over before it stops. */
 const HAND_OVER_MS = 1000;
