@@ -69,6 +69,16 @@ export const OBSERVERS: readonly Mutant[] = [
     find: "if (line === this.#source && !standing.isFeeding) this.#source = null;",
     put: "",
   }),
+  mutant(
+    "one-giver",
+    "An observer asks the same member for a database again and again, however often that fails.",
+    false,
+    {
+      file: UPSTREAM,
+      find: "this.#fetch!.line.failedFetchCount++;",
+      put: ";",
+    },
+  ),
   mutant("silent-line-kept", "An observer keeps a line that has broken without a word.", false, {
     file: "member/src/observing/member-line.ts",
     find: 'this.#end("it has fallen silent");',

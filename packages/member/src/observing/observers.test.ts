@@ -150,6 +150,19 @@ test("an observer that is cut off serves what it has, refuses the rest, and catc
   assert.deepEqual(events(), ["0", ...values]);
 });
 
+test("an observer asks one member after the other for a database, the leader too", async () => {
+  const cluster = await SimulatedCluster.serving(3, FORGETFUL, { snapshotHoldMs: 0 });
+  for (let i = 0; i < 20; i++) put(cluster, cluster.leader, `${i}`);
+  cluster.advance(1000);
+  for (const { requests } of cluster.followers) {
+    requests!.database = (_wish, done) => done({ kind: "failed", message: "no space left on device" });
+  }
+  const observer = await cluster.observe("o1");
+  cluster.advance(2000);
+  assert.equal(observer.fetchCount, 1);
+  assert.equal(get(cluster, observer), "19");
+});
+
 test("a member sends an observer that stores nothing no more than a window, and goes on writing", async () => {
   const { cluster, observer } = await observed({}, 1);
   const { member } = cluster.leader;

@@ -429,30 +429,41 @@ export class Upstream implements PeerNetwork {
   }
 
   #chooseSource(usable: readonly MemberLine[]): void {
-    const { consensus, observerId } = this.#parts;
+    const { consensus } = this.#parts;
     // At the start the members get a moment to answer, or the quickest would be everybody's source.
     const isEarly = this.#ticks < this.#wordTicks;
     if (isEarly && this.#lines.some(({ standing, problem }) => standing === null && problem === "")) return;
     const lastIndex = consensus.lastEntry.index;
     const old = this.#source;
-    const chosen = sourceAmong(
-      usable.map(({ standing }) => standing!),
-      { observerId, leader: this.#leader, lastIndex, dueIndex: this.#dueIndex, source: old?.standing ?? null },
-    );
-    const line = usable.find(({ standing }) => standing === chosen) ?? null;
+    const line = this.#bestOf(usable);
     if (line === old) return;
-    this.#source = chosen === null || chosen.firstIndex > lastIndex + 1 ? null : line;
+    this.#source = line === null || line.standing!.firstIndex > lastIndex + 1 ? null : line;
     if (old !== null) this.#tellProgress(old);
     if (line === null) return;
-    if (this.#source === null) return this.#fetchFrom(line);
+    if (this.#source === null) return this.#fetchFromOneOf(usable);
     this.#options.log.info("following a member", { "remote-peer-id": idText(this.sourceId), "last-index": lastIndex });
     this.#unconfirmedBytes = 0;
     line.send(frameOf(FrameKind.Follow, LogPosition, this.#position));
   }
 
-  #fetchFrom(line: MemberLine): void {
+  #bestOf(lines: readonly MemberLine[]): MemberLine | null {
+    const { consensus, observerId } = this.#parts;
+    const source = this.#source?.standing ?? null;
+    const best = sourceAmong(
+      lines.map(({ standing }) => standing!),
+      { observerId, leader: this.#leader, lastIndex: consensus.lastEntry.index, dueIndex: this.#dueIndex, source },
+    );
+    return lines.find(({ standing }) => standing === best) ?? null;
+  }
+
+  /** The members take turns after failures: one that has no room for a copy, or a damaged database, stands as well as any other. */
+  #fetchFromOneOf(usable: readonly MemberLine[]): void {
     const { consensus, link } = this.#parts;
     if (this.#ticks < this.#fetchesFromTick) return;
+    const ahead = usable.filter(({ standing }) => standing!.appliedIndex > consensus.lastEntry.index);
+    const fewest = Math.min(...ahead.map(({ failedFetchCount }) => failedFetchCount));
+    const line = this.#bestOf(ahead.filter(({ failedFetchCount }) => failedFetchCount === fewest));
+    if (line === null) return;
     const from = line.standing!.id;
     this.#options.log.info("fetching the database of a member whose log does not reach back far enough", {
       "remote-peer-id": idText(from),
@@ -478,6 +489,8 @@ export class Upstream implements PeerNetwork {
   #fetched(error: Error | null): void {
     const { electionTicks, log } = this.#options;
     if (this.#isStopped) return;
+    if (error === null) for (const line of this.#lines) line.failedFetchCount = 0;
+    else this.#fetch!.line.failedFetchCount++;
     this.#fetch = null;
     if (error === null) this.#fetchedCount++;
     else log.warn("failed to get the database of a member", { error });

@@ -25,11 +25,18 @@ export class ObserverRules implements Actor {
 
   started(node: SimNode): void {
     if (!node.isObserver) return;
-    const { consensus } = node.member;
+    const { consensus, upstream } = node.member;
     const step = consensus.step.bind(consensus);
     consensus.step = (message) => {
       if (message.type === MessageType.App) for (const entry of message.entries) this.#checkEntry(node, entry);
       step(message);
+    };
+    const tick = upstream!.tick.bind(upstream);
+    upstream!.tick = () => {
+      const accuser = upstream!.lines.find(({ standing }) => standing?.hasDiverged === true);
+      if (accuser === undefined) return tick();
+      const detail = `${this.#cluster.nameOf(accuser.standing!.id)} refuses ${node.name}`;
+      throw this.#broken("no member takes an observer of its own cluster for one of another history", detail);
     };
   }
 
