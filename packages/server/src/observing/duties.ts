@@ -197,11 +197,14 @@ export class ObserverDuties {
   }
 
   /** Resolves with what has replaced the observer's cluster, for people, or with null if nobody knows of anything. */
-  async #successorOf({ id, state }: Member, client: PeerClient): Promise<string | null> {
+  async #successorOf({ id, state, upstream }: Member, client: PeerClient): Promise<string | null> {
     const { clusterId } = state.membership;
-    await this.#askDns();
+    // A member that is connected is of the same cluster, and is spared hundreds of handshakes while it elects a leader.
+    const connected = upstream!.lines.flatMap(({ urls, standing }) => (standing === null ? [] : urls));
+    if (connected.length === 0) await this.#askDns();
     const { seeds } = this;
-    const answers = await Promise.all(seeds.map((url) => client.supersession([url], clusterId, id, ANSWER_MS)));
+    const strangers = seeds.filter((url) => !connected.includes(url));
+    const answers = await Promise.all(strangers.map((url) => client.supersession([url], clusterId, id, ANSWER_MS)));
     const news = answers.find((each) => each.kind === "answered")?.news;
     if (news !== undefined) {
       // Members of the old cluster may still answer at some of the seeds.
@@ -209,7 +212,8 @@ export class ObserverDuties {
       return `the cluster was ${news.by === "rescue" ? "rescued" : "restored"} at ${new Date(news.atMs).toISOString()}`;
     }
     // With --join CODE it would come back with the certificate that it has.
-    const decision = this.#config.authority?.invitation === null ? await this.#askForInvitation?.() : undefined;
+    if (connected.length > 0 || this.#config.authority?.invitation !== null) return null;
+    const decision = await this.#askForInvitation?.();
     const isAnother = decision?.kind === "join" && !this.#certificate!.isBy(decision.invitation);
     return isAnother ? "the names of --join lead to a new cluster with the same secret" : null;
   }
