@@ -3,21 +3,43 @@
  * (stored-data/record.ts), with what it told its clients; docs/compatibility.md names the formats.
  */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { ServerProcess } from "./harness/processes.ts";
+import { silentLog } from "@quorate/world";
+import { readObserverNote } from "../packages/server/src/observing/note.ts";
+import { machineWorld } from "../packages/server/src/offline/unfinished-member.ts";
+import { readCopy } from "../packages/server/src/recovery/copies.ts";
+import { MAIN, NODE, ServerProcess } from "./harness/processes.ts";
 import { Calls } from "./harness/rpc.ts";
 import { contentsOf } from "./stored-data/contents.ts";
 import { unpackFolder } from "./stored-data/packed-folder.ts";
 
 const RECORDED = join(import.meta.dirname, "stored-data");
 
+const isObservers = ({ name }: { readonly name: string }): boolean => name.endsWith("-observer");
+
 describe("a data folder of an earlier release is opened whole", () => {
   const folders = readdirSync(RECORDED, { withFileTypes: true }).filter((entry) => entry.isDirectory());
   assert.ok(folders.length >= 8, "formats 1 and 2 were recorded");
-  for (const { name } of folders) {
+  // An observer that is started calls the members that it knew, so its folder is read as a rescue reads a copy.
+  for (const { name } of folders.filter(isObservers)) {
+    it(name, async (t) => {
+      const { revision, hash } = JSON.parse(readFileSync(join(RECORDED, name, "contents.json"), "utf8"));
+      const directory = mkdtempSync(join(tmpdir(), "quorate-stored-"));
+      t.after(() => rmSync(directory, { recursive: true, force: true }));
+      const path = join(directory, "data");
+      unpackFolder(join(RECORDED, name, "data"), path);
+      assert.equal(readObserverNote(path).peerUrls.length, 1);
+      const copy = await readCopy({ path, scratch: join(directory, "scratch") }, machineWorld(silentLog));
+      assert.deepEqual([copy.isObservers, copy.revision, copy.isAuthEnabled], [true, revision, true]);
+      const hashed = execFileSync(NODE, [MAIN, "utl", "hashkv", copy.snapshotPath], { encoding: "utf8" });
+      assert.match(hashed, new RegExp(`\\b${hash}\\b`));
+    });
+  }
+  for (const { name } of folders.filter((each) => !isObservers(each))) {
     it(name, async () => {
       const expected = JSON.parse(readFileSync(join(RECORDED, name, "contents.json"), "utf8"));
       // A member tells the others its name at each start, and ends an alarm that has no reason.

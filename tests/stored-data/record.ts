@@ -6,6 +6,7 @@
  *     NAME-stopped     after a clean stop
  *     NAME-torn        after a power failure in the middle of a write to the log
  *     NAME-joined      of a member that joined with a snapshot and is now alone, with an alarm; killed
+ *     NAME-observer    of an observer that has fetched a database and followed entries; killed
  *
  * each with the contents that the release itself told its clients.
  */
@@ -69,6 +70,7 @@ try {
   rmSync(directory, { recursive: true, force: true });
 }
 await recordJoined(main);
+await recordObserver(main);
 
 async function using(server: ServerProcess, use: (calls: Calls) => Promise<void>): Promise<void> {
   const calls = new Calls(server.ports.client);
@@ -126,6 +128,25 @@ async function recordJoined(main: string): Promise<void> {
     const contents = await contentsOf(joined.calls);
     await joined.end("SIGKILL");
     pack(join(joined.directory, "data"), contents, `${name}-joined`);
+  } finally {
+    await cluster.dispose();
+  }
+}
+
+async function recordObserver(main: string): Promise<void> {
+  const cluster = await Cluster.make({ size: 1, program: [process.execPath, main, "serve"] });
+  try {
+    const member = cluster.members[0]!;
+    await member.start();
+    await cluster.untilHealthy();
+    for (let i = 0; i < ENTRIES; i++) await member.calls.put(`before/${i % 10}`, `${i}`);
+    const observer = await cluster.observe();
+    await observer.untilHealthy();
+    await secure(observer.calls);
+    await write(observer.calls, 1);
+    const contents = await contentsOf(observer.calls);
+    await observer.end("SIGKILL");
+    pack(join(observer.directory, "data"), contents, `${name}-observer`);
   } finally {
     await cluster.dispose();
   }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { createPublicKey, X509Certificate } from "node:crypto";
+import { createHmac, createPublicKey, X509Certificate } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -164,4 +164,15 @@ test("who cannot answer says who can, or when", async () => {
   assert.equal((await answerTo("place", { add: (_member, done) => done("TooManyLearners") })).kind, "later");
   const unhealthy = await answerTo("place", { add: (_member, done) => done("UnhealthyCluster") });
   assert.match((unhealthy as { readonly why: string }).why, /gone for good, "quorate cluster rescue"/);
+});
+
+test("an invitation for observers lets in no member, also not at a release that knows no observers", async () => {
+  const forObservers = authority.inviteObservers(FIRST.peerUrls, invitation.untilMs);
+  for (const wants of ["certificate", "place", "vote"] as const) {
+    assert.match(await refusal(wants, { asked: { code: forObservers } }), /is for observers: add --observer/);
+  }
+  const bytes = Buffer.from(forObservers.slice("q1-".length), "base64url");
+  const contents = Buffer.concat([bytes.subarray(0, 36), bytes.subarray(52)]);
+  const earlierProof = createHmac("sha256", authority.invitationSecret).update(contents).digest().subarray(0, 16);
+  assert.notDeepEqual(bytes.subarray(36, 52), earlierProof);
 });

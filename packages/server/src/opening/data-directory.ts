@@ -3,6 +3,7 @@
  * any point. member/src/opening/open-member.ts opens the parts themselves.
  *
  *   <data-dir>/authority/    certificates of a member with --address or --join (authority/authority.ts)
+ *   <data-dir>/observer.json the directory is an observer's (observing/note.ts)
  *   <data-dir>/member/       locked by the process that uses it
  *     wal/                   the log: the source of truth (or where --wal-dir says); has a lock of its own
  *     db/                    applied state (mvcc/src/storage); or db.<index>, made from a snapshot that the leader sent at that index

@@ -35,3 +35,16 @@ test("a member says how many others it waits for, and for whom", () => {
     assert.equal(waitOf(waiting).text, text);
   }
 });
+
+test("an observer says what is wrong with each of its lines", () => {
+  const lines = [
+    { urls: ["http://h1:2380"], standing: null, problem: "cluster ID mismatch" },
+    { urls: ["http://h2:2380"], standing: null, problem: "" },
+  ];
+  const { text, isStuck } = waitOf({ ...member(2, []), upstream: { lines, isFetching: false } });
+  assert.equal(
+    text,
+    "waiting for a member to follow; http://h1:2380: cluster ID mismatch; http://h2:2380: no answer yet",
+  );
+  assert.ok(isStuck);
+});

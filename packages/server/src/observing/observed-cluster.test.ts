@@ -1,0 +1,107 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Member } from "@quorate/membership";
+import { silentLog } from "@quorate/world";
+import type { DiscoveryWorld } from "../bootstrap/discovery-world.ts";
+import { configOf } from "../config/config.ts";
+import { type MembersApi, takeLearnersPlace } from "./learner-place.ts";
+import { observeCluster, type Search } from "./observed-cluster.ts";
+import { givenSeeds, seedsInDns } from "./seeds.ts";
+
+const OWN_URL = "http://10.0.0.9:2380";
+const configWith = (flags: Record<string, string> = {}) =>
+  configOf(new Map(Object.entries({ name: "o", "initial-advertise-peer-urls": OWN_URL, ...flags })), false);
+
+/** Its name says what it is: "quorate", "etcd" or "down". */
+function member(name: string): Member {
+  return {
+    id: BigInt(name.length),
+    name,
+    peerUrls: [`http://${name}:2380`],
+    clientUrls: [`http://${name}:2379`],
+    isLearner: false,
+  };
+}
+
+function learner(name: string, url = OWN_URL): Member {
+  return { id: 99n, name, peerUrls: [url], clientUrls: [], isLearner: true };
+}
+
+/** "observer", "learner", or what it waits for. */
+async function outcomeAmong(members: readonly Member[], cluster: string | null = "3.7.0"): Promise<string> {
+  const down = { kind: "unreachable", message: "down does not answer" } as const;
+  const client: Search["client"] = {
+    members: async () => ({ kind: "answered", clusterId: 7n, members }),
+    version: async () => ({ kind: "answered", server: "3.7.1", cluster, storage: null }),
+    feedsObservers: async ([url]) =>
+      url!.includes("down") ? down : { kind: url!.includes("quorate") ? "feeds" : "does not feed" },
+  };
+  const peers = { version: async () => ({ server: "3.7.1", cluster }), downgradeEnabled: async () => false };
+  const world = { peers, log: silentLog } as unknown as DiscoveryWorld;
+  const becomeLearner = async (): Promise<string> => "learner";
+  const outcome = await observeCluster({
+    config: configWith(),
+    seeds: ["x"],
+    clusterId: "",
+    client,
+    world,
+    becomeLearner,
+  });
+  return typeof outcome === "string" ? outcome : outcome.kind;
+}
+
+test("an observer becomes a learner only if every member says that it serves none, or a place is kept for it", async () => {
+  assert.equal(await outcomeAmong([member("etcd"), member("down"), member("quorate")]), "observer");
+  assert.equal(await outcomeAmong([member("etcd")]), "learner");
+  assert.match(await outcomeAmong([member("etcd"), member("down")]), /^waiting .*: down does not answer$/);
+  assert.equal(await outcomeAmong([member("quorate"), member("down"), learner("")]), "learner");
+  assert.equal(await outcomeAmong([member("quorate"), learner("another")]), "observer");
+});
+
+test("an observer waits for the cluster's version, and is refused if that is above its own", async () => {
+  assert.match(await outcomeAmong([member("quorate")], null), /elect their first leader/);
+  await assert.rejects(outcomeAmong([member("quorate")], "3.9.0"), { advice: /version is 3\.9\.0/ });
+});
+
+test("a learner's place is taken, renewed or added, and never where the leader could not call", async () => {
+  const steps: string[] = [];
+  const api: MembersApi = {
+    remove: async (id) => void steps.push(`remove ${id}`),
+    addLearner: async (urls) => ({ id: BigInt(steps.push(`add ${urls}`)), members: [] }),
+  };
+  const among = async (more: readonly Member[], config = configWith()) => {
+    const outcome = await takeLearnersPlace(
+      config,
+      { clusterId: 7n, members: [member("etcd"), ...more] },
+      api,
+      silentLog,
+    );
+    return typeof outcome === "string" ? outcome : outcome.memberId;
+  };
+  assert.equal(await among([learner("")]), 99n);
+  assert.match(String(await among([learner("another", "http://x:1")])), /has 1 and --max-learners is 1/);
+  await assert.rejects(among([{ ...learner("voter"), isLearner: false }]), /the member voter has http:\/\/10\.0\.0\.9/);
+  await assert.rejects(
+    among([], configWith({ "initial-advertise-peer-urls": "http://localhost:2380" })),
+    /cannot reach/,
+  );
+  assert.deepEqual(steps, []);
+  assert.equal(await among([learner("o")]), 2n);
+  assert.deepEqual(steps, ["remove 99", `add ${OWN_URL}`]);
+});
+
+test("flags and DNS name the members, with the observer or without it", async () => {
+  assert.deepEqual(givenSeeds(configWith()), []);
+  assert.deepEqual(givenSeeds(configWith({ "initial-cluster": `a=http://a:2380,o=${OWN_URL}` })), ["http://a:2380"]);
+  assert.deepEqual(givenSeeds(configWith({ "initial-cluster": `a=${OWN_URL}` })), [OWN_URL]);
+  const names = {
+    addresses: async () => ["10.0.0.1"],
+    services: async (name: string) =>
+      name === "_etcd-server._tcp.example.test"
+        ? [{ target: "a.example.test.", port: 2380 }]
+        : Promise.reject(new Error("none")),
+  };
+  const found = await seedsInDns(configWith({ "discovery-srv": "example.test" }), names);
+  assert.deepEqual(found, { urls: ["http://a.example.test:2380"], problems: [] });
+  assert.equal((await seedsInDns(configWith({ "discovery-srv": "other.test" }), names)).problems.length, 2);
+});
