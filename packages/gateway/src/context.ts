@@ -25,7 +25,8 @@ export interface GatewayContext {
 export type CallOrigin = Pick<
   ServerCall,
   "assumedUser" | "connection" | "deadlineMs" | "metadata" | "metadataBytes" | "peerCommonName"
->;
+> &
+  Partial<Pick<ServerCall, "sendHeader">>;
 
 /** The status that a call ended with. */
 export interface CallFailure {

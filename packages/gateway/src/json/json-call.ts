@@ -8,7 +8,7 @@
  *   request-body.ts ─ messageReceived ─▶ the method ─▶ respond, respondFrom, send*, end, fail ─▶ the exchange
  *   the deadline passes, the client goes away ─▶ owner.cancelled
  */
-import { ERRORS } from "@quorate/api";
+import { BEHIND, ERRORS } from "@quorate/api";
 import { MalformedJson } from "@quorate/api/messages";
 import {
   type BodySource,
@@ -293,6 +293,8 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
   fail(code: number, message: string): void {
     if (!this.isOpen) return;
     this.#answered(code, message);
+    if (message.startsWith(BEHIND))
+      this.#exchange.commonHeaders = { ...this.#exchange.commonHeaders, "retry-after": "1" };
     if (this.#method.kind === "unary") return refuse(this.#exchange, code, message);
     if (!this.#hasBegun) this.#exchange.begin(httpStatusOf(code), JSON_TYPE);
     this.#exchange.send(`{"error":${statusText(code, message)}}\n`);

@@ -2,7 +2,7 @@
  * What the head of a request over HTTP says of the call that it makes: the method, which its path names, perhaps in another spelling,
  * and the metadata and the deadline, which are in its headers.
  */
-import { METHODS_BY_PATH, type MethodKind } from "@quorate/api";
+import { MAX_AGE, METHODS_BY_PATH, type MethodKind, MIN_REVISION } from "@quorate/api";
 import { MESSAGE_TYPES, type MessageType, OWN_MESSAGE_TYPES } from "@quorate/api/messages";
 import type { HttpRequest } from "@quorate/rpc";
 import { assert } from "@quorate/world";
@@ -92,7 +92,7 @@ const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 
 /**
  * The metadata `name`, in lower case, of the call that this request makes. As in etcd's gateway, the header `Authorization` carries a
  * token, `Grpc-Metadata-X` the metadata `x`, `Grpc-Timeout` a deadline, and the others reach no method, except that some are
- * known there as `grpcgateway-<name>`.
+ * known there as `grpcgateway-<name>`. The bounds on a read's age and revision may come without the prefix.
  */
 export function metadataOf(request: HttpRequest, name: string): string | undefined {
   if (name === ":authority") return request.host;
@@ -102,6 +102,8 @@ export function metadataOf(request: HttpRequest, name: string): string | undefin
     if (token !== undefined) return token;
   }
   const value = request.header(`grpc-metadata-${name}`);
+  // A bound that is not text has to be refused, not left out.
+  if (name === MAX_AGE || name === MIN_REVISION) return value ?? request.header(name);
   return value === undefined || name.endsWith("-bin") || printablePattern.test(value) ? value : undefined;
 }
 

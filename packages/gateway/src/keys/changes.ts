@@ -6,8 +6,9 @@
 import { ERRORS, watchCancelReasons } from "@quorate/api";
 import { Event, WatchRequest, WatchResponse } from "@quorate/api/messages";
 import { StatusCode } from "@quorate/rpc";
-import type { CallFailure, CallOrigin, RunningCall, StreamReader } from "../context.ts";
-import type { KeySpan } from "./key-request.ts";
+import type { CallFailure, RunningCall, StreamReader } from "../context.ts";
+import { boundedOrigin } from "./bounds.ts";
+import type { KeyRequest, KeySpan } from "./key-request.ts";
 import { Portions, takeApart, type ViewContext } from "./views.ts";
 
 const WATCH = "/etcdserverpb.Watch/Watch";
@@ -40,8 +41,8 @@ export interface ChangesReader {
 }
 
 export class Changes implements StreamReader {
-  /** A member that is cut off sees no changes, so the client had better ask another one. */
-  readonly requiresLeader = true;
+  /** A member that is cut off sees no changes, so the client had better ask another one. With `max-age` it has said when. */
+  readonly requiresLeader: boolean;
   readonly requiresRights = true;
   readonly #reader: ChangesReader;
   readonly #call: RunningCall;
@@ -53,15 +54,16 @@ export class Changes implements StreamReader {
 
   constructor(
     { services, turns }: ViewContext,
-    origin: CallOrigin,
+    request: KeyRequest,
     { key, rangeEnd, after, withPrevious }: WatchedKeys,
     reader: ChangesReader,
   ) {
+    this.requiresLeader = !request.parameters.has("max-age");
     this.#reader = reader;
     this.#portions = new Portions(turns, (events, isEnd) => this.#pass(events, isEnd));
     const startRevision = after + 1;
     const createRequest = { key, rangeEnd, startRevision, prevKv: withPrevious, progressNotify: true, fragment: true };
-    this.#call = services.open(origin, WATCH, WatchRequest, [{ createRequest }], this);
+    this.#call = services.open(boundedOrigin(request), WATCH, WatchRequest, [{ createRequest }], this);
   }
 
   abandon(): void {

@@ -12,6 +12,7 @@ import { ERRORS, KEY_VERSIONS } from "@quorate/api";
 import { type KeyValue, STAMPS_MAX, type Stamp, StampsRequest, StampsResponse } from "@quorate/api/messages";
 import type { ExchangeOwner, HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { CallFailure, RunningCall } from "../context.ts";
+import { alikeQuery, BOUND_PARAMETERS } from "./bounds.ts";
 import { JSON_LINES, type JsonChange, jsonKeyOf, jsonVersionOf } from "./key-json.ts";
 import type { KeyRequest } from "./key-request.ts";
 import { checkParameters, isGiven, limitOf, revisionOf } from "./parameters.ts";
@@ -31,7 +32,7 @@ const LIMIT_MAX = STAMPS_MAX;
 export function answerHistory(context: ViewContext, request: KeyRequest): void {
   const { services } = context;
   const { exchange, key, parameters } = request;
-  checkParameters(parameters, ["history", "limit", "revision", "serializable"]);
+  checkParameters(parameters, ["history", "limit", "revision", "serializable", ...BOUND_PARAMETERS]);
   isGiven(parameters, "history");
   if (key.length === 0) throw new BadRequest("the URL names no key", "a history is that of one key");
   const limit = limitOf(parameters, LIMIT_MAX) ?? LIMIT;
@@ -50,7 +51,7 @@ export function answerHistory(context: ViewContext, request: KeyRequest): void {
         });
       }
       const older = `?history&limit=${limit}&revision=${versions.at(-1)!.modRevision - 1}`;
-      const next = more ? `${older}${isSerializable ? "&serializable" : ""}` : null;
+      const next = more ? `${older}${alikeQuery(request, newest)}` : null;
       const headers = {
         ...stateOf(newest),
         ...JSON_LINES,

@@ -11,6 +11,7 @@ import { KeyValue, RangeRequest, RangeStreamResponse } from "@quorate/api/messag
 import type { ExchangeOwner, HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { Timers } from "@quorate/world";
 import type { CallFailure, CallOrigin, RunningCall, Services, StreamReader } from "../context.ts";
+import { alikeQuery, BOUND_PARAMETERS } from "./bounds.ts";
 import {
   bufferOf,
   JSON_LINES,
@@ -60,7 +61,7 @@ export function answerList(context: ViewContext, request: KeyRequest): void {
     const reader = new ListPageReader(services, request, list, (failure, page) => {
       if (failure !== null) answerFailure(request, failure);
       else if (wantsValues) answerValues(context, request, list, page!);
-      else answerNames(exchange, list, page!);
+      else answerNames(request, list, page!);
     });
     exchange.owner = { cancelled: () => reader.abandon() };
     reader.read();
@@ -78,6 +79,7 @@ function askedOf(request: KeyRequest): Asked {
     "after",
     "revision",
     "serializable",
+    ...BOUND_PARAMETERS,
   ]);
   isGiven(parameters, "list");
   const wantsValues = isGiven(parameters, "values");
@@ -104,7 +106,7 @@ function answerValues(context: ViewContext, request: KeyRequest, list: ListReque
   const { prefix, after, revision } = list;
   const last = page?.entries.at(-1);
   const next = page?.next ?? null;
-  const headers = headersOf(list, next === null ? null : queryAfter(list, next, "&values"));
+  const headers = headersOf(list, next === null ? null : queryAfter(request, list, next, "&values"));
   const isEmpty = page !== null && last === undefined;
   if (exchange.request.method === "HEAD") return answerHead(exchange, { ...headers, ...JSON_LINES });
   if (isEmpty) return exchange.respond(200, { ...headers, ...JSON_LINES }, "");
@@ -113,8 +115,9 @@ function answerValues(context: ViewContext, request: KeyRequest, list: ListReque
   sendValues(context, request, { key, rangeEnd, revision }, headers);
 }
 
-function answerNames(exchange: HttpExchange, list: ListRequest, { entries, next: last }: ListPage): void {
-  const next = last === null ? null : queryAfter(list, last, "");
+function answerNames(request: KeyRequest, list: ListRequest, { entries, next: last }: ListPage): void {
+  const { exchange } = request;
+  const next = last === null ? null : queryAfter(request, list, last, "");
   const isJson = prefersJson(exchange);
   const headers = {
     ...headersOf(list, next),
@@ -146,11 +149,11 @@ function jsonOf(revision: number, entries: readonly ListEntry[], next: string | 
 }
 
 /** Asks for the page that begins behind `last`. */
-function queryAfter(list: ListRequest, last: Buffer, flags: "" | "&values"): string {
-  const { delimiter, contains, limit, revision, isSerializable } = list;
+function queryAfter(request: KeyRequest, list: ListRequest, last: Buffer, flags: "" | "&values"): string {
+  const { delimiter, contains, limit, revision } = list;
   const grouping = delimiter === null ? "" : `&delimiter=${nameOf(delimiter)}`;
   const search = contains === null ? "" : `&contains=${nameOf(contains)}`;
-  return `?list${flags}${grouping}${search}&limit=${limit}&after=${nameOf(last)}&revision=${revision}${isSerializable ? "&serializable" : ""}`;
+  return `?list${flags}${grouping}${search}&limit=${limit}&after=${nameOf(last)}&revision=${revision}${alikeQuery(request, revision)}`;
 }
 
 const RANGE_STREAM = "/etcdserverpb.KV/RangeStream";

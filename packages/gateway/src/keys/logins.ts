@@ -211,7 +211,8 @@ function withToken(origin: CallOrigin, token: string | null): CallOrigin {
     const value = metadata(name);
     return value === undefined ? undefined : Buffer.from(value, "latin1");
   };
-  return { connection, deadlineMs, peerCommonName, metadata, metadataBytes };
+  const sendHeader = (name: string, value: string): void => origin.sendHeader?.(name, value);
+  return { connection, deadlineMs, peerCommonName, metadata, metadataBytes, sendHeader };
 }
 
 /** Whether a new log-in may help. etcd's own client decides by these errors, too. */

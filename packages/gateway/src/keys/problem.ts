@@ -2,7 +2,7 @@
  * Errors below /kv/: a sentence that says what is wrong, and where it helps a second one that says what to do. A program that
  * asks for JSON gets an object, everybody else a line of text.
  */
-import { ERRORS, type ErrorKind } from "@quorate/api";
+import { BEHIND, ERRORS, type ErrorKind } from "@quorate/api";
 import type { HeaderFields, HttpExchange, HttpRequest } from "@quorate/rpc";
 import { Refusal, type Timer, type Timers } from "@quorate/world";
 import { type CallFailure, httpStatusOf } from "../context.ts";
@@ -94,11 +94,15 @@ export function problemOf({ code, message }: CallFailure, request?: KeyRequest):
       hint: LOG_IN,
     };
   }
+  if (kind === "FutureRevision" && request?.parameters.has("min-revision") === true) {
+    return { ...KNOWN[kind]!, hint: "after a restore from a backup, read the keys anew without ?min-revision" };
+  }
   const known = kind === undefined ? undefined : KNOWN[kind];
   if (known !== undefined) return known;
   const status = httpStatusOf(code);
   const error = message.replace(/^etcdserver: /, "");
   if (!isOutOfTime(status)) return { status, error };
+  if (message.startsWith(BEHIND)) return { ...unavailable(error), hint: "ask another member, or again in a moment" };
   const problem = unavailable(kind === "ContextDeadlineExceeded" ? "request timed out" : error);
   const isChange = request !== undefined && !["GET", "HEAD"].includes(request.exchange.request.method);
   return isChange ? { ...problem, hint: `${AGAIN}; ${MAY_BE_DONE}` } : problem;

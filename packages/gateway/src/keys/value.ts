@@ -12,13 +12,22 @@ import { isUtf8 } from "node:buffer";
 import { RangeRequest, RangeResponse } from "@quorate/api/messages";
 import type { HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { GatewayContext, UnaryMethod } from "../context.ts";
+import { BOUND_PARAMETERS, boundedOrigin, isBounded } from "./bounds.ts";
 import { type EntityTags, entityTag, revisionsOf, tagsIn } from "./conditions.ts";
 import type { KeyRequest } from "./key-request.ts";
 import { isGiven, revisionOf } from "./parameters.ts";
 import { answerFailure, answerProblem } from "./problem.ts";
 
-/** What a GET may have. Only the first two get here; who misspells one of the others is told their names, too. */
-export const VALUE_PARAMETERS: readonly string[] = ["revision", "serializable", "list", "history", "watch", "wait"];
+/** What a GET may have. Only the first four get here; who misspells one of the others is told their names, too. */
+export const VALUE_PARAMETERS: readonly string[] = [
+  "revision",
+  "serializable",
+  ...BOUND_PARAMETERS,
+  "list",
+  "history",
+  "watch",
+  "wait",
+];
 
 export const RANGE: UnaryMethod<RangeRequest, RangeResponse> = {
   path: "/etcdserverpb.KV/Range",
@@ -32,20 +41,25 @@ type KeyValue = RangeResponse["kvs"][number];
 export function answerValue({ services }: GatewayContext, request: KeyRequest): void {
   const { exchange, key, parameters } = request;
   const revision = revisionOf(parameters) ?? 0;
-  const serializable = isGiven(parameters, "serializable");
+  const serializable = isGiven(parameters, "serializable") || isBounded(request);
   const ifMatch = tagsIn(exchange, "If-Match");
   const ifNoneMatch = tagsIn(exchange, "If-None-Match");
-  const call = services.unary(request, RANGE, { key, revision, serializable }, (failure, answer) => {
-    if (failure !== null) return answerFailure(request, failure);
-    const found = answer!.kvs[0];
-    const store = { "store-revision": String(answer!.header!.revision) };
-    if (found === undefined) return answerProblem(exchange, { ...missing(request), headers: store });
-    const headers = { ...headersOf(found), ...store };
-    if (ifMatch !== null && !includes(ifMatch, found, true)) {
-      answerProblem(exchange, { status: 412, error: `the key's ETag is ${entityTag(found.modRevision)}`, headers });
-    } else if (ifNoneMatch !== null && includes(ifNoneMatch, found, false)) exchange.respond(304, headers, "");
-    else respondWithValue(exchange, found, headers);
-  });
+  const call = services.unary(
+    boundedOrigin(request, { minRevision: revision }),
+    RANGE,
+    { key, revision, serializable },
+    (failure, answer) => {
+      if (failure !== null) return answerFailure(request, failure);
+      const found = answer!.kvs[0];
+      const store = { "store-revision": String(answer!.header!.revision) };
+      if (found === undefined) return answerProblem(exchange, { ...missing(request), headers: store });
+      const headers = { ...headersOf(found), ...store };
+      if (ifMatch !== null && !includes(ifMatch, found, true)) {
+        answerProblem(exchange, { status: 412, error: `the key's ETag is ${entityTag(found.modRevision)}`, headers });
+      } else if (ifNoneMatch !== null && includes(ifNoneMatch, found, false)) exchange.respond(304, headers, "");
+      else respondWithValue(exchange, found, headers);
+    },
+  );
   exchange.owner = { cancelled: () => call.abandon() };
 }
 

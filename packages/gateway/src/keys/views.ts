@@ -6,6 +6,7 @@
 import { Reader, WireType } from "@quorate/protobuf";
 import type { HeaderFields, HttpExchange, ReadingTurns, Reader as TurnReader } from "@quorate/rpc";
 import type { GatewayContext, RunningCall, Services } from "../context.ts";
+import { boundedOrigin, isBounded } from "./bounds.ts";
 import { type KeyRequest, spanBelow } from "./key-request.ts";
 import { answerFailure, answerProblem } from "./problem.ts";
 import { RANGE } from "./value.ts";
@@ -18,6 +19,8 @@ export interface ViewContext extends GatewayContext {
 interface Knowledge {
   /** A revision that the client has seen, or null. */
   readonly known: number | null;
+  /** A revision that the client has seen, and that the store may lack without an error. Default: null. */
+  readonly resumed?: number | null;
   /** The newest revision of this member alone will do, and no leader is needed. Default false. */
   readonly isSerializable?: boolean;
 }
@@ -26,29 +29,35 @@ interface Knowledge {
  * The first read of every list, watch and wait. It learns the newest revision, so that whatever follows has a fixed one, and it
  * finds out whether the client may read at all, before an answer is begun. Answers the request if it fails. If the store has not come to the revision
  * that the client knows, as after a restore from a backup, that is an error: whoever waited for what follows would miss everything
- * until then.
+ * until then. Throws BadRequest for a malformed bound.
  */
 export function learnRevision(
   services: Services,
   request: KeyRequest,
-  { known, isSerializable = false }: Knowledge,
+  { known, resumed = null, isSerializable = false }: Knowledge,
   go: (newest: number) => void,
 ): void {
   const { exchange } = request;
   const { key } = spanBelow(request.key);
-  const range = { key, keysOnly: true, serializable: isSerializable };
-  const call = services.unary(request, RANGE, range, (failure, answer) => {
-    if (failure !== null) return answerFailure(request, failure);
-    const newest = answer!.header!.revision;
-    if (known === null || known <= newest) return go(newest);
-    answerProblem(exchange, {
-      status: 400,
-      error: `the store is at revision ${newest} and has not come to ${known} yet`,
-      hint: "after a restore from a backup, read the keys anew",
-      headers: { "store-revision": `${newest}` },
+  const range = { key, keysOnly: true, serializable: isSerializable || isBounded(request) };
+  const read = (isCurrent: boolean): void => {
+    const origin = boundedOrigin(request, isCurrent ? { maxAgeMs: 0 } : {});
+    const call = services.unary(origin, RANGE, range, (failure, answer) => {
+      if (failure !== null) return answerFailure(request, failure);
+      const newest = answer!.header!.revision;
+      // Within its bound this member may be behind the one that the client comes from. Only a current one can tell a restore.
+      if (newest < (resumed ?? known ?? 0) && !isCurrent && isBounded(request)) return read(true);
+      if (known === null || known <= newest) return go(newest);
+      answerProblem(exchange, {
+        status: 400,
+        error: `the store is at revision ${newest} and has not come to ${known} yet`,
+        hint: "after a restore from a backup, read the keys anew",
+        headers: { "store-revision": `${newest}` },
+      });
     });
-  });
-  exchange.owner = { cancelled: () => call.abandon() };
+    exchange.owner = { cancelled: () => call.abandon() };
+  };
+  read(false);
 }
 
 /** A portion ends after this many elements, or this many bytes. */

@@ -10,6 +10,7 @@ import { EventType } from "@quorate/api";
 import type { ExchangeOwner, HttpExchange } from "@quorate/rpc";
 import type { Timer, Timers } from "@quorate/world";
 import type { CallFailure } from "../context.ts";
+import { BOUND_PARAMETERS } from "./bounds.ts";
 import { type Change, Changes, type ChangesReader } from "./changes.ts";
 import { JSON_LINES, jsonChangeOf } from "./key-json.ts";
 import type { KeyRequest } from "./key-request.ts";
@@ -27,7 +28,7 @@ const TIMEOUT_SECONDS_MAX = 3600;
 /** Throws BadRequest. */
 export function answerWait(context: ViewContext, request: KeyRequest): void {
   const { exchange, parameters } = request;
-  checkParameters(parameters, ["wait", "revision", "timeout"]);
+  checkParameters(parameters, ["wait", "revision", "timeout", ...BOUND_PARAMETERS]);
   isGiven(parameters, "wait");
   const known = revisionOf(parameters) ?? null;
   const timeoutMs = timeoutSeconds(parameters) * 1000;

@@ -19,6 +19,7 @@
 import type { ExchangeOwner, HttpExchange } from "@quorate/rpc";
 import type { Timer } from "@quorate/world";
 import type { CallFailure } from "../context.ts";
+import { BOUND_PARAMETERS } from "./bounds.ts";
 import { type Change, Changes, type ChangesReader } from "./changes.ts";
 import { jsonChangeOf } from "./key-json.ts";
 import type { KeyRequest } from "./key-request.ts";
@@ -34,13 +35,13 @@ const HEARTBEAT_MS = 15_000;
 /** Throws BadRequest. */
 export function answerWatch(context: ViewContext, request: KeyRequest): void {
   const { exchange, parameters } = request;
-  checkParameters(parameters, ["watch", "revision", "previous"]);
+  checkParameters(parameters, ["watch", "revision", "previous", ...BOUND_PARAMETERS]);
   isGiven(parameters, "watch");
   const withPrevious = isGiven(parameters, "previous");
   // A browser connects again with the URL as it was, so the header is newer.
   const resumed = lastEventId(exchange);
   const asked = revisionOf(parameters) ?? null;
-  learnRevision(context.services, request, { known: resumed === null ? asked : null }, (newest) => {
+  learnRevision(context.services, request, { known: resumed === null ? asked : null, resumed }, (newest) => {
     const feed = new EventFeed(context, request, withPrevious);
     exchange.owner = feed;
     if (resumed !== null && resumed > newest) feed.watchRestored(newest);

@@ -128,6 +128,19 @@ test("--cors=* lets every page ask etcd's API, with etcd's headers", () => {
   });
 });
 
+test("a page may say how old an answer may be, and read its age", () => {
+  const origins = new Origins(["*"]);
+  const asking = { "access-control-request-headers": "Quorate-Max-Age" };
+  const before = origins.admit(
+    requestOf({ method: "OPTIONS", headers: from("http://a", "cross-site", asking) }),
+    false,
+  );
+  assert.match(before!["access-control-allow-headers"]!, /quorate-max-age, quorate-min-revision/);
+  const bounded = requestOf({ method: "POST", headers: from("http://a", "cross-site", { "quorate-max-age": "2s" }) });
+  for (const isKeys of [false, true])
+    assert.match(origins.admit(bounded, isKeys)!["access-control-expose-headers"]!, /quorate-age/);
+});
+
 test("a browser that asks before it sends is told the headers of keys, and that a private network may be asked", () => {
   const more = { "access-control-request-private-network": "true" };
   const cors = new Origins(["*"]).admit(

@@ -2,6 +2,7 @@
 
 import { readFileSync, statSync } from "node:fs";
 import { isIP } from "node:net";
+import { AGE, MAX_AGE, MIN_REVISION } from "@quorate/api";
 import type { HeaderFields, HttpRequest } from "@quorate/rpc";
 import type { HttpResponse } from "../http/responses.ts";
 
@@ -153,11 +154,17 @@ function canonical(origin: string): string {
 function allowing(origin: string, request: HttpRequest, isKeys: boolean): HeaderFields {
   const isForPrivateNetwork = request.header("access-control-request-private-network") === "true";
   return {
-    ...(isKeys ? FOR_KEYS : FOR_API),
+    ...(isKeys ? FOR_KEYS : hasBound(request) ? FOR_BOUNDED_API : FOR_API),
     "access-control-allow-origin": origin,
     // Chrome asks so if the page comes from the internet, and this server is on a private network.
     ...(isForPrivateNetwork ? { "access-control-allow-private-network": "true" } : {}),
   };
+}
+
+/** Whether a call of the JSON API says how old its answer may be, or a browser asks whether it may say so. */
+function hasBound(request: HttpRequest): boolean {
+  const names = `${request.header("access-control-request-headers") ?? ""} ${request.names().join(" ")}`.toLowerCase();
+  return names.includes(MAX_AGE) || names.includes(MIN_REVISION);
 }
 
 const NO_HEADERS: HeaderFields = {};
@@ -167,12 +174,17 @@ const FOR_API: HeaderFields = {
   "access-control-allow-methods": "POST, GET, OPTIONS, PUT, DELETE",
   "access-control-allow-headers": "accept, content-type, authorization",
 };
+const FOR_BOUNDED_API: HeaderFields = {
+  ...FOR_API,
+  "access-control-allow-headers": `${FOR_API["access-control-allow-headers"]}, ${MAX_AGE}, ${MIN_REVISION}`,
+  "access-control-expose-headers": `${AGE}, retry-after`,
+};
 const FOR_KEYS: HeaderFields = {
   "access-control-allow-methods": "GET, HEAD, PUT, DELETE, OPTIONS",
   "access-control-allow-headers":
     "accept, authorization, content-type, if-match, if-none-match, if-range, last-event-id, range",
   "access-control-expose-headers":
-    "content-range, etag, key-created, key-lease, key-version, link, retry-after, store-revision",
+    "content-range, etag, key-created, key-lease, key-version, link, quorate-age, retry-after, store-revision",
 };
 
 interface AccessRules {
