@@ -1,7 +1,7 @@
 /** Joins the rooms of this package for a program. */
 import { Cluster } from "./cluster/cluster.ts";
 import { readEndpoints } from "./cluster/endpoints.ts";
-import { type Duration, durationMs } from "./keys/options.ts";
+import { boundOf, type Duration, durationMs } from "./keys/options.ts";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, clientFileIn } from "./machine/client-file.ts";
 import { machineWorld, type TlsOptions } from "./machine/machine.ts";
 import { type Store, storeOn } from "./store.ts";
@@ -26,6 +26,15 @@ export interface ConnectOptions {
   readonly timeout?: Duration | undefined;
   /** Learn from the cluster which members it has, beside those given. Default: true. */
   readonly discover?: boolean | undefined;
+  /**
+   * Use the member or observer with the shortest round trip that can serve, and look again now and then. Reads then never go back
+   * behind a revision that this client has read or written. Default: false, and any member is used for as long as it serves.
+   */
+  readonly near?: boolean | undefined;
+  /** For reads, watches and replicas that have none. Transactions, `update` and the reads of recipes stay current. Default: none. */
+  readonly maxAge?: Duration | undefined;
+  /** As `maxAge`: the least revision of the store that they see. Default: none. */
+  readonly minReadRevision?: number | undefined;
   /** The name under which `quorate top` shows this program. Default: that of its script. */
   readonly program?: string | undefined;
 }
@@ -38,6 +47,9 @@ const OPTIONS: Readonly<Record<keyof ConnectOptions, true>> = {
   tls: true,
   timeout: true,
   discover: true,
+  near: true,
+  maxAge: true,
+  minReadRevision: true,
   program: true,
 };
 
@@ -101,8 +113,9 @@ function storeAt(
     endpoints: readEndpoints(endpoints, tls === undefined ? "http" : "https"),
     user: user === undefined ? null : { name: user, password },
     discovers: discover,
+    prefersNear: options.near,
     timeoutMs: durationMs(timeout, "timeout"),
     refusedMs: options.timeout === undefined ? REFUSED_MS : undefined,
   });
-  return storeOn(cluster, namespace);
+  return storeOn(cluster, namespace, boundOf(options));
 }

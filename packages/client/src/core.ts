@@ -1,4 +1,5 @@
 /** What all views of one client share: its calls, its leases and its watches. */
+import type { Bound } from "@quorate/api";
 import type { Cluster } from "./cluster/cluster.ts";
 import { LeaseKeeper } from "./lease/lease-keeper.ts";
 import { WatchStreams } from "./watch/watch-streams.ts";
@@ -7,8 +8,10 @@ export interface ClientCore {
   readonly cluster: Cluster;
   readonly leases: LeaseKeeper;
   readonly watches: WatchStreams;
+  /** For reads and watches that have no bound of their own. */
+  readonly bound?: Bound | undefined;
 }
 
-export function coreOn(cluster: Cluster): ClientCore {
-  return { cluster, leases: new LeaseKeeper(cluster), watches: new WatchStreams(cluster) };
+export function coreOn(cluster: Cluster, bound?: Bound): ClientCore {
+  return { cluster, leases: new LeaseKeeper(cluster), watches: new WatchStreams(cluster), bound };
 }

@@ -5,7 +5,7 @@ import { ConflictError } from "./errors.ts";
 import { type Codec, encodeValue } from "./keys/codec.ts";
 import type { Entry } from "./keys/entry.ts";
 import { type KeyName, type KeySpace, shown } from "./keys/key-space.ts";
-import { atCaller, type CallOptions, limitsOf, maybeWhole, type ReadOptions } from "./keys/options.ts";
+import { atCaller, type CallOptions, limitsOf, maybeWhole, type ReadOptions, readLimitsOf } from "./keys/options.ts";
 import { absent, exists, unchangedSince } from "./txn/condition.ts";
 import {
   type Condition,
@@ -59,10 +59,15 @@ export class Key<Value = string> implements TypedKey<Value> {
 
   /** The key and its value; `value` is undefined and `revision` 0 if there is no such key. */
   async get(options: ReadOptions & GetOptions = {}): Promise<Entry<Value | undefined>> {
-    const { revision, serializable } = options;
-    const request = { key: this.stored, revision: maybeWhole(revision, "revision"), serializable };
+    const { revision } = options;
+    const limits = readLimitsOf(options, this.#core.bound);
+    const request = {
+      key: this.stored,
+      revision: maybeWhole(revision, "revision"),
+      serializable: limits.isSerializable,
+    };
     try {
-      const { header, kvs } = await this.#core.cluster.call(range, request, limitsOf(options));
+      const { header, kvs } = await this.#core.cluster.call(range, request, limits);
       return entryOf(this, kvs[0], this.space, revision || header!.revision);
     } catch (error) {
       throw atCaller(error, [options.signal]);

@@ -1,5 +1,6 @@
 /** The store as programs see it: keys and values, or a namespace of them. */
 
+import type { Bound } from "@quorate/api";
 import type { Cluster } from "./cluster/cluster.ts";
 import { compact } from "./cluster/methods.ts";
 import { type ClientCore, coreOn } from "./core.ts";
@@ -276,6 +277,6 @@ export class Store {
 }
 
 /** The store on a connection that there is already, as `quorate ctl` has one. Whoever has made the cluster closes it. */
-export function storeOn(cluster: Cluster, namespace = ""): Store {
-  return new Store(coreOn(cluster), new KeySpace(namespace));
+export function storeOn(cluster: Cluster, namespace = "", bound?: Bound): Store {
+  return new Store(coreOn(cluster, bound), new KeySpace(namespace));
 }

@@ -8,7 +8,7 @@ import type { ClientCore } from "./core.ts";
 import { NotFoundError, TimeoutError } from "./errors.ts";
 import type { Entry } from "./keys/entry.ts";
 import { shown } from "./keys/key-space.ts";
-import { type CallOptions, Deadline } from "./keys/options.ts";
+import { type CallOptions, Deadline, type ReadOptions } from "./keys/options.ts";
 import { unchangedSince } from "./txn/condition.ts";
 import { get, type PutOptions, put, type TypedKey, type Written } from "./txn/operation.ts";
 import { Txn } from "./txn/txn.ts";
@@ -19,7 +19,7 @@ export interface UpdateOptions<Value = string> extends CallOptions, PutOptions {
 }
 
 interface ReadableKey<Value> extends TypedKey<Value> {
-  get(options: CallOptions): Promise<Entry<Value | undefined>>;
+  get(options: ReadOptions): Promise<Entry<Value | undefined>>;
 }
 
 /**
@@ -36,7 +36,7 @@ export async function updateKey<Value>(
   const deadline = new Deadline(core.cluster, options);
   const begin = new Txn(core.cluster, key.space);
   // Only a timeout that the caller has given: a call without one gives up soon where no member was ever reached.
-  let current = await key.get({ signal: options.signal, timeout: options.timeout });
+  let current = await key.get({ signal: options.signal, timeout: options.timeout, serializable: false });
   for (let losses = 1; ; losses++) {
     const isNew = current.revision === 0;
     if (isNew && initial === undefined) {
@@ -57,7 +57,7 @@ export async function updateKey<Value>(
       const text = `others have changed the key ${shown(key.name)} ${losses} times while it was to be updated`;
       return new TimeoutError(text, { code: "DEADLINE_EXCEEDED", retryable: true });
     });
-    current = pauseMs === 0 ? found : await key.get(deadline.limits);
+    current = pauseMs === 0 ? found : await key.get({ ...deadline.limits, serializable: false });
   }
 }
 

@@ -2,7 +2,7 @@
  * Turns whatever ended a call into an error of this package, and says what may be done after it: whether the call may be repeated, and
  * whether the member should be left. If there was no connection, the error says in plain words why, and what to do about it.
  */
-import { ERRORS, type ErrorKind } from "@quorate/api";
+import { BEHIND, ERRORS, type ErrorKind } from "@quorate/api";
 import type { MessageType } from "@quorate/api/messages";
 import { InexactInteger, MalformedMessage } from "@quorate/protobuf";
 import { RpcError, StatusCode } from "@quorate/rpc";
@@ -52,6 +52,11 @@ export function kindOf(error: RpcError): ErrorKind | undefined {
 export function isAloneOnly(error: RpcError): boolean {
   const kind = kindOf(error);
   return kind === "NoLeader" || kind === "NotSupportedForLearner";
+}
+
+/** Whether a member has refused a call, or ended a stream, because it is not within its bound on age or revision. */
+export function isBehind(error: unknown): boolean {
+  return error instanceof RpcError && error.message.startsWith(BEHIND);
 }
 
 type Kinds = ReadonlySet<ErrorKind | undefined>;

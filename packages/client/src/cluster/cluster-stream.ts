@@ -1,8 +1,10 @@
 /** A stream of messages each way, on one member. It ends with its connection; who needs it longer opens the next. */
+import { AGE } from "@quorate/api";
 import type { Init } from "@quorate/api/messages";
 import type { ClientCall, ClientStreamHandler, Metadata, RpcError } from "@quorate/rpc";
 import { AccessError, ClosedError, type StoreError } from "../errors.ts";
 import { answerError, refusalToRead, refusalToSend, unreadable, verdictOn } from "./answer-error.ts";
+import { AgeChecks, type StreamAge, withMaxAge } from "./bounds.ts";
 import type { Credentials } from "./credentials.ts";
 import type { Member } from "./member.ts";
 import type { Members, Waiter } from "./members.ts";
@@ -15,6 +17,16 @@ export interface StreamHandler {
   ended(error: StoreError | null): void;
 }
 
+export interface StreamOptions {
+  /** For a watch: it ends when its member may be older than this, and the member is left. Default: any age. */
+  readonly age?: StreamAge | undefined;
+  /** It ends without an error when a client that prefers near members has moved to another one. Default: false. */
+  readonly follows?: boolean | undefined;
+}
+
+/** HTTP/2's pings notice a paused member within this time. */
+const PINGED_MS = 10_000;
+
 export class ClusterStream<Request extends object> implements Waiter, ClientStreamHandler {
   /** A stream waits for a first member until whoever opened it cancels it. */
   readonly hopesUntilMs: number = Number.POSITIVE_INFINITY;
@@ -22,6 +34,8 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
   readonly #credentials: Credentials;
   readonly #method: Method<Request, object>;
   readonly #handler: StreamHandler;
+  readonly #options: StreamOptions;
+  #ageChecks: AgeChecks | null = null;
   #call: ClientCall | null = null;
   #member: Member | null = null;
   #metadata: Metadata = [];
@@ -31,7 +45,14 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
   #isPaused = false;
   #isEnded = false;
 
-  constructor(members: Members, credentials: Credentials, method: Method<Request, object>, handler: StreamHandler) {
+  constructor(
+    members: Members,
+    credentials: Credentials,
+    method: Method<Request, object>,
+    handler: StreamHandler,
+    options: StreamOptions,
+  ) {
+    this.#options = options;
     this.#members = members;
     this.#credentials = credentials;
     this.#method = method;
@@ -87,6 +108,11 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     if (this.#member !== null) this.#members.leave(this.#member);
   }
 
+  /** A message has told of this revision. */
+  saw(revision: number): void {
+    this.#members.saw(this.#member!, revision);
+  }
+
   /** The member has refused the stream's token in one of its messages: the next stream gets another. This one goes on. */
   tokenRefused(): void {
     this.#members.tokenRefused(this.#metadata);
@@ -97,9 +123,15 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
   memberFound(member: Member): void {
     if (this.#isEnded) return;
     this.#member = member;
-    this.#metadata = this.#method.isLocal ? this.#credentials.withoutLeader : this.#credentials.withLeader;
+    const { age, follows } = this.#options;
+    // Who allows an age has said for how long a member may be without a leader.
+    this.#metadata =
+      this.#method.isLocal || age !== undefined ? this.#credentials.withoutLeader : this.#credentials.withLeader;
     member.pulse.streamCount++;
-    this.#call = member.rpc.stream(this.#method.path, { metadata: this.#metadata }, this);
+    if (this.#isUrgent) member.pulse.urgentCount++;
+    if (follows === true) this.#members.followers.add(this);
+    const metadata = age === undefined ? this.#metadata : withMaxAge(this.#metadata, age.maxAgeMs);
+    this.#call = member.rpc.stream(this.#method.path, { metadata }, this);
     if (this.#isPaused) this.#call.pause();
     for (const message of this.#early) this.#call.send(message, 0, message.length);
     this.#early = [];
@@ -112,7 +144,33 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     this.#handler.ended(error);
   }
 
+  memberChanged(member: Member): void {
+    if (this.#isEnded || member === this.#member) return;
+    this.cancel();
+    this.#handler.ended(null);
+  }
+
+  get #isUrgent(): boolean {
+    return (this.#options.age?.maxAgeMs ?? PINGED_MS) < PINGED_MS;
+  }
+
   // Called by the RPC client.
+
+  headers(_call: ClientCall, metadata: ReadonlyMap<string, string>): void {
+    const { age } = this.#options;
+    if (age === undefined || metadata.has(AGE)) return;
+    const behind = (): void => {
+      this.abandon();
+      this.#handler.ended(null);
+    };
+    this.#ageChecks = new AgeChecks(
+      this.#members.world,
+      this.#member!,
+      age,
+      () => this.#credentials.withoutLeader,
+      behind,
+    );
+  }
 
   message(_call: ClientCall, buffer: Uint8Array, start: number, end: number): void {
     if (this.#isEnded) return;
@@ -137,6 +195,9 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
 
   ended(_call: ClientCall, error: RpcError | null): void {
     this.#member!.pulse.streamCount--;
+    if (this.#isUrgent) this.#member!.pulse.urgentCount--;
+    this.#members.followers.delete(this);
+    this.#ageChecks?.stop();
     if (this.#isEnded) return;
     this.#isEnded = true;
     if (error === null) {

@@ -2,10 +2,11 @@
 import type { Init } from "@quorate/api/messages";
 import { ClosedError } from "../errors.ts";
 import { answerError, refusalToSend } from "./answer-error.ts";
-import { ClusterStream, type StreamHandler } from "./cluster-stream.ts";
+import { BoundedRead, UNBOUNDED } from "./bounds.ts";
+import { ClusterStream, type StreamHandler, type StreamOptions } from "./cluster-stream.ts";
 import { Credentials, type IssuedToken, type User } from "./credentials.ts";
 import { Members, type MembersOptions } from "./members.ts";
-import type { Method } from "./methods.ts";
+import { type Method, range } from "./methods.ts";
 import { type CallLimits, UnaryCall } from "./unary-call.ts";
 import type { ClientWorld } from "./world.ts";
 
@@ -49,6 +50,9 @@ export class Cluster {
         return;
       }
       const call = new UnaryCall(this.#members, this.#credentials, method, message, limits, resolve, reject);
+      if ((method as object) === range && (limits.bound !== undefined || this.#members.seenRevision > 0)) {
+        call.read = new BoundedRead(request, limits.bound ?? UNBOUNDED, this.#members);
+      }
       call.begin(this.world.clock.monotonicMs() + timeoutMs);
     });
   }
@@ -57,13 +61,19 @@ export class Cluster {
   stream<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     handler: StreamHandler,
+    options: StreamOptions = {},
   ): ClusterStream<Request> {
-    return new ClusterStream(this.#members, this.#credentials, method, handler);
+    return new ClusterStream(this.#members, this.#credentials, method, handler, options);
   }
 
   /** Why no member can serve; null if one does, or if none was needed yet. */
   get problem(): string | null {
     return this.#members.isSearching ? this.#members.problem(null).message : null;
+  }
+
+  /** The newest revision that a client which prefers near members has seen, and before which it reads nothing; 0 for others. */
+  get seenRevision(): number {
+    return this.#members.seenRevision;
   }
 
   /** How many addresses it was given. */

@@ -37,14 +37,12 @@ export class Directory {
   }
 
   /** All addresses, in the order in which they should be tried: `left`, which could not serve, comes last. */
-  candidates(left: Endpoint | null): Endpoint[] {
-    const all = new Map<string, Endpoint>();
-    for (const endpoint of this.#given) all.set(endpoint.url, endpoint);
-    for (const { endpoint } of this.#learned.values()) all.set(endpoint.url, endpoint);
-    const last = left === null ? undefined : all.get(left.url);
-    if (last === undefined) return [...all.values()];
-    all.delete(last.url);
-    return [...all.values(), last];
+  candidates(left: Endpoint | null, ordered: (all: Endpoint[]) => Endpoint[] = (all) => all): Endpoint[] {
+    const byUrl = new Map<string, Endpoint>();
+    for (const endpoint of this.#given) byUrl.set(endpoint.url, endpoint);
+    for (const { endpoint } of this.#learned.values()) byUrl.set(endpoint.url, endpoint);
+    const all = ordered([...byUrl.values()]);
+    return [...all.filter(({ url }) => url !== left?.url), ...all.filter(({ url }) => url === left?.url)];
   }
 
   /** There are members that only the {@link Mark} proves. */

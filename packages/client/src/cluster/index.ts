@@ -1,5 +1,6 @@
 /** Calls to a cluster by etcd's own methods and messages, for `quorate ctl`, which says all that etcd's client can say. */
-export { isAloneOnly, kindOf } from "./answer-error.ts";
+export { isAloneOnly, isBehind, kindOf } from "./answer-error.ts";
+export type { StreamAge } from "./bounds.ts";
 export { Cluster } from "./cluster.ts";
 export type { ClusterStream, StreamHandler } from "./cluster-stream.ts";
 export type { IssuedToken, User } from "./credentials.ts";

@@ -26,6 +26,10 @@ export class Member {
   memberId = 0n;
   /** The connection was lost; its calls have ended, or are about to. */
   isLost = false;
+  /** The newest revision that it has told. */
+  revision = 0;
+  /** It has answered without its age, as etcd and earlier releases do (bounds.ts). */
+  ignoresBounds = false;
   readonly pulse: Pulse;
   readonly #world: ClientWorld;
   #greeting: Greeting | null = null;
@@ -208,7 +212,7 @@ const LOOK_MS = 1_000;
 const HEALTH_MS = 2_000;
 /** How much later than a question after it a write may be answered. */
 const LATE_MS = 500;
-const HEALTH = "/grpc.health.v1.Health/Check";
+export const HEALTH: string = "/grpc.health.v1.Health/Check";
 
 /**
  * Notices calls that will never be answered although their connection stays open. When calls wait and nothing has been heard for a
@@ -224,6 +228,8 @@ class Pulse {
   isHeard = true;
   /** Streams may be silent for hours; whoever needs them looks after them. */
   streamCount = 0;
+  /** How many of them allow so little age that a paused member has to be noticed as soon as for a call. */
+  urgentCount = 0;
   /** How many calls wait that are answered as soon as the log has them. */
   promptCount = 0;
   #promptEndedCount = 0;
@@ -249,13 +255,13 @@ class Pulse {
   start(): void {
     this.#timer = this.#world.timers.after(LOOK_MS, () => {
       const waitingCount = this.#rpc.callCount - this.streamCount;
-      const isSilent = !this.isHeard && waitingCount > 0;
+      const isSilent = !this.isHeard && waitingCount + this.urgentCount > 0;
       this.isHeard = false;
       if (!isSilent) {
         this.start();
         return;
       }
-      if (waitingCount === this.promptCount && !this.#isAskingLog) void this.#askLog();
+      if (waitingCount > 0 && waitingCount === this.promptCount && !this.#isAskingLog) void this.#askLog();
       this.#askHealth();
     });
   }

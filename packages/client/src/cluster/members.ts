@@ -1,6 +1,7 @@
 /**
  * Knows which member serves this client. All calls go to one member, until its connection is lost, it loses its leader, or it no
- * longer accepts the client's token. Calls wait meanwhile, each until its own deadline.
+ * longer accepts the client's token. Calls wait meanwhile, each until its own deadline. A client that prefers near members also moves
+ * while it is served (nearness.ts).
  *
  *              somebody needs a member             ready                   token refused
  *     idle ────────────────────────────▶ searching ─────▶ serving ─────────────────────────▶ renewing
@@ -13,12 +14,14 @@
 import type { Metadata, RpcError } from "@quorate/rpc";
 import type { Timer } from "@quorate/world";
 import { ClosedError, type StoreError, UnavailableError } from "../errors.ts";
-import { answerError } from "./answer-error.ts";
+import { answerError, isBehind } from "./answer-error.ts";
+import type { Seen } from "./bounds.ts";
 import { type Credentials, isLoginRefused } from "./credentials.ts";
 import { Directory, Mark } from "./directory.ts";
 import { type Endpoint, readEndpoints } from "./endpoints.ts";
 import type { Member } from "./member.ts";
 import { memberList } from "./methods.ts";
+import { Nearness, type NearnessOwner } from "./nearness.ts";
 import { Search, type SearchOwner } from "./search.ts";
 import { pauseWithin } from "./waits.ts";
 import type { ClientWorld } from "./world.ts";
@@ -45,6 +48,8 @@ export interface MembersOptions {
   readonly endpoints: readonly Endpoint[];
   /** Whether members beyond `endpoints` are learned from the cluster. */
   readonly discovers: boolean;
+  /** Use the nearest member that can serve, and never read from before a revision that was seen. Default: false. */
+  readonly prefersNear?: boolean | undefined;
   /** How long a call may wait for a member that can serve. Default: as long as it may take. */
   readonly waitMs?: number | undefined;
   /**
@@ -63,7 +68,7 @@ export interface MembersOptions {
   readonly answerBytesMax?: number | undefined;
 }
 
-export class Members implements SearchOwner {
+export class Members implements SearchOwner, NearnessOwner, Seen {
   readonly world: ClientWorld;
   readonly waitMs: number;
   readonly refusedMs: number;
@@ -76,6 +81,10 @@ export class Members implements SearchOwner {
   /** The member that takes calls; null until one is found. */
   current: Member | null = null;
   isClosed = false;
+  seenRevision = 0;
+  /** Streams that want to be on the member that takes calls. Each is told when that is another one, if the client prefers near ones. */
+  readonly followers: Set<{ memberChanged(member: Member): void }> = new Set();
+  readonly #nearness: Nearness | null;
   readonly #directory: Directory;
   readonly #discovers: boolean;
   readonly #credentials: Credentials;
@@ -107,6 +116,13 @@ export class Members implements SearchOwner {
     this.#mark = new Mark(world, credentials);
     this.#discovers = discovers;
     this.#directory = new Directory(endpoints, world.random);
+    this.#nearness = options.prefersNear === true ? new Nearness(this) : null;
+  }
+
+  /** `member` has told of this revision. */
+  saw(member: Member, revision: number): void {
+    if (revision > member.revision) member.revision = revision;
+    if (this.#nearness !== null && revision > this.seenRevision) this.seenRevision = revision;
   }
 
   /** Tells `waiter` of a member that can serve, now or when one is found. */
@@ -163,7 +179,9 @@ export class Members implements SearchOwner {
   /** The error of a call that can wait no longer: it says why each member cannot serve. */
   problem(cause: Error | null, retryable: boolean = true): UnavailableError {
     const problems = this.#search?.problems ?? "";
-    const why = problems || cause?.message;
+    // A member that was left for being behind has said more than it says to a search.
+    const behind = problems !== "" && isBehind(cause) ? `${cause!.message}; ` : "";
+    const why = behind + problems || cause?.message;
     const text = `no member can serve${why === undefined ? " just now" : `: ${why}`}`;
     return new UnavailableError(text, { code: "UNAVAILABLE", retryable, cause: cause ?? undefined });
   }
@@ -172,6 +190,7 @@ export class Members implements SearchOwner {
     if (this.isClosed) return;
     this.isClosed = true;
     this.#search?.stop();
+    this.#nearness?.stop();
     this.#listing?.cancel();
     for (const timer of this.#retired.values()) timer?.cancel();
     const members = [this.current, this.#renewing, ...this.#retired.keys()];
@@ -206,6 +225,11 @@ export class Members implements SearchOwner {
       if (this.isNeeded) this.#look();
       return;
     }
+    this.#nearness?.found();
+    this.#take(member);
+  }
+
+  #take(member: Member): void {
     this.#foundMs = this.world.clock.monotonicMs();
     this.#wasFound = true;
     this.#directory.found(member);
@@ -227,8 +251,21 @@ export class Members implements SearchOwner {
     }
   }
 
+  // Called by the measuring of nearness.
+
+  get endpoints(): readonly Endpoint[] {
+    return this.#directory.candidates(null);
+  }
+
+  moveTo(member: Member): void {
+    this.#listing?.cancel();
+    this.#retire(this.current!);
+    this.#take(member);
+  }
+
   #serves(member: Member): void {
     this.current = member;
+    if (this.#nearness !== null) for (const follower of [...this.followers]) follower.memberChanged(member);
     const waiters = [...this.#waiters];
     this.#waiters.clear();
     for (const waiter of waiters) waiter.memberFound(member);
@@ -245,7 +282,8 @@ export class Members implements SearchOwner {
       return;
     }
     const pauseMs = this.#hastyCount === 0 ? 0 : pauseWithin(this.world.random, this.#hastyCount - 1);
-    this.#search = new Search(this, this.#directory.candidates(this.#lastLeft), pauseMs);
+    const candidates = this.#directory.candidates(this.#lastLeft, (all) => this.#nearness?.ordered(all) ?? all);
+    this.#search = new Search(this, candidates, pauseMs);
   }
 
   /** Each call gets an error of its own, which names the line that made the call. */

@@ -2,10 +2,13 @@
  * One unary call, from its first attempt to its end. It waits for a member, and is made again on another one if the first could not
  * serve: reads always, writes only if nobody has carried them out.
  */
-import { type ClientCall, type Metadata, RpcError } from "@quorate/rpc";
+import type { Bound } from "@quorate/api";
+import type { RangeResponse, ResponseHeader } from "@quorate/api/messages";
+import { type ClientCall, type Metadata, RpcError, StatusCode } from "@quorate/rpc";
 import type { Timer } from "@quorate/world";
 import { ClosedError, type StoreError } from "../errors.ts";
-import { answerError, isAloneOnly, kindOf, readAnswer, refusalToRead, verdictOn } from "./answer-error.ts";
+import { answerError, isAloneOnly, isBehind, kindOf, readAnswer, refusalToRead, verdictOn } from "./answer-error.ts";
+import type { BoundedRead } from "./bounds.ts";
 import type { Credentials } from "./credentials.ts";
 import type { Member } from "./member.ts";
 import type { Members, Waiter } from "./members.ts";
@@ -15,6 +18,8 @@ import { type Abortable, listen, stopListening, type WaitLimits } from "./waits.
 export interface CallLimits extends WaitLimits {
   /** The call may be answered by a member without a leader, from what that member has. */
   readonly isSerializable?: boolean | undefined;
+  /** For a Range: how old its answer may be. Default: as old as its request allows. */
+  readonly bound?: Bound | undefined;
   /** With `takesAny`: if no member has a leader, one is asked all the same, since it can say more than that. */
   readonly mayLackLeader?: boolean | undefined;
 }
@@ -34,6 +39,8 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
   readonly #resolve: (response: Response) => void;
   readonly #reject: (reason: unknown) => void;
   hopesUntilMs = 0;
+  /** Set before `begin` for a Range with a bound. */
+  read: BoundedRead | null = null;
   #deadlineMs = 0;
   #attempt: ClientCall | null = null;
   #member: Member | null = null;
@@ -91,11 +98,16 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
     this.#member = member;
     const credentials = this.#credentials;
     const isLeaderless = this.#limits.mayLackLeader && this.#aloneCount >= this.#members.addressCount;
-    const isAlone = this.#limits.isSerializable || this.#method.isLocal || isLeaderless;
+    const { read } = this;
+    const message = read?.messageFor(member, this.#message) ?? this.#message;
+    const isAlone = (read ?? this.#limits).isSerializable || this.#method.isLocal || isLeaderless;
     this.#metadata = isAlone ? credentials.withoutLeader : credentials.withLeader;
-    const options = { metadata: this.#metadata, deadlineMs: this.#deadlineMs };
+    const options = {
+      metadata: read?.metadataFor(member, this.#metadata) ?? this.#metadata,
+      deadlineMs: this.#deadlineMs,
+    };
     if (this.#method.isPrompt) member.pulse.promptCount++;
-    this.#attempt = member.rpc.unary(this.#method.path, this.#message, options, this.#answered);
+    this.#attempt = member.rpc.unary(this.#method.path, message, options, this.#answered);
   }
 
   memberRefused(error: StoreError): void {
@@ -105,6 +117,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
   readonly #answered = (error: RpcError | null, response: Uint8Array | null): void => {
     if (this.#method.isPrompt) this.#member!.pulse.promptEnded();
     if (this.#attempt === null) return;
+    const { headers } = this.#attempt;
     this.#attempt = null;
     if (error !== null) {
       this.#failed(error);
@@ -121,6 +134,9 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
       this.#failed(answer);
       return;
     }
+    const isWithin = this.read?.judge(this.#member!, answer as RangeResponse, headers) ?? true;
+    if (isWithin !== true) return isWithin === false ? this.#next() : this.#failed(isWithin);
+    this.#members.saw(this.#member!, (answer as { readonly header?: ResponseHeader }).header?.revision ?? 0);
     stopListening(this.#limits.signal, this);
     this.#resolve(answer);
   };
@@ -132,6 +148,9 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
       this.#fail(new ClosedError(this.#method.isWrite && !error.isUnseen ? text : undefined));
       return;
     }
+    if (this.read?.mends(error) === true) return this.#next();
+    // The time has run out while a member was catching up. The refusal before says more.
+    if (error.code === StatusCode.DeadlineExceeded && isBehind(this.#lastError)) return this.#late();
     const verdict = verdictOn(error);
     if (this.#members.takesAny && isAloneOnly(error)) {
       const isLast = ++this.#aloneCount >= this.#members.addressCount;

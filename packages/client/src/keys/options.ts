@@ -2,6 +2,7 @@
  * What every call takes besides its own arguments. Durations and numbers are checked before the store takes a wrong one for something
  * else: to etcd, a negative revision is now.
  */
+import type { Bound } from "@quorate/api";
 import { parseDurationMs } from "@quorate/world";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { CallLimits } from "../cluster/unary-call.ts";
@@ -15,10 +16,31 @@ export interface CallOptions {
   readonly timeout?: Duration | undefined;
 }
 
+type BoundOptions = Pick<ReadOptions, "maxAge" | "minReadRevision">;
+
+/** The bound that the options set, or else `defaults`; undefined if neither does. Throws RangeError. */
+export function boundOf({ maxAge, minReadRevision }: BoundOptions, defaults?: Bound): Bound | undefined {
+  if (maxAge === undefined && minReadRevision === undefined) return defaults;
+  return {
+    maxAgeMs: maxAge === undefined ? (defaults?.maxAgeMs ?? Number.POSITIVE_INFINITY) : durationMs(maxAge, "maxAge"),
+    minRevision: maybeWhole(minReadRevision, "minReadRevision") ?? defaults?.minRevision ?? 0,
+  };
+}
+
 export interface ReadOptions extends CallOptions {
   /**
+   * Every write that was acknowledged this long before the call is seen. A member that is older catches up, or the client goes to
+   * another. Infinity: any age. Default: the client's `maxAge`, if it has one.
+   */
+  readonly maxAge?: Duration | undefined;
+  /**
+   * The store is seen at this revision or a later one, such as that of a write which another program has told of. If the store has not
+   * come to it, that is an error with the code OUT_OF_RANGE. Default: the client's `minReadRevision`, if it has one.
+   */
+  readonly minReadRevision?: number | undefined;
+  /**
    * Let whichever member is asked answer from what it has, which may be old. Faster, and possible without a leader. Default:
-   * false, and a read sees every write that was acknowledged before it began.
+   * true for a read with a bound. Otherwise false, and a read sees every write that was acknowledged before it began.
    */
   readonly serializable?: boolean | undefined;
 }
@@ -31,6 +53,18 @@ export function limitsOf({ signal, timeout, serializable }: ReadOptions): CallLi
     timeoutMs: timeout === undefined ? undefined : durationMs(timeout, "timeout"),
     isSerializable: serializable,
   };
+}
+
+/** As {@link limitsOf}, for a Range whose request takes `isSerializable` from the result. `defaults` is the client's bound. */
+export function readLimitsOf(options: ReadOptions, defaults: Bound | undefined): CallLimits {
+  const limits = limitsOf(options);
+  const bound = boundOf(options, defaults);
+  return bound === undefined ? limits : { ...limits, bound, isSerializable: options.serializable ?? true };
+}
+
+/** The options of a read on which a decision rests: unless they allow an age themselves, the client's `maxAge` does not count. */
+export function upToDate<Options extends ReadOptions>(options: Options): Options {
+  return boundOf(options) === undefined ? { ...options, serializable: options.serializable ?? false } : options;
 }
 
 /** Throws TypeError for what is no signal, such as the controller that has it. */

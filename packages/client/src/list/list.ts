@@ -5,7 +5,7 @@ import type { ClientCore } from "../core.ts";
 import type { Codec } from "../keys/codec.ts";
 import { Entry } from "../keys/entry.ts";
 import type { KeySelection, KeySpace } from "../keys/key-space.ts";
-import { atCaller, limitsOf, type ReadOptions, wholeNumber } from "../keys/options.ts";
+import { atCaller, type ReadOptions, readLimitsOf, wholeNumber } from "../keys/options.ts";
 import {
   countRequest,
   type GetOptions,
@@ -46,7 +46,7 @@ export async function* listPages<Value>(
   const { pageSize = PAGE_SIZE, revision = 0, keysOnly = false } = options;
   wholeNumber(pageSize, "pageSize", 1);
   wholeNumber(revision, "revision");
-  const selection = new Selection(core.cluster, space.range(keys), { ...options, revision, keysOnly });
+  const selection = new Selection(core.cluster, space.range(keys), { ...options, revision, keysOnly }, core.bound);
   let page: Entry<Value>[] = [];
   let pageBytes = 0;
   try {
@@ -92,18 +92,23 @@ export async function readAll<Value>(
   codec: Codec<Value>,
   options: ReadAllOptions,
 ): Promise<Selected<Value>> {
-  const { serializable, revision = 0, keysOnly = false } = options;
+  const { revision = 0, keysOnly = false } = options;
   const request = selectRequest(space, keys, options);
   if (isPart(options)) {
+    const limits = readLimitsOf(options, core.bound);
     try {
-      const { header, kvs, count } = await core.cluster.call(range, { ...request, serializable }, limitsOf(options));
+      const { header, kvs, count } = await core.cluster.call(
+        range,
+        { ...request, serializable: limits.isSerializable },
+        limits,
+      );
       return selected(space, codec, kvs, revision || header!.revision, count);
     } catch (error) {
       throw atCaller(error, [options.signal]);
     }
   }
   // One answer with everything would cost the member as much memory again, for every caller.
-  const selection = new Selection(core.cluster, space.range(keys), { ...options, revision, keysOnly });
+  const selection = new Selection(core.cluster, space.range(keys), { ...options, revision, keysOnly }, core.bound);
   const kvs: KeyValue[] = [];
   try {
     while (!selection.isAtEnd) for (const kv of await selection.next()) kvs.push(kv);
@@ -128,10 +133,10 @@ export async function readCount(
   keys: KeySelection,
   options: ReadOptions & GetOptions = {},
 ): Promise<number> {
-  const { revision, serializable } = options;
-  const request = { ...countRequest(space, keys, revision), serializable };
+  const limits = readLimitsOf(options, core.bound);
+  const request = { ...countRequest(space, keys, options.revision), serializable: limits.isSerializable };
   try {
-    return (await core.cluster.call(range, request, limitsOf(options))).count;
+    return (await core.cluster.call(range, request, limits)).count;
   } catch (error) {
     throw atCaller(error, [options.signal]);
   }

@@ -3,7 +3,7 @@
  * is a plain read, which suffices for most ranges and settles the revision. The rest is streamed, because etcd counts the whole
  * range again for every plain read. Members before etcd 3.7 and proxies cannot stream, and are asked for portion after portion.
  */
-import { keyAfter } from "@quorate/api";
+import { type Bound, keyAfter } from "@quorate/api";
 import {
   type Init,
   type KeyValue,
@@ -11,6 +11,7 @@ import {
   RangeStreamResponse,
   type ResponseHeader,
 } from "@quorate/api/messages";
+import { UNBOUNDED } from "../cluster/bounds.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream } from "../cluster/cluster-stream.ts";
 import { range, rangeStream } from "../cluster/methods.ts";
@@ -18,7 +19,7 @@ import type { CallLimits } from "../cluster/unary-call.ts";
 import { Wait } from "../cluster/waits.ts";
 import { CompactedError, StoreError } from "../errors.ts";
 import type { ByteRange } from "../keys/key-space.ts";
-import { Deadline, limitsOf, type ReadOptions } from "../keys/options.ts";
+import { Deadline, type ReadOptions, readLimitsOf } from "../keys/options.ts";
 import { isBefore, isOtherCluster } from "../watch/subscription.ts";
 
 export interface PortionOptions extends ReadOptions {
@@ -36,6 +37,7 @@ const AGAIN_MS = 100;
 export class Selection {
   readonly #cluster: Cluster;
   readonly #options: PortionOptions;
+  readonly #limits: CallLimits;
   readonly #rangeEnd: Uint8Array;
   /** The first key that was not read yet. */
   #key: Uint8Array;
@@ -49,14 +51,15 @@ export class Selection {
   revision: number;
   isAtEnd = false;
 
-  constructor(cluster: Cluster, { key, rangeEnd }: ByteRange, options: PortionOptions) {
+  constructor(cluster: Cluster, { key, rangeEnd }: ByteRange, options: PortionOptions, defaults?: Bound) {
     this.#cluster = cluster;
     this.#options = options;
+    this.#limits = readLimitsOf(options, defaults);
     this.#key = key;
     this.#rangeEnd = rangeEnd;
     this.revision = options.revision;
     // A stream needs a member with a leader.
-    this.#canStream = !options.serializable;
+    this.#canStream = !this.#limits.isSerializable;
   }
 
   /** The next keys: none only if there are no more. Each portion may take as long as one call. */
@@ -80,8 +83,12 @@ export class Selection {
 
   async #read(deadline: Deadline): Promise<readonly KeyValue[]> {
     // At first only a timeout that the caller has given: a call without one gives up soon where no member was ever reached.
-    const limits = limitsOf({ ...this.#options, ...(this.#isBegun ? deadline.limits : {}) });
-    const request = { ...this.#request(), limit: this.#limit, serializable: this.#options.serializable };
+    const first = this.#limits;
+    // Later portions are of the first one's revision, whatever the member's age is by then.
+    const limits = this.#isBegun
+      ? { ...first, timeoutMs: deadline.limits.timeout, bound: first.bound && UNBOUNDED }
+      : first;
+    const request = { ...this.#request(), limit: this.#limit, serializable: limits.isSerializable };
     const { header, kvs, more } = await this.#cluster.call(range, request, limits);
     this.#answeredBy(header!);
     if (this.revision === 0) this.revision = header!.revision;
@@ -104,7 +111,7 @@ export class Selection {
   /** Throws if this is another store than before, whose same revision shows other keys. */
   #answeredBy(header: ResponseHeader): void {
     // A member that is behind the one before may answer a serializable read, and its term may be lower.
-    const isReplaced = !this.#options.serializable && isBefore(header, this.#store);
+    const isReplaced = !this.#limits.isSerializable && isBefore(header, this.#store);
     if (isReplaced || isOtherCluster(header, this.#store)) {
       throw new CompactedError("the store was replaced", { code: "OUT_OF_RANGE" });
     }

@@ -8,7 +8,7 @@
  */
 import { ConflictError } from "../errors.ts";
 import type { Entry } from "../keys/entry.ts";
-import { type CallOptions, wholeNumber } from "../keys/options.ts";
+import { type CallOptions, upToDate, wholeNumber } from "../keys/options.ts";
 import type { Lease } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { getAll, type Operation, type PutOptions, put, remove, type Selected } from "../txn/operation.ts";
@@ -143,7 +143,9 @@ export class DoubleBarrier {
     }
     for (let from = own.createRevision + 1; ; ) {
       if (await untilChanged(this.#store, { key: ready }, from, signal, "put")) return;
-      const { revision, readRevision } = await steadily(this.#store, signal, () => this.#store.get(ready, { signal }));
+      const { revision, readRevision } = await steadily(this.#store, signal, () =>
+        this.#store.get(ready, upToDate({ signal })),
+      );
       if (revision > own.createRevision) return;
       from = readRevision + 1;
     }
@@ -212,7 +214,7 @@ async function untilDeleted(
   seen: (entry: Entry<unknown>) => void = () => {},
 ): Promise<void> {
   for (;;) {
-    const entry = await steadily(store, signal, () => store.get(name, { signal }));
+    const entry = await steadily(store, signal, () => store.get(name, upToDate({ signal })));
     const { revision, readRevision } = entry;
     if (revision === 0) return;
     seen(entry);

@@ -15,7 +15,7 @@ import { AccessError, CompactedError, StoreError, TimeoutError, UnknownOutcomeEr
 import type { Key } from "../key.ts";
 import type { Codec } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
-import { type Duration, durationMs, type ReadOptions } from "../keys/options.ts";
+import { type Duration, durationMs, type ReadOptions, upToDate } from "../keys/options.ts";
 import type { Store } from "../store.ts";
 import { compare } from "../txn/condition.ts";
 import { get, put } from "../txn/operation.ts";
@@ -59,8 +59,8 @@ export class Counter {
   }
 
   /** The number as it is now. */
-  async get(options?: ReadOptions): Promise<number> {
-    return (await this.#number.get(options)).value ?? 0;
+  async get(options: ReadOptions = {}): Promise<number> {
+    return (await this.#number.get(upToDate(options))).value ?? 0;
   }
 
   /**
@@ -109,7 +109,7 @@ export class Counter {
     const id = `${this.#writer}-${++this.#writeCount}`;
     let isUnsure = false;
     for (let losses = 0; ; ) {
-      const seen = this.#seen ?? seenIn(await this.#number.get({ timeout: this.#patienceWith(additions) }));
+      const seen = this.#seen ?? seenIn(await this.#number.get(upToDate({ timeout: this.#patienceWith(additions) })));
       const sums = sumsFrom(seen.value, additions);
       const value = sums.findLast((sum) => sum !== null) ?? seen.value;
       const result = await this.#tryWrite(seen, value, id).catch((error: unknown) => {

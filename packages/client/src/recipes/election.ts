@@ -7,7 +7,7 @@ import { listen, stopListening } from "../cluster/waits.ts";
 import { CompactedError, LeaseLostError } from "../errors.ts";
 import { type Codec, encodeValue, text } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
-import type { CallOptions, Duration, ReadOptions } from "../keys/options.ts";
+import { type CallOptions, type Duration, type ReadOptions, upToDate } from "../keys/options.ts";
 import type { LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import { Hold, type HoldOptions, prefixOf, takeTurn } from "./hold.ts";
@@ -118,7 +118,7 @@ export class Election<Value = string> {
     options: ReadOptions,
   ): Promise<{ readonly leader: Entry<Value> | undefined; readonly readRevision: number }> {
     const candidates = await this.#store.getAll(this.#prefix, {
-      ...options,
+      ...upToDate(options),
       codec: this.#codec,
       sortBy: "createRevision",
       limit: 1,

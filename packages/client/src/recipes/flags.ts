@@ -11,7 +11,7 @@ import { type Abortable, listen, stopListening } from "../cluster/waits.ts";
 import { ClosedError, CompactedError, TimeoutError } from "../errors.ts";
 import { type Codec, json } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
-import type { CallOptions } from "../keys/options.ts";
+import { type CallOptions, upToDate } from "../keys/options.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Store } from "../store.ts";
 import { Reader } from "../watch/watch.ts";
@@ -120,7 +120,7 @@ export class FeatureFlags<Defaults extends Readonly<Record<string, FlagValue>>> 
     if (last < this.#unchangedSince) {
       try {
         // At the last one, since the first may have been compacted long ago.
-        const entries = await this.#flags.getAll("", { ...options, revision: last, codec: JSON_VALUE });
+        const entries = await this.#flags.getAll("", { ...upToDate(options), revision: last, codec: JSON_VALUE });
         return new FlagsAtRevision(this.#defaults, entries);
       } catch (error) {
         // Nobody can tell any more what the flags were then.

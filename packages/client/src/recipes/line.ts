@@ -17,7 +17,7 @@ import { repeatable } from "../cluster/unary-call.ts";
 import { type Abortable, listen, stopListening } from "../cluster/waits.ts";
 import { ClosedError, LeaseLostError, NotFoundError, UnknownOutcomeError } from "../errors.ts";
 import { bytes } from "../keys/codec.ts";
-import { type CallOptions, limitsOf } from "../keys/options.ts";
+import { type CallOptions, limitsOf, upToDate } from "../keys/options.ts";
 import { type Lease, timely } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import type { Condition } from "../txn/operation.ts";
@@ -438,7 +438,7 @@ export class Lookout {
   }
 
   async #find(revision: number, signal: AbortSignal): Promise<Ahead | null> {
-    const options = { keysOnly: true, signal } as const;
+    const options = upToDate({ keysOnly: true, signal } as const);
     const first = await this.#store.getAll(this.#line, {
       ...options,
       maxCreateRevision: revision - 1,
@@ -453,7 +453,7 @@ export class Lookout {
     const found = first.find(({ key }) => lasting.has(key)) ?? first[0]!;
     const hasLease = !lasting.has(found.key);
     // The value of ordinary data is nobody's business here.
-    const value = hasLease ? (await this.#store.key(found.key, bytes).get({ signal })).bytes : NO_BYTES;
+    const value = hasLease ? (await this.#store.key(found.key, bytes).get(upToDate({ signal }))).bytes : NO_BYTES;
     return aheadOf(found, hasLease, Buffer.from(value).toString("utf8").slice(0, VALUE_SHOWN));
   }
 }

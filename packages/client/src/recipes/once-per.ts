@@ -16,7 +16,7 @@
 import { ClosedError, LeaseLostError, StoreError } from "../errors.ts";
 import type { Key } from "../key.ts";
 import { json } from "../keys/codec.ts";
-import { type CallOptions, type Duration, durationMs } from "../keys/options.ts";
+import { type CallOptions, type Duration, durationMs, upToDate } from "../keys/options.ts";
 import type { Store } from "../store.ts";
 import { put } from "../txn/operation.ts";
 import { type Lock, type LockOptions, lock } from "./lock.ts";
@@ -106,7 +106,7 @@ class Book {
 
   /** When the period began for which the work is due, or else its last run. */
   async look(options: CallOptions): Promise<number | LastRun> {
-    const { value } = await this.#key.get(options);
+    const { value } = await this.#key.get(upToDate(options));
     if (value === undefined) return this.#askedMs;
     const last = { ...value, key: this.#key.name };
     const lastMs = msOf(value.period);

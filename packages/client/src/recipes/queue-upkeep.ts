@@ -1,7 +1,9 @@
 /** What goes on behind a queue as long as somebody takes its items: it knows the first ones, and gets back those of the dead. */
+
 import { CompactedError } from "../errors.ts";
 import { bytes } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
+import { upToDate } from "../keys/options.ts";
 import type { Store } from "../store.ts";
 import { absent, unchangedSince } from "../txn/condition.ts";
 import { put, remove } from "../txn/operation.ts";
@@ -116,7 +118,7 @@ export class QueueFront {
   /** Reads the first page. Returns its revision. */
   async #read(signal: AbortSignal): Promise<number> {
     const sortBy = this.#order === "key" ? "key" : "createRevision";
-    const first = await this.#store.getAll(ITEMS, { codec: bytes, sortBy, limit: PAGE_SIZE, signal });
+    const first = await this.#store.getAll(ITEMS, upToDate({ codec: bytes, sortBy, limit: PAGE_SIZE, signal }));
     this.#entries = [...first];
     this.#hasMore = first.total > first.length;
     return first.readRevision;
@@ -184,10 +186,10 @@ export class QueueReturns {
 
   async #follow(): Promise<void> {
     const { signal } = this.#closing;
-    const { readRevision } = await steadily(this.#taken, signal, () => this.#taken.get(HELD, { signal }));
+    const { readRevision } = await steadily(this.#taken, signal, () => this.#taken.get(HELD, upToDate({ signal })));
     const range = { from: HELD, to: `${TAKEN}\u{10ffff}` };
     const ends = this.#taken.watch(range, { from: readRevision + 1, only: "delete", resync: true, signal });
-    for await (const page of this.#taken.list(TAKEN, { codec: bytes, signal })) {
+    for await (const page of this.#taken.list(TAKEN, upToDate({ codec: bytes, signal }))) {
       for (const { key } of page) void this.#giveBack(key.slice(TAKEN.length));
     }
     for await (const batch of ends.batches()) {
@@ -208,7 +210,7 @@ export class QueueReturns {
     try {
       await pause(this.#items, random.below(PAUSE_MOST_MS), signal);
       await steadily(this.#items, signal, async () => {
-        const { revision, bytes: value } = await key.get({ signal });
+        const { revision, bytes: value } = await key.get(upToDate({ signal }));
         if (revision === 0) return;
         await this.#items
           .txn()

@@ -16,7 +16,15 @@ import { ClosedError } from "../errors.ts";
 import type { Codec } from "../keys/codec.ts";
 import type { Entry } from "../keys/entry.ts";
 import type { ByteRange, KeySelection, KeySpace } from "../keys/key-space.ts";
-import { atCaller, type CallOptions, checkSignal, type Duration, durationMs, limitsOf } from "../keys/options.ts";
+import {
+  atCaller,
+  boundOf,
+  type CallOptions,
+  checkSignal,
+  type Duration,
+  durationMs,
+  limitsOf,
+} from "../keys/options.ts";
 import { type Changes, Feed, type FeedReceiver } from "../watch/feed.ts";
 import { Backlog, type Event, eventOf, type PutEvent, Reader, type WatchEvent } from "../watch/watch.ts";
 
@@ -25,12 +33,17 @@ export interface ReplicaOptions {
   readonly signal?: AbortSignal | undefined;
   /**
    * How often to ask the cluster whether the replica is up to date. While all is well, `staleness` is hardly more than this. Changes
-   * arrive at once in any case. Default: "5s".
+   * arrive at once in any case. Default: "5s", or half of `maxAge` if that is less, but "250ms" at least.
    */
   readonly checkEvery?: Duration | undefined;
+  /** Leave a member that may be older than this. While there is no other, `staleness` tells. Default: the client's, if it has one. */
+  readonly maxAge?: Duration | undefined;
+  /** Open at this revision or a later one, or fail with OUT_OF_RANGE. Default: the client's, if it has one. */
+  readonly minReadRevision?: number | undefined;
 }
 
-const CHECK_EVERY = "5s";
+const CHECK_EVERY_MS = 5_000;
+const CHECK_EVERY_MS_MIN = 250;
 
 /** A revision that the replica has to reach. */
 interface Goal {
@@ -83,9 +96,12 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
     space: KeySpace,
     selection: KeySelection,
     codec: Codec<Value>,
-    { signal, checkEvery = CHECK_EVERY }: ReplicaOptions,
+    options: ReplicaOptions,
     opened: (error: unknown) => void,
   ) {
+    const bound = boundOf(options, core.bound);
+    const halfAgeMs = Math.max((bound?.maxAgeMs ?? Number.POSITIVE_INFINITY) / 2, CHECK_EVERY_MS_MIN);
+    const { signal, checkEvery = Math.min(CHECK_EVERY_MS, halfAgeMs) } = options;
     checkSignal(signal);
     this.#core = core;
     this.#space = space;
@@ -101,7 +117,7 @@ export class Replica<Value = string> implements ReadonlyMap<string, Value> {
       progressed: (revision, isListed) => this.#progressed(revision, isListed),
       failed: (error) => this.#finish(error),
     };
-    this.#feed = new Feed(core, this.#keys, { from: 0, resync: "from nothing" }, receiver);
+    this.#feed = new Feed(core, this.#keys, { from: 0, resync: "from nothing", bound }, receiver);
     if (signal?.aborted) this.#finish(signal.reason);
   }
 

@@ -51,6 +51,7 @@ export class FakeCluster {
   readonly faults: Faults;
   readonly closing: AbortSignal = new AbortController().signal;
   timeoutMs = 10_000;
+  seenRevision = 0;
   streams: FakeStream[] = [];
   revision = 1;
   compactRevision = 0;
@@ -173,6 +174,7 @@ export class FakeStream {
   isSilent = false;
   /** Requests for progress that were answered. */
   progressCount = 0;
+  readonly saw = (): void => {};
   readonly #cluster: FakeCluster;
   readonly #handler: StreamHandler;
   #requests: Init<WatchRequest>[] = [];

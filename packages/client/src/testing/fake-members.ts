@@ -64,7 +64,11 @@ export class FakeWorld extends ManualWorld implements ClientWorld {
       });
       return near.asDuplex();
     }
-    near.peer = (bytes) => this.nextTurn(() => member.isPaused || far.destroyed || far.emit("data", bytes));
+    near.peer = (bytes) => {
+      const arrive = (): unknown => member.isPaused || far.destroyed || far.emit("data", bytes);
+      if (member.tripMs === 0) this.nextTurn(arrive);
+      else this.memberTimers.after(member.tripMs, arrive);
+    };
     far.peer = (bytes) => this.nextTurn(() => member.isPaused || near.destroyed || near.emit("data", bytes));
     near.once("close", () => this.nextTurn(() => far.destroy()));
     far.once("close", () => this.nextTurn(() => near.destroy()));
@@ -92,6 +96,8 @@ export class FakeMember {
   isUp = true;
   /** Its connections stay open, and nothing gets through. */
   isPaused = false;
+  /** How long a round trip to it takes. */
+  tripMs = 0;
   clusterId = 7n;
   memberId: bigint;
   /** The leases of its store. A member of another store gets a set of its own. */

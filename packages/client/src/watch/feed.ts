@@ -5,9 +5,11 @@
  *
  *     listing what is known ──▶ watching ──▶ history gone ──▶ listing anew ──▶ watching
  */
-import { keyAfter } from "@quorate/api";
+import { type Bound, keyAfter } from "@quorate/api";
 import type { Event, KeyValue, ResponseHeader } from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/world";
+import { answerError } from "../cluster/answer-error.ts";
+import { futureRevision, UNBOUNDED } from "../cluster/bounds.ts";
 import { range } from "../cluster/methods.ts";
 import { pause } from "../cluster/waits.ts";
 import type { ClientCore } from "../core.ts";
@@ -42,6 +44,8 @@ export interface FeedOptions {
   readonly only?: "put" | "delete" | undefined;
   /** What to do when the history is gone. "from nothing" also begins with a listing of all keys. */
   readonly resync?: boolean | "from nothing" | undefined;
+  /** How old the member may become, and the least revision at which a feed of the next changes begins. Listings are linearizable. */
+  readonly bound?: Bound | undefined;
 }
 
 /** A revision, and the store in which it was read. */
@@ -73,7 +77,7 @@ export class Feed implements Receiver {
   #resumed: (() => void) | null = null;
 
   constructor(core: ClientCore, keys: ByteRange, options: FeedOptions, receiver: FeedReceiver) {
-    const { from, prevKv, only, resync = false } = options;
+    const { from, prevKv, only, resync = false, bound = UNBOUNDED } = options;
     this.#core = core;
     this.#keys = keys;
     this.#options = options;
@@ -82,7 +86,14 @@ export class Feed implements Receiver {
     this.#isIgnorant = resync === "from nothing";
     // Who resyncs has to hear of all changes to know which keys there are.
     const filters = resync !== false || only === undefined ? [] : [only === "put" ? DELETE : PUT];
-    this.#subscription = new Subscription(core.watches, keys, from, { prevKv, filters }, this);
+    this.#subscription = new Subscription(
+      core.watches.within(bound.maxAgeMs),
+      keys,
+      from,
+      { prevKv, filters },
+      this,
+      bound,
+    );
     if (resync === false) this.#subscription.start();
     else void this.#list(resync === true ? () => this.#learn() : () => this.#compare());
   }
@@ -156,6 +167,8 @@ export class Feed implements Receiver {
       try {
         const { revision, store } = await attempt();
         if (this.#isClosed) return;
+        const least = this.#subscription.next === 0 ? (this.#options.bound?.minRevision ?? 0) : 0;
+        if (revision < least) return this.failed(answerError(futureRevision(least, revision), "", false));
         this.#subscription.moveTo(revision + 1, store);
         this.#isListing = false;
         this.#receiver.progressed(revision, true);

@@ -13,6 +13,7 @@
  */
 import { watchCancelReasons } from "@quorate/api";
 import type { Event, Init, ResponseHeader, WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
+import { UNBOUNDED } from "../cluster/bounds.ts";
 import { range } from "../cluster/methods.ts";
 import { AccessError, CompactedError, StoreError, TimeoutError, UnavailableError } from "../errors.ts";
 import type { ByteRange } from "../keys/key-space.ts";
@@ -37,6 +38,8 @@ export interface SubscriptionOptions {
 export interface SubscriptionStart {
   /** The position may be one that the store has yet to reach, instead of one that was reached in another store. Default: false. */
   readonly awaitsStart?: boolean | undefined;
+  /** A subscription to the next changes does not begin before this revision, and fails if the store lacks it. Default: 0. */
+  readonly minRevision?: number | undefined;
 }
 
 /** Tokens that are refused one after the other, before the client gives up. */
@@ -68,6 +71,9 @@ export class Subscription implements Subscriber {
   #awaitsStart: boolean;
   /** The store has not reached the position, and the next watcher is to begin with the next change. */
   #isEarly = false;
+  readonly #minRevision: number;
+  /** To a member that is behind this revision, the next changes would include some that the client knows to be past. */
+  #pastRevision: number;
 
   constructor(
     streams: WatchStreams,
@@ -75,7 +81,7 @@ export class Subscription implements Subscriber {
     next: number,
     options: SubscriptionOptions,
     receiver: Receiver,
-    { awaitsStart = false }: SubscriptionStart = {},
+    { awaitsStart = false, minRevision = 0 }: SubscriptionStart = {},
   ) {
     this.#streams = streams;
     this.#keys = keys;
@@ -83,6 +89,8 @@ export class Subscription implements Subscriber {
     this.#options = options;
     this.#receiver = receiver;
     this.#awaitsStart = awaitsStart;
+    this.#minRevision = minRevision;
+    this.#pastRevision = next === 0 ? Math.max(minRevision, streams.cluster.seenRevision) : 0;
   }
 
   /** Everything before this revision was passed on; 0 while the first watcher is not created. */
@@ -142,7 +150,7 @@ export class Subscription implements Subscriber {
       return true;
     }
     this.#reached();
-    if (this.#next === 0) {
+    if (this.#next === 0 && header.revision >= this.#pastRevision) {
       this.#next = header.revision + 1;
       this.#isBeginning = true;
       this.#store = header;
@@ -151,7 +159,7 @@ export class Subscription implements Subscriber {
       this.stop();
       this.#lost(header);
       return false;
-    } else if (header.revision < this.#next - 1 || isBefore(header, this.#store)) {
+    } else if (this.#next === 0 || header.revision < this.#next - 1 || isBefore(header, this.#store)) {
       this.#watcher!.close();
       this.#watcher = null;
       void this.#checkStore();
@@ -278,8 +286,10 @@ export class Subscription implements Subscriber {
   /** Finds out whether the member is behind the others or the store is another one. */
   async #checkStore(): Promise<void> {
     try {
-      const { header } = await this.#streams.cluster.call(range, { key: this.#keys.key, keysOnly: true });
+      const limits = this.#next === 0 ? { bound: { ...UNBOUNDED, minRevision: this.#minRevision } } : {};
+      const { header } = await this.#streams.cluster.call(range, { key: this.#keys.key, keysOnly: true }, limits);
       if (!this.#isRunning || this.#watcher !== null) return;
+      this.#pastRevision = Math.min(this.#pastRevision, header!.revision);
       const isOlder = header!.revision < this.#next - 1 || isBefore(header!, this.#store);
       if (isOlder || isOtherCluster(header!, this.#store)) {
         this.#isRunning = false;

@@ -1,5 +1,5 @@
 /**
- * All watchers of a client. They share one stream, opened when the first watcher needs it and closed after the last. If it is lost,
+ * All watchers of a client. Those that allow the same age share one stream, opened when the first watcher needs it and closed after the last. If it is lost,
  * or its member is, the watchers go on by another; if that fails too, after a pause that grows.
  */
 
@@ -18,7 +18,10 @@ import { pauseWithin } from "../cluster/waits.ts";
 import { AccessError, ClosedError, type StoreError } from "../errors.ts";
 
 export class WatchStreams {
-  readonly cluster: Pick<Cluster, "call" | "stream" | "world">;
+  readonly cluster: Pick<Cluster, "call" | "seenRevision" | "stream" | "world">;
+  /** How old the member of these streams may become, in milliseconds. */
+  readonly maxAgeMs: number;
+  readonly #byAge: Map<number, WatchStreams> = new Map();
   /** Takes new watchers. */
   #stream: SharedStream | null = null;
   #pause: Timer | null = null;
@@ -26,8 +29,17 @@ export class WatchStreams {
   #failures = 0;
   readonly #waiting: Set<Watcher> = new Set();
 
-  constructor(cluster: Pick<Cluster, "call" | "stream" | "world">) {
+  constructor(cluster: WatchStreams["cluster"], maxAgeMs: number = Number.POSITIVE_INFINITY) {
     this.cluster = cluster;
+    this.maxAgeMs = maxAgeMs;
+  }
+
+  /** The streams for watchers that allow this age. A member knows one age for a whole stream. */
+  within(maxAgeMs: number): WatchStreams {
+    if (maxAgeMs === this.maxAgeMs) return this;
+    const streams = this.#byAge.get(maxAgeMs) ?? new WatchStreams(this.cluster, maxAgeMs);
+    if (this.#byAge.size < SHARED_AGES_MAX) this.#byAge.set(maxAgeMs, streams);
+    return streams;
   }
 
   /** Creates a watcher, on the next member if there is none now. */
@@ -64,7 +76,7 @@ export class WatchStreams {
   }
 
   #add(watcher: Watcher): void {
-    this.#stream ??= new SharedStream(this);
+    this.#stream ??= new SharedStream(this, watcher.subscriber!.request.key!);
     this.#stream.add(watcher);
   }
 
@@ -81,6 +93,9 @@ export class WatchStreams {
     });
   }
 }
+
+/** Watchers with yet another age have a stream each. */
+const SHARED_AGES_MAX = 64;
 
 /** Whether no member and no later time will help. */
 function isLasting(error: StoreError): boolean {
@@ -138,10 +153,13 @@ class SharedStream implements StreamHandler {
   #revision = 0;
   #isOver = false;
 
-  constructor(streams: WatchStreams) {
+  /** `key` is one that the client may read. */
+  constructor(streams: WatchStreams, key: Uint8Array) {
+    const { maxAgeMs } = streams;
+    const age = maxAgeMs === Number.POSITIVE_INFINITY ? undefined : { maxAgeMs, key };
     this.#streams = streams;
     this.#order = new ProgressOrder(streams.cluster);
-    this.#call = streams.cluster.stream(watch, this);
+    this.#call = streams.cluster.stream(watch, this, { age, follows: true });
     this.#wait();
   }
 
@@ -187,7 +205,10 @@ class SharedStream implements StreamHandler {
     const response = WatchResponse.decode(buffer, start, end);
     this.#hasHeard = true;
     const revision = response.header?.revision ?? 0;
-    if (revision > this.#revision) this.#revision = revision;
+    if (revision > this.#revision) {
+      this.#revision = revision;
+      this.#call.saw(revision);
+    }
     if (response.created) this.#answered(response);
     else if (response.canceled) this.#canceled(response);
     else if (response.events.length > 0) {

@@ -12,7 +12,7 @@ import { ClosedError } from "../errors.ts";
 import type { Codec } from "../keys/codec.ts";
 import { Entry } from "../keys/entry.ts";
 import type { KeySelection, KeySpace } from "../keys/key-space.ts";
-import { type CallOptions, checkSignal, limitsOf } from "../keys/options.ts";
+import { boundOf, type CallOptions, checkSignal, type Duration, limitsOf } from "../keys/options.ts";
 import { type Changes, Feed } from "./feed.ts";
 
 export interface WatchOptions {
@@ -21,6 +21,10 @@ export interface WatchOptions {
    * reached the revision before, it was restored from a backup since that was read, and the loop throws `CompactedError`.
    */
   readonly from?: number | undefined;
+  /** Leave a member that may be older than this; less than a second counts as one. Default: the client's `maxAge`, if it has one. */
+  readonly maxAge?: Duration | undefined;
+  /** Without `from`: begin behind this revision or a later one, or fail with OUT_OF_RANGE. Default: the client's, if it has one. */
+  readonly minReadRevision?: number | undefined;
   /** Ends the watch, whose loop then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
   /** Tell with each change what the key was before. Default: false. */
@@ -89,6 +93,7 @@ export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<V
     if (!Number.isSafeInteger(from) || from < 0) throw new RangeError(`from is ${from}: it has to be a revision`);
     if (!(bufferBytes > 0)) throw new RangeError(`bufferBytes is ${bufferBytes}: it has to be above 0`);
     checkSignal(signal);
+    const bound = boundOf(options, core.bound);
     const keys = space.range(selection);
     this.#space = space;
     this.#codec = codec;
@@ -105,7 +110,7 @@ export class Watch<Value = string> implements AsyncIterableIterator<WatchEvent<V
     this.#feed = new Feed(
       core,
       keys,
-      { from, prevKv: previous, only, resync },
+      { from, prevKv: previous, only, resync, bound },
       {
         changed: (changes) => this.#changed(changes),
         progressed: () => this.#started(),

@@ -43,6 +43,8 @@ export class ClientCall implements Timed {
   deadlineSlot = -1;
   deadlineBefore: Timed | null = null;
   deadlineAfter: Timed | null = null;
+  /** The answer's headers, by lower-case name; null until they have come. */
+  headers: ReadonlyMap<string, string> | null = null;
   readonly #home: CallHome;
   readonly #handler: ClientStreamHandler | null;
   readonly #done: UnaryDone | null;
@@ -135,6 +137,7 @@ export class ClientCall implements Timed {
   }
 
   headersReceived(metadata: ReadonlyMap<string, string>): void {
+    this.headers = metadata;
     this.#handler?.headers?.(this, metadata);
   }
 
