@@ -1,6 +1,6 @@
 /** What the commands of `quorate ctl` have in common: each gets a session, and its errors are told as etcdctl tells them. */
 import { StoreError, TimeoutError, UnavailableError } from "@quorate/client";
-import { kindOf } from "@quorate/client/cluster";
+import { isBehind, kindOf } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
 import { type Command, CommandError, type CommandGroup, EXIT } from "../commands/command-tree.ts";
 import { Session, type Surroundings } from "./session.ts";
@@ -59,6 +59,8 @@ export function textOf(error: StoreError, needsLeader = false): string {
   const { cause } = error;
   const kind = cause instanceof RpcError ? kindOf(cause) : undefined;
   if (kind !== undefined && (needsLeader || kind !== "NoLeader")) return (cause as RpcError).message;
+  // etcdctl has no bounds, and so no words of its own for a member that is behind one.
+  if (isBehind(cause)) return (cause as RpcError).message;
   if (error instanceof TimeoutError || error instanceof UnavailableError || error.code === "DEADLINE_EXCEEDED") {
     return LATE;
   }

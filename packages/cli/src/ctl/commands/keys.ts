@@ -19,6 +19,7 @@ import { messageResult, type Result } from "../../commands/printer.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../command.ts";
 import { bytesOf, type Word } from "../input.ts";
 import type { Connection } from "../session.ts";
+import { BOUND_FLAGS, boundOf, revisionWithin } from "./bounds.ts";
 import { leaseIdOf } from "./lease.ts";
 
 export const get: CtlCommand = {
@@ -47,14 +48,19 @@ export const get: CtlCommand = {
     flag("min-mod-rev", "int", "Minimum modification revision", "0"),
     flag("max-mod-rev", "int", "Maximum modification revision", "0"),
     flag("stream", "bool", "Use the RangeStream RPC"),
+    ...BOUND_FLAGS,
   ],
   async run(session, operands) {
     const { values } = session;
     const request = getRequest(values, operands);
+    const bound = boundOf(values);
+    if (bound !== undefined && !values.isSet("consistency")) request.serializable = true;
     const connection = await session.connect();
+    const isPinned = bound !== undefined && values.isTrue("stream");
+    const within = isPinned ? await revisionWithin(connection, bound, request.key!) : 0;
     const response = values.isTrue("stream")
-      ? await streamed(connection, request)
-      : await connection.call(methods.range, request, { isSerializable: request.serializable });
+      ? await streamed(connection, { ...request, revision: request.revision || (request.serializable ? within : 0) })
+      : await connection.call(methods.range, request, { isSerializable: request.serializable, bound });
     if (values.isTrue("count-only") && connection.printer.format !== "fields") {
       throw badArguments("--count-only is only for `--write-out=fields`");
     }

@@ -5,14 +5,21 @@
  *        ▲          │          │
  *        └──────────┴──────────┘  the stream was lost: all go on behind what they have heard
  *
- * They do not if every member in turn has no leader or is a learner: somebody who waits for events has to know that none will come.
+ * They do not if every member in turn has no leader, is a learner or is behind: somebody who waits for events has to know that none will come.
  *
  * One watch is asked for at a time, since a refused one has no id by which it could be told from others.
  */
 import type { Init, WatchCreateRequest, WatchRequest } from "@quorate/api/messages";
 import { WatchResponse } from "@quorate/api/messages";
 import { type StoreError, UnavailableError } from "@quorate/client";
-import { type Cluster, type ClusterStream, isAloneOnly, methods } from "@quorate/client/cluster";
+import {
+  type Cluster,
+  type ClusterStream,
+  isAloneOnly,
+  isBehind,
+  methods,
+  type StreamAge,
+} from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
 
 /** How long the next stream is put off after one was lost. */
@@ -38,16 +45,19 @@ interface Watch {
 
 export class WatchStream {
   readonly #cluster: Cluster;
+  readonly #age: StreamAge | undefined;
   #stream: ClusterStream<WatchRequest> | null = null;
   #waiting: Watch[] = [];
   #asked: Watch | null = null;
   #created: Map<bigint, Watch> = new Map();
-  /** How many members in succession could serve no watch, because they have no leader or are learners. */
+  /** How many members in succession could serve no watch, because they have no leader, are learners or are behind. */
   #aloneCount = 0;
   #isPaused = false;
   #pause: NodeJS.Timeout | null = null;
 
-  constructor(cluster: Cluster) {
+  /** With `age`, a member that may be older than that is left. */
+  constructor(cluster: Cluster, age?: StreamAge) {
+    this.#age = age;
     this.#cluster = cluster;
   }
 
@@ -79,10 +89,14 @@ export class WatchStream {
 
   #opened(): ClusterStream<WatchRequest> {
     if (this.#stream === null) {
-      this.#stream = this.#cluster.stream(methods.watch, {
-        message: (buffer, start, end) => this.#heard(WatchResponse.decode(buffer, start, end)),
-        ended: (error) => this.#lost(error),
-      });
+      this.#stream = this.#cluster.stream(
+        methods.watch,
+        {
+          message: (buffer, start, end) => this.#heard(WatchResponse.decode(buffer, start, end)),
+          ended: (error) => this.#lost(error),
+        },
+        { age: this.#age },
+      );
       if (this.#isPaused) this.#stream.pause();
     }
     return this.#stream;
@@ -139,7 +153,7 @@ export class WatchStream {
     this.#created = new Map();
     this.#asked = null;
     this.#waiting = [];
-    const isAlone = error?.cause instanceof RpcError && isAloneOnly(error.cause);
+    const isAlone = error?.cause instanceof RpcError && (isAloneOnly(error.cause) || isBehind(error.cause));
     this.#aloneCount = isAlone ? this.#aloneCount + 1 : 0;
     const isLasting = error !== null && !(error instanceof UnavailableError) && !error.retryable;
     if (isLasting || (isAlone && this.#aloneCount >= this.#cluster.addressCount)) {

@@ -1,5 +1,5 @@
 /** `quorate ctl watch`: prints events as they come, until it is interrupted. With -i, watches are asked for line by line. */
-import { EventType, prefixEnd } from "@quorate/api";
+import { EventType, prefixEnd, watchedKeyOf } from "@quorate/api";
 import { Event, type Init, ResponseHeader, type WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
 import type { StoreError } from "@quorate/client";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
@@ -9,6 +9,7 @@ import type { Printer, Result } from "../../commands/printer.ts";
 import { badArguments, type CtlCommand, exitCodeOf, textOf } from "../command.ts";
 import { bytesOf, InputLines, readable, type Word, wordsOf } from "../input.ts";
 import type { Surroundings } from "../session.ts";
+import { BOUND_FLAGS, boundOf, revisionWithin } from "./bounds.ts";
 import { runToEnd } from "./program.ts";
 import { type Listener, WatchStream } from "./watch-stream.ts";
 
@@ -29,23 +30,36 @@ export const watch: CtlCommand = {
     flag("rev", "int", "Revision to start watching", "0"),
     flag("prev-kv", "bool", "get the previous key-value pair before the event happens"),
     flag("progress-notify", "bool", "get periodic watch progress notification from server"),
+    ...BOUND_FLAGS,
   ],
   variables: [WATCH_KEY, WATCH_RANGE_END],
   async run(session, operands, dashAt) {
     const { surroundings, values } = session;
     const preset = keysOf(surroundings.environment);
+    const bound = boundOf(values);
     if (values.isTrue("interactive")) {
+      if (bound !== undefined) throw badArguments("--max-age and --min-revision are not for interactive mode");
       const { cluster, printer } = await session.connect();
       await interactive(new WatchStream(cluster), printer, surroundings, preset);
       return;
     }
     const { keys, command } = partedArguments(operands, dashAt, preset);
     const request = watchRequest(values, keys);
-    const { cluster, printer } = await session.connect();
-    const stream = new WatchStream(cluster);
+    const connection = await session.connect();
+    const { cluster, printer } = connection;
+    const key = watchedKeyOf(request.key!);
+    const within = bound === undefined ? null : await revisionWithin(connection, bound, key);
+    const startRevision = request.startRevision || (within === null ? 0 : within + 1);
+    const stream = new WatchStream(
+      cluster,
+      Number.isFinite(bound?.maxAgeMs) ? { maxAgeMs: bound!.maxAgeMs, key } : undefined,
+    );
     try {
       const cause = await new Promise<StoreError | null>((resolve, reject) => {
-        stream.watch(request, new Teller(stream, printer, surroundings, command, resolve, reject));
+        stream.watch(
+          { ...request, startRevision },
+          new Teller(stream, printer, surroundings, command, resolve, reject),
+        );
       });
       throw new CommandError(EXIT.interrupted, "watch is canceled by the server", cause === null ? {} : { cause });
     } finally {
@@ -110,7 +124,10 @@ async function interactive(
 
 function flagsOf(words: readonly string[]): ReturnType<typeof readFlags> {
   try {
-    return readFlags(watch.flags ?? [], words);
+    return readFlags(
+      watch.flags!.filter((each) => !BOUND_FLAGS.includes(each)),
+      words,
+    );
   } catch (error) {
     throw error instanceof FlagError ? badArguments(error.message) : error;
   }

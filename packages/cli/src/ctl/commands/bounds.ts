@@ -1,0 +1,31 @@
+/** The flags by which `get` and `watch` say how old what they show may be. etcdctl does not have them. */
+import { type Bound, parseMaxAge, parseMinRevision } from "@quorate/api";
+import { methods } from "@quorate/client/cluster";
+import { type Flag, type FlagValues, flag } from "../../commands/flags.ts";
+import { badArguments } from "../command.ts";
+import type { Connection } from "../session.ts";
+
+export const BOUND_FLAGS: readonly Flag[] = [
+  flag("max-age", "string", "Use what the member has if it is not older than this, such as 2s"),
+  flag("min-revision", "string", "Use what the member has if it has come to this revision"),
+];
+
+/** Undefined if neither flag is given. Throws CommandError. */
+export function boundOf(values: FlagValues): Bound | undefined {
+  if (!values.isSet("max-age") && !values.isSet("min-revision")) return undefined;
+  const read = (name: string, parse: (text: string) => number | string, unset: number): number => {
+    const parsed = values.isSet(name) ? parse(values.text(name)) : unset;
+    if (typeof parsed === "string") throw badArguments(`--${name} ${parsed}`);
+    return parsed;
+  };
+  return {
+    maxAgeMs: read("max-age", parseMaxAge, Number.POSITIVE_INFINITY),
+    minRevision: read("min-revision", parseMinRevision, 0),
+  };
+}
+
+/** Finds a member within the bound, for a stream that follows, and returns its revision. Rejects with StoreError. */
+export async function revisionWithin(connection: Connection, bound: Bound, key: Uint8Array): Promise<number> {
+  const { header } = await connection.call(methods.range, { key, countOnly: true, serializable: true }, { bound });
+  return header!.revision;
+}
