@@ -11,6 +11,8 @@ export interface Flag {
   readonly default: string;
   readonly help: string;
   readonly isRequired?: boolean;
+  /** etcdctl's command of the same name does not have it. */
+  readonly isAdded?: boolean;
   /** What the value may be, if a shell should offer it. */
   readonly choices?: readonly string[];
 }

@@ -29,6 +29,8 @@ export interface Section {
   readonly commands: readonly (Command | CommandGroup)[];
 }
 
+const ADDED = "\nFlags that etcdctl does not have:\n";
+
 /** `isAdvised`: errors are followed by what can be done about them, and not by their causes alone. */
 export function ctlManner(
   sections: readonly Section[],
@@ -48,16 +50,18 @@ export function ctlManner(
   const examplesOf = ({ examples }: Command | CommandGroup): string =>
     examples === undefined ? "" : `\nExamples:\n${examples.replace(/^/gm, "  ")}\n`;
 
-  /** The page without what stands before its usage and after it. */
-  const usage = (page: string): string => page.slice(page.indexOf("Usage:\n")).replace(closing, "");
+  /** The page without what stands before its usage and after it. Scripts get the very words of etcdctl, so added flags are left out. */
+  const usage = (page: string): string => page.slice(page.indexOf("Usage:\n")).split(ADDED)[0]!.replace(closing, "");
 
   return {
     commandHelp(command, path, flags) {
       const operands = command.operands === undefined ? "" : ` ${command.operands}`;
       const more = command.hidesFlags === true ? "" : " [flags]";
-      const listed = flagUsages([...(command.flags ?? []), helpFlagOf(command.name)]);
+      const added = command.flags?.filter(({ isAdded }) => isAdded) ?? [];
+      const alike = command.flags?.filter(({ isAdded }) => !isAdded) ?? [];
+      const listed = flagUsages([...alike, helpFlagOf(command.name)]);
       const usage = `Usage:\n  ${path}${operands}${more}\n${examplesOf(command)}\nFlags:\n${listed}${inherited(flags)}`;
-      return inOwnName(`${describe(command)}${usage}${closing}`);
+      return inOwnName(`${describe(command)}${usage}${added.length === 0 ? "" : ADDED + flagUsages(added)}${closing}`);
     },
 
     groupHelp(group, path, flags, isRoot) {

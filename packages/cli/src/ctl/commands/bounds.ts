@@ -8,7 +8,7 @@ import type { Connection } from "../session.ts";
 export const BOUND_FLAGS: readonly Flag[] = [
   flag("max-age", "string", "Use what the member has if it is not older than this, such as 2s"),
   flag("min-revision", "string", "Use what the member has if it has come to this revision"),
-];
+].map((each) => ({ ...each, isAdded: true }));
 
 /** Undefined if neither flag is given. Throws CommandError. */
 export function boundOf(values: FlagValues): Bound | undefined {
