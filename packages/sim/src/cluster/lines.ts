@@ -44,8 +44,8 @@ interface Connection {
 
 /** A path that takes only small packets blocks a line that has more than this to send. */
 const SMALL_BYTES = 100;
-/** A blocked connection breaks at one in so many tries to get through, which are half a heartbeat apart. */
-const BREAKS_ONE_IN = 30;
+/** A blocked connection breaks at one in so many tries to get through, which are half a heartbeat apart. Each world has one of these. */
+const BREAKS_ONE_IN = [20, 200, 2000];
 /** The server's limit for the answer to a request for a database is minutes, which no world waits for. */
 const FETCH_MS = 15_000;
 const UNKNOWN_HOST: Line = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
@@ -59,6 +59,7 @@ export class SimLines {
   readonly #dice: Dice;
   /** Those that have not broken. */
   readonly #connections = new Set<Connection>();
+  readonly #breaksOneIn: number;
   #fetchCount = 0;
 
   constructor(cluster: ClusterView, network: SimNetwork, memberUrls: () => readonly string[]) {
@@ -66,6 +67,7 @@ export class SimLines {
     this.#cluster = cluster;
     this.#network = network;
     this.#dice = cluster.world.chance.dice("lines");
+    this.#breaksOneIn = cluster.world.chance.trait("lines break", BREAKS_ONE_IN);
     cluster.listen(this);
   }
 
@@ -153,7 +155,7 @@ export class SimLines {
     const { from, to, sent, arrived } = way;
     const { waitingBytes } = way === connection.there ? connection.ofObserver : connection.ofMember;
     if (this.#network.isBlocked(from.node.id, to.node.id, waitingBytes > SMALL_BYTES)) {
-      if (this.#dice.oneIn(BREAKS_ONE_IN)) this.#break(connection);
+      if (this.#dice.oneIn(this.#breaksOneIn)) this.#break(connection);
       else time.after(scenario.heartbeatMs / 2, () => this.#pass(connection, way));
       return;
     }

@@ -1,4 +1,5 @@
-/** What strikes observers: those faults of members that need no vote and no place in the list, and two of their own. */
+/** What strikes observers: those faults of members that need no vote and no place in the list, and three of their own. */
+import { probe } from "../clients/probe.ts";
 import { DISK_FAULTS } from "./disks.ts";
 import type { Fault } from "./fault.ts";
 import { NETWORK_FAULTS } from "./links.ts";
@@ -17,6 +18,22 @@ export const OBSERVER_FAULTS: readonly Fault[] = [
         cluster.world.trace.line(victim.name, () => `LOSES ITS LINE to ${member.name}`);
         cluster.lines.cut(victim, member);
       }
+    },
+  },
+  {
+    // The observer makes its proposals again in the next term, and the first ones arrive after all.
+    name: "lateProposals",
+    themes: [],
+    strike({ cluster, victim, dice, undoLater }) {
+      const leader = cluster.leader();
+      const next = dice.pickIfAny(cluster.served().filter((node) => node !== leader));
+      if (leader === null || next === null) return false;
+      const forMs = dice.between(0.3, 3) * cluster.world.scenario.electionMs;
+      cluster.world.trace.line(victim.name, () => `MESSAGES FOR ${leader.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`);
+      undoLater(cluster.network.stall(victim.id, leader.id), forMs);
+      probe(cluster, victim, () => {});
+      cluster.operator.requests.moveLeader(leader, next.id);
+      return true;
     },
   },
   {

@@ -60,8 +60,11 @@ export class OldObservers implements Actor {
     const next = this.#next;
     const { world } = next;
     const { clusterId } = old.member.state.membership;
+    const [first] = next.served();
+    if (world.phase !== "faults") return;
+    if (first === undefined) return void world.time.after(world.scenario.heartbeatMs, () => this.#comeBack(old));
     // The server refuses the lines of another cluster by their headers.
-    if (world.phase !== "faults" || next.served()[0]?.member.state.membership.clusterId !== clusterId) return;
+    if (first.member.state.membership.clusterId !== clusterId) return;
     let oldIndex = 0;
     let judgedIndex = 0;
     const identity = { kind: "observer", memberId: old.id, clusterId, members: [], token: "" } as const;

@@ -19,7 +19,10 @@ export async function restore(recovery: Recovery, backups: readonly Backup[]): P
   if (backup.revision < backups.at(-1)!.revision) world.count("restoresOfOlderBackups");
 
   // With the old token, members at the old addresses get the old ids.
-  const founders = foundersOf(dice.pick([1, 3, 3]), dice.pick(["etcd-cluster", "restored"]));
+  // Only then does the new cluster have the old one's id too, and let its observers in.
+  const founders = world.hasObservers
+    ? foundersOf(world.scenario.memberCount)
+    : foundersOf(dice.pick([1, 3, 3]), dice.pick(["etcd-cluster", "restored"]));
   const next = new Cluster(world, founders);
   for (const { name, disk } of next.nodes) {
     const bench = new Workbench(world, dice);
