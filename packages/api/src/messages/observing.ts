@@ -25,6 +25,8 @@ export interface LogPosition {
   /** The newest revision that it has applied, and the time in that revision's stamp; 0 if the time is unknown. */
   readonly revision: number;
   readonly revisionTimeMs: number;
+  /** The entry up to which it had applied its log at that revision; 0: none. */
+  readonly appliedIndex: number;
 }
 export const LogPosition: MessageType<LogPosition> = message("quorate.LogPosition", {
   index: uint64(1),
@@ -32,6 +34,7 @@ export const LogPosition: MessageType<LogPosition> = message("quorate.LogPositio
   head: bytes(3),
   revision: uint64(4),
   revisionTimeMs: int64(5, "revision_time_ms"),
+  appliedIndex: uint64(6, "applied_index"),
 });
 
 /** The observer's first message. */

@@ -20,7 +20,7 @@ export class MemberLine {
   readonly urls: readonly string[];
   /** The last that has come on the line that is open; null if there is none. */
   standing: MemberStanding | null = null;
-  /** The member was asked for a read index as the leader of this term, and has answered. */
+  /** The member was asked for a read index in this term, and has answered. */
   confirmedTerm = 0;
   /** The monotonic time at which the member first spoke on this line. */
   sinceMs = 0;

@@ -25,6 +25,7 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../testing/simulated-cluster.ts";
+import { leadsThrough, positionOf } from "./position.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
 const RANGE = "/etcdserverpb.KV/Range";
@@ -247,6 +248,38 @@ for (const [name, putCount] of [
     assert.equal(get(cluster, observer, true), "old");
   });
 }
+
+test("an observer that is ahead of a cluster that was begun again finds that out through a follower", async () => {
+  const { cluster, observer } = await observed();
+  cluster.leader.member.consensus.transferLeadership(cluster.followers[0]!.id);
+  cluster.advance(300);
+  for (let i = 0; i < 5; i++) put(cluster, cluster.leader, "old");
+  const again = await SimulatedCluster.serving(3);
+  cluster.cutOff(observer);
+  cluster.advance(11_000);
+  cluster.isLost = () => true;
+  cluster.machines.splice(0, 3, ...again.machines);
+  observer.unreached.add(again.leader);
+  cluster.reconnect(observer);
+  for (let i = 0; i < 80; i++) {
+    cluster.advance(100);
+    again.advance(100);
+  }
+  assert.equal((observer.failure as { kind?: string } | null)?.kind, "ObserverDiverged");
+});
+
+test("a history with more new revisions than new entries does not lead through an observer's position", async () => {
+  const { cluster, observer } = await observed({}, 1);
+  put(cluster, observer, "1");
+  const historyOf = ({ parts, member }: ClusterMachine) => ({ logStorage: parts.logStorage, state: member.state });
+  const position = positionOf(historyOf(observer), observer.member.consensus.lastEntry);
+  for (let i = 0; i < 3; i++) put(cluster, cluster.leader, "2");
+  const history = historyOf(cluster.leader);
+  assert.ok(leadsThrough(history, position));
+  const { backend, store } = history.state;
+  const raised = { ...history, state: { backend, store: { revision: store.revision + 1000 } } };
+  assert.ok(!leadsThrough(raised, position));
+});
 
 test("a learner that was started as an observer serves what other learners refuse", async () => {
   const cluster = await SimulatedCluster.serving(1, { observes: true });

@@ -21,7 +21,15 @@ const HEAD_BYTES = 32;
 export function positionOf(history: History, last: { readonly index: number; readonly term: number }): LogPosition {
   const { revision } = history.state.store;
   const head = headOf(history, index(last.index), last.term);
-  return { index: last.index, term: last.term, head, revision, revisionTimeMs: timeOf(history, revision) };
+  const { appliedIndex } = history.state.backend;
+  return {
+    index: last.index,
+    term: last.term,
+    head,
+    revision,
+    revisionTimeMs: timeOf(history, revision),
+    appliedIndex,
+  };
 }
 
 /** False if the member's history shows that it does not lead through this position. The member has applied `position.index`. */
@@ -31,7 +39,11 @@ export function leadsThrough(history: History, position: LogPosition): boolean {
   if ((history.logStorage.term(at) ?? position.term) !== position.term) return false;
   const head = headOf(history, at, position.term);
   if (head.length > 0 && position.head.length > 0 && Buffer.compare(head, position.head) !== 0) return false;
-  if (position.revision > history.state.store.revision) return false;
+  const { store, backend } = history.state;
+  if (position.revision > store.revision) return false;
+  // An entry makes one revision at most, and one may be half applied. A restore that has raised the revision leaves no other trace.
+  const entryCount = backend.appliedIndex + 1 - position.appliedIndex;
+  if (position.appliedIndex > 0 && store.revision - position.revision > entryCount) return false;
   const timeMs = timeOf(history, position.revision);
   return timeMs === 0 || position.revisionTimeMs === 0 || timeMs === position.revisionTimeMs;
 }

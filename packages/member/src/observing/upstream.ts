@@ -299,11 +299,12 @@ export class Upstream implements PeerNetwork {
 
   /**
    * Asks each leader once for a read index that nobody waits for. If the observer is ahead of that cluster, only this shows it: a member
-   * that merely lags looks the same, but no majority confirms it.
+   * that merely lags looks the same, but no majority confirms it. A leader without a line is asked through its followers.
    */
   #doubtLeader(line: MemberLine): void {
     const { standing } = line;
-    if (standing === null || standing.leader !== standing.id || line.confirmedTerm === standing.term) return;
+    if (standing === null || standing.leader === NO_NODE || line.confirmedTerm === standing.term) return;
+    if (standing.leader !== standing.id && this.activeSinceMs(standing.leader) !== null) return;
     this.#ask(line, NO_BYTES);
     line.flush();
   }

@@ -29,7 +29,10 @@ export const OBSERVER_FAULTS: readonly Fault[] = [
       const next = dice.pickIfAny(cluster.served().filter((node) => node !== leader));
       if (leader === null || next === null) return false;
       const forMs = dice.between(0.3, 3) * cluster.world.scenario.electionMs;
-      cluster.world.trace.line(victim.name, () => `MESSAGES FOR ${leader.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`);
+      cluster.world.trace.line(
+        victim.name,
+        () => `MESSAGES FOR ${leader.name} ARE HELD BACK for ${forMs.toFixed(0)} ms`,
+      );
       undoLater(cluster.network.stall(victim.id, leader.id), forMs);
       probe(cluster, victim, () => {});
       cluster.operator.requests.moveLeader(leader, next.id);

@@ -29,6 +29,9 @@ export class ObserverRules implements Actor {
     const step = consensus.step.bind(consensus);
     consensus.step = (message) => {
       if (message.type === MessageType.App) for (const entry of message.entries) this.#checkEntry(node, entry);
+      if (message.type === MessageType.App && (message.entries[0]?.index ?? message.index + 1) !== message.index + 1) {
+        throw this.#broken("an observer takes each entry once, and in order", `${node.name} after ${message.index}`);
+      }
       step(message);
     };
     const tick = upstream!.tick.bind(upstream);
