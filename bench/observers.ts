@@ -148,25 +148,17 @@ function besidePutKey(watcher: number): ReturnType<AudienceOptions["keysOf"]> {
 /** The leader's own processor time for a put, which says what observers would cost it if they had machines of their own. */
 async function leaderCost(): Promise<void> {
   const flags = [`--max-learners=${Math.max(...OBSERVER_COUNTS)}`];
-  const seen = await inTurns(ROUNDS, (kind) =>
-    MeasuredCluster.with(
-      kind,
-      async (cluster) => {
-        const server = await cluster.leader();
-        const micros: number[] = [];
-        for (const count of OBSERVER_COUNTS) {
-          while (cluster.observers.length < count) await cluster.observe();
-          await Promise.all(cluster.observers.map((each) => each.untilFollowing(server)));
-          const load = { ...PUTS, port: server.port, server, warmupMs: count === 0 ? HEAT_MS : 1000, measureMs: 2000 };
-          micros.push((await closedLoop(load)).cpuMicrosPerCall);
-        }
-        return micros;
-      },
-      { flags },
-    ),
-  );
-  for (const [i, count] of OBSERVER_COUNTS.entries())
-    await rowsOf(seen)(`the leader's CPU for a put, ${count} observers`, 2, 5, (micros) => micros[i]!, " us");
+  for (const count of OBSERVER_COUNTS) {
+    const measure = async (cluster: MeasuredCluster): Promise<number> => {
+      while (cluster.observers.length < count) await cluster.observe();
+      const server = await cluster.leader();
+      for (const observer of cluster.observers) await observer.untilFollowing(server);
+      const load = { ...PUTS, port: server.port, server, warmupMs: HEAT_MS, measureMs: 2000 };
+      return (await closedLoop(load)).cpuMicrosPerCall;
+    };
+    const seen = await inTurns(ROUNDS, (kind) => MeasuredCluster.with(kind, measure, { flags }));
+    await rowsOf(seen)(`the leader's CPU for a put, ${count} observers`, 2, 5, (micros) => micros, " us");
+  }
 }
 
 /** From the start of a process without data until it has answered a linearizable read. For etcd it is a member that was added anew. */
@@ -209,7 +201,7 @@ async function addedAnew(cluster: MeasuredCluster): Promise<MeasuredServer> {
 
 async function untilLastKeyIsRead(server: MeasuredServer): Promise<void> {
   while (!server.hasEnded && server.uptimeMs < JOIN_LIMIT_MS) {
-    const answer = await callOnce(server.port, rangeCall(keyOf(0))).catch(() => null);
+    const answer = await callOnce(server.port, rangeCall(keyOf(0)), { limitMs: JOIN_LIMIT_MS }).catch(() => null);
     if (answer === null) await sleep(10);
     else if (RangeResponse.decode(answer).kvs.length === 1) return;
     else throw new Error(`${server.kind} ${server.name} has answered without the key that was put last`);
