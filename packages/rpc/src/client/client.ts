@@ -73,6 +73,7 @@ export class RpcClient {
       unsent: connections.unsent,
       torn: connections.torn,
       reading: connections.reading,
+      spares: connections.spares,
       scheduleFlush: (connection) => connections.scheduleFlush(connection),
       scheduleEnding: (connection) => connections.scheduleEnding(connection),
       connectionClosed: (connection) => this.#connectionClosed(connection as ClientConnection),

@@ -1,6 +1,7 @@
 /** What the connections of one server or client share: their timers, the memory for what waits, and the time to read. */
 import type { Clock, Timer, Timers } from "@quorate/world";
 import type { RpcLimits } from "../limits.ts";
+import { SpareSlabs } from "./output.ts";
 
 /** What the set needs from its connections. */
 export interface KeptConnection {
@@ -34,6 +35,7 @@ export class ConnectionSet<C extends KeptConnection> {
   readonly unsent: MemoryBudget;
   readonly torn: MemoryBudget;
   readonly reading: ReadingTurns;
+  readonly spares: SpareSlabs = new SpareSlabs();
   readonly #clock: Clock;
   readonly #timers: Timers;
   #toFlush: KeptConnection[] = [];
@@ -130,6 +132,7 @@ export class ConnectionSet<C extends KeptConnection> {
     const nowMs = this.#clock.monotonicMs();
     const sinceMs = nowMs - this.#sweptMs;
     this.#sweptMs = nowMs;
+    this.spares.sweep();
     // After a pause timers run before sockets are read, so the peers' answers may be there without having been seen.
     if (sinceMs >= LATEST_SWEEP_MS) return;
     for (const connection of this.members) connection.sweep(nowMs);

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
+import { Duplex } from "node:stream";
 import test from "node:test";
 import { FakeSocket } from "../testing/joined.ts";
-import { Output, SendQueue } from "./output.ts";
+import { Output, SendQueue, SpareSlabs } from "./output.ts";
 
 test("bytes leave a queue in the order and number they came, copied or shared, in any portions", () => {
   let seed = 21;
@@ -37,4 +38,33 @@ test("bytes leave a queue in the order and number they came, copied or shared, i
     received.push(socket.take());
     assert.ok(Buffer.concat(received).equals(Buffer.concat(expected)), `round ${round}`);
   }
+});
+
+test("connections use each other's slabs again, but none that a socket has yet to send", () => {
+  const spares = new SpareSlabs();
+  const piece = (value: number): Buffer => Buffer.alloc(1000, value);
+  /** Returns what the socket has got, not copied. */
+  const send = (value: number, count: number, isSentAtOnce: boolean) => {
+    const chunks: Buffer[] = [];
+    const socket = new Duplex({
+      writev: (all, done) => {
+        chunks.push(...all.map(({ chunk }) => chunk));
+        if (isSentAtOnce) done();
+      },
+    });
+    const output = new Output(spares);
+    for (let i = 0; i < count; i++) output.append(piece(value), 0, 1000);
+    output.flush(socket, true);
+    return chunks;
+  };
+  for (const count of [40, 200]) {
+    const first = send(1, count, true).map(({ buffer }) => buffer);
+    const waiting = send(2, count, false);
+    assert.ok(waiting.every(({ buffer }) => first.includes(buffer)));
+    send(3, count, true);
+    assert.ok(Buffer.concat(waiting).equals(Buffer.alloc(1000 * count, 2)));
+  }
+  spares.sweep();
+  spares.sweep();
+  assert.equal(spares.take(), undefined, "slabs that nobody asks for are dropped");
 });

@@ -15,7 +15,7 @@ import { copyBytes, NO_BYTES } from "@quorate/world";
  * it any more. A TCP socket whose `writableLength` is 0 after a write has handed everything to the kernel, so with a peer that
  * reads, no flush makes garbage. Any other socket may keep what it is given until later. For these, small flushes are copied
  * into a buffer of the right size, and large ones give the slab away: giving it away always made a thousand connections three
- * times slower (bench/echo.ts -c 1000).
+ * times slower (bench/echo.ts -c 1000). Slabs of the largest size go back to the {@link SpareSlabs} when they are free.
  */
 export class Output {
   /** To write a frame, call `reserve`, put it at `slab[used]`, and advance `used`. */
@@ -25,6 +25,14 @@ export class Output {
   #partBytes = 0;
   /** The size of the next slab: that of the last one which was given away. */
   #slabBytes: number = SMALLEST_SLAB_BYTES;
+  readonly #spares: SpareSlabs | null;
+  /** The slabs of the largest size among `#parts`. */
+  readonly #sealed: Buffer[] = [];
+
+  /** Without `spares` an output keeps its last slab, whatever its size. */
+  constructor(spares: SpareSlabs | null = null) {
+    this.#spares = spares;
+  }
 
   /** Bytes waiting to be flushed. */
   get bytes(): number {
@@ -61,8 +69,9 @@ export class Output {
       if (used === 0) return true;
       if (keepsNothing && socket.writableLength === 0) {
         const mayContinue = socket.write(this.slab.subarray(0, used));
-        if (socket.writableLength === 0) this.used = 0;
-        else this.#giveSlab();
+        if (socket.writableLength > 0) this.#giveSlab();
+        else if (this.slab.length === LARGEST_SLAB_BYTES && this.#spares?.give(this.slab)) this.#giveSlab();
+        else this.used = 0;
         return mayContinue;
       }
       let bytes: Buffer;
@@ -81,6 +90,8 @@ export class Output {
     socket.cork();
     for (let i = 0; i < parts.length; i++) mayContinue = socket.write(parts[i]!);
     socket.uncork();
+    if (keepsNothing && socket.writableLength === 0) for (const slab of this.#sealed) this.#spares?.give(slab);
+    this.#sealed.length = 0;
     return mayContinue;
   }
 
@@ -89,6 +100,7 @@ export class Output {
     this.used = 0;
     this.#parts = [];
     this.#partBytes = 0;
+    this.#sealed.length = 0;
   }
 
   #grow(bytes: number): void {
@@ -96,7 +108,7 @@ export class Output {
     if (needed <= LARGEST_SLAB_BYTES || this.used === 0) {
       let size = Math.max(this.#slabBytes, this.slab.length * 2);
       while (size < needed) size *= 2;
-      const grown = Buffer.allocUnsafeSlow(size);
+      const grown = (size === LARGEST_SLAB_BYTES ? this.#spares?.take() : undefined) ?? Buffer.allocUnsafeSlow(size);
       this.slab.copy(grown, 0, 0, this.used);
       this.slab = grown;
       return;
@@ -108,6 +120,7 @@ export class Output {
   #seal(): void {
     if (this.used === 0) return;
     this.#partBytes += this.used;
+    if (this.slab.length === LARGEST_SLAB_BYTES) this.#sealed.push(this.slab);
     this.#parts.push(this.#giveSlab());
   }
 
@@ -125,6 +138,35 @@ export class Output {
 const SMALLEST_SLAB_BYTES = 2048;
 const LARGEST_SLAB_BYTES = 65_536;
 const COPIED_FLUSH_BYTES = 8192;
+/** A turn's events for watchers fit into so many, even if each connection fills half a slab. */
+const SPARE_SLABS_MAX = 256;
+
+/**
+ * Free slabs of the largest size, which the connections of a server or client share. Events for 100,000 watchers fill 35 MB of them.
+ * As garbage, that much makes V8 collect the whole heap, which takes longer than the delivery (bench/observers.ts, fan-out).
+ */
+export class SpareSlabs {
+  readonly #slabs: Buffer[] = [];
+  #wasTaken = false;
+
+  take(): Buffer | undefined {
+    this.#wasTaken = true;
+    return this.#slabs.pop();
+  }
+
+  /** Takes over a slab that nothing else refers to; false if there are enough. */
+  give(slab: Buffer): boolean {
+    if (this.#slabs.length >= SPARE_SLABS_MAX) return false;
+    this.#slabs.push(slab);
+    return true;
+  }
+
+  /** Drops all slabs if none was asked for since the last call. */
+  sweep(): void {
+    if (!this.#wasTaken) this.#slabs.length = 0;
+    this.#wasTaken = false;
+  }
+}
 
 /** A body of known length, produced while it is being sent. */
 export interface BodySource {

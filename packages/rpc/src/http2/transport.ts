@@ -33,7 +33,7 @@ import {
   STREAM_ID_MAX,
   writeFrameHeader,
 } from "./frames.ts";
-import type { SendQueue } from "./output.ts";
+import type { SendQueue, SpareSlabs } from "./output.ts";
 import { Output } from "./output.ts";
 import { headersFlags, type SchedulerOwner, SendScheduler } from "./send-scheduler.ts";
 import type { Stream } from "./streams.ts";
@@ -69,6 +69,7 @@ export interface TransportOwner {
   /** Bounds the messages whose end has not arrived. */
   readonly torn: MemoryBudget;
   readonly reading: ReadingTurns;
+  readonly spares: SpareSlabs;
   scheduleFlush(connection: Transport): void;
   /** Calls the connection's `endStreams`, now and in later turns, until no streams are left. */
   scheduleEnding(connection: Transport): void;
@@ -82,7 +83,7 @@ const DRAIN_PING_TIMEOUT_MS = 1000;
 export abstract class Transport implements SchedulerOwner {
   readonly socket: Duplex;
   readonly limits: RpcLimits;
-  readonly output: Output = new Output();
+  readonly output: Output;
   readonly scheduler: SendScheduler;
   /** The clock's time when the last chunk arrived. Code that does not run while a chunk is read must ask `owner.clock`. */
   nowMs: number;
@@ -129,6 +130,7 @@ export abstract class Transport implements SchedulerOwner {
   protected constructor(socket: Duplex, owner: TransportOwner, limits: RpcLimits) {
     this.socket = socket;
     this.#owner = owner;
+    this.output = new Output(owner.spares);
     this.limits = limits;
     const nowMs = owner.clock.monotonicMs();
     this.nowMs = nowMs;

@@ -79,6 +79,7 @@ export class RpcServer {
       unsent: connections.unsent,
       torn: connections.torn,
       reading: connections.reading,
+      spares: connections.spares,
       scheduleFlush: (connection) => connections.scheduleFlush(connection),
       scheduleEnding: (connection) => connections.scheduleEnding(connection),
       connectionClosed: (connection, reason) => this.#connectionClosed(connection, reason, "http2"),
