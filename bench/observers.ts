@@ -25,13 +25,13 @@ const PUTS = { connections: 10, inFlight: 100, next: randomPut };
 const HEAT_MS = 3000;
 const SPELL_MS = 1200;
 const SETTLE_MS = 300;
-/** How often each kind of idle watchers comes and goes. */
-const VISITS = 3;
+/** How often each kind of idle watchers comes and goes. etcd takes long over them. */
+const VISITS = { etcd: 2, before: 5, quorate: 5 };
 const OBSERVER_COUNTS = [0, 2, 8];
 const JOIN_KEYS = Number(process.env.BENCH_CLUSTER_KEYS ?? 1_000_000);
 /** etcd would take minutes over single puts. */
 const PUTS_PER_TXN = 50;
-const JOINS = 3;
+const JOINS = { etcd: 1, before: 3, quorate: 3 };
 const JOIN_LIMIT_MS = 120_000;
 const ROUND_TRIP_MS = 20;
 
@@ -116,7 +116,7 @@ async function idleWatchers(): Promise<void> {
       };
       const without = [await spell(HEAT_MS)];
       const visits = shapes.map((): { percent: number; cpuMicrosPerCall: number }[] => []);
-      for (let visit = 0; visit < VISITS; visit++) {
+      for (let visit = 0; visit < VISITS[kind]; visit++) {
         for (const [i, { keysOf }] of shapes.entries()) {
           const { perSecond, cpuMicrosPerCall } = await Audience.with(audienceAt(readers, 1000, keysOf), () => spell());
           without.push(await spell());
@@ -167,7 +167,7 @@ async function join(): Promise<void> {
     MeasuredCluster.with(kind, async (cluster) => {
       await fill((await cluster.leader()).port);
       const times: number[] = [];
-      for (let i = 0; i < JOINS; i++) {
+      for (let i = 0; i < JOINS[kind]; i++) {
         await untilQuiet(cluster.members);
         const newcomer = kind === "etcd" ? await addedAnew(cluster) : await cluster.observe();
         await untilLastKeyIsRead(newcomer);
