@@ -22,7 +22,8 @@ const CONNECTIONS = (process.env.BENCH_CONNECTIONS ?? "100,1000,19000").split(",
 const FAN_OUT = { ms: 3000, puts: 9 };
 /** The load is the same as in cluster-put.ts. */
 const PUTS = { connections: 10, inFlight: 100, next: randomPut };
-const HEAT_MS = 3000;
+/** Puts before anything is measured. Compiling takes so many, however many processes share the cores. */
+const HEAT_PUTS = { etcd: 5000, before: 120_000, quorate: 120_000 };
 const SPELL_MS = 1200;
 const SETTLE_MS = 300;
 /** How often each kind of idle watchers comes and goes. etcd takes long over them. */
@@ -105,16 +106,18 @@ async function idleWatchers(): Promise<void> {
   const seen = await inTurns(ROUNDS, (kind) =>
     MeasuredCluster.with(kind, async (cluster) => {
       const readers = await twoReaders(cluster);
-      const loop = await ClosedLoop.open({ ...PUTS, port: (await cluster.leader()).port });
-      const spell = async (settleMs = SETTLE_MS) => {
+      const load = { ...PUTS, port: (await cluster.leader()).port };
+      await countedLoop({ ...load, total: HEAT_PUTS[kind] });
+      const loop = await ClosedLoop.open(load);
+      const spell = async () => {
         await untilQuiet(readers);
         loop.begin();
-        await sleep(settleMs);
+        await sleep(SETTLE_MS);
         const result = await loop.measure(() => sleep(SPELL_MS), { cpuSeconds: () => cpuSecondsOf(readers) });
         await loop.rest();
         return result;
       };
-      const without = [await spell(HEAT_MS)];
+      const without = [await spell()];
       const visits = shapes.map((): { percent: number; cpuMicrosPerCall: number }[] => []);
       for (let visit = 0; visit < VISITS[kind]; visit++) {
         for (const [i, { keysOf }] of shapes.entries()) {
@@ -153,8 +156,9 @@ async function leaderCost(): Promise<void> {
       while (cluster.observers.length < count) await cluster.observe();
       const server = await cluster.leader();
       for (const observer of cluster.observers) await observer.untilFollowing(server);
-      const load = { ...PUTS, port: server.port, server, warmupMs: HEAT_MS, measureMs: 2000 };
-      return (await closedLoop(load)).cpuMicrosPerCall;
+      const load = { ...PUTS, port: server.port, server };
+      await countedLoop({ ...load, total: HEAT_PUTS[cluster.kind] });
+      return (await closedLoop({ ...load, warmupMs: SETTLE_MS, measureMs: 2 * SPELL_MS })).cpuMicrosPerCall;
     };
     const seen = await inTurns(ROUNDS, (kind) => MeasuredCluster.with(kind, measure, { flags }));
     await rowsOf(seen)(`the leader's CPU for a put, ${count} observers`, 2, 5, (micros) => micros, " us");
@@ -167,14 +171,16 @@ async function join(): Promise<void> {
     MeasuredCluster.with(kind, async (cluster) => {
       await fill((await cluster.leader()).port);
       const times: number[] = [];
+      const micros: number[] = [];
       for (let i = 0; i < JOINS[kind]; i++) {
         await untilQuiet(cluster.members);
         const newcomer = kind === "etcd" ? await addedAnew(cluster) : await cluster.observe();
         await untilLastKeyIsRead(newcomer);
         times.push(newcomer.uptimeMs);
+        micros.push((newcomer.cpuSeconds() / JOIN_KEYS) * 1e6);
         if (kind !== "etcd") await newcomer.dispose();
       }
-      return { value: median(times), longestMs: Math.max(...times) };
+      return { value: median(times), longestMs: Math.max(...times), cpuMicrosPerCall: median(micros) };
     }),
   );
   const name = `an observer joins, ${JOIN_KEYS.toLocaleString("en-US")} keys, until it answers a linearizable read`;
