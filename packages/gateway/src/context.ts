@@ -1,6 +1,6 @@
 /** What the faces of this package are given by the member that they serve. */
 import type { Init, MessageType } from "@quorate/api/messages";
-import { type Method, ReadingTurns, type RpcObserver, type ServerCall } from "@quorate/rpc";
+import { type Method, ReadingTurns, type RpcHooks, type ServerCall } from "@quorate/rpc";
 import type { Clock, Random, Timers } from "@quorate/world";
 
 export interface GatewayContext {
@@ -9,7 +9,7 @@ export interface GatewayContext {
   /** Calls the same methods with messages instead of bytes. */
   readonly services: Services;
   /** Counts and traces calls, those over gRPC likewise. */
-  readonly observer: RpcObserver | null;
+  readonly hooks: RpcHooks | null;
   /** The largest message that a client may send, in bytes of protobuf. */
   readonly maxMessageBytes: number;
   /** The largest write, in bytes: --max-request-bytes. */

@@ -55,13 +55,13 @@ property("random frames", (round) => {
   // covers: H2-06, H2-20
   for (const chance of round.cases(3000)) {
     const world = new ManualWorld();
-    const observer = new CountingObserver();
+    const hooks = new CountingObserver();
     const holding = new Holding();
     const server = new RpcServer({
       methods: testMethods(holding),
       clock: world,
       timers: world,
-      observer,
+      hooks,
       limits: { maxMessageBytes: chance.pick([10, 2000, 2_000_000]), maxConcurrentStreams: chance.pick([2, 1000]) },
     });
     const peer = new WirePeer(server, world);
@@ -90,8 +90,8 @@ property("random frames", (round) => {
     assert.equal(server.streamCount, 0);
     assert.equal(peer.connection.heldBytes, 0);
     assert.equal(peer.connection.admittedBytes, 0);
-    assert.equal(observer.started, observer.ended.length);
-    assert.equal(observer.closed.length, 1);
+    assert.equal(hooks.started, hooks.ended.length);
+    assert.equal(hooks.closed.length, 1);
     assert.equal(world.timerCount, 0);
   }
 });
@@ -116,8 +116,8 @@ property("good conversations with bytes changed, cut short or doubled, in any ch
       bytes = Buffer.concat([bytes.subarray(0, at), bytes.subarray(Math.max(0, at - chance.below(30)))]);
     }
     const world = new ManualWorld();
-    const observer = new CountingObserver();
-    const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, observer });
+    const hooks = new CountingObserver();
+    const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, hooks });
     const peer = new WirePeer(server, world, false);
     for (let at = 0; at < bytes.length; ) {
       const end = Math.min(bytes.length, at + 1 + chance.below(chance.seed % 2 === 0 ? 20 : 400));
@@ -128,7 +128,7 @@ property("good conversations with bytes changed, cut short or doubled, in any ch
     peer.socket.destroy();
     world.pass(10_000);
     assert.equal(server.connectionCount + server.streamCount + peer.connection.heldBytes, 0);
-    assert.equal(observer.started, observer.ended.length);
+    assert.equal(hooks.started, hooks.ended.length);
     assert.equal(world.timerCount, 0);
   }
 });

@@ -12,7 +12,7 @@ export type {
   HttpRequest,
 } from "./http/exchange.ts";
 export { ChunkedBody } from "./http1/chunked-body.ts";
-export type { AcceptedHttp1, Http1Observer } from "./http1/connection.ts";
+export type { AcceptedHttp1, Http1Hooks } from "./http1/connection.ts";
 export { type Reader, ReadingTurns } from "./http2/connection-set.ts";
 export { clientPreface } from "./http2/frames.ts";
 export type { BodySource } from "./http2/output.ts";
@@ -23,7 +23,7 @@ export type {
   ConnectionUse,
   Method,
   ObservedCall,
-  RpcObserver,
+  RpcHooks,
   ServerCall,
   ServerPeer,
   StreamHandler,

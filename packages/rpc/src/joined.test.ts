@@ -38,12 +38,12 @@ function atRest(pair: Joined): void {
 for (const isSynchronous of [false, true]) {
   test(`large messages on many streams at once all arrive (${isSynchronous ? "nested" : "turn by turn"})`, () => {
     const world = new ManualWorld();
-    const observer = new CountingObserver();
+    const hooks = new CountingObserver();
     // Each side has room for one large message at a time; all of them must arrive nevertheless.
     const pair = joined(world, testMethods(), {
       server: { maxMessageBytes: 2 * MIB, assemblyBudgetBytes: 2 * MIB + 5 },
       client: { maxMessageBytes: 2 * MIB, assemblyBudgetBytes: 2 * MIB + 5, streamWindowBytes: 65_535 },
-      observer,
+      hooks,
       isSynchronous,
     });
     const asked = Array.from({ length: 30 }, (_, i) => {
@@ -56,7 +56,7 @@ for (const isSynchronous of [false, true]) {
       assert.ok(body.equals(outcome.response!), `call ${i}`);
     });
     atRest(pair);
-    assert.equal(observer.ended.length, 30);
+    assert.equal(hooks.ended.length, 30);
   });
 }
 
@@ -381,8 +381,8 @@ test("a shared tail is not copied, and arrives after each private head", () => {
 test("deadlines pass on both sides, and the server answers what the client no longer waits for", () => {
   const world = new ManualWorld();
   const holding = new Holding();
-  const observer = new CountingObserver();
-  const pair = joined(world, testMethods(holding), { observer });
+  const hooks = new CountingObserver();
+  const pair = joined(world, testMethods(holding), { hooks });
   const outcome = ask(pair, "/t.Test/Hold", Buffer.alloc(1), world.monotonicMs() + 500);
   world.pass(100);
   assert.ok(holding.calls[0]!.deadlineMs > 1400 && holding.calls[0]!.deadlineMs <= 1600);
@@ -394,7 +394,7 @@ test("deadlines pass on both sides, and the server answers what the client no lo
   world.pass(10);
   atRest(pair);
   // The server's own clock, for a client that does not care.
-  const server = new RpcServer({ methods: testMethods(holding), clock: world, timers: world, observer });
+  const server = new RpcServer({ methods: testMethods(holding), clock: world, timers: world, hooks });
   const peer = new WirePeer(server, world);
   peer.send(peer.request(1, "/t.Test/Hold", "x", [["grpc-timeout", "250m"]]));
   world.pass(240);
@@ -402,7 +402,7 @@ test("deadlines pass on both sides, and the server answers what the client no lo
   world.pass(30);
   assert.equal(peer.verdict(), "status 1 4");
   assert.equal(holding.reasons[1], "deadline");
-  assert.equal(observer.ended.at(-1), "/t.Test/Hold 4");
+  assert.equal(hooks.ended.at(-1), "/t.Test/Hold 4");
   // The client reads nothing, so the status would wait behind the messages: the stream is reset instead.
   peer.send(settings([4, 0]), peer.request(3, "/t.Test/Hold", "x", [["grpc-timeout", "250m"]]));
   holding.calls.at(-1)!.send(Buffer.alloc(100), 0, 100);

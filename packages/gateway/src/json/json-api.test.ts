@@ -7,7 +7,7 @@ import {
   RangeResponse,
   WatchResponse,
 } from "@quorate/api/messages";
-import type { CallOwner, Method, RpcObserver, ServerCall } from "@quorate/rpc";
+import type { CallOwner, Method, RpcHooks, ServerCall } from "@quorate/rpc";
 import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import type { GatewayContext, Services } from "../context.ts";
 import { FakeExchange, type FakeRequest } from "../testing/fake-exchange.ts";
@@ -22,7 +22,7 @@ const NO_SERVICES = {} as Services;
 /** The API in front of services that keep their calls for the test to answer. */
 class Bench implements CallOwner {
   readonly world = new ManualWorld();
-  /** What the observer is told of. */
+  /** What the hooks are told of. */
   readonly observed: string[] = [];
   readonly calls: ServerCall[] = [];
   /** The messages that reached a service, decoded or as "end". */
@@ -50,7 +50,7 @@ class Bench implements CallOwner {
         };
       },
     };
-    const observer: RpcObserver = {
+    const hooks: RpcHooks = {
       callStarted: ({ path }) => this.observed.push(path),
       callEnded: (_call, code) => this.observed.push(`ended ${code}`),
       messageReceived: (_path, bytes) => this.observed.push(`received ${bytes}`),
@@ -64,7 +64,7 @@ class Bench implements CallOwner {
         ["/v3lockpb.Lock/Lock", unary],
       ]),
       services: NO_SERVICES,
-      observer,
+      hooks,
       maxMessageBytes,
       maxRequestBytes: maxMessageBytes,
       clock: this.world,

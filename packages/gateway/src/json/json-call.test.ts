@@ -35,7 +35,7 @@ serverCallSuite("a call of the JSON API", (kind) => {
       ],
     ]),
     services: {} as Services,
-    observer: null,
+    hooks: null,
     maxMessageBytes: 1024,
     maxRequestBytes: 1024,
     clock: world,

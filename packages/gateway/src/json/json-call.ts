@@ -117,7 +117,7 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
     const message = this.#read(text);
     if (message === null) return;
     const bytes = message.length;
-    const { maxMessageBytes, observer } = this.#shared.context;
+    const { maxMessageBytes, hooks } = this.#shared.context;
     if (bytes > maxMessageBytes) {
       const reason = `grpc: received message larger than max (${bytes} vs. ${maxMessageBytes})`;
       return this.refuse(StatusCode.ResourceExhausted, reason);
@@ -126,7 +126,7 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
     if (method.kind !== "stream" && !this.#open()) return;
     this.#hasMessage = true;
     this.receivedBytes += bytes;
-    observer?.messageReceived?.(this.path, bytes, this, message, 0);
+    hooks?.messageReceived?.(this.path, bytes, this, message, 0);
     if (method.kind === "stream") this.#handler!.message(this, message, 0, bytes);
     else method.handle(this, message, 0, bytes);
   }
@@ -180,7 +180,7 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
 
   /** Begins the call, unless its deadline has passed already. */
   #open(): boolean {
-    const { clock, observer, timers } = this.#shared.context;
+    const { clock, hooks, timers } = this.#shared.context;
     this.openedMs = clock.monotonicMs();
     if (this.deadlineMs !== Number.POSITIVE_INFINITY) {
       const leftMs = this.deadlineMs - this.openedMs;
@@ -191,7 +191,7 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
       this.#timer = timers.after(leftMs, () => this.#deadlinePassed());
     }
     this.#isCalled = true;
-    observer?.callStarted?.(this);
+    hooks?.callStarted?.(this);
     return true;
   }
 
@@ -325,7 +325,7 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
 
   #sent(bytes: number, buffer?: Uint8Array, start?: number): void {
     this.sentBytes += bytes;
-    this.#shared.context.observer?.messageSent?.(this.path, bytes, this, buffer, start);
+    this.#shared.context.hooks?.messageSent?.(this.path, bytes, this, buffer, start);
   }
 
   #answered(code: number, message = ""): void {
@@ -333,7 +333,7 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
     this.#timer?.cancel();
     this.#body.release();
     if (this.#holdsSlot) this.#shared.heldSlots++;
-    if (this.#isCalled) this.#shared.context.observer?.callEnded?.(this, code, message);
+    if (this.#isCalled) this.#shared.context.hooks?.callEnded?.(this, code, message);
   }
 }
 

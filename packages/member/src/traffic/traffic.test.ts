@@ -15,7 +15,7 @@ import {
   type Usage,
   WatchRequest,
 } from "@quorate/api/messages";
-import type { ObservedCall, RpcObserver } from "@quorate/rpc";
+import type { ObservedCall, RpcHooks } from "@quorate/rpc";
 import { LocalCall, LocalMethods } from "../services/locks/local-methods.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
@@ -41,12 +41,12 @@ async function observed() {
   const clock = member.world;
   const traffic = new Traffic(clock);
   await member.boot({ traffic });
-  const observer: RpcObserver = {
+  const hooks: RpcHooks = {
     messageReceived: (_, size, call, buffer, start) => traffic.received(call, buffer, start, size),
     messageSent: (_, size, call) => traffic.sent(call, size),
     callEnded: (call, code) => traffic.ended(call, code, clock.monotonicMs() - call.openedMs),
   };
-  const methods = new LocalMethods([...member.methods], clock, { observer, clock });
+  const methods = new LocalMethods([...member.methods], clock, { hooks, clock });
   function ask<Request extends object>(
     from: FakeCall,
     path: string,
@@ -56,7 +56,7 @@ async function observed() {
     const method = member.methods.get(path)!;
     let call: LocalCall;
     if (method.kind === "unary") {
-      call = new LocalCall(path, from, clock, DEAF, { observer, clock });
+      call = new LocalCall(path, from, clock, DEAF, { hooks, clock });
       const message = type.encode(requests[0]!);
       call.sending(message);
       method.handle(call, message, 0, message.length);

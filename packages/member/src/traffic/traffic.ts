@@ -36,7 +36,7 @@ const READS_PER_SAMPLE = 16;
 /** Tags of the fields 1 and 2, which are the key and the end of the range. */
 const [KEY_TAG, RANGE_END_TAG] = [0x0a, 0x12];
 
-/** What services and the server's observer both see of a call. */
+/** What services and the server's hooks both see of a call. */
 type BookedCall = Pick<ServerCall, "connection" | "metadata" | "path" | "state" | "usage">;
 
 /** The keys of a watcher, in the watch hub's form. */

@@ -128,13 +128,13 @@ const word: HttpHandler = (exchange) => {
 
 function play(sent: readonly Buffer[], isGreeted: boolean, isSplit: boolean): string {
   const world = new ManualWorld();
-  const observer = new CountingObserver();
+  const hooks = new CountingObserver();
   const server = new RpcServer({
     methods: testMethods(),
     plainHandler: word,
     clock: world,
     timers: world,
-    observer,
+    hooks,
     limits: { maxConcurrentStreams: STREAMS_MAX },
   });
   const peer = new WirePeer(server, world, false);
@@ -153,7 +153,7 @@ function play(sent: readonly Buffer[], isGreeted: boolean, isSplit: boolean): st
   world.pass(2000);
   assert.equal(server.connectionCount + server.streamCount, 0);
   assert.equal(peer.connection.heldBytes, 0);
-  assert.equal(observer.started, observer.ended.length, "every call that began has ended");
+  assert.equal(hooks.started, hooks.ended.length, "every call that began has ended");
   return said;
 }
 

@@ -230,7 +230,7 @@ test("the owner hears of a closed side though nobody reads the body, and though 
   assert.ok(early.asked[0]!.isSideClosed);
 });
 
-test("the observer hears that a client which is being answered may have gone", () => {
+test("the hooks hear that a client which is being answered may have gone", () => {
   const scene = new TextScene();
   scene.send(get());
   scene.asked[0]!.exchange.begin(200, {});

@@ -40,11 +40,11 @@ export interface AcceptedHttp1 extends AcceptedSocket {
   readonly carrier?: Duplex;
   /** How long a request's head may take to arrive. A body of known length may stand still for three times as long. */
   readonly headMs: number;
-  readonly observer?: Http1Observer;
+  readonly hooks?: Http1Hooks;
 }
 
 /** Hears whether a connection is in use. */
-export interface Http1Observer {
+export interface Http1Hooks {
   /** A request has arrived. */
   asked(): void;
   /** The answer under way has several pieces, and may take any time. */
@@ -121,7 +121,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
   #hasEnded = false;
 
   #isDirty = false;
-  /** The observer was told of a request, and not yet of the answer. */
+  /** The hooks were told of a request, and not yet of the answer. */
   #isBusy = false;
   /** The connection closes after this answer. */
   #isLast = false;
@@ -291,7 +291,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
     if (!heads.keepsAlive) this.#isLast = true;
     if (!this.#isBusy) {
       this.#isBusy = true;
-      this.#accepted.observer?.asked();
+      this.#accepted.hooks?.asked();
     }
     const exchange = new Http1Exchange(request, this);
     this.#exchange = exchange;
@@ -345,7 +345,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
   #finishExchange(nowMs: number): void {
     this.#exchange = null;
     this.#sinceMs = nowMs;
-    // The observer has yet to hear of it if the answer left before the request's body was read to its end.
+    // The hooks have yet to hear of it if the answer left before the request's body was read to its end.
     this.touched();
     if (this.#isLast) this.#beginClosing("local");
   }
@@ -367,7 +367,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
 
   readonly #onEnd = (): void => {
     this.#hasEnded = true;
-    if (this.#isBusy) this.#accepted.observer?.mayHaveGone();
+    if (this.#isBusy) this.#accepted.hooks?.mayHaveGone();
     if (!this.#isReading && !this.#isWaiting) this.#readEnd();
   };
 
@@ -398,7 +398,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
   }
 
   streams(): void {
-    if (!this.#hasEnded) this.#accepted.observer?.streams();
+    if (!this.#hasEnded) this.#accepted.hooks?.streams();
   }
 
   answered(): void {
@@ -464,7 +464,7 @@ export class Http1Connection implements ExchangeCarrier, KeptConnection, Reader 
     } else if (this.#isBusy && this.#exchange === null) {
       this.#isBusy = false;
       this.#sinceMs = this.#context.clock.monotonicMs();
-      this.#accepted.observer?.answered();
+      this.#accepted.hooks?.answered();
     }
   }
 

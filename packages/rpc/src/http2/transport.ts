@@ -39,7 +39,7 @@ import { headersFlags, type SchedulerOwner, SendScheduler } from "./send-schedul
 import type { Stream } from "./streams.ts";
 import { StreamTable } from "./streams.ts";
 
-/** Why a connection ended. Observers count connections by it. */
+/** Why a connection ended. Metrics count connections by it. */
 export type CloseReason =
   | "peer"
   | "local"

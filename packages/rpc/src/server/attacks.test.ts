@@ -22,7 +22,7 @@ const GONE_CALM = `goaway ${ErrorCode.EnhanceYourCalm}`;
 
 class Scene {
   readonly world = new ManualWorld();
-  readonly observer = new CountingObserver();
+  readonly hooks = new CountingObserver();
   readonly holding = new Holding();
   readonly server: RpcServer;
   readonly peer: WirePeer;
@@ -32,7 +32,7 @@ class Scene {
       methods: new Map([...testMethods(this.holding), ...more]),
       clock: this.world,
       timers: this.world,
-      observer: this.observer,
+      hooks: this.hooks,
       limits,
     });
     this.peer = new WirePeer(this.server, this.world);
@@ -46,9 +46,9 @@ class Scene {
     assert.equal(this.server.streamCount, 0);
     assert.equal(this.peer.connection.heldBytes, 0);
     assert.equal(this.peer.connection.admittedBytes, 0);
-    assert.equal(this.observer.started, this.observer.ended.length);
+    assert.equal(this.hooks.started, this.hooks.ended.length);
     assert.equal(this.world.timerCount, 0);
-    return this.observer.closed.join();
+    return this.hooks.closed.join();
   }
 
   head(streamId: number, path = "/t.Test/Hold", flags: number = EndHeaders): Buffer {
@@ -76,7 +76,7 @@ test("a client that cancels calls keeps its connection, however soon it does and
     peer.send(...chunk);
   }
   assert.equal(peer.verdict(), "");
-  assert.equal(scene.observer.started, 20_000);
+  assert.equal(scene.hooks.started, 20_000);
   assert.equal(scene.server.streamCount, 0);
   peer.send(peer.request(id, "/t.Test/Echo", "x"));
   assert.equal(peer.verdict(), `status ${id} 0`);
@@ -658,8 +658,8 @@ test("window overflows end the stream or the connection, and ten thousand such c
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
   const world = new ManualWorld();
-  const observer = new CountingObserver();
-  const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, observer });
+  const hooks = new CountingObserver();
+  const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, hooks });
   const attack = (times: number) => {
     for (let i = 0; i < times; i++) {
       const peer = new WirePeer(server, world);
@@ -676,8 +676,8 @@ test("window overflows end the stream or the connection, and ten thousand such c
   const growth = process.memoryUsage().heapUsed - before;
   assert.ok(growth < 3_000_000, `heap grew by ${growth}`);
   assert.equal(server.connectionCount, 0);
-  assert.equal(observer.closed.length, 10_500);
-  assert.ok(observer.closed.every((reason) => reason === "flow-control"));
+  assert.equal(hooks.closed.length, 10_500);
+  assert.ok(hooks.closed.every((reason) => reason === "flow-control"));
 });
 
 test("WINDOW_UPDATEs are allowed in proportion to what we send", () => {
@@ -780,8 +780,8 @@ test("a connection that never greets is closed", () => {
   // covers: H2-23
   for (const greeting of [Buffer.alloc(0), Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), Buffer.from("PRI")]) {
     const world = new ManualWorld();
-    const observer = new CountingObserver();
-    const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, observer });
+    const hooks = new CountingObserver();
+    const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, hooks });
     const peer = new WirePeer(server, world, false);
     peer.send(greeting);
     world.pass(9_000);
@@ -789,7 +789,7 @@ test("a connection that never greets is closed", () => {
     world.pass(4_000);
     assert.equal(peer.verdict(), "goaway 1");
     assert.equal(server.connectionCount, 0, "and cut if it does not close");
-    assert.deepEqual(observer.closed, ["preface"]);
+    assert.deepEqual(hooks.closed, ["preface"]);
     assert.equal(world.timerCount, 0);
   }
 });
@@ -954,7 +954,7 @@ test("methods are found by their exact path only", () => {
     const scene = new Scene();
     scene.peer.send(scene.peer.request(1, path, "x"));
     assert.match(scene.peer.verdict(), /^status 1 12/, path);
-    assert.equal(scene.observer.started, 0);
+    assert.equal(scene.hooks.started, 0);
     scene.end();
   }
 });

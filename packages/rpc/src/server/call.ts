@@ -101,13 +101,13 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed 
     const { keptBytes } = this.#head;
     if (keptBytes > 0) this.connection.torn.change(keptBytes);
     if (this.deadlineMs !== Number.POSITIVE_INFINITY) this.connection.deadlines.add(this);
-    this.connection.observer?.callStarted?.(this);
+    this.connection.hooks?.callStarted?.(this);
     if (this.#method.kind === "stream") this.#handler = this.#method.open(this);
   }
 
   protected override message(buffer: Buffer, start: number, end: number, isLast: boolean): void {
     this.receivedBytes += end - start;
-    this.connection.observer?.messageReceived?.(this.path, end - start, this, buffer, start);
+    this.connection.hooks?.messageReceived?.(this.path, end - start, this, buffer, start);
     this.#messages++;
     // The service is not interested in messages that come after its answer.
     if (this.#isAnswered) return;
@@ -342,12 +342,12 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed 
     this.#isAnswered = true;
     this.#held = null;
     this.connection.deadlines.remove(this);
-    this.connection.observer?.callEnded?.(this, code, message);
+    this.connection.hooks?.callEnded?.(this, code, message);
   }
 
   #sent(connection: RequestConnection, bytes: number, buffer?: Uint8Array, start?: number): void {
     this.sentBytes += bytes;
-    connection.observer?.messageSent?.(this.path, bytes, this, buffer, start);
+    connection.hooks?.messageSent?.(this.path, bytes, this, buffer, start);
   }
 
   #localEnded(): void {

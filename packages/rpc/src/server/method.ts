@@ -1,5 +1,5 @@
 /**
- * The interfaces between an RPC server and the services that use it: methods, calls, connections and observers. Calls are
+ * The interfaces between an RPC server and the services that use it: methods, calls, connections and hooks. Calls are
  * implemented by call.ts, connections by server-connection.ts.
  */
 import type { Duplex } from "node:stream";
@@ -52,9 +52,9 @@ export interface ServerCall {
   owner: CallOwner | null;
   /** For the service's own use. */
   state: unknown;
-  /** For whoever counts what clients use, as a service or as an observer. */
+  /** For whoever counts what clients use, as a service or by hooks. */
   usage: unknown;
-  /** Set by the service, for observers, if this call changes nothing although its method can. */
+  /** Set by the service, for hooks, if this call changes nothing although its method can. */
   isRead: boolean;
   /** Set by the service once the call has changed something, so that its client is never led to repeat it. */
   isCarriedOut: boolean;
@@ -156,7 +156,7 @@ export interface AcceptedSocket {
   readonly commonName?: () => string | null;
 }
 
-/** A call as an observer sees it. */
+/** A call as hooks see it. */
 export interface ObservedCall extends Pick<ServerCall, "state" | "usage"> {
   readonly path: string;
   readonly connection: ServerPeer;
@@ -169,12 +169,12 @@ export interface ObservedCall extends Pick<ServerCall, "state" | "usage"> {
   readonly isRead: boolean;
   /** The first value of a header, "traceparent" for instance. */
   metadata(name: string): string | undefined;
-  /** For the observer's own use: a span, for instance. */
+  /** For the hooks' own use: a span, for instance. */
   trace: unknown;
 }
 
 /** Is told of everything worth counting or tracing. Its methods are called synchronously and must be quick. */
-export interface RpcObserver {
+export interface RpcHooks {
   /** A call of a known method began. */
   callStarted?(call: ObservedCall): void;
   /** The call ended with this status and text. Called once; the call's last message may still wait to be sent. */

@@ -226,7 +226,7 @@ test("a client that holds most of the memory for answers loses it to one that fi
     clock: world,
     timers: world,
     limits: { maxUnsentBytes: 400_000 },
-    observer: { connectionClosed: (reason) => reasons.push(reason) },
+    hooks: { connectionClosed: (reason) => reasons.push(reason) },
     plainHandler: (exchange) => exchange.respond(200, {}, "x".repeat(20_000)),
   });
   // Small answers are queued without asking for memory.

@@ -52,10 +52,10 @@ const rows: [claim: string, sent: Buffer[], verdict: string][] = [
   ["compression nobody announced", [head(1), data(1, message("x", 1), EndStream)], "status 1 13"],
 ];
 
-function play(sent: Buffer[], split: boolean): { verdict: string; observer: CountingObserver; server: RpcServer } {
+function play(sent: Buffer[], split: boolean): { verdict: string; hooks: CountingObserver; server: RpcServer } {
   const world = new ManualWorld();
-  const observer = new CountingObserver();
-  const server = new RpcServer({ methods: testMethods(new Holding()), clock: world, timers: world, observer });
+  const hooks = new CountingObserver();
+  const server = new RpcServer({ methods: testMethods(new Holding()), clock: world, timers: world, hooks });
   const peer = new WirePeer(server, world);
   const bytes = Buffer.concat(sent);
   if (split) for (const byte of bytes) peer.send(Buffer.from([byte]));
@@ -68,9 +68,9 @@ function play(sent: Buffer[], split: boolean): { verdict: string; observer: Coun
   assert.equal(server.streamCount, 0);
   assert.equal(peer.connection.heldBytes, 0);
   assert.equal(peer.connection.admittedBytes, 0);
-  assert.equal(observer.started, observer.ended.length, "every call that began has ended");
+  assert.equal(hooks.started, hooks.ended.length, "every call that began has ended");
   assert.equal(world.timerCount, 0);
-  return { verdict, observer, server };
+  return { verdict, hooks, server };
 }
 
 // covers: GR-01, GR-02, GR-03

@@ -5,11 +5,11 @@ import type { Connection } from "../http2/connection.ts";
 import type { Reader, ReadingTurns } from "../http2/connection-set.ts";
 import { ErrorCode } from "../http2/frames.ts";
 import { Stream } from "../http2/streams.ts";
-import type { RpcObserver, ServerPeer } from "./method.ts";
+import type { RpcHooks, ServerPeer } from "./method.ts";
 
 export interface RequestConnection extends Connection, ServerPeer {
   readonly deadlines: Deadlines;
-  readonly observer: RpcObserver | null;
+  readonly hooks: RpcHooks | null;
   /** Calls whose stream is gone while their work goes on; see `ServerCall.holdSlot`. */
   heldSlots: number;
   readonly plainLine: PlainLine;

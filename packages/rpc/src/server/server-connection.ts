@@ -13,7 +13,7 @@ import { clientPreface, DEFAULT_WINDOW_BYTES, ErrorCode, SettingId } from "../ht
 import type { RpcLimits } from "../limits.ts";
 import { failureOnly, plainHeadersTooLarge } from "./answers.ts";
 import { Call } from "./call.ts";
-import type { AcceptedSocket, ConnectionUse, RpcObserver } from "./method.ts";
+import type { AcceptedSocket, ConnectionUse, RpcHooks } from "./method.ts";
 import { PlainExchange } from "./plain-exchange.ts";
 import type { RequestConnection } from "./request-connection.ts";
 import { PlainLine, RefusedRequest } from "./request-connection.ts";
@@ -24,7 +24,7 @@ import { HeadReader, type RequestHead, TrailerCheck } from "./request-head.ts";
 export interface ServerContext extends ConnectionOwner {
   readonly router: Router;
   readonly deadlines: Deadlines;
-  readonly observer: RpcObserver | null;
+  readonly hooks: RpcHooks | null;
   readonly plainHandler: HttpHandler | null;
   readonly date: HttpDate;
 }
@@ -36,7 +36,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
   state: unknown = undefined;
   readonly deadlines: Deadlines;
   readonly date: HttpDate;
-  readonly observer: RpcObserver | null;
+  readonly hooks: RpcHooks | null;
   heldSlots = 0;
   /** Made at the first use, as few connections have requests that are not gRPC. */
   #plainLine: PlainLine | null = null;
@@ -59,7 +59,7 @@ export class ServerConnection extends Connection implements RequestConnection, C
     this.#askCommonName = accepted.commonName ?? null;
     this.deadlines = context.deadlines;
     this.date = context.date;
-    this.observer = context.observer;
+    this.hooks = context.hooks;
     const { isTls = false, traffic = "grpc+http" } = accepted;
     this.#plainHandler = traffic === "grpc" ? null : context.plainHandler;
     this.#heads = new HeadReader(context.router, this.decoder, limits, isTls, traffic !== "http");

@@ -23,7 +23,7 @@ import type { ReadingTurns } from "../http2/connection-set.ts";
 import { ConnectionSet, type KeptConnection } from "../http2/connection-set.ts";
 import type { CloseReason } from "../http2/transport.ts";
 import { type RpcLimits, resolveLimits } from "../limits.ts";
-import type { AcceptedSocket, ConnectionUse, Method, RpcObserver, ServerPeer } from "./method.ts";
+import type { AcceptedSocket, ConnectionUse, Method, RpcHooks, ServerPeer } from "./method.ts";
 import { Router } from "./request-head.ts";
 import { ServerConnection, type ServerContext } from "./server-connection.ts";
 
@@ -34,7 +34,7 @@ export interface RpcServerOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log?: Log;
-  readonly observer?: RpcObserver;
+  readonly hooks?: RpcHooks;
   /** Answers requests that are not gRPC; without it they are refused with status 415. */
   readonly plainHandler?: HttpHandler;
 }
@@ -52,7 +52,7 @@ export class RpcServer {
   readonly #limits: RpcLimits;
   readonly #timers: Timers;
   readonly #log: Log;
-  readonly #observer: RpcObserver | null;
+  readonly #hooks: RpcHooks | null;
   readonly #connections: ConnectionSet<ClientConnection>;
   readonly #context: ServerContext;
   readonly #http1: Http1Context;
@@ -65,7 +65,7 @@ export class RpcServer {
     this.#limits = resolveLimits(options.limits);
     this.#timers = options.timers;
     this.#log = options.log ?? silentLog;
-    this.#observer = options.observer ?? null;
+    this.#hooks = options.hooks ?? null;
     const connections = new ConnectionSet<ClientConnection>(options.clock, options.timers, this.#limits);
     this.#connections = connections;
     const date = new HttpDate(options.clock);
@@ -73,7 +73,7 @@ export class RpcServer {
       clock: options.clock,
       router: new Router(options.methods),
       deadlines: new Deadlines(options.clock, options.timers),
-      observer: this.#observer,
+      hooks: this.#hooks,
       plainHandler: options.plainHandler ?? null,
       date,
       unsent: connections.unsent,
@@ -181,7 +181,7 @@ export class RpcServer {
 
   #connectionClosed(connection: ClientConnection, reason: CloseReason, protocol: "http1" | "http2"): void {
     this.#connections.remove(connection);
-    this.#observer?.connectionClosed?.(reason, protocol);
+    this.#hooks?.connectionClosed?.(reason, protocol);
     if (this.#log.isEnabled("debug")) this.#log.debug("rpc connection closed", { protocol, reason });
     if (this.#isDraining && this.connectionCount === 0) this.#finishDrain();
   }

@@ -5,7 +5,7 @@ import type { Duplex } from "node:stream";
 import type { Clock, Timers } from "@quorate/world";
 import { RpcClient } from "../client/client.ts";
 import type { RpcLimits } from "../limits.ts";
-import type { Method, RpcObserver } from "../server/method.ts";
+import type { Method, RpcHooks } from "../server/method.ts";
 import { RpcServer } from "../server/server.ts";
 
 export interface Joined {
@@ -24,7 +24,7 @@ export function joined(
   options: {
     client?: Partial<RpcLimits>;
     server?: Partial<RpcLimits>;
-    observer?: RpcObserver;
+    hooks?: RpcHooks;
     cut?: Cut;
     /** Deliver within the write, so that both ends run nested in each other. */
     isSynchronous?: boolean;
@@ -36,7 +36,7 @@ export function joined(
     clock: world,
     timers: world,
     ...(options.server === undefined ? {} : { limits: options.server }),
-    ...(options.observer === undefined ? {} : { observer: options.observer }),
+    ...(options.hooks === undefined ? {} : { hooks: options.hooks }),
   });
   const cut: Cut = options.cut ?? ((bytes) => [bytes]);
   const deliver = (to: FakeSocket) => (bytes: Buffer) => {

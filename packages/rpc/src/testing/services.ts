@@ -1,8 +1,8 @@
-/** What tests and benchmarks of this package share: small methods, an observer that counts calls, and the machine's own time. */
+/** What tests and benchmarks of this package share: small methods, hooks that count calls, and the machine's own time. */
 
 import type { Clock, Timers } from "@quorate/world";
 import { StatusCode } from "../grpc/status.ts";
-import type { CallOwner, Method, ObservedCall, RpcObserver, ServerCall, StreamHandler } from "../server/method.ts";
+import type { CallOwner, Method, ObservedCall, RpcHooks, ServerCall, StreamHandler } from "../server/method.ts";
 
 /** /t.Test/Echo: the message back. */
 export const echo: Method = {
@@ -91,7 +91,7 @@ export const failing: Method = {
 };
 
 /** Counts calls, and notes why connections closed. */
-export class CountingObserver implements RpcObserver {
+export class CountingObserver implements RpcHooks {
   started = 0;
   readonly ended: string[] = [];
   readonly closed: string[] = [];

@@ -191,7 +191,7 @@ export class TextScene {
   readonly world: ManualWorld = new ManualWorld();
   readonly socket: FakeSocket = new FakeSocket();
   readonly asked: Asked[] = [];
-  /** What the connection's observer heard. */
+  /** What the connection's hooks heard. */
   readonly uses: string[] = [];
   readonly reasons: string[] = [];
   readonly server: RpcServer;
@@ -203,7 +203,7 @@ export class TextScene {
       clock: this.world,
       timers: this.world,
       limits,
-      observer: { connectionClosed: (reason) => this.reasons.push(reason) },
+      hooks: { connectionClosed: (reason) => this.reasons.push(reason) },
     });
     const handler: HttpHandler = (exchange) => {
       const asked = new Asked(exchange);
@@ -215,7 +215,7 @@ export class TextScene {
       handler,
       isTls: false,
       headMs: 20_000,
-      observer: {
+      hooks: {
         asked: () => this.uses.push("asked"),
         streams: () => this.uses.push("streams"),
         mayHaveGone: () => this.uses.push("mayHaveGone"),

@@ -24,7 +24,7 @@ import type { Door } from "./door.ts";
 import { type MemberHandlers, MemberRequests } from "./member-requests.ts";
 
 /** What the listener says about an HTTP/1.1 connection. */
-type Http1Terms = Required<Pick<AcceptedHttp1, "carrier" | "headMs" | "observer">>;
+type Http1Terms = Required<Pick<AcceptedHttp1, "carrier" | "headMs" | "hooks">>;
 
 /** Take over connections; `received` holds their first bytes. */
 export interface ClientHandlers {
@@ -244,13 +244,13 @@ export class Listener {
 
   #termsOf(connection: Socket): Http1Terms {
     const door = this.#door;
-    const observer = {
+    const hooks = {
       asked: () => door?.asks(connection),
       streams: () => door?.stays(connection),
       mayHaveGone: () => door?.mayHaveGone(connection),
       answered: () => door?.answered(connection),
     };
-    return { carrier: connection, headMs: this.#decideMs, observer };
+    return { carrier: connection, headMs: this.#decideMs, hooks };
   }
 }
 

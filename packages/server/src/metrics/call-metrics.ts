@@ -4,7 +4,7 @@
  */
 import { METHODS, StatusCode } from "@quorate/api";
 import { type Counter, Histogram, LATENCY_BOUNDS, type Traffic } from "@quorate/member";
-import type { ObservedCall, RpcObserver } from "@quorate/rpc";
+import type { ObservedCall, RpcHooks } from "@quorate/rpc";
 import { type Clock, formatDuration, type Log } from "@quorate/world";
 import { remoteOf } from "../world/sockets.ts";
 import type { MetricsRegistry } from "./exposition.ts";
@@ -35,8 +35,8 @@ interface MethodCounters {
   readonly isUnary: boolean;
 }
 
-/** An observer that counts the calls it is told of in the registry's series. */
-export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptions): RpcObserver {
+/** Hooks that count the calls they are told of in the registry's series. */
+export function callMetrics(registry: MetricsRegistry, options: CallMetricsOptions): RpcHooks {
   const { slowRequestMs, traffic, clock, log } = options;
   const requests = new RequestTimes(registry);
   const streamFailures = new StreamFailures(registry);

@@ -23,12 +23,12 @@ async function scrape(isExtensive: boolean): Promise<string> {
   member.counters.rangesRefused++;
   member.counters.promotionsRefused.set("etcdserver: not ready", 1);
   const ended = (path: string, code: number): void => {
-    metrics.observer.callEnded?.({ path, openedMs: 0, isRead: false } as ObservedCall, code, "");
+    metrics.hooks.callEnded?.({ path, openedMs: 0, isRead: false } as ObservedCall, code, "");
   };
   ended(PUT, StatusCode.Ok);
   ended("/etcdserverpb.Watch/Watch", StatusCode.Internal);
-  metrics.observer.connectionClosed?.("idle", "http1");
-  metrics.observer.connectionClosed?.("protocol", "http2");
+  metrics.hooks.connectionClosed?.("idle", "http1");
+  metrics.hooks.connectionClosed?.("protocol", "http2");
   metrics.clientRequests("unary", "3.7").add();
   metrics.checked("readyz", "serializable_read", true);
   const peers = metrics.peers(member.id);

@@ -10,7 +10,7 @@
 import { type Counter, type Gauge, type MemberView, Traffic } from "@quorate/member";
 import { idText, VERSIONS } from "@quorate/membership";
 import type { NodeId } from "@quorate/raft";
-import type { RpcObserver, RpcServer } from "@quorate/rpc";
+import type { RpcHooks, RpcServer } from "@quorate/rpc";
 import type { Clock, Log } from "@quorate/world";
 import type { BackupDuty } from "../backups/duty.ts";
 import type { Feature } from "../config/feature-gates.ts";
@@ -35,8 +35,8 @@ export interface ServerParts {
 const GREEDY_HELP = "Clients that ask too much of this member, five at most. `quorate top` names them.";
 
 export class ServerMetrics {
-  readonly observer: RpcObserver;
-  /** What the observer has seen, by client. Give it to the member. */
+  readonly hooks: RpcHooks;
+  /** What the hooks have seen, by client. Give it to the member. */
   readonly traffic: Traffic;
   readonly #registry = new MetricsRegistry();
   readonly #health = new HealthMetrics(this.#registry);
@@ -49,7 +49,7 @@ export class ServerMetrics {
   constructor(isExtensive: boolean, slowRequestMs: number, clock: Clock, log: Log) {
     this.#clock = clock;
     this.traffic = new Traffic(clock);
-    this.observer = {
+    this.hooks = {
       ...callMetrics(this.#registry, { isExtensive, slowRequestMs, traffic: this.traffic, clock, log }),
       connectionClosed: (reason, protocol) => {
         if (protocol === "http2") this.#connectionClosed(reason);

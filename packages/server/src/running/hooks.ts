@@ -10,11 +10,11 @@
  */
 
 import { channel } from "node:diagnostics_channel";
-import type { ObservedCall, RpcObserver } from "@quorate/rpc";
+import type { ObservedCall, RpcHooks } from "@quorate/rpc";
 import type { PeerHooks } from "../peers/peer-hooks.ts";
 
 export interface ServerHooks {
-  readonly calls?: RpcObserver;
+  readonly calls?: RpcHooks;
   readonly peers?: PeerHooks;
   /** Called when nothing has been written for a while: a good moment to release memory. */
   readonly resting?: () => void;
@@ -25,7 +25,7 @@ export interface ServerHooks {
 }
 
 /** Hooks that call both: `first`, which must not use the slot, and then `second`. */
-export function bothOf(first: RpcObserver, second: RpcObserver | undefined): RpcObserver {
+export function bothOf(first: RpcHooks, second: RpcHooks | undefined): RpcHooks {
   if (second === undefined) return first;
   return {
     callStarted(call: ObservedCall) {

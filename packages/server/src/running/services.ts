@@ -59,7 +59,7 @@ export function servicesOf(parts: ServiceParts): Services {
   const leaderLink = leaderLinkOf(client, member.requestTimeoutMs);
   const access = new Access(config);
   const endpoints = new Endpoints(conditionOf(member, metrics), access, debugRoutesOf(member, config, world));
-  const observer = bothOf(bothOf(metrics.observer, tracing?.calls), hooks.calls);
+  const callHooks = bothOf(bothOf(metrics.hooks, tracing?.calls), hooks.calls);
   const maxMessageBytes = config.maxRequestBytes + MESSAGE_EXTRA_BYTES;
   const reports = {
     member,
@@ -88,7 +88,7 @@ export function servicesOf(parts: ServiceParts): Services {
     loadFaces: config.servesGateway
       ? () => {
           const innerMethods = gatewayMethods(member, counting);
-          return loadFaces(config, { methods, innerMethods, observer, maxMessageBytes, reports, world });
+          return loadFaces(config, { methods, innerMethods, hooks: callHooks, maxMessageBytes, reports, world });
         }
       : null,
   });
@@ -104,7 +104,7 @@ export function servicesOf(parts: ServiceParts): Services {
     clock,
     timers: world.timers,
     log: log.for("rpc"),
-    observer,
+    hooks: callHooks,
     plainHandler: (exchange) => web.handle(exchange),
   });
   return { rpc, endpoints, web, findingLog };

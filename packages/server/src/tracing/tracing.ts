@@ -2,7 +2,7 @@
 
 import type { Socket } from "node:net";
 import { LeaseGrantResponse, WatchRequest } from "@quorate/api/messages";
-import { type ObservedCall, type RpcObserver, StatusCode } from "@quorate/rpc";
+import { type ObservedCall, type RpcHooks, StatusCode } from "@quorate/rpc";
 import { type Clock, plainAddress, type Random } from "@quorate/world";
 import type { TracingConfig } from "../config/tracing.ts";
 import { operationOf, readable, watchAttributes } from "./operations.ts";
@@ -13,7 +13,7 @@ import { type ExporterWorld, encodeSpan, SpanExporter } from "./span-exporter.ts
 const LAST_SPANS_MS = 1000;
 
 export interface Tracing {
-  readonly calls: RpcObserver;
+  readonly calls: RpcHooks;
   /** Sends the last spans. Resolves when that is done, or after a second. */
   stop(): Promise<void>;
 }
@@ -102,9 +102,9 @@ interface CallTracerOptions {
  * A call that belongs to a client's trace is traced if that trace is sampled; of the others the configured share is. A
  * call that is not traced costs a look at one header.
  */
-class CallTracer implements RpcObserver {
+class CallTracer implements RpcHooks {
   readonly #options: CallTracerOptions;
-  /** Kept here, because the call's own field for observers belongs to programs that embed the server. */
+  /** Kept here, because the call's own field for hooks belongs to programs that embed the server. */
   readonly #traced = new Map<ObservedCall, TracedCall>();
   /** Added to the monotonic clock to get the wall clock's time with fractions of milliseconds. */
   #wallAheadMs = 0;

@@ -209,7 +209,7 @@ class Actor {
       ),
       clock: world,
       timers: world,
-      observer: metrics.observer,
+      hooks: metrics.hooks,
     });
   }
 }

@@ -95,7 +95,7 @@ test("at a learner users log in to the console, and to read keys as it has them;
     {
       methods: [...learner.methods],
       innerMethods: gatewayMethods(member),
-      observer: null,
+      hooks: null,
       maxMessageBytes: 1000,
       reports: {
         member,

@@ -17,7 +17,7 @@ test("a feed and a wait end when their member has lost the leader, and an EventS
   const urls = new KeyUrls({
     methods,
     services: new LocalMethods([...methods], world),
-    observer: null,
+    hooks: null,
     maxMessageBytes: 2_000_000,
     maxRequestBytes: 1_500_000,
     clock: world,

@@ -2,7 +2,7 @@
 
 import type { World } from "@quorate/member";
 import { LocalMethods } from "@quorate/member";
-import type { Method, RpcObserver } from "@quorate/rpc";
+import type { Method, RpcHooks } from "@quorate/rpc";
 import type { Config } from "../config/config.ts";
 import type { ClusterReportSources } from "../diagnosis/ask-cluster.ts";
 import type { Face, Faces } from "./web.ts";
@@ -12,7 +12,7 @@ export interface FaceSources {
   readonly methods: readonly [string, Method][];
   /** Those that are not served to clients. One with the path of another takes its place. */
   readonly innerMethods: readonly [string, Method][];
-  readonly observer: RpcObserver | null;
+  readonly hooks: RpcHooks | null;
   readonly maxMessageBytes: number;
   readonly reports: ClusterReportSources;
   readonly world: Pick<World, "clock" | "timers" | "random">;
@@ -24,16 +24,16 @@ export async function loadFaces(
     servesConsole,
     maxRequestBytes,
   }: Pick<Config, "anonymousReader" | "maxRequestBytes" | "servesConsole">,
-  { methods, innerMethods, observer, maxMessageBytes, reports, world }: FaceSources,
+  { methods, innerMethods, hooks, maxMessageBytes, reports, world }: FaceSources,
 ): Promise<Faces> {
   const { JsonApi, KeyUrls } = await import("@quorate/gateway");
   const { clock, timers, random } = world;
   const all = [...methods, ...innerMethods];
   const services = new LocalMethods(all, timers);
   // A request below /kv/ counts as the calls that it takes.
-  const counted = new LocalMethods(all, timers, observer === null ? null : { observer, clock });
+  const counted = new LocalMethods(all, timers, hooks === null ? null : { hooks, clock });
   const limits = { maxMessageBytes, maxRequestBytes };
-  const context = { methods: new Map(methods), services, observer, ...limits, clock, timers, random };
+  const context = { methods: new Map(methods), services, hooks, ...limits, clock, timers, random };
   const json = new JsonApi(context);
   const keys = new KeyUrls({ ...context, services: counted, anonymousReader });
   const logIns = new JsonApi({ ...context, methods: new Map(innerMethods) });

@@ -33,7 +33,7 @@ class Client {
     this.#urls = new KeyUrls({
       methods,
       services: this.#counted(services),
-      observer: null,
+      hooks: null,
       maxMessageBytes: 2_000_000,
       maxRequestBytes: 1_500_000,
       clock: world,

@@ -42,7 +42,7 @@ class Client {
     this.#urls = new KeyUrls({
       methods: machine.methods,
       services: new LocalMethods([...machine.methods, ...gatewayMethods(machine.member)], world),
-      observer: null,
+      hooks: null,
       maxMessageBytes: 2 * REQUEST_BYTES_MAX,
       maxRequestBytes: REQUEST_BYTES_MAX,
       clock: world,

@@ -45,7 +45,7 @@ class Scene {
       const services = new LocalMethods([...methods, ...gatewayMethods(member)], world);
       const limits = { maxMessageBytes: 2_000_000, maxRequestBytes: 1_500_000 };
       const surroundings = { clock: world, timers: world, random: { below: () => 7 } };
-      this.#urls.set(machine, new KeyUrls({ methods, services, observer: null, ...limits, ...surroundings }));
+      this.#urls.set(machine, new KeyUrls({ methods, services, hooks: null, ...limits, ...surroundings }));
     }
   }
 

@@ -14,7 +14,7 @@ import {
   TxnResponse,
   WatchResponse,
 } from "@quorate/api/messages";
-import type { BodySource, Method, RpcObserver, ServerCall } from "@quorate/rpc";
+import type { BodySource, Method, RpcHooks, ServerCall } from "@quorate/rpc";
 import { ManualWorld } from "@quorate/world/simulated";
 import { serverCallSuite } from "../../../../rpc/src/testing/server-call-suite.ts";
 import { FakeCall } from "../../testing/fake-call.ts";
@@ -35,7 +35,7 @@ class Scripted {
   readonly calls: ServerCall[] = [];
   readonly methods: LocalMethods;
 
-  constructor(observer: RpcObserver | null = null) {
+  constructor(hooks: RpcHooks | null = null) {
     const keep = (call: ServerCall): void => {
       this.calls.push(call);
     };
@@ -56,7 +56,7 @@ class Scripted {
         ],
       ],
       this.world,
-      observer && { observer, clock: this.world },
+      hooks && { hooks, clock: this.world },
     );
   }
 
@@ -107,7 +107,7 @@ test("an inner call has the client's metadata, connection and deadline, but not 
   assert.equal(inner.path, RANGE_PATH);
 });
 
-test("an observer is told of each call once, however it ends", () => {
+test("hooks are told of each call once, however it ends", () => {
   const told: string[] = [];
   const scripted = new Scripted({
     callStarted: () => told.push("started"),

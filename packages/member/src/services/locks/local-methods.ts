@@ -16,7 +16,7 @@ import {
   DEFAULT_LIMITS,
   type Method,
   type ObservedCall,
-  type RpcObserver,
+  type RpcHooks,
   type ServerCall,
   type ServerPeer,
   StatusCode,
@@ -134,9 +134,9 @@ interface LocalCaller {
   ended(failure: LocalFailure | null): void;
 }
 
-/** Reports inner calls to the observer that counts and traces clients' calls. */
+/** Reports inner calls to the hooks that count and trace clients' calls. */
 interface Observation {
-  readonly observer: RpcObserver;
+  readonly hooks: RpcHooks;
   readonly clock: Clock;
 }
 
@@ -176,7 +176,7 @@ export class LocalCall implements ServerCall, ObservedCall {
   receivedBytes = 0;
   sentBytes = 0;
   trace: unknown = undefined;
-  readonly #observer: RpcObserver | null;
+  readonly #hooks: RpcHooks | null;
   readonly #outer: CallOrigin;
   readonly #timers: Timers;
   readonly #caller: LocalCaller;
@@ -204,15 +204,15 @@ export class LocalCall implements ServerCall, ObservedCall {
     this.#outer = outer;
     this.#timers = timers;
     this.#caller = caller;
-    this.#observer = observation?.observer ?? null;
+    this.#hooks = observation?.hooks ?? null;
     this.openedMs = observation?.clock.monotonicMs() ?? 0;
-    this.#observer?.callStarted?.(this);
+    this.#hooks?.callStarted?.(this);
   }
 
   /** The next message for the service, which the caller hands to it. */
   sending(message: Uint8Array): void {
     this.receivedBytes += message.length;
-    this.#observer?.messageReceived?.(this.path, message.length, this, message, 0);
+    this.#hooks?.messageReceived?.(this.path, message.length, this, message, 0);
   }
 
   /** Gives the call up. The service is told that its client has gone; the caller is told nothing any more. */
@@ -223,7 +223,7 @@ export class LocalCall implements ServerCall, ObservedCall {
     this.#messages = [];
     this.#releaseBody();
     if (!wasOpen) return;
-    this.#observer?.callEnded?.(this, ERRORS.ContextCanceled.code, ERRORS.ContextCanceled.message);
+    this.#hooks?.callEnded?.(this, ERRORS.ContextCanceled.code, ERRORS.ContextCanceled.message);
     this.owner?.cancelled(this, "cancelled");
   }
 
@@ -347,12 +347,12 @@ export class LocalCall implements ServerCall, ObservedCall {
 
   #answered(): void {
     this.#isAnswered = true;
-    this.#observer?.callEnded?.(this, this.#failure?.code ?? StatusCode.Ok, this.#failure?.message ?? "");
+    this.#hooks?.callEnded?.(this, this.#failure?.code ?? StatusCode.Ok, this.#failure?.message ?? "");
   }
 
   #sent(bytes: number, message?: Buffer): void {
     this.sentBytes += bytes;
-    this.#observer?.messageSent?.(this.path, bytes, this, message, 0);
+    this.#hooks?.messageSent?.(this.path, bytes, this, message, 0);
   }
 
   #send(message: Buffer): boolean {

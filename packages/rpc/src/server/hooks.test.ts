@@ -1,13 +1,13 @@
-/** Tests that an observer is told enough to trace every call. */
+/** Tests that hooks are told enough to trace every call. */
 import assert from "node:assert/strict";
 import test from "node:test";
 import { ManualWorld } from "@quorate/world/simulated";
 import { joined } from "../testing/joined.ts";
 import { Holding, testMethods } from "../testing/services.ts";
-import type { ObservedCall, RpcObserver } from "./method.ts";
+import type { ObservedCall, RpcHooks } from "./method.ts";
 
 /** Keeps a span in each call's slot. */
-class Tracer implements RpcObserver {
+class Tracer implements RpcHooks {
   readonly ended: string[] = [];
   readonly #world: ManualWorld;
   #count = 0;
@@ -28,11 +28,11 @@ class Tracer implements RpcObserver {
   }
 }
 
-test("an observer hears of every call once: its slot, path, status, sizes and time", () => {
+test("hooks hear of every call once: its slot, path, status, sizes and time", () => {
   const world = new ManualWorld();
   const tracer = new Tracer(world);
   const holding = new Holding();
-  const { client } = joined(world, testMethods(holding), { observer: tracer });
+  const { client } = joined(world, testMethods(holding), { hooks: tracer });
   const options = { metadata: [["traceparent", "00-ab-cd-01"]] } as const;
   client.unary("/t.Test/Echo", Buffer.alloc(300), options, () => {});
   world.pass(10);
