@@ -19,7 +19,7 @@ import type { Bootstrap } from "../opening/bootstrap.ts";
 import type { LeaderLink, PeerRequests } from "../peers/peer-requests.ts";
 import { peerRequestsOf } from "../services/members/peer-answers.ts";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
-import { MemoryLine } from "./memory-line.ts";
+import { MemoryLine, slowly } from "./memory-line.ts";
 import { identityOf, type MachineSettings, MEMBER_DIRECTORY, SimulatedMachine } from "./simulated-machine.ts";
 
 /** A machine of the cluster, and how it is connected. */
@@ -33,6 +33,10 @@ export class ClusterMachine extends SimulatedMachine {
   connectedSinceMs = 0;
   /** An observer's lines to these members carry nothing. */
   readonly unreached: Set<ClusterMachine> = new Set();
+  /** Its next lines as an observer bring it no more than this, each. */
+  lineBytesPerSecond: number = Number.POSITIVE_INFINITY;
+  /** As {@link UpstreamLink.seeds}. */
+  seeds: readonly string[] = [];
   /** How many databases it has fetched as an observer. */
   fetchCount = 0;
 
@@ -46,6 +50,8 @@ export class SimulatedCluster {
   readonly machines: ClusterMachine[] = [];
   /** The longest time that a message of raft takes; each takes a random part of it. 0: until the next turn. */
   latencyMs = 0;
+  /** How long an observer that starts from here on takes to open a database that it has fetched. */
+  readingMs = 0;
   /** Which of raft's messages are lost. Their sender learns of it, as when a connection breaks. */
   isLost: (message: Message) => boolean = () => false;
   readonly #latency = new SeededRandom(99);
@@ -195,6 +201,12 @@ export class SimulatedCluster {
       await Promise.resolve();
     }
     await opening;
+    const { readingMs } = this;
+    if (readingMs > 0 && identity.kind === "observer") {
+      const { databases } = machine.parts;
+      const receive = databases.receive.bind(databases);
+      databases.receive = (...given) => void this.world.after(readingMs, () => receive(...given));
+    }
     machine.requests = peerRequestsOf(machine.member);
     this.machines.push(machine);
     machine.member.start();
@@ -225,7 +237,9 @@ export class SimulatedCluster {
       return member === undefined || observer.unreached.has(member) ? null : this.#reached(observer, member.id);
     };
     return {
-      seeds: [],
+      get seeds() {
+        return observer.seeds;
+      },
       dial: (urls, owner) => {
         let isBroken = false;
         const carry = (arrive: () => void): void =>
@@ -233,7 +247,11 @@ export class SimulatedCluster {
             isBroken ||= reachedAt(urls) === null;
             if (!isBroken) arrive();
           });
-        const { ofObserver, ofMember } = MemoryLine.pair(carry, carry);
+        const rate = observer.lineBytesPerSecond;
+        const back = Number.isFinite(rate)
+          ? slowly(carry, rate, this.world, () => ofObserver.owner?.arriving())
+          : carry;
+        const { ofObserver, ofMember }: ReturnType<typeof MemoryLine.pair> = MemoryLine.pair(carry, back);
         ofObserver.owner = owner;
         this.world.nextTurn(() => {
           const feeds = reachedAt(urls)?.member.feeds;
