@@ -60,6 +60,8 @@ export interface ObserverProgress {
   readonly source: bigint;
   /** Its log is durable up to here. */
   readonly storedIndex: number;
+  /** It reads a database of this member that ends at this entry, and will ask for the next ones; 0: it reads none. */
+  readonly fetchedIndex: number;
   readonly appliedIndex: number;
   /** The rest is for the diagnosis, and means what it does in `ObserverState` of packages/health. */
   readonly entriesBehind: number;
@@ -78,6 +80,7 @@ export const ObserverProgress: MessageType<ObserverProgress> = message("quorate.
   isFetching: bool(6, "is_fetching"),
   unreached: repeated(uid(7)),
   isLeaving: bool(8, "is_leaving"),
+  fetchedIndex: uint64(9, "fetched_index"),
 });
 
 /** Asks up to which index the observer has to apply before it may answer the linearizable reads that wait. */

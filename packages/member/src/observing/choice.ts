@@ -26,6 +26,8 @@ export interface Situation {
   readonly dueIndex: number;
   /** The member that it follows; null: none. */
   readonly source: MemberStanding | null;
+  /** The source's next standing waits behind its entries, so the last one does not show that it lags. */
+  readonly isSourceBusy: boolean;
 }
 
 /**
@@ -47,8 +49,8 @@ export function sourceAmong(standings: readonly MemberStanding[], situation: Sit
   return best.length === 0 ? null : best[Number((observerId >> 1n) % BigInt(best.length))]!;
 }
 
-function rankOf(member: MemberStanding, { leader, lastIndex, dueIndex }: Situation): number {
-  const keepsUp = member.appliedIndex >= dueIndex || member.isQueued;
+function rankOf(member: MemberStanding, { leader, lastIndex, dueIndex, source, isSourceBusy }: Situation): number {
+  const keepsUp = member.appliedIndex >= dueIndex || member.isQueued || (member === source && isSourceBusy);
   const isLed = member.leader === leader.id;
   const hasEntries = member.firstIndex <= lastIndex + 1;
   return (keepsUp ? 8 : 0) + (isLed ? 4 : 0) + (hasEntries ? 2 : 0) + (member.id === leader.id ? 0 : 1);

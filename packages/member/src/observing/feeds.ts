@@ -114,9 +114,12 @@ export class Feeds {
     return this.#departures.list(this.#nowMs).flatMap((each) => (connected.has(each.hello.id) ? [] : observerOf(each)));
   }
 
-  /** Observers that follow this member still need the entries after this index; Infinity if there is none. */
+  /** Observers that follow this member, or read its database, still need the entries after this index; Infinity if there is none. */
   get neededIndex(): number {
-    return this.#feeds.reduce((least, { sentIndex }) => Math.min(least, sentIndex ?? least), Number.POSITIVE_INFINITY);
+    let least = Number.POSITIVE_INFINITY;
+    for (const { sentIndex, progress } of this.#feeds)
+      least = Math.min(least, sentIndex ?? (progress.fetchedIndex || least));
+    return least;
   }
 
   /** Takes over a line that an observer has opened. */

@@ -1,7 +1,7 @@
 /** An observer's line to one member: it dials again when the line has ended, and remembers what the member said last. */
 import type { MemberStanding } from "@quorate/api/messages";
 import type { MemberOptions } from "../member-options.ts";
-import { isMalformed, type Line, SILENT_ELECTIONS_MAX, type UpstreamLink } from "./line.ts";
+import { FrameKind, isMalformed, type Line, SILENT_ELECTIONS_MAX, type UpstreamLink } from "./line.ts";
 
 export interface MemberLineOwner {
   /** Makes the first frame of each line. */
@@ -20,6 +20,8 @@ export class MemberLine {
   readonly urls: readonly string[];
   /** The last that has come on the line that is open; null if there is none. */
   standing: MemberStanding | null = null;
+  /** Something has come, or is coming, behind that standing. The next one waits for it, which on a slow link takes long. */
+  isBusy = false;
   /** The member was asked for a read index in this term, and has answered. */
   confirmedTerm = 0;
   /** The monotonic time at which the member first spoke on this line. */
@@ -61,6 +63,7 @@ export class MemberLine {
       received: (frame) => this.#received(frame),
       arriving: () => {
         this.#silentTicks = 0;
+        this.isBusy = true;
       },
       closed: (why) => this.#end(why),
     });
@@ -109,6 +112,7 @@ export class MemberLine {
   #received(frame: Uint8Array): void {
     const { clock, log } = this.#options;
     this.#silentTicks = 0;
+    this.isBusy = frame[0] !== FrameKind.Standing;
     if (this.standing === null) {
       this.sinceMs = clock.monotonicMs();
       this.problem = "";

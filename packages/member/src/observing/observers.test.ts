@@ -164,6 +164,78 @@ test("an observer asks one member after the other for a database, the leader too
   assert.equal(get(cluster, observer), "19");
 });
 
+for (const [name, snapshotHoldMs, observerCount] of [
+  ["for longer than the member waits for a follower", 1000, 1],
+  ["while the member gives a newer one to another", 30_000, 2],
+] as const) {
+  // covers: SN-05
+  test(`an observer that reads a database ${name} needs no second one`, async () => {
+    const cluster = await SimulatedCluster.serving(1, FORGETFUL, { snapshotHoldMs });
+    const write = (ms: number): void => {
+      for (let i = 0; i < ms / 100; i++) {
+        put(cluster, cluster.leader, "v");
+        cluster.advance(100);
+      }
+    };
+    write(2000);
+    const observers = [];
+    for (let i = 0; i < observerCount; i++) {
+      cluster.readingMs = 4000;
+      observers.push(await cluster.observe(`o${i}`));
+      write(2000);
+    }
+    write(8000);
+    for (const { fetchCount, isReady } of observers)
+      assert.deepEqual({ fetchCount, isReady }, { fetchCount: 1, isReady: true });
+    assert.equal(cluster.leader.member.feeds.neededIndex, cluster.leader.member.consensus.appliedIndex);
+  });
+}
+
+test("an observer stays with a source whose entries take seconds to arrive", async () => {
+  const { cluster, observer } = await observed();
+  cluster.cutOff(observer);
+  cluster.advance(11_000);
+  observer.lineBytesPerSecond = 100_000;
+  cluster.reconnect(observer);
+  cluster.advance(4000);
+  const sources = new Set([observer.member.upstream!.sourceId]);
+  put(cluster, cluster.leader, "v".repeat(1_000_000));
+  for (let i = 0; i < 150; i++) {
+    put(cluster, cluster.leader, "small");
+    cluster.advance(100);
+    sources.add(observer.member.upstream!.sourceId);
+  }
+  assert.equal(get(cluster, observer, true), "small");
+  assert.equal(sources.size, 1);
+});
+
+test("observers that were started at once from copies of one directory get each its own answer", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const copies = [await cluster.observe("o1"), await cluster.observe("o1")];
+  cluster.advance(300);
+  const grant = "/etcdserverpb.Lease/LeaseGrant";
+  const calls = copies.map((each) => each.send(grant, LeaseGrantRequest, { ID: 7n, TTL: 60 }));
+  cluster.settle();
+  assert.deepEqual(
+    calls.map(({ status }) => status?.code),
+    [0, 9],
+  );
+});
+
+test("an observer that has lost all members tries the seeds as they change", async () => {
+  const { cluster, observer } = await observed({}, 1);
+  const first = cluster.leader;
+  observer.seeds = [peerUrlOf("gone")];
+  observer.unreached.add(first);
+  cluster.advance(6000);
+  const add = "/etcdserverpb.Cluster/MemberAdd";
+  cluster.call(first, add, MemberAddRequest, { peerURLs: [peerUrlOf("m2")] }, MemberAddResponse);
+  await cluster.join("m2");
+  observer.seeds = [peerUrlOf("gone"), peerUrlOf("m2")];
+  cluster.advance(6000);
+  put(cluster, observer, "found");
+});
+
 test("a member sends an observer that stores nothing no more than a window, and goes on writing", async () => {
   const { cluster, observer } = await observed({}, 1);
   const { member } = cluster.leader;

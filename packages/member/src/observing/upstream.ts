@@ -116,8 +116,8 @@ export class Upstream implements PeerNetwork {
   /** The highest applied index among the members, as it was at the last election timeout and at the one before. */
   #highestIndex = 0;
   #dueIndex = 0;
-  /** Not null from the request for a database until raft has heard of it. */
-  #fetch: { readonly line: MemberLine; readonly cancel: () => void } | null = null;
+  /** Not null from the request for a database until raft has heard of it. `index` is the database's once it has come, and 0 before. */
+  #fetch: { readonly line: MemberLine; readonly cancel: () => void; index: number } | null = null;
   #fetchPauseTicks = 0;
   #fetchesFromTick = 0;
   #ticks = 0;
@@ -289,11 +289,14 @@ export class Upstream implements PeerNetwork {
   /** All members that the observer knows may have been replaced while it was away. */
   #tendSeeds(): void {
     const isLost = ![...this.#members.values()].some(({ isHeard }) => isHeard);
-    if (isLost === this.#seeds.length > 0) return;
-    for (const seed of this.#seeds) seed.close();
-    const known = this.#lines.flatMap(({ urls }) => urls);
-    const urls = isLost ? this.#parts.link.seeds.filter((url) => !known.includes(url)) : [];
-    this.#seeds = urls.map((url) => new MemberLine([url], this.#parts.link, this.#options, this.#lineOwner));
+    const { link } = this.#parts;
+    const known = [...this.#members.values()].flatMap(({ urls }) => urls);
+    const wanted = isLost ? link.seeds.filter((url) => !known.includes(url)) : [];
+    // The seeds may change, as DNS does. One that answers stays in any case, until a member does.
+    const kept = this.#seeds.filter(({ urls, isHeard }) => wanted.includes(urls[0]!) || (isLost && isHeard));
+    for (const seed of this.#seeds) if (!kept.includes(seed)) seed.close();
+    const added = wanted.filter((url) => !kept.some(({ urls }) => urls[0] === url));
+    this.#seeds = [...kept, ...added.map((url) => new MemberLine([url], link, this.#options, this.#lineOwner))];
     this.#listLines();
   }
 
@@ -374,6 +377,7 @@ export class Upstream implements PeerNetwork {
     const progress: ObserverProgress = {
       source: this.sourceId,
       storedIndex: this.#storedIndex,
+      fetchedIndex: line === this.#fetch?.line ? this.#fetch.index : 0,
       appliedIndex,
       entriesBehind: this.entriesBehind,
       behindMs: Math.round(this.behindMs),
@@ -450,9 +454,11 @@ export class Upstream implements PeerNetwork {
   #bestOf(lines: readonly MemberLine[]): MemberLine | null {
     const { consensus, observerId } = this.#parts;
     const source = this.#source?.standing ?? null;
+    const isSourceBusy = this.#source?.isBusy === true;
+    const lastIndex = consensus.lastEntry.index;
     const best = sourceAmong(
       lines.map(({ standing }) => standing!),
-      { observerId, leader: this.#leader, lastIndex: consensus.lastEntry.index, dueIndex: this.#dueIndex, source },
+      { observerId, leader: this.#leader, lastIndex, dueIndex: this.#dueIndex, source, isSourceBusy },
     );
     return lines.find(({ standing }) => standing === best) ?? null;
   }
@@ -474,12 +480,17 @@ export class Upstream implements PeerNetwork {
       if (outcome instanceof Error) this.#fetched(outcome);
       else this.#install(outcome);
     });
-    this.#fetch = { line, cancel };
+    this.#fetch = { line, cancel, index: 0 };
   }
 
   #install({ path, metadata, checkpoint }: FetchedDatabase): void {
     const { consensus, observerId, snapshots } = this.#parts;
     this.#options.log.info("reading the database of a member", { "checkpoint-bytes": checkpoint?.length ?? 0 });
+    // The giver sees only that the transfer has ended, and reading may take longer than it keeps the next entries by itself.
+    const fetch = this.#fetch!;
+    fetch.index = metadata.index;
+    this.#tellProgress(fetch.line);
+    fetch.line.flush();
     // Raft takes the sender for its leader. It is told the true one as soon as it has seen the snapshot.
     const message = new Message(MessageType.Snap, observerId, NO_NODE);
     message.term = term(Math.max(consensus.term, metadata.term));

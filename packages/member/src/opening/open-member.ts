@@ -293,7 +293,9 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     wal,
     state,
     databases,
-    ids: isObserver ? RequestIds.ofObserver(memberId, clock.wallMs()) : new RequestIds(memberId, clock.wallMs()),
+    ids: isObserver
+      ? RequestIds.ofObserver(memberId, clock.wallMs(), random)
+      : new RequestIds(memberId, clock.wallMs()),
     indexFile,
     markedIndex: replay.snapshotMark?.index ?? 0,
     isInitialized: replay.lastIndex > 0,

@@ -7,7 +7,7 @@
  * larger. Therefore only 39 bits of the time go into its start (etcd takes 40): half of the 48 bits are free above any
  * start, a million ids a second for four years.
  */
-import { assert } from "@quorate/world";
+import { assert, type Random } from "@quorate/world";
 
 const COUNTER_LIMIT = 2 ** 48;
 const START_MS_LIMIT = 2 ** 39;
@@ -24,11 +24,11 @@ export class RequestIds {
   }
 
   /**
-   * Among hundreds of observers two will have the same low 16 bits, and each would take the other's entries for its own if their
-   * counters met. So the rest of an observer's id moves its counter to anywhere in the range.
+   * Among hundreds of observers two will have the same low 16 bits, and those started from copies of one disk have the same id. Each
+   * would take the other's entries for its own if their counters met. So chance moves an observer's counter to anywhere in the range.
    */
-  static ofObserver(observerId: bigint, wallMs: number): RequestIds {
-    return new RequestIds(observerId, wallMs + Number(observerId >> 16n));
+  static ofObserver(observerId: bigint, wallMs: number, random: Random): RequestIds {
+    return new RequestIds(observerId, wallMs + random.below(2 ** 32) * (START_MS_LIMIT / 2 ** 32));
   }
 
   /** The low 48 bits of a fresh id: larger than every one before. */
