@@ -105,7 +105,7 @@ describe("an observer of a cluster with an authority of its own", {
     await untilReads(observer, "first");
   });
 
-  day("follows a restored cluster by itself, and keeps only its last files", async () => {
+  day("follows a restored cluster by itself, and keeps its files", async () => {
     await observer.run("ctl snapshot save backup.db");
     await observer.run("ctl put key second");
     await voter.run(`cluster restore ${join(observer.directory, "backup.db")} --yes`);
@@ -116,7 +116,7 @@ describe("an observer of a cluster with an authority of its own", {
     }
     assert.deepEqual(
       readdirSync(join(observer.dataDirectory, "aside")).map((name) => name.replace(/^.*Z-/, "")),
-      ["observer-superseded"],
+      ["observer-damaged", "observer-superseded"],
     );
   });
 

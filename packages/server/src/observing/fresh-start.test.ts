@@ -1,0 +1,47 @@
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { silentLog } from "@quorate/world";
+import type { Obsolete } from "../recovery/watch.ts";
+import { MachineTimers } from "../world/clock.ts";
+import { NodeDisk } from "../world/disk.ts";
+import { beginAnew } from "./fresh-start.ts";
+
+/** Each life ends for its reason, with a database that has its text. Resolves with the texts that are aside in the end, oldest first. */
+async function keptAfter(t: TestContext, lives: readonly (readonly [Obsolete["reason"], string])[]): Promise<string[]> {
+  const dataDirectory = mkdtempSync(join(tmpdir(), "fresh-start-"));
+  t.after(() => rmSync(dataDirectory, { recursive: true }));
+  const place = { dataDirectory, walDirectory: join(dataDirectory, "member/wal") };
+  let nowMs = Date.now();
+  const clock = { wallMs: () => nowMs, monotonicMs: () => 0 };
+  for (const [reason, text] of lives) {
+    nowMs += 3_600_000;
+    mkdirSync(join(dataDirectory, "member/db"), { recursive: true });
+    writeFileSync(join(dataDirectory, "member/db/records"), text);
+    await beginAnew(
+      place,
+      { reason, why: "" },
+      { clock, disk: new NodeDisk(), log: silentLog, timers: new MachineTimers() },
+    );
+  }
+  const aside = join(dataDirectory, "aside");
+  return readdirSync(aside)
+    .sort()
+    .map((name) => readFileSync(join(aside, name, "member/db/records"), "utf8"));
+}
+
+test("the only copy of a lost cluster outlasts any number of empty ones, of which the last three are kept", async (t) => {
+  const empty = ["1", "2", "3", "4", "5"].map((text) => ["diverged", text] as const);
+  assert.deepEqual(await keptAfter(t, [["diverged", "all keys"], ...empty]), ["all keys", "3", "4", "5"]);
+});
+
+test("damaged files displace only damaged ones", async (t) => {
+  const lives = [
+    ["superseded", "1"],
+    ["damaged", "22"],
+    ["damaged", "333"],
+  ] as const;
+  assert.deepEqual(await keptAfter(t, lives), ["1", "333"]);
+});
