@@ -10,8 +10,9 @@
  * Nobody has to remember an invitation. Its member's id is new, so the list of members, those removed included, shows whether it was
  * used; and any voter can check the proof.
  *
- * Observers take no place in that list, so an invitation lets any number of them in until it ends. One for observers alone has the
- * member id 0, and a proof by another key: a release that knows no observers takes it for forged, and does not add a member 0.
+ * Observers take no place in that list, so an invitation lets any number of them in until it ends or a member uses it. One for
+ * observers alone has the member id 0, and a proof by another key: a release that knows no observers takes it for forged, and does not
+ * add a member 0.
  */
 import { createHash, createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
 

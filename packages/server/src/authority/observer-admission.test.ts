@@ -1,12 +1,15 @@
 import assert from "node:assert/strict";
 import { createPublicKey, generateKeyPairSync, X509Certificate } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { silentLog } from "@quorate/world";
+import { MachineTimers } from "../world/clock.ts";
 import { Authority, isFor, isObservers } from "./authority.ts";
+import { decodeInvitation } from "./invitation.ts";
 import { admitObserver, type ObserverRequest, observerRequestOf, signatureOf } from "./observer-admission.ts";
+import { ObserverCertificate } from "./observer-certificate.ts";
 
 const NOW_MS = Date.UTC(2026, 5, 1);
 const clock = { wallMs: () => NOW_MS, monotonicMs: () => 0 };
@@ -23,9 +26,13 @@ function newAuthority(): Authority {
   return made;
 }
 
+function hostWith(memberIds: readonly bigint[], removedIds: readonly bigint[]) {
+  return { members: () => memberIds.map((id) => ({ id })), isRemoved: (id: bigint) => removedIds.includes(id) };
+}
+
 /** "admitted", or why not. */
-function verdictOn(proof: ObserverRequest["proof"], nowMs = NOW_MS): string {
-  const answer = admitObserver({ wants: "observer", hosts, nowMs, proof }, { authority, clock, log: silentLog });
+function verdictOn(proof: ObserverRequest["proof"], nowMs = NOW_MS, host = hostWith([], [])): string {
+  const answer = admitObserver({ wants: "observer", hosts, nowMs, proof }, { authority, host, clock, log: silentLog });
   if (answer.kind === "refused") return answer.why;
   const certificate = new X509Certificate(answer.certificate);
   assert.ok(
@@ -43,6 +50,30 @@ test("an invitation of either kind lets observers in until it ends", () => {
     assert.match(verdictOn({ code: authority[invite](VOTERS, NOW_MS - 1000), publicKey }), /was good until/);
     assert.match(verdictOn({ code: foreign[invite](VOTERS, NOW_MS), publicKey }), /not by a member of this cluster/);
   }
+});
+
+test("an invitation by which a member has come lets no observer in", () => {
+  const code = authority.invite(VOTERS, NOW_MS);
+  const used = [decodeInvitation(code).memberId];
+  for (const host of [hostWith(used, []), hostWith([], used)])
+    assert.match(verdictOn({ code, publicKey }, NOW_MS, host), /was used by a member/);
+});
+
+test("an observer that has crashed between a new authority and its certificate by that one asks again", () => {
+  const own = newAuthority();
+  own.accept(foreign.certifyObserver(createPublicKey(own.memberKey()), hosts, clock), foreign.certificatePem, null);
+  const config = {
+    directory: own.directory,
+    host: hosts[0]!,
+    names: [],
+    givenNames: [],
+    invitation: null,
+    gathering: null,
+  };
+  const certificate = new ObserverCertificate(config, { clock, timers: new MachineTimers(), log: silentLog });
+  assert.ok(certificate.isBy(foreign.inviteObservers(VOTERS, NOW_MS)));
+  writeFileSync(join(own.directory, "authority.pem"), authority.certificatePem);
+  assert.ok(!certificate.isBy(authority.inviteObservers(VOTERS, NOW_MS)));
 });
 
 test("a certificate is renewed, ended or not and for new hosts, only for the observer that has its key", () => {

@@ -1,7 +1,7 @@
 /**
  * The reception's answer to an observer (reception.ts). It gets a certificate, and nothing changes in the cluster. It shows one of two things:
  *
- *   an invitation      of either kind, that has not ended
+ *   an invitation      of either kind, that has not ended, and by which no member has come
  *   its certificate    by this authority, ended or not, with a signature by its key over the hosts that it asks for
  *
  * The second is asked here, and not with that certificate in a handshake, so that it works after the machine was switched off for a year.
@@ -32,18 +32,20 @@ export type ObserverAnswer =
 
 interface Admitting {
   readonly authority: Pick<Authority, "certificatePem" | "certifyObserver" | "invitationSecret">;
+  readonly host: { isRemoved(id: bigint): boolean; members(): readonly { readonly id: bigint }[] };
   readonly clock: Clock;
   readonly log: Log;
 }
 
 const HOSTS_MAX = 100;
 
-export function admitObserver(asked: ObserverRequest, { authority, clock, log }: Admitting): ObserverAnswer {
+export function admitObserver(asked: ObserverRequest, admitting: Admitting): ObserverAnswer {
+  const { authority, clock, log } = admitting;
   const { hosts, proof, nowMs } = asked;
   if (hosts.length > HOSTS_MAX)
     return { kind: "refused", why: `an observer's certificate has at most ${HOSTS_MAX} names` };
   try {
-    const key = "code" in proof ? invitedKey(proof, nowMs, authority, clock) : knownKey(proof, hosts, authority);
+    const key = "code" in proof ? invitedKey(proof, nowMs, admitting) : knownKey(proof, hosts, authority);
     if (typeof key === "string") return { kind: "refused", why: key };
     const certificate = authority.certifyObserver(key, hosts, clock);
     log.info("code" in proof ? "let an observer in" : "renewed an observer's certificate", { hosts });
@@ -58,11 +60,13 @@ export function admitObserver(asked: ObserverRequest, { authority, clock, log }:
 function invitedKey(
   { code, publicKey }: { readonly code: string; readonly publicKey: string },
   nowMs: number,
-  authority: Admitting["authority"],
-  clock: Clock,
+  { authority, host, clock }: Admitting,
 ): KeyObject | string {
   if (!isGenuine(code, authority.invitationSecret)) return NOT_GENUINE;
-  const { untilMs } = decodeInvitation(code);
+  const { memberId, untilMs } = decodeInvitation(code);
+  // People take a used code for worthless, and leave it in unit files and lists of processes.
+  if (host.isRemoved(memberId) || host.members().some(({ id }) => id === memberId))
+    return 'the invitation was used by a member: "quorate cluster invite --observer" makes one for observers';
   if (clock.wallMs() > untilMs) return endedText(untilMs);
   return clockProblem(nowMs, clock.wallMs()) ?? createPublicKey(publicKey);
 }

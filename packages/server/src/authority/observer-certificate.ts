@@ -2,7 +2,7 @@
  * The certificate of an observer with --address or --join. It has no key to sign one with, so it asks a voter (observer-admission.ts):
  * at first with an invitation, and when half of the time has passed with the certificate that it has.
  */
-import { createPublicKey } from "node:crypto";
+import { createPublicKey, X509Certificate } from "node:crypto";
 
 import { throwIfBroken } from "@quorate/world";
 import type { AuthorityConfig } from "../config/own-address.ts";
@@ -28,14 +28,16 @@ export class ObserverCertificate {
     this.#world = world;
   }
 
-  /** Whose certificate the directory has. One that cannot be read counts as none. */
+  /** Whose certificate the directory has. One that cannot be read, or is not by the directory's authority, counts as none. */
   get holder(): "observer" | "member" | null {
     if (this.#files.hasKey) return "member";
     try {
       const own = this.#files.ownCertificate;
       if (own === null) return null;
       if (!isObservers(own)) return "member";
-      return this.#files.fingerprint.length > 0 && own.checkPrivateKey(this.#files.memberKey()) ? "observer" : null;
+      // A crash may have come between writing a new authority and the certificate by that one.
+      const isSigned = own.verify(new X509Certificate(this.#files.certificatePem).publicKey);
+      return isSigned && own.checkPrivateKey(this.#files.memberKey()) ? "observer" : null;
     } catch (error) {
       throwIfBroken(error);
       return null;
