@@ -164,6 +164,22 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
       }),
   );
 
+  it("gets no vote by a restore if it is a learner, and follows the new cluster", () =>
+    withCluster({ size: 1 }, async (cluster) => {
+      const member = cluster.members[0]!;
+      const learner = await cluster.add({ isLearner: true });
+      await untilLogged(learner, READY);
+      await learner.end("SIGTERM");
+      await learner.start(["--observer"]);
+      await servesAll(learner);
+      const backup = join(member.directory, "backup.db");
+      await ctl(member, `snapshot save ${backup}`);
+      const said = await quorate("cluster", "restore", backup, `--data-dir=${join(member.directory, "data")}`, "--yes");
+      assert.match(said, /Done: 1 of 1 voter answers.*\nClients find the cluster at \S+\n$/);
+      await untilLogged(learner, /this observer begins anew.*the cluster was restored at.*ready to serve/s);
+      assert.match(await ctl(learner, "put key value"), /OK/);
+    }));
+
   it("passes through a member of Quorate to an etcd that leads", { skip: without("etcd") }, async () => {
     const cluster = await Cluster.make({ size: 2 });
     try {

@@ -32,7 +32,9 @@ export function refuseBetter(running: readonly Sighting[], best: Copy): void {
       throw new Refusal(`${name} still follows a leader: if the others have failed just now, try again in a moment`);
     }
     if (compareEnds(report.lastEntry, best.lastEntry) > 0) {
-      throw new Refusal(`${name} runs, and has newer data than ${best.path}: run this command on its machine`);
+      const advice =
+        report.isObserver === true ? "give a copy of its data directory" : "run this command on its machine";
+      throw new Refusal(`${name} runs, and has newer data than ${best.path}: ${advice}`);
     }
   }
 }

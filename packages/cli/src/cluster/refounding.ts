@@ -36,7 +36,11 @@ export function foundingOf(
   running: readonly Sighting[],
   read: readonly Copy[],
 ): Founding {
-  const { old, copy } = given;
+  const { copy } = given;
+  // A learner with --observer refuses a vote, for which the new cluster would wait for ever. It follows that cluster by itself.
+  const isObserver = ({ id }: Member): boolean =>
+    running.some(({ member, report }) => member.id === id && report?.isObserver === true);
+  const old = given.old && { ...given.old, members: given.old.members.filter((each) => !isObserver(each)) };
   const { name, advertisePeerUrls: peerUrls, dataDirectory } = site.config;
   // A newer copy may know that the member here was removed.
   const known = [...(old?.members ?? []), ...(roster?.members ?? [])].find(({ id }) => id === old?.memberId);
@@ -62,7 +66,8 @@ export function foundingOf(
   // Files may be old ones, from which a cluster has been begun before. The clock is ahead of that cluster, too.
   const floor = able.length === 0 ? Date.now() * REVISIONS_PER_MS : 0;
   const revision = Math.max(Math.max(...revisions) + RAISED_BY, floor);
-  return { ...given, own, others: read, along: [...able, ...stopped].filter(isOther), revision };
+  const along = [...able.filter((each) => !isObserver(each)), ...stopped].filter(isOther);
+  return { ...given, old, own, others: read, along, revision };
 }
 
 /** Shows the plan and asks. `lastLook` may call it off by rejecting, when everything is ready. */

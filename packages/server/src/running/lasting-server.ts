@@ -102,9 +102,12 @@ export class LastingServer {
   async #replaced(replacement: Replacement): Promise<void> {
     if (replacement.kind === "superseded" && replacement.memberId === null) {
       const { by, atMs, peerUrl } = replacement;
+      const why = `the cluster was ${by === "rescue" ? "rescued" : "restored"} at ${new Date(atMs).toISOString()}`;
+      if (hasObserverNote(this.#current.config.dataDirectory))
+        return this.#replaced({ kind: "obsolete", reason: "superseded", why });
       const text =
-        `the cluster was ${by === "rescue" ? "rescued" : "restored"} at ${new Date(atMs).toISOString()}, as ${peerUrl} says, and ` +
-        "goes on without this member. Keep its data directory, which may have writes that the cluster lacks";
+        `${why}, as ${peerUrl} says, and goes on without this member. ` +
+        "Keep its data directory, which may have writes that the cluster lacks";
       return this.#leftOut("superseded", text, async () => {
         const { comebackAdvice } = await import("../recovery/comeback.ts");
         this.onSuperseded(`${text}; ${comebackAdvice(this.#current.config, "superseded")}`);
