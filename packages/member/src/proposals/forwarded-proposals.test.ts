@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { encodeRaftRequest, RaftOp } from "@quorate/api";
-import { AuthUserAddRequest, DowngradeInfoSetRequest, PutRequest } from "@quorate/api/messages";
+import { AuthUserAddRequest, DowngradeInfoSetRequest, PutRequest, TxnRequest } from "@quorate/api/messages";
 import { encodeChange } from "@quorate/membership";
 import {
   type ConfChange,
@@ -59,6 +59,8 @@ test("an operation that nobody could apply or knows never enters the log either"
   for (const data of [
     Buffer.from([0xff, 0xff, 0xff]),
     operation(RaftOp.Put, Buffer.from([0x0a, 0x7f])),
+    operation(RaftOp.Put, PutRequest.encode({ value: Buffer.from("no key") })),
+    operation(RaftOp.Txn, TxnRequest.encode({ success: [{ requestTxn: { success: [{ requestPut: {} }] } }] })),
     operation(RaftOp.AuthUserAdd, Buffer.from([0x0a, 0x7f])),
     operation(RaftOp.AuthRoleGrantPermission, Buffer.from([0x12, 0x01, 0xff])),
     operation(RaftOp.DowngradeInfoSet, DowngradeInfoSetRequest.encode({ enabled: true, ver: "lower" })),

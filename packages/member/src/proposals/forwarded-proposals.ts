@@ -14,6 +14,7 @@ import {
   LeaseRevokeRequest,
 } from "@quorate/api/messages";
 import { decodeChange, MalformedMember, parseVersion } from "@quorate/membership";
+import { type OpVisitor, walkOps } from "@quorate/mvcc";
 import { MalformedMessage as MalformedWire } from "@quorate/protobuf";
 import { decodeConfChange, EntryType, MalformedMessage, type Message, MessageType } from "@quorate/raft";
 import { decodeAuthOperation } from "../state/auth-applier.ts";
@@ -22,6 +23,8 @@ import { ENTRY_BYTES } from "../turn/peer-network.ts";
 const request = new RaftRequestView();
 const put = new PutView();
 const deleteRange = new DeleteRangeView();
+const PUTS_HAVE_KEYS: OpVisitor = { put: ({ key }) => key.length > 0 };
+const NO_KEY = "a put without a key, which no store can hold";
 
 /** Throws MalformedMessage if the message forwards an entry that members could not apply. Called for every message of a peer. */
 export function checkForwarded(message: Message): void {
@@ -72,11 +75,14 @@ const REQUEST_TYPES = new Map<RaftOp, { decode(buffer: Uint8Array, start: number
 function decodeOperation(op: RaftOp, buffer: Uint8Array, start: number, end: number): void {
   switch (op) {
     case RaftOp.Put:
-      return put.decode(buffer, start, end);
+      put.decode(buffer, start, end);
+      if (put.keyEnd === put.keyStart) throw new MalformedMessage(NO_KEY);
+      return;
     case RaftOp.DeleteRange:
       return deleteRange.decode(buffer, start, end);
     case RaftOp.Txn:
-      decodeTxnRequest(buffer, start, end, DEPTH_IN_ENTRY);
+      if (!walkOps(decodeTxnRequest(buffer, start, end, DEPTH_IN_ENTRY).txn, PUTS_HAVE_KEYS))
+        throw new MalformedMessage(NO_KEY);
       return;
     case RaftOp.DowngradeInfoSet: {
       const { enabled, ver } = DowngradeInfoSetRequest.decode(buffer, start, end);
