@@ -25,7 +25,8 @@ const PUTS = { connections: 10, inFlight: 100, next: randomPut };
 /** Puts before anything is measured. Compiling takes so many, however many processes share the cores. */
 const HEAT_PUTS = { etcd: 5000, before: 120_000, quorate: 120_000 };
 const SPELL_MS = 1200;
-const SETTLE_MS = 300;
+/** The load runs so long before each spell, so that the spell does not pay for collecting watchers that have gone. */
+const SETTLE_MS = 700;
 /** How often each kind of idle watchers comes and goes. etcd takes long over them. */
 const VISITS = { etcd: 2, before: 5, quorate: 5 };
 const OBSERVER_COUNTS = [0, 2, 8];
