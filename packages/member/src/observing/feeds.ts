@@ -55,7 +55,7 @@ import { type History, leadsThrough } from "./position.ts";
 export interface FeedsParts extends History {
   readonly memberId: bigint;
   readonly state: Pick<StateMachine, "backend" | "membership" | "store">;
-  readonly consensus: Pick<Consensus, "appliedIndex" | "hurry" | "leader" | "read" | "relay" | "term">;
+  readonly consensus: Pick<Consensus, "appliedIndex" | "hurry" | "leaderInRaft" | "read" | "relay" | "term">;
   readonly space: Pick<Space, "admitsRelayed">;
   readonly network: Pick<PeerNetwork, "activeSinceMs">;
 }
@@ -310,7 +310,7 @@ export class Feeds {
   #tell(feed: Feed): void {
     const { memberId, consensus, logStorage, state, network } = this.#parts;
     const { electionTicks, heartbeatMs, maxLearners } = this.#options;
-    const { leader, term, appliedIndex } = consensus;
+    const { leaderInRaft: leader, term, appliedIndex } = consensus;
     // A learner remembers a leader that is gone.
     const isLost = state.membership.member(memberId)?.isLearner !== false && network.activeSinceMs(leader) === null;
     const standing: MemberStanding = {

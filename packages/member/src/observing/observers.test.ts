@@ -24,6 +24,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
+import { Message, MessageType } from "@quorate/raft";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { leadsThrough, positionOf } from "./position.ts";
 
@@ -94,6 +95,19 @@ test("observers spread over the followers, and leave one that has become the lea
   cluster.advance(300);
   assert.equal(cluster.leader, next);
   assert.ok(observers.every((each) => cluster.followers.includes(sourceOf(cluster, each))));
+});
+
+test("a member never names its old leader for a term that it has only just entered", async () => {
+  const { cluster, observer } = await observed();
+  const [follower, candidate] = cluster.followers as [ClusterMachine, ClusterMachine];
+  const { term } = observer.member.consensus;
+  const refusal = new Message(MessageType.AppResp, follower.id, candidate.id);
+  refusal.term = (term + 1) as typeof refusal.term;
+  cluster.isLost = () => true;
+  follower.member.consensus.step(refusal);
+  follower.member.feeds.tellStanding();
+  cluster.settle();
+  assert.equal(observer.member.consensus.term, term);
 });
 
 test("a linearizable read waits for the source, and then for another one, but never shows what is old", async () => {

@@ -229,6 +229,11 @@ export class Consensus {
     return this.#leader;
   }
 
+  /** The leader of {@link term}. Within a turn both can be ahead of {@link leader}. */
+  get leaderInRaft(): NodeId {
+    return this.#raft.lead;
+  }
+
   get commitIndex(): number {
     return this.#raft.committed;
   }
