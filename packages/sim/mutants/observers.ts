@@ -74,8 +74,8 @@ export const OBSERVERS: readonly Mutant[] = [
     "An observer asks the same member for a database again and again, however often that fails.",
     false,
     {
-      file: UPSTREAM,
-      find: "this.#fetch!.line.failedFetchCount++;",
+      file: "member/src/observing/database-fetch.ts",
+      find: "this.#failures.set(giver, this.#failuresOf(giver) + 1);",
       put: ";",
     },
   ),

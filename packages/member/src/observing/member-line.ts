@@ -26,8 +26,6 @@ export class MemberLine {
   confirmedTerm = 0;
   /** The monotonic time at which the member first spoke on this line. */
   sinceMs = 0;
-  /** How often this member's database could not be fetched since the observer last got one. */
-  failedFetchCount = 0;
   /** Why the last line has ended; "" while the member is connected, and before the first one. */
   problem = "";
   readonly #link: Pick<UpstreamLink, "dial">;

@@ -5,7 +5,7 @@
  *
  *   Standing of all members ─▶ who leads, whom to follow (choice.ts)
  *   Entries of the source ───▶ MsgApp that commits them ──▶ raft ── MsgAppResp: stored ───────▶ Progress to the source
- *   its database ────────────▶ MsgSnap ───────────────────▶      ── MsgProp, MsgReadIndex ────▶ the leader, or through
+ *   its database ────────────▶ MsgSnap (database-fetch.ts) ▶      ── MsgProp, MsgReadIndex ────▶ the leader, or through
  *   ReadIndex ───────────────▶ MsgReadIndexResp ──────────▶                                     any member that knows it
  *
  * Invariants:
@@ -38,26 +38,16 @@ import {
 import { NO_BYTES } from "@quorate/world";
 import type { MemberOptions } from "../member-options.ts";
 import type { Consensus } from "../turn/consensus.ts";
-import type { PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
+import type { PeerNetwork } from "../turn/peer-network.ts";
 import { type Leader, leaderAmong, sourceAmong } from "./choice.ts";
-import {
-  type FetchedDatabase,
-  FrameKind,
-  frameOf,
-  LINE_LIMITS,
-  raftFrameOf,
-  type UpstreamLink,
-  windowBytesOf,
-  wordTicksOf,
-} from "./line.ts";
+import { DatabaseFetch, type DatabaseFetchParts } from "./database-fetch.ts";
+import { FrameKind, frameOf, LINE_LIMITS, raftFrameOf, type UpstreamLink, windowBytesOf, wordTicksOf } from "./line.ts";
 import { MemberLine, type MemberLineOwner } from "./member-line.ts";
 import { type History, positionOf } from "./position.ts";
 
-export interface UpstreamParts extends History {
-  readonly observerId: bigint;
+export interface UpstreamParts extends History, DatabaseFetchParts {
   readonly consensus: Pick<Consensus, "appliedIndex" | "forgetLeader" | "lastEntry" | "step" | "term">;
   readonly link: UpstreamLink;
-  readonly snapshots: Pick<PeerNetworkOwner, "receiveSnapshot">;
 }
 
 export type UpstreamOptions = Pick<
@@ -91,14 +81,13 @@ export interface UpstreamLine {
 
 /** Proposals are dropped, and their callers time out, while a line has so much to send. */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
-/** After a database could not be fetched, the next attempt waits: twice as long each time, up to so many election timeouts. */
-const FETCH_PAUSE_ELECTIONS_MAX = 30;
 
 export class Upstream implements PeerNetwork {
   readonly #parts: UpstreamParts;
   readonly #options: UpstreamOptions;
   readonly #failed: (error: Error) => void;
   readonly #lineOwner: MemberLineOwner;
+  readonly #fetch: DatabaseFetch;
   readonly #wordTicks: number;
   readonly #confirmedBytes: number;
   /** By the id in the observer's list of members. Another member may have that address by now, and says so in its standing. */
@@ -116,14 +105,9 @@ export class Upstream implements PeerNetwork {
   /** The highest applied index among the members, as it was at the last election timeout and at the one before. */
   #highestIndex = 0;
   #dueIndex = 0;
-  /** Not null from the request for a database until raft has heard of it. `index` is the database's once it has come, and 0 before. */
-  #fetch: { readonly line: MemberLine; readonly cancel: () => void; index: number } | null = null;
-  #fetchPauseTicks = 0;
-  #fetchesFromTick = 0;
   #ticks = 0;
   /** The last tick at which the observer had a source, and had applied all that was due. */
   #keptUpTick = 0;
-  #fetchedCount = 0;
   #isLeaving = false;
   #isRejected = false;
   #isStopped = false;
@@ -150,6 +134,17 @@ export class Upstream implements PeerNetwork {
       received: (line, frame) => this.#received(line, frame),
       ended: () => this.#reconsider(),
     };
+    this.#fetch = new DatabaseFetch(parts, options, {
+      // The giver sees only that the transfer has ended, and reading may take longer than it keeps the next entries by itself.
+      arrived: (giver) => {
+        this.#tellProgress(giver);
+        giver.flush();
+      },
+      ended: () => {
+        this.#leader = { id: NO_NODE, term: 0 };
+        this.#reconsider();
+      },
+    });
   }
 
   /** The member whose entries the observer follows; {@link NO_NODE}: none. */
@@ -159,12 +154,12 @@ export class Upstream implements PeerNetwork {
 
   /** A member's whole database is being fetched or read. */
   get isFetching(): boolean {
-    return this.#fetch !== null;
+    return this.#fetch.isUnderWay;
   }
 
   /** How many databases it has fetched and installed since its start. */
   get fetchedCount(): number {
-    return this.#fetchedCount;
+    return this.#fetch.count;
   }
 
   /** Entries that it lacks although a member had applied them an election timeout ago. Later ones are only on their way. */
@@ -242,6 +237,7 @@ export class Upstream implements PeerNetwork {
     const { electionTicks } = this.#options;
     for (const line of this.#lines) if (!this.#isStopped) line.tick();
     if (this.#isStopped) return;
+    this.#fetch.tick();
     if (++this.#ticks % electionTicks === 0) {
       this.#dueIndex = this.#highestIndex;
       this.#highestIndex = Math.max(0, ...this.#usable().map(({ standing }) => standing!.appliedIndex));
@@ -259,7 +255,7 @@ export class Upstream implements PeerNetwork {
 
   stop(): void {
     this.#isStopped = true;
-    this.#fetch?.cancel();
+    this.#fetch.stop();
     for (const line of this.#lines) line.close();
     this.#lines = [];
   }
@@ -377,7 +373,7 @@ export class Upstream implements PeerNetwork {
     const progress: ObserverProgress = {
       source: this.sourceId,
       storedIndex: this.#storedIndex,
-      fetchedIndex: line === this.#fetch?.line ? this.#fetch.index : 0,
+      fetchedIndex: this.#fetch.indexFrom(line),
       appliedIndex,
       entriesBehind: this.entriesBehind,
       behindMs: Math.round(this.behindMs),
@@ -400,8 +396,8 @@ export class Upstream implements PeerNetwork {
     this.#leader = leader;
     const led = usable.filter(({ standing }) => standing!.leader === leader.id && standing!.term === leader.term);
     if (leader.id !== before.id || leader.term !== before.term) this.#tellLeader();
-    if (this.#fetch === null) this.#chooseSource(usable);
-    else if (this.#fetch.line.standing === null) this.#fetch.cancel();
+    if (this.#fetch.isUnderWay) this.#fetch.checkGiver();
+    else this.#chooseSource(usable);
     // A follower that forwards a request hears at once when it is committed, so the source is the best of them.
     const direct = led.find(({ standing }) => standing!.id === leader.id);
     this.#route = direct ?? led.find((each) => each === this.#source) ?? led[0] ?? null;
@@ -445,7 +441,11 @@ export class Upstream implements PeerNetwork {
     this.#source = line === null || line.standing!.firstIndex > lastIndex + 1 ? null : line;
     if (old !== null) this.#tellProgress(old);
     if (line === null) return;
-    if (this.#source === null) return this.#fetchFromOneOf(usable);
+    if (this.#source === null) {
+      const giver = this.#bestOf(this.#fetch.giversAmong(usable));
+      if (giver !== null) this.#fetch.begin(giver);
+      return;
+    }
     this.#options.log.info("following a member", { "remote-peer-id": idText(this.sourceId), "last-index": lastIndex });
     this.#unconfirmedBytes = 0;
     line.send(frameOf(FrameKind.Follow, LogPosition, this.#position));
@@ -461,55 +461,5 @@ export class Upstream implements PeerNetwork {
       { observerId, leader: this.#leader, lastIndex, dueIndex: this.#dueIndex, source, isSourceBusy },
     );
     return lines.find(({ standing }) => standing === best) ?? null;
-  }
-
-  /** The members take turns after failures: one that has no room for a copy, or a damaged database, stands as well as any other. */
-  #fetchFromOneOf(usable: readonly MemberLine[]): void {
-    const { consensus, link } = this.#parts;
-    if (this.#ticks < this.#fetchesFromTick) return;
-    const ahead = usable.filter(({ standing }) => standing!.appliedIndex > consensus.lastEntry.index);
-    const fewest = Math.min(...ahead.map(({ failedFetchCount }) => failedFetchCount));
-    const line = this.#bestOf(ahead.filter(({ failedFetchCount }) => failedFetchCount === fewest));
-    if (line === null) return;
-    const from = line.standing!.id;
-    this.#options.log.info("fetching the database of a member whose log does not reach back far enough", {
-      "remote-peer-id": idText(from),
-      "last-index": consensus.lastEntry.index,
-    });
-    const cancel = link.fetchDatabase(line.urls, consensus.lastEntry.index + 1, (outcome) => {
-      if (outcome instanceof Error) this.#fetched(outcome);
-      else this.#install(outcome);
-    });
-    this.#fetch = { line, cancel, index: 0 };
-  }
-
-  #install({ path, metadata, checkpoint }: FetchedDatabase): void {
-    const { consensus, observerId, snapshots } = this.#parts;
-    this.#options.log.info("reading the database of a member", { "checkpoint-bytes": checkpoint?.length ?? 0 });
-    // The giver sees only that the transfer has ended, and reading may take longer than it keeps the next entries by itself.
-    const fetch = this.#fetch!;
-    fetch.index = metadata.index;
-    this.#tellProgress(fetch.line);
-    fetch.line.flush();
-    // Raft takes the sender for its leader. It is told the true one as soon as it has seen the snapshot.
-    const message = new Message(MessageType.Snap, observerId, NO_NODE);
-    message.term = term(Math.max(consensus.term, metadata.term));
-    message.snapshot = { data: NO_BYTES, metadata };
-    snapshots.receiveSnapshot(message, path, (error) => this.#fetched(error), checkpoint);
-  }
-
-  #fetched(error: Error | null): void {
-    const { electionTicks, log } = this.#options;
-    if (this.#isStopped) return;
-    if (error === null) for (const line of this.#lines) line.failedFetchCount = 0;
-    else this.#fetch!.line.failedFetchCount++;
-    this.#fetch = null;
-    if (error === null) this.#fetchedCount++;
-    else log.warn("failed to get the database of a member", { error });
-    const longest = FETCH_PAUSE_ELECTIONS_MAX * electionTicks;
-    this.#fetchPauseTicks = error === null ? 0 : Math.min(2 * this.#fetchPauseTicks + 1, longest);
-    this.#fetchesFromTick = this.#ticks + this.#fetchPauseTicks;
-    this.#leader = { id: NO_NODE, term: 0 };
-    this.#reconsider();
   }
 }
