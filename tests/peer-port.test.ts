@@ -133,7 +133,7 @@ describe("the peer port beside etcd's", { skip: without("etcd") }, () => {
     const hash = await client.hashKv(urls, clusterId, 0, 5000);
     assert.ok(hash.kind === "hashed" && hash.hashed.hash === 1084519789, "the hash of an empty store");
     assert.deepEqual(await client.hashKv(urls, clusterId, 77, 5000), { kind: "future revision" });
-    assert.deepEqual(await client.leaseKeepAlive(urls, 5n, 5000), { kind: "not found" });
+    assert.deepEqual(await client.leaseKeepAlive(urls, [5n], 5000), { kind: "not found" });
     assert.deepEqual(await client.leaseTimeToLive(urls, 5n, true, 5000), { kind: "not found" });
     assert.deepEqual(await client.promote(urls, 5n, null, 5000), { kind: "not found" });
   });

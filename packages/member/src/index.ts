@@ -57,6 +57,8 @@ export {
   PEER_TEXTS,
   type PeerRequests,
   type PromoteOutcome,
+  RENEWALS_AT_ONCE_MAX,
+  renewInTurn,
   type TimeToLiveOutcome,
   type Unreachable,
 } from "./peers/peer-requests.ts";

@@ -87,11 +87,36 @@ export type HashKvOutcome =
   | Failed;
 
 export type KeepAliveOutcome =
-  | { readonly kind: "renewed"; readonly ttlSeconds: number }
+  /** `furtherTtlsSeconds`: of the leases behind the first, in order and as far as the leader has come. Default: of none. */
+  | { readonly kind: "renewed"; readonly ttlSeconds: number; readonly furtherTtlsSeconds?: readonly number[] }
   | { readonly kind: "not found" }
   /** The leader had not applied all committed entries in time. */
   | { readonly kind: "timed out" }
   | Failed;
+
+/** The most leases that one request to the leader names. */
+export const RENEWALS_AT_ONCE_MAX = 512;
+
+/**
+ * Renews the first lease, and then those behind it until one has to wait. The answer never waits for a later lease: it would promise
+ * the earlier ones more time than they have left.
+ */
+export function renewInTurn(
+  leader: Pick<PeerRequests, "leaseKeepAlive">,
+  ids: readonly bigint[],
+  done: (outcome: KeepAliveOutcome) => void,
+): void {
+  leader.leaseKeepAlive(ids[0]!, (first) => {
+    if (first.kind !== "renewed") return done(first);
+    const ttls: number[] = [];
+    for (let i = 1; i < ids.length && ttls.length === i - 1; i++) {
+      leader.leaseKeepAlive(ids[i]!, (outcome) => {
+        if (outcome.kind === "renewed") ttls.push(outcome.ttlSeconds);
+      });
+    }
+    done({ ...first, furtherTtlsSeconds: [...ttls] });
+  });
+}
 
 export type TimeToLiveOutcome =
   | {
@@ -137,7 +162,8 @@ export const PEER_TEXTS = {
  * at the latest when a client's request times out, and with "failed" if no URL has answered by then.
  */
 export interface LeaderLink {
-  leaseKeepAlive(peerUrls: readonly string[], id: bigint, done: (outcome: KeepAliveOutcome) => void): void;
+  /** The outcome is about the first of `ids`, of which there is at least one. It may tell of further ones. */
+  leaseKeepAlive(peerUrls: readonly string[], ids: readonly bigint[], done: (outcome: KeepAliveOutcome) => void): void;
   leaseTimeToLive(
     peerUrls: readonly string[],
     id: bigint,
@@ -150,7 +176,7 @@ export interface LeaderLink {
 
 /** The link of a member that runs without a network: every question fails at once. */
 export const NO_LEADER_LINK: LeaderLink = {
-  leaseKeepAlive: (_urls, _id, done) => done(UNREACHABLE),
+  leaseKeepAlive: (_urls, _ids, done) => done(UNREACHABLE),
   leaseTimeToLive: (_urls, _id, _withKeys, done) => done(UNREACHABLE),
   promote: (_urls, _id, _token, done) => done(UNREACHABLE),
 };

@@ -5,7 +5,7 @@ export type { LineLimits, WatchLimits } from "../member-options.ts";
 export type { FetchedDatabase, Line, LineOwner, UpstreamLink } from "../observing/line.ts";
 export type { Bootstrap } from "../opening/bootstrap.ts";
 export type { MemberParts, RaftLimits } from "../opening/open-member.ts";
-export type { LeaderLink, PeerRequests } from "../peers/peer-requests.ts";
+export { type LeaderLink, type PeerRequests, renewInTurn } from "../peers/peer-requests.ts";
 export { peerRequestsOf } from "../services/members/peer-answers.ts";
 export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
 export { FakeCall } from "./fake-call.ts";

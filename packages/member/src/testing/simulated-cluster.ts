@@ -16,7 +16,7 @@ import type { Outward } from "../member.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { UpstreamLink } from "../observing/line.ts";
 import type { Bootstrap } from "../opening/bootstrap.ts";
-import type { LeaderLink, PeerRequests } from "../peers/peer-requests.ts";
+import { type LeaderLink, type PeerRequests, renewInTurn } from "../peers/peer-requests.ts";
 import { peerRequestsOf } from "../services/members/peer-answers.ts";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
 import { MemoryLine, slowly } from "./memory-line.ts";
@@ -336,7 +336,7 @@ export class SimulatedCluster {
         else question(reached.requests!);
       });
     return {
-      leaseKeepAlive: (urls, id, done) => ask(urls, done, (leader) => leader.leaseKeepAlive(id, done)),
+      leaseKeepAlive: (urls, ids, done) => ask(urls, done, (leader) => renewInTurn(leader, ids, done)),
       leaseTimeToLive: (urls, id, withKeys, done) =>
         ask(urls, done, (leader) => leader.leaseTimeToLive(id, withKeys, done)),
       promote: (urls, id, token, done) => ask(urls, done, (leader) => leader.promote(id, token, done)),

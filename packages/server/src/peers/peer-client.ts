@@ -35,6 +35,7 @@ import type { Credentials } from "../tls/credentials.ts";
 import { headerOf, idOf, type LocalIdentity } from "./compatibility.ts";
 import { BEHIND, DATABASE_PATH, databaseHeaders, type SavedDatabase, saveDatabase } from "./database-transfer.ts";
 import { Dialer, readSmallBody } from "./dialer.ts";
+import { furtherIn, LeaseRenewals, RENEWAL_CONNECTIONS, withFurther } from "./lease-renewals.ts";
 import { SNAPSHOT_ANSWER_MS } from "./limits.ts";
 import type { FollowedRequests } from "./peer-hooks.ts";
 
@@ -123,8 +124,6 @@ const DATABASE_SILENCE_MS = 30_000;
 const AGENTS = 32;
 /** The largest answer, enough for a list of thousands of members. */
 const ANSWER_BYTES = 4 * 1024 * 1024;
-/** Keep-alives of a follower's clients that are under way to the leader at once; the others wait their turn. */
-const FREQUENT_CONNECTIONS = 16;
 /** The largest report of a member on itself, which has a line for each other member. */
 const REPORT_BYTES = 64 * 1024;
 /** The largest answer that lists all keys of a lease; etcd's limit. */
@@ -132,13 +131,13 @@ const LEASE_ANSWER_BYTES = 100 * 1024 * 1024;
 
 export class PeerClient {
   readonly dialer: Dialer;
-  readonly #timers: Timers;
+  readonly timers: Timers;
   /** By URL: keep connections to the members that were sent frequent requests, the latest last. */
   readonly #agents = new Map<string, Agent>();
 
   constructor({ tls, electionTimeoutMs, timers, followed, localAddress, isObserver }: PeerClientOptions) {
     this.dialer = new Dialer(tls, electionTimeoutMs, timers, followed, localAddress, isObserver);
-    this.#timers = timers;
+    this.timers = timers;
   }
 
   /** Who is in the cluster. The first URL that answers with a cluster id and at least one member is believed. */
@@ -250,7 +249,7 @@ export class PeerClient {
       const request = this.dialer.request(url, { method: "POST", path: DATABASE_PATH, headers });
       signal?.addEventListener("abort", () => request.destroy(new Error("the transfer was given up")));
       // The other member writes the file before it answers.
-      const timer = this.#timers.after(SNAPSHOT_ANSWER_MS, () => request.destroy(new Error("request timed out")));
+      const timer = this.timers.after(SNAPSHOT_ANSWER_MS, () => request.destroy(new Error("request timed out")));
       try {
         const response = await new Promise<IncomingMessage>((resolve, reject) => {
           request.on("response", resolve).on("error", reject).end();
@@ -355,12 +354,17 @@ export class PeerClient {
     });
   }
 
-  leaseKeepAlive(urls: readonly string[], id: bigint, limitMs: number): Promise<KeepAliveOutcome | Unreachable> {
+  leaseKeepAlive(
+    urls: readonly string[],
+    ids: readonly bigint[],
+    limitMs: number,
+  ): Promise<KeepAliveOutcome | Unreachable> {
+    const id = ids[0]!;
     const ask: Ask = {
       method: "POST",
       path: "/leases",
       headers: PROTOBUF,
-      body: LeaseKeepAliveRequest.encode({ ID: id }),
+      body: withFurther(LeaseKeepAliveRequest.encode({ ID: id }), ids.slice(1)),
       limitMs,
       isFrequent: true,
     };
@@ -368,7 +372,7 @@ export class PeerClient {
       const refusal = leaseRefusal(status, body);
       if (refusal !== null) return refusal;
       const { ID, TTL } = LeaseKeepAliveResponse.decode(body);
-      return ID === id ? { kind: "renewed", ttlSeconds: TTL } : null;
+      return ID === id ? { kind: "renewed", ttlSeconds: TTL, furtherTtlsSeconds: furtherIn(body).map(Number) } : null;
     });
   }
 
@@ -429,7 +433,7 @@ export class PeerClient {
   }
 
   #agentFor(url: ServiceUrl): Agent {
-    const agent = this.#agents.get(url.text) ?? this.dialer.keepAlive(url, FREQUENT_CONNECTIONS);
+    const agent = this.#agents.get(url.text) ?? this.dialer.keepAlive(url, RENEWAL_CONNECTIONS);
     this.#agents.delete(url.text);
     this.#agents.set(url.text, agent);
     // A forgotten agent's connections are closed when they have been idle for a while.
@@ -444,7 +448,7 @@ export class PeerClient {
       const headers = { ...ask.headers, ...length };
       const agent = ask.isFrequent ? { agent: this.#agentFor(url) } : {};
       const request = this.dialer.request(url, { method, path, headers, ...agent });
-      const timer = this.#timers.after(limitMs, () => request.destroy(new Error("request timed out")));
+      const timer = this.timers.after(limitMs, () => request.destroy(new Error("request timed out")));
       request.on("error", reject);
       request.on("close", () => {
         timer.cancel();
@@ -553,8 +557,13 @@ export function leaderLinkOf(client: PeerClient, limitMs: number): LeaderLink {
       done(kind === "unreachable" ? { kind: "failed", message } : (outcome as Exclude<Outcome, Unreachable>));
     });
   };
+  const renewals = new LeaseRenewals(
+    (urls, ids) => new Promise((resolve) => tell(client.leaseKeepAlive(urls, ids, limitMs), resolve)),
+    client.timers,
+    limitMs,
+  );
   return {
-    leaseKeepAlive: (urls, id, done) => tell(client.leaseKeepAlive(urls, id, limitMs), done),
+    leaseKeepAlive: (urls, ids, done) => renewals.renew(urls, ids, done),
     leaseTimeToLive: (urls, id, withKeys, done) => tell(client.leaseTimeToLive(urls, id, withKeys, limitMs), done),
     promote: (urls, id, token, done) => tell(client.promote(urls, id, token, limitMs), done),
   };

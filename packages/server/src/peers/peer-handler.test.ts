@@ -64,6 +64,7 @@ const requests: PeerRequests = {
     if (id === 404n) done({ kind: "not found" });
     else if (id === 408n) done({ kind: "timed out" });
     else if (id === 400n) done({ kind: "failed", message: "not a primary lessor" });
+    else if (id < 0n) done({ kind: "renewed", ttlSeconds: Number(-id) });
     else setImmediate(() => done({ kind: "renewed", ttlSeconds: 60 }));
   },
   leaseTimeToLive: (id, withKeys, done) => {
@@ -440,10 +441,14 @@ test("our questions understand our answers", async () => {
   assert.deepEqual(await client.hashKv(urls, CLUSTER_ID, 1, LIMIT_MS), { kind: "compacted" });
   assert.deepEqual(await client.hashKv(urls, CLUSTER_ID, 99, LIMIT_MS), { kind: "future revision" });
   assert.deepEqual(await client.hashKv(urls, 3n, 99, LIMIT_MS), { kind: "cluster mismatch" });
-  assert.deepEqual(await client.leaseKeepAlive(urls, 8n, LIMIT_MS), { kind: "renewed", ttlSeconds: 60 });
-  assert.deepEqual(await client.leaseKeepAlive(urls, 404n, LIMIT_MS), { kind: "not found" });
-  assert.deepEqual(await client.leaseKeepAlive(urls, 408n, LIMIT_MS), { kind: "timed out" });
-  assert.equal((await client.leaseKeepAlive(urls, 400n, LIMIT_MS)).kind, "failed");
+  assert.deepEqual(await client.leaseKeepAlive(urls, [8n, -9n, 8n, -7n], LIMIT_MS), {
+    kind: "renewed",
+    ttlSeconds: 60,
+    furtherTtlsSeconds: [9],
+  });
+  assert.deepEqual(await client.leaseKeepAlive(urls, [404n], LIMIT_MS), { kind: "not found" });
+  assert.deepEqual(await client.leaseKeepAlive(urls, [408n], LIMIT_MS), { kind: "timed out" });
+  assert.equal((await client.leaseKeepAlive(urls, [400n], LIMIT_MS)).kind, "failed");
   const found = await client.leaseTimeToLive(urls, -8n, true, LIMIT_MS);
   assert.ok(found.kind === "found" && found.keys.length === 2 && found.ttlSeconds === 9);
   assert.deepEqual(await client.downgradeEnabled(urls, LIMIT_MS), { kind: "answered", isEnabled: true });

@@ -11,7 +11,7 @@ import {
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
 import { forPeerPort } from "@quorate/health";
-import { type HashKv, OBSERVERS_MAX, PEER_TEXTS, type PeerRequests } from "@quorate/member";
+import { type HashKv, OBSERVERS_MAX, PEER_TEXTS, type PeerRequests, renewInTurn } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
 import { MalformedMessage as MalformedProto } from "@quorate/protobuf";
 import { decodeMessage, MalformedMessage, type Message, type NodeId } from "@quorate/raft";
@@ -21,6 +21,7 @@ import { CHECKPOINT_PATH, type CheckpointGiver } from "./checkpoint-transfer.ts"
 import { headerOf, idOf, incompatibilityOf } from "./compatibility.ts";
 import { DATABASE_PATH, DatabaseGiver } from "./database-transfer.ts";
 import { readSmallBody } from "./dialer.ts";
+import { furtherIn, withFurther } from "./lease-renewals.ts";
 import { POSTED_BYTES, POSTED_MESSAGE_BYTES } from "./limits.ts";
 import { acceptLine } from "./observer-lines.ts";
 import { OBSERVE_PATH } from "./peer-client.ts";
@@ -314,8 +315,8 @@ export class PeerHandler {
       if (problem === "too large") return respond(text(413, "request body too large\n"));
       if (body === null) return respond(text(400, "error reading body\n"));
       if (path === "/leases") {
-        const asked = decoded(() => LeaseKeepAliveRequest.decode(body));
-        if (asked !== null) return this.#keepAlive(asked.ID, respond);
+        const ids = decoded(() => [LeaseKeepAliveRequest.decode(body).ID, ...furtherIn(body)]);
+        if (ids !== null) return this.#keepAlive(ids, respond);
       } else {
         const asked = decoded(() => LeaseInternalRequest.decode(body));
         if (asked !== null) return this.#timeToLive(asked, respond);
@@ -324,11 +325,13 @@ export class PeerHandler {
     });
   }
 
-  #keepAlive(id: bigint, respond: Respond): void {
-    this.#requests.leaseKeepAlive(id, (outcome) => {
+  #keepAlive(ids: readonly bigint[], respond: Respond): void {
+    renewInTurn(this.#requests, ids, (outcome) => {
       switch (outcome.kind) {
-        case "renewed":
-          return respond(protobuf(LeaseKeepAliveResponse.encode({ ID: id, TTL: outcome.ttlSeconds })));
+        case "renewed": {
+          const first = LeaseKeepAliveResponse.encode({ ID: ids[0]!, TTL: outcome.ttlSeconds });
+          return respond(protobuf(withFurther(first, outcome.furtherTtlsSeconds?.map(BigInt) ?? [])));
+        }
         case "not found":
           return respond(text(404, `${PEER_TEXTS.leaseNotFound}\n`));
         case "timed out":

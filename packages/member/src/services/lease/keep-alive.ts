@@ -17,7 +17,12 @@ import { assert } from "@quorate/world";
 import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/answer.ts";
 import { callerOf, isStranger } from "../../front/caller.ts";
 import type { MemberView } from "../../member-view.ts";
-import { type KeepAliveOutcome, LeaderInquiry, type LeaderLink } from "../../peers/peer-requests.ts";
+import {
+  type KeepAliveOutcome,
+  LeaderInquiry,
+  type LeaderLink,
+  RENEWALS_AT_ONCE_MAX,
+} from "../../peers/peer-requests.ts";
 import type { Pending, ProposalHandler } from "../../proposals/pending.ts";
 import { refusalOfLease } from "../../state/key-permissions.ts";
 
@@ -26,7 +31,7 @@ const WAITING_RENEWALS_MAX = 16_384;
 
 /**
  * One stream of Lease.LeaseKeepAlive. It handles its requests strictly in order. While one waits, for the revoke of a lease past
- * its time or for the leader, those behind it on the stream wait too. They also wait while the client does not read its answers;
+ * its time or for the leader, those behind it on the stream wait too, and the next request to the leader takes them along. They also wait while the client does not read its answers;
  * the connection then gives the client no window to ask for more.
  *
  * Hot: bench/lease.ts.
@@ -91,10 +96,13 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
     this.#waiting.clear();
   }
 
-  renewed(ttlSeconds: number): void {
+  renewed(ttlSeconds: number, furtherTtlsSeconds: readonly number[] = []): void {
     this.#isBusy = false;
     this.#work = null;
     this.#answer(this.#id, ttlSeconds, this.#revision);
+    for (const further of furtherTtlsSeconds) {
+      if (this.#waiting.count > 0) this.#answer(this.#waiting.take(), further, this.#revision);
+    }
     this.#workOff();
   }
 
@@ -108,9 +116,10 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
     if (refused !== null) return this.failed(refused);
     const inquiry = new LeaderInquiry<KeepAliveOutcome>(this.#member, {
       isWaiting: true,
-      ask: (peerUrls, done) => this.#leaderLink.leaseKeepAlive(peerUrls, this.#id, done),
+      ask: (peerUrls, done) => this.#leaderLink.leaseKeepAlive(peerUrls, this.#askedIds(), done),
       isAnswer: ({ kind }) => kind === "renewed" || kind === "not found",
-      answered: (outcome) => this.renewed(outcome.kind === "renewed" ? outcome.ttlSeconds : 0),
+      answered: (outcome) =>
+        outcome.kind === "renewed" ? this.renewed(outcome.ttlSeconds, outcome.furtherTtlsSeconds) : this.renewed(0),
       leads: () => this.#beginRenewal(),
       gaveUp: (reason) => this.failed(reason),
     });
@@ -122,6 +131,13 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
     this.#work = null;
     this.#waiting.clear();
     failWith(this.#call, error);
+  }
+
+  /** The lease of the request that waits, and those behind it as far as the caller may renew them. */
+  #askedIds(): bigint[] {
+    const further = this.#waiting.first(RENEWALS_AT_ONCE_MAX - 1);
+    const refusedAt = further.findIndex((id) => this.#refusalOf(id) !== null);
+    return [this.#id, ...(refusedAt < 0 ? further : further.slice(0, refusedAt))];
   }
 
   /** Renews a lease at once if nothing has to be waited for. */
@@ -196,6 +212,13 @@ export class WaitingRenewals {
     this.#ids ??= new Writer(FIRST_BYTES);
     this.#ids.varintBig(id);
     this.count++;
+  }
+
+  /** The first ids, which stay in the queue. */
+  first(countMax: number): bigint[] {
+    if (this.#ids === null) return [];
+    reader.reset(this.#ids.buffer, this.#takenBytes, this.#ids.position);
+    return Array.from({ length: Math.min(this.count, countMax) }, () => reader.int64Big());
   }
 
   /** Takes the first id. Call only if `count` is above 0. */

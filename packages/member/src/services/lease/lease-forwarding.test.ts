@@ -54,6 +54,25 @@ test("the leader answers a follower's keep-alives, in the order they came", asyn
   assert.equal(stream.call.status!.code, 0);
 });
 
+test("keep-alives that wait on a stream go to the leader together, as far as none of them has to wait there", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const [follower] = cluster.followers as [ClusterMachine];
+  const { leader } = cluster;
+  for (const id of [1, 2, 3]) grant(cluster, leader, id, 10 * id);
+  const stream = follower.openStream(KEEP_ALIVE);
+  const { leaseKeepAlive } = leader.requests!;
+  const told: string[] = [];
+  const answeredCounts: number[] = [];
+  leader.requests!.leaseKeepAlive = (id, done) => {
+    answeredCounts.push(told.push(...answers(stream)));
+    leaseKeepAlive(id, done);
+  };
+  keepAlive(stream, 1, 2, 3, 1, 99, 3, 2);
+  cluster.settle();
+  assert.deepEqual([...told, ...answers(stream)], ["1:10", "2:20", "3:30", "1:10", "99:0", "3:30", "2:20"]);
+  assert.deepEqual(answeredCounts, [0, 1, 1, 1, 1, 4, 5, 5]);
+});
+
 test("very many keys of a lease are listed by the member that is asked, not fetched from the leader", async () => {
   const cluster = await SimulatedCluster.serving(3);
   grant(cluster, cluster.leader, 7, 60);
