@@ -132,6 +132,7 @@ describe("a voter that is far, and an observer that is near", { timeout: 120_000
       assert.equal(answer.status, 200);
       assert.match(answer.headers.get("quorate-age")!, /^[\d.]+m?s$/);
     }
+    assert.equal((await kv("http?serializable", { headers: { "quorate-min-revision": "9999" } })).status, 400);
     assert.equal((await range({ "quorate-max-age": "0s" })).headers.get("quorate-age"), "0s");
     assert.match((await kv("?list&limit=1&max-age=2s")).headers.get("link")!, new RegExp(`&min-revision=${revision}>`));
     assert.equal(
@@ -188,15 +189,19 @@ describe("a voter that is far, and an observer that is near", { timeout: 120_000
     assert.deepEqual(values, written);
   });
 
-  test("a client with no other member is told how far its observer is behind", async (t) => {
+  test("a client with no other member is told how far its observer is behind, and goes on reading what may be old", async (t) => {
     await healed();
     const store = connected(t, observer.clientUrl);
-    await store.get("any");
+    await store.put("any", "thing");
     slowDown();
     await assert.rejects(
       store.get("any", { maxAge: 0, timeout: "1s" }),
       (error) => error instanceof UnavailableError && /member is behind: its data may be/.test(error.message),
     );
+    voter.pause();
+    t.after(() => voter.resume());
+    for (const bound of [{ maxAge: "1h" }, { serializable: true }] as const)
+      assert.equal((await store.get("any", bound)).value, "thing");
   });
 });
 

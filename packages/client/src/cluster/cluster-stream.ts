@@ -210,7 +210,7 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     }
     const verdict = verdictOn(error);
     if (verdict.needsToken) this.#members.tokenRefused(this.#metadata);
-    if (verdict.leaves) this.#members.leave(this.#member!);
+    if (verdict.leaves) this.#members.leave(this.#member!, error);
     if (verdict.needsToken && this.#credentials.canMend(error, this.#metadata)) {
       // The next stream has another token.
       const details = { code: "UNAUTHENTICATED", endpoint: this.endpoint, retryable: true, cause: error } as const;

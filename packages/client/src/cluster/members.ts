@@ -1,7 +1,7 @@
 /**
  * Knows which member serves this client. All calls go to one member, until its connection is lost, it loses its leader, or it no
  * longer accepts the client's token. Calls wait meanwhile, each until its own deadline. A client that prefers near members also moves
- * while it is served (nearness.ts).
+ * while it is served (nearness.ts). Reads that need no leader do not wait: they try the member that was left, if that still answers.
  *
  *              somebody needs a member             ready                   token refused
  *     idle ────────────────────────────▶ searching ─────▶ serving ─────────────────────────▶ renewing
@@ -14,7 +14,7 @@
 import type { Metadata, RpcError } from "@quorate/rpc";
 import type { Timer } from "@quorate/world";
 import { ClosedError, type StoreError, UnavailableError } from "../errors.ts";
-import { answerError, isBehind } from "./answer-error.ts";
+import { answerError, isAloneOnly, isBehind } from "./answer-error.ts";
 import type { Seen } from "./bounds.ts";
 import { type Credentials, isLoginRefused } from "./credentials.ts";
 import { Directory, Mark } from "./directory.ts";
@@ -94,6 +94,8 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
   #search: Search | null = null;
   /** The member that is asked for another token. */
   #renewing: Member | null = null;
+  /** The member that was left last, for being behind or without a leader. It stays connected until another one is found. */
+  #standIn: Member | null = null;
   #foundMs = 0;
   #wasFound = false;
   /** How many members in succession were left soon after they had been found. */
@@ -139,8 +141,14 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
     this.#waiters.delete(waiter);
   }
 
-  /** `member` cannot serve. Its calls go on; new ones go to another. */
-  leave(member: Member): void {
+  /** While no member can serve: one that still answers from what it has, or null. The search goes on for as long as it is used. */
+  standIn(): Member | null {
+    if (this.#standIn !== null) this.#look();
+    return this.#standIn;
+  }
+
+  /** `member` cannot serve, as `refusal` says if it has answered. Its calls go on; new ones go to another. */
+  leave(member: Member, refusal?: RpcError): void {
     if (member === this.#renewing) this.#renewing = null;
     else if (member === this.current) this.current = null;
     else return;
@@ -148,7 +156,10 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
     this.#hastyCount = isHasty ? this.#hastyCount + 1 : 0;
     this.#lastLeft = member.endpoint;
     this.#listing?.cancel();
-    if (!member.isLost) this.#retire(member);
+    if (!member.isLost) {
+      if (refusal !== undefined && (isBehind(refusal) || isAloneOnly(refusal))) this.#standIn = member;
+      else this.#retire(member);
+    }
     // Without a member nobody renews the mark, and a client that comes back later would know the given addresses alone.
     if (this.isNeeded || this.#directory.hasLearned) this.#look();
   }
@@ -193,7 +204,8 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
     this.#nearness?.stop();
     this.#listing?.cancel();
     for (const timer of this.#retired.values()) timer?.cancel();
-    const members = [this.current, this.#renewing, ...this.#retired.keys()];
+    const members = [this.current, this.#renewing, this.#standIn, ...this.#retired.keys()];
+    this.#standIn = null;
     this.current = null;
     this.#renewing = null;
     this.#retired.clear();
@@ -214,6 +226,7 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
   }
 
   memberLost(member: Member): void {
+    if (member === this.#standIn) this.#standIn = null;
     this.#retired.get(member)?.cancel();
     this.#retired.delete(member);
     this.leave(member);
@@ -230,6 +243,8 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
   }
 
   #take(member: Member): void {
+    if (this.#standIn !== null) this.#retire(this.#standIn);
+    this.#standIn = null;
     this.#foundMs = this.world.clock.monotonicMs();
     this.#wasFound = true;
     this.#directory.found(member);

@@ -81,7 +81,8 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
 
   #next(): void {
     if (this.#isOver) return;
-    const member = this.#members.current;
+    const mayStandIn = this.#member === null && (this.read ?? this.#limits).isSerializable === true;
+    const member = this.#members.current ?? (mayStandIn ? this.#members.standIn() : null);
     if (member !== null) {
       this.memberFound(member);
       return;
@@ -159,7 +160,7 @@ export class UnaryCall<Response extends object> implements Waiter, Abortable {
         return;
       }
     }
-    if (verdict.leaves) this.#members.leave(member);
+    if (verdict.leaves) this.#members.leave(member, error);
     const mayRepeat = verdict.isPassing && (!this.#method.isWrite || verdict.isUndone);
     const needsUser = verdict.needsToken && !this.#credentials.canMend(error, this.#metadata);
     if (!mayRepeat || needsUser || (verdict.needsToken && ++this.#tokensRefused > TOKENS_REFUSED_MOST)) {

@@ -5,13 +5,18 @@
  * normalised, for "a/../b" is a key of its own.
  */
 
-import { prefixEnd } from "@quorate/api";
+import { MAX_AGE, MIN_REVISION, prefixEnd } from "@quorate/api";
 import type { HttpExchange, ServerPeer } from "@quorate/rpc";
 import type { CallOrigin } from "../context.ts";
 
 const PREFIX = "/kv/";
 /** The most characters of a key's path in an error. */
 const SHOWN_MAX = 200;
+/** The JSON API's headers for bounds stand for these parameters. A read that ignored them would be older than it was asked to be. */
+const BOUND_HEADERS = [
+  [MAX_AGE, "max-age"],
+  [MIN_REVISION, "min-revision"],
+] as const;
 
 export class KeyRequest implements CallOrigin {
   readonly exchange: HttpExchange;
@@ -30,7 +35,12 @@ export class KeyRequest implements CallOrigin {
     this.key = bytesOf(question < 0 ? target.slice(PREFIX.length) : target.slice(PREFIX.length, question));
     this.parameters = new URLSearchParams(question < 0 ? "" : target.slice(question + 1));
     this.connection = exchange.connection;
-    const mayAssume = anonymousReader !== undefined && (method === "GET" || method === "HEAD");
+    const isRead = method === "GET" || method === "HEAD";
+    for (const [header, parameter] of BOUND_HEADERS) {
+      const value = isRead ? exchange.request.header(header) : undefined;
+      if (value !== undefined && !this.parameters.has(parameter)) this.parameters.set(parameter, value);
+    }
+    const mayAssume = anonymousReader !== undefined && isRead;
     const isAssumed = mayAssume && this.metadata("authorization") === undefined && this.peerCommonName === null;
     this.assumedUser = isAssumed ? anonymousReader : undefined;
   }
