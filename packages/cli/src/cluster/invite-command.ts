@@ -1,6 +1,7 @@
 /** `quorate cluster invite`: prints the command by which one new machine, or any number of observers, joins the cluster of the member on this one. */
 import { invite, inviteObservers } from "@quorate/server/authority";
 import { parseDurationMs } from "@quorate/world";
+import { durationOf } from "../operating/times.ts";
 import { directoryHere, HERE_OPTIONS, membersHere } from "./member-here.ts";
 import { ownCommand } from "./own-command.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
@@ -59,9 +60,9 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
 /** The duration that the option `name` gives an invitation; default: an hour. Throws {@link UsageError}. */
 export function lifetimeOf(values: OptionValues, name: string, longestHours: number = LONGEST_HOURS): number {
   const text = textOf(values, name) ?? "1h";
-  const ms = parseDurationMs(text);
+  const ms = parseDurationMs(text) ?? durationOf(text.trim().toLowerCase());
   if (ms !== null && ms >= 1000 && ms <= longestHours * HOUR_MS) return ms;
-  throw new UsageError(`--${name} must be from 1s to ${longestHours}h, not ${JSON.stringify(text)}`);
+  throw new UsageError(`--${name} must be a duration from 1s to ${longestHours}h, not ${JSON.stringify(text)}`);
 }
 
 export function durationText(ms: number): string {

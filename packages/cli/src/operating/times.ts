@@ -37,7 +37,8 @@ export function timeText(timeMs: number): string {
   return new Date(localMs).toISOString().slice(0, 19).replace("T", " ");
 }
 
-function durationOf(typed: string): number | null {
+/** Milliseconds of "90s", "1h30m" or "2 days"; null for anything else. */
+export function durationOf(typed: string): number | null {
   if (typed === "" || typed.replace(AMOUNT, "") !== "") return null;
   const parts = [...typed.matchAll(AMOUNT)].map(([, amount, unit]) => Number(amount) * SPAN_UNIT_MS[unit![0]!]!);
   return Math.round(parts.reduce((sum, ms) => sum + ms));

@@ -62,7 +62,11 @@ export class ObserverDuties {
   /** `tell` hears what the start waits for. Rejects with BootstrapError if the start is refused. */
   static async begin(config: Config, world: World, tell: (text: string) => void): Promise<ObserverDuties> {
     const duties = new ObserverDuties(config, { ...world, tell });
-    if (!config.observes) world.log.info("this data directory is an observer's, so it starts as one");
+    if (!config.observes)
+      world.log.warn(
+        "this data directory is an observer's, so it starts as one; for a member that votes, delete the directory first",
+        { "data-dir": config.dataDirectory },
+      );
     if (config.backups !== null) world.log.warn("--backup-to has no effect: voters make the backups");
     if (config.authority !== null) await duties.#certify(config.authority, duties.#certificate!);
     return duties;
