@@ -3,10 +3,12 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { createLog, OwnerFile } from "@quorate/member";
 import { silentLog } from "@quorate/world";
 import type { Obsolete } from "../recovery/watch.ts";
-import { MachineTimers } from "../world/clock.ts";
+import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { NodeDisk } from "../world/disk.ts";
+import { MachineRandom } from "../world/random.ts";
 import { beginAnew } from "./fresh-start.ts";
 
 /** Each life ends for its reason, with a database that has its text. Resolves with the texts that are aside in the end, oldest first. */
@@ -44,4 +46,21 @@ test("damaged files displace only damaged ones", async (t) => {
     ["damaged", "333"],
   ] as const;
   assert.deepEqual(await keptAfter(t, lives), ["1", "333"]);
+});
+
+test("a log at --wal-dir stays where it is, unless the observer has opened it before", async (t) => {
+  const root = mkdtempSync(join(tmpdir(), "fresh-start-"));
+  t.after(() => rmSync(root, { recursive: true }));
+  const place = { dataDirectory: join(root, "data"), walDirectory: join(root, "log") };
+  const directory = join(place.dataDirectory, "member");
+  for (const each of [join(directory, "db"), place.walDirectory]) mkdirSync(each, { recursive: true });
+  const machine = { clock: new MachineClock(), timers: new MachineTimers(), random: new MachineRandom() };
+  const world = { ...machine, disk: new NodeDisk(), log: silentLog, raftLog: silentLog, segmentBytes: 1024 * 1024 };
+  createLog({ kind: "join", memberId: 1n, clusterId: 2n, members: [], token: "" }, place.walDirectory, world);
+  const hasLog = (): boolean => readdirSync(place.walDirectory).some((name) => name.endsWith(".wal"));
+  await assert.rejects(beginAnew(place, { reason: "damaged", why: "" }, world), /may be a member's/);
+  assert.ok(hasLog());
+  new OwnerFile({ ...world, directory }).write(1n);
+  await beginAnew(place, { reason: "damaged", why: "" }, world);
+  assert.ok(!hasLog());
 });

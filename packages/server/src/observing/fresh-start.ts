@@ -7,11 +7,12 @@
  * and an observer that is damaged again and again waits longer each time: neither its disk nor the members are worn out.
  */
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
-import { databasesIn, type World } from "@quorate/member";
+import { DataDirectoryError, databasesIn, OwnerFile, type World } from "@quorate/member";
+import { Wal } from "@quorate/wal";
 import { sleep } from "../bootstrap/discovery-world.ts";
 import { holdDatabase } from "../opening/database-directories.ts";
 import { setAside } from "../recovery/directories.ts";
-import type { Place } from "../recovery/successors.ts";
+import { hasLogElsewhere, type Place } from "../recovery/successors.ts";
 import type { Obsolete } from "../recovery/watch.ts";
 
 const SUFFIX = /-observer-[a-z]+$/;
@@ -21,13 +22,14 @@ const PAUSE_MS_MAX = 60_000;
 /** So many sets of whole files are kept for being the last. */
 const WHOLE_KEPT = 3;
 
-/** Leaves the directory without a member. Rejects with DirectoryLockError or the system's error. */
+/** Leaves the directory without a member. Rejects with DataDirectoryError, DirectoryLockError or the system's error. */
 export async function beginAnew(
   place: Place,
   { reason, why }: Omit<Obsolete, "kind">,
   world: Pick<World, "clock" | "disk" | "log" | "timers">,
 ): Promise<void> {
   const { clock, timers, log } = world;
+  refuseUnknownLog(place, world);
   log.warn("this observer begins anew, and gets its data from the members", { why });
   const aside = `${place.dataDirectory}/aside`;
   const names = (existsSync(aside) ? readdirSync(aside) : []).filter((name) => SUFFIX.test(name));
@@ -39,6 +41,16 @@ export async function beginAnew(
     rmSync(path, { recursive: true, force: true });
   const sinceMs = clock.wallMs() - lastMs;
   if (reason === "damaged" && sinceMs < AGAIN_MS) await sleep(timers, Math.min(Math.max(0, 2 * sinceMs), PAUSE_MS_MAX));
+}
+
+/** A directory that has never opened the log at --wal-dir cannot tell it from a member's. Throws {@link DataDirectoryError}. */
+function refuseUnknownLog(place: Place, { disk, log }: Pick<World, "disk" | "log">): void {
+  const { dataDirectory, walDirectory } = place;
+  if (!hasLogElsewhere(place) || !Wal.exists({ disk, directory: walDirectory })) return;
+  if (new OwnerFile({ disk, directory: `${dataDirectory}/member`, log }).read() !== null) return;
+  throw new DataDirectoryError(
+    `${walDirectory} has a log of which the observer in ${dataDirectory} knows nothing, and which may be a member's: give the observer an empty --wal-dir`,
+  );
 }
 
 /** Which of the `earlier` directories, oldest first, make room for one that is put aside for this reason. */

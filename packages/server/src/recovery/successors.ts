@@ -104,7 +104,8 @@ export function moveAside(place: Place, why: string, files: Files): void {
   });
 }
 
-function hasLogElsewhere({ dataDirectory, walDirectory }: Place): boolean {
+/** Whether --wal-dir puts the log outside of member/. */
+export function hasLogElsewhere({ dataDirectory, walDirectory }: Place): boolean {
   return resolve(walDirectory) !== resolve(dataDirectory, "member/wal");
 }
 
