@@ -34,6 +34,7 @@ export class MemberLine {
   #line: Line | null = null;
   /** Silence is counted in ticks, so that an observer that has stood still does not take all members for dead. */
   #silentTicks = 0;
+  #ticksSinceStanding = 0;
   #pauseTicks = 1;
 
   constructor(
@@ -51,6 +52,11 @@ export class MemberLine {
   /** The member has said how it stands, and has not been silent for an election timeout. */
   get isHeard(): boolean {
     return this.standing !== null && this.#silentTicks < this.#electionTicks;
+  }
+
+  /** Entries have held up the member's standing for so long that they are late themselves. */
+  get isBackedUp(): boolean {
+    return this.isBusy && this.#ticksSinceStanding > 2 * this.#electionTicks;
   }
 
   /** Opens a line if there is none. */
@@ -85,6 +91,7 @@ export class MemberLine {
   /** Call once a heartbeat. */
   tick(): void {
     this.#silentTicks++;
+    this.#ticksSinceStanding++;
     if (this.#line === null) {
       if (this.#silentTicks >= this.#pauseTicks) this.dial();
     } else if (this.#silentTicks > SILENT_ELECTIONS_MAX * this.#electionTicks) {
@@ -111,6 +118,7 @@ export class MemberLine {
     const { clock, log } = this.#options;
     this.#silentTicks = 0;
     this.isBusy = frame[0] !== FrameKind.Standing;
+    if (!this.isBusy) this.#ticksSinceStanding = 0;
     if (this.standing === null) {
       this.sinceMs = clock.monotonicMs();
       this.problem = "";

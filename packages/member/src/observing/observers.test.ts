@@ -223,6 +223,21 @@ test("an observer stays with a source whose entries take seconds to arrive", asy
   assert.equal(sources.size, 1);
 });
 
+test("an observer knows that it is behind while its only member's standing waits behind entries", async () => {
+  const { cluster, observer } = await observed({}, 1);
+  cluster.cutOff(observer);
+  cluster.advance(11_000);
+  observer.lineBytesPerSecond = 100_000;
+  cluster.reconnect(observer);
+  cluster.advance(4000);
+  const upstream = observer.member.upstream!;
+  put(cluster, cluster.leader, "v".repeat(1_000_000));
+  cluster.advance(7000);
+  assert.deepEqual([upstream.entriesBehind, upstream.behindMs > 3000], [1, true]);
+  cluster.advance(5000);
+  assert.deepEqual([upstream.entriesBehind, upstream.behindMs], [0, 0]);
+});
+
 test("observers that were started at once from copies of one directory get each its own answer", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const copies = [await cluster.observe("o1"), await cluster.observe("o1")];

@@ -164,7 +164,9 @@ export class Upstream implements PeerNetwork {
 
   /** Entries that it lacks although a member had applied them an election timeout ago. Later ones are only on their way. */
   get entriesBehind(): number {
-    return Math.max(0, this.#dueIndex - this.#parts.consensus.appliedIndex);
+    // On a slow link the word of how far the source has come waits behind the entries.
+    const leastCount = this.#source?.isBackedUp === true ? 1 : 0;
+    return Math.max(leastCount, this.#dueIndex - this.#parts.consensus.appliedIndex);
   }
 
   /** For how long it has been behind or without a source; 0 while it keeps up. */
