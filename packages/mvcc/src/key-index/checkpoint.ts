@@ -44,6 +44,8 @@ export class CheckpointSave {
   readonly #write: (chunk: Uint8Array) => void;
 
   #block: Buffer = Buffer.allocUnsafe(BLOCK_HEADER_BYTES + BLOCK_BYTES);
+  /** The same bytes. Unlike Buffer's methods, those of a view are compiled into the loop. */
+  #view: DataView = viewOf(this.#block);
   #blockEnd = BLOCK_HEADER_BYTES;
   #crc = 0;
   #keyCount = 0;
@@ -117,12 +119,12 @@ export class CheckpointSave {
 
     const length = this.#slab.length(slot);
     const at = this.#reserve(KEY_HEADER_BYTES + length);
-    this.#block.writeUInt32LE(length, at);
-    this.#block.writeUInt32LE(count, at + 4);
+    this.#view.setUint32(at, length, true);
+    this.#view.setUint32(at + 4, count, true);
     this.#slab.copyKey(slot, this.#block, at + KEY_HEADER_BYTES);
     for (let node = first; node !== NONE; node = nodes.older(node)) {
       const nodeAt = this.#reserve(SAVED_NODE_BYTES);
-      nodes.save(node, this.#block, nodeAt);
+      nodes.save(node, this.#view, nodeAt);
     }
     this.#keyCount++;
     this.#revisionCount += count;
@@ -135,6 +137,7 @@ export class CheckpointSave {
       this.#flush();
       if (BLOCK_HEADER_BYTES + sizeBytes > this.#block.length) {
         this.#block = Buffer.allocUnsafe(BLOCK_HEADER_BYTES + sizeBytes);
+        this.#view = viewOf(this.#block);
       }
     }
     const at = this.#blockEnd;
@@ -172,6 +175,7 @@ export class CheckpointReader {
   readonly #read: (length: number) => Uint8Array;
 
   #block: Buffer = Buffer.alloc(0);
+  #view: DataView = viewOf(this.#block);
   #at = 0;
   #crc = 0;
   /** Bytes read so far, for the message of a refusal. */
@@ -207,7 +211,7 @@ export class CheckpointReader {
 
   #loadKey(): number {
     const length = this.#keyLength();
-    const count = this.#block.readUInt32LE(this.#at + 4);
+    const count = this.#view.getUint32(this.#at + 4, true);
     const start = this.#at + KEY_HEADER_BYTES;
     const slot = this.#slab.allocate(this.#block, start, start + length, 0);
     this.#at = start + length;
@@ -223,7 +227,7 @@ export class CheckpointReader {
   #keyLength(): number {
     const room = this.#block.length - this.#at - KEY_HEADER_BYTES;
     if (room < 0) this.#refuse("a key is cut short");
-    const length = this.#block.readUInt32LE(this.#at);
+    const length = this.#view.getUint32(this.#at, true);
     if (length === 0 || length > room) this.#refuse("a key's length is impossible");
     return length;
   }
@@ -236,7 +240,7 @@ export class CheckpointReader {
     for (let i = 0; i < count; i++) {
       if (!this.#nextUnit() || this.#block.length - this.#at < SAVED_NODE_BYTES)
         this.#refuse("a revision is cut short");
-      const node = nodes.load(this.#block, this.#at, NONE);
+      const node = nodes.load(this.#view, this.#at, NONE);
       if (node === NONE) this.#refuse("a revision's flags are impossible");
       this.#at += SAVED_NODE_BYTES;
       if (newer === NONE) {
@@ -269,6 +273,7 @@ export class CheckpointReader {
       return false;
     }
     this.#block = payload;
+    this.#view = viewOf(payload);
     this.#at = 0;
     return true;
   }
@@ -288,4 +293,8 @@ export class CheckpointReader {
   #refuse(reason: string): never {
     throw new KeyIndexCheckpointError(reason, this.#offset);
   }
+}
+
+function viewOf({ buffer, byteOffset, byteLength }: Uint8Array): DataView {
+  return new DataView(buffer, byteOffset, byteLength);
 }

@@ -213,27 +213,27 @@ export class RevisionNodes {
   }
 
   /** Writes SAVED_NODE_BYTES at into[at …], little-endian: words 0–4, 7 and 9. */
-  save(node: number, into: Buffer, at: number): void {
+  save(node: number, into: DataView, at: number): void {
     const words = this.#chunks[node >>> NODE_SHIFT]!;
     const from = (node & NODE_MASK) * NODE_WORDS;
-    for (let i = 0; i < 5; i++) into.writeUInt32LE(words[from + i]!, at + i * 4);
-    into.writeUInt32LE(words[from + 7]!, at + 20);
-    into.writeUInt32LE(words[from + 9]!, at + 24);
+    for (let i = 0; i < 5; i++) into.setUint32(at + i * 4, words[from + i]!, true);
+    into.setUint32(at + 20, words[from + 7]!, true);
+    into.setUint32(at + 24, words[from + 9]!, true);
   }
 
   /** Makes a node from what {@link save} wrote; its position is −1. Returns NONE if the flags are impossible. */
-  load(from: Buffer, at: number, older: number): number {
-    const flags = from.readUInt32LE(at + 12) >>> HIGH_BITS;
+  load(from: DataView, at: number, older: number): number {
+    const flags = from.getUint32(at + 12, true) >>> HIGH_BITS;
     if (flags > HAS_LEASE) return NONE;
     const node = this.#take();
     const words = this.#chunks[node >>> NODE_SHIFT]!;
     const to = (node & NODE_MASK) * NODE_WORDS;
-    for (let i = 0; i < 5; i++) words[to + i] = from.readUInt32LE(at + i * 4);
+    for (let i = 0; i < 5; i++) words[to + i] = from.getUint32(at + i * 4, true);
     words[to + 5] = NONE;
     words[to + 6] = NONE;
-    words[to + 7] = from.readUInt32LE(at + 20);
+    words[to + 7] = from.getUint32(at + 20, true);
     words[to + 8] = older;
-    words[to + 9] = from.readUInt32LE(at + 24);
+    words[to + 9] = from.getUint32(at + 24, true);
     this.#totalBytes += this.countedBytes(node);
     return node;
   }
