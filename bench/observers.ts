@@ -171,6 +171,8 @@ async function join(): Promise<void> {
   const seen = await inTurns(ROUNDS, (kind) =>
     MeasuredCluster.with(kind, async (cluster) => {
       await fill((await cluster.leader()).port);
+      // Members notice within a second that the writes have ended, and then renew their checkpoints of the key index.
+      await sleep(1500);
       const times: number[] = [];
       const micros: number[] = [];
       for (let i = 0; i < JOINS[kind]; i++) {

@@ -31,7 +31,7 @@ class Bench {
 
   get place(): IndexFile {
     const { disk, world: timers } = this;
-    return new IndexFile({ disk, path: PATH, timers, log: silentLog, dueRevisions: 50, slice: 10 });
+    return new IndexFile({ disk, path: PATH, timers, log: silentLog, dueRevisions: 50, quietRevisions: 20, slice: 10 });
   }
 
   open(): IndexFileWriter {
@@ -225,4 +225,26 @@ property("a damaged file is refused, or gives all keys", (round) => {
       isAsWritten ? 5 : null,
     );
   }
+});
+
+test("a quiet member writes the file long before it is due, and a busy one does not", () => {
+  const bench = new Bench();
+  const look = () => {
+    bench.file.saveIfQuiet();
+    while (bench.world.runTurn());
+    bench.flush();
+    return bench.releases;
+  };
+  bench.put(18);
+  assert.equal(look(), 0);
+  bench.put(2);
+  assert.equal(look(), 1);
+  assert.ok(bench.disk.exists(PATH));
+  assert.equal(look(), 1);
+  bench.put(600);
+  assert.equal(look(), 1);
+  assert.equal(look(), 2);
+  // That is less than a tenth of the keys.
+  bench.put(30);
+  assert.equal(look(), 2);
 });

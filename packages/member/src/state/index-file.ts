@@ -15,13 +15,20 @@ export interface IndexFileOptions {
   readonly log: Log;
   /** New revisions of keys, of which a transaction may make many, after which a running member writes the file again. Default 500000. */
   readonly dueRevisions?: number;
+  /** So few are enough while little is written, if they are a tenth of the keys too. Default 50000. */
+  readonly quietRevisions?: number;
   /** Keys and revisions written in one turn. Default 20000, about 2 ms. */
   readonly slice?: number;
 }
 
 /** A start after a crash reads at most about this many revisions besides the file. */
 const DUE_REVISIONS = 500_000;
+const QUIET_REVISIONS = 50_000;
+/** A member is quiet if it has changed fewer keys than this between two looks. */
+const QUIET_CHANGES_MAX = 500;
 const SLICE = 20_000;
+/** A file that is not due is written in slices that are so many times smaller. */
+const QUIET_SLICES = 8;
 const BUFFER_BYTES = 1024 * 1024;
 
 export interface IndexFileOwner {
@@ -69,6 +76,9 @@ export class IndexFileWriter {
   #savedRevision: number;
   /** How many keys the store had put and deleted by then. */
   #savedChanges: number;
+  /** How many it had changed at the last call of {@link saveIfQuiet}, and when that last tried to write. */
+  #lookedChanges: number;
+  #triedChanges = -1;
   /** The file that is being written in slices. */
   #writing: Writing | null = null;
 
@@ -78,6 +88,7 @@ export class IndexFileWriter {
     this.#owner = owner;
     this.#savedRevision = options.disk.exists(options.path) ? store.revision : 0;
     this.#savedChanges = this.#changes;
+    this.#lookedChanges = this.#changes;
   }
 
   get #changes(): number {
@@ -85,12 +96,36 @@ export class IndexFileWriter {
     return puts + deletes;
   }
 
+  /** Of the time before the store was opened, only the revisions are known. */
+  get #unsaved(): number {
+    return Math.max(this.#store.revision - this.#savedRevision, this.#changes - this.#savedChanges);
+  }
+
   /** Begins to write the file, one slice a turn, if enough has changed since the last time. */
   saveIfDue(): void {
-    const { dueRevisions = DUE_REVISIONS, slice: budget = SLICE } = this.#options;
-    // Of the time before the store was opened, only the revisions are known.
-    const unsaved = Math.max(this.#store.revision - this.#savedRevision, this.#changes - this.#savedChanges);
-    if (this.#writing !== null || unsaved < dueRevisions) return;
+    const { dueRevisions = DUE_REVISIONS, slice = SLICE } = this.#options;
+    if (this.#unsaved >= dueRevisions) this.#save(slice);
+  }
+
+  /**
+   * Call about twice a second. A member with time to spare keeps the file newer, which shortens its start after a crash, and that of an
+   * observer which fetches it (bench/observers.ts, join).
+   */
+  saveIfQuiet(): void {
+    const { quietRevisions = QUIET_REVISIONS, slice = SLICE } = this.#options;
+    const changes = this.#changes;
+    const isQuiet = changes - this.#lookedChanges < QUIET_CHANGES_MAX;
+    this.#lookedChanges = changes;
+    if (!isQuiet || this.#writing !== null || this.#unsaved < Math.max(quietRevisions, this.#store.keyCount / 10))
+      return;
+    // A file that cannot be begun is not tried at every look.
+    if (this.#triedChanges >= 0 && changes - this.#triedChanges < quietRevisions) return;
+    this.#triedChanges = changes;
+    this.#save(Math.ceil(slice / QUIET_SLICES));
+  }
+
+  #save(budget: number): void {
+    if (this.#writing !== null) return;
     const writing = this.#begin();
     if (writing === null) return;
     this.#writing = writing;

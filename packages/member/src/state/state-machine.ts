@@ -255,8 +255,12 @@ export class StateMachine {
     this.#compaction.run();
   }
 
-  /** Lets storage release memory after a while without writes. Returns true, once each time, if the process should do so too. */
+  /**
+   * Call about twice a second. Does what can wait for a quiet moment, and lets storage release memory after a while without writes. Returns
+   * true, once each time, if the process should do so too.
+   */
   rest(nowMs: number): boolean {
+    this.#writeBehind.useSpareTime();
     const { lastFlushMs } = this.#writeBehind;
     if (this.#isAbandoned || nowMs - lastFlushMs <= STORAGE_REST_AFTER_MS) return false;
     // Storage that is still giving space back does not rest, so it is asked again each time.

@@ -148,6 +148,11 @@ export class WriteBehind {
     this.#flush();
   }
 
+  /** Call about twice a second. */
+  useSpareTime(): void {
+    if (!this.#isClosing) this.#parts.indexFile.saveIfQuiet();
+  }
+
   /** Stops flushing and marking, because another state takes this one's place. Waiting callers go on waiting. */
   abandon(): void {
     this.#isAbandoned = true;
