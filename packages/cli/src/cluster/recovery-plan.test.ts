@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Copy, Sighting } from "@quorate/server/recovery";
-import { missingText, ranked, refuseBetter } from "./recovery-plan.ts";
+import { missingText, newerObserverText, ranked, refuseBetter } from "./recovery-plan.ts";
 
 const member = (n: number) => ({ id: BigInt(n), name: "_abcde"[n]!, peerUrls: [], clientUrls: [], isLearner: false });
 const roster = (count: number, clusterId = 7n) => ({
@@ -83,4 +83,15 @@ test("something could be missing exactly if those that were not read are a major
   ] as const) {
     assert.match(missingText(roster(count), seen, best), /no acknowledged write is missing/);
   }
+});
+
+test("an observer that has applied more than the best copy holds is named", () => {
+  const listed = [
+    { name: "near", appliedIndex: 50 },
+    { name: "far", appliedIndex: 60 },
+  ];
+  const running = [{ member: member(1), url: "", report: { observers: { listed } } }] as unknown as Sighting[];
+  assert.match(newerObserverText(running, copy("own", 3, 55))!, /^The observer "far" has applied entry 60/);
+  assert.equal(newerObserverText(running, copy("own", 3, 60)), null);
+  assert.equal(newerObserverText([], copy("own", 3, 55)), null);
 });

@@ -1,5 +1,5 @@
 /** Decides which copy a rescue goes on with, and says what could be missing. Asks nobody; the result depends on the arguments alone. */
-import { compareEnds, nameOf } from "@quorate/health";
+import { compareEnds, nameOf, shortened } from "@quorate/health";
 import { idText, type Member } from "@quorate/membership";
 import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
 import { Refusal } from "./consent.ts";
@@ -53,6 +53,21 @@ export function missingText({ members }: Roster, seenIds: readonly bigint[], bes
   return (
     `What ${unseen.map(memberName).join(" and ")} acknowledged without the others after revision ${best.revision} could be ` +
     "missing. If a disk of theirs can be read, give a copy of its data directory."
+  );
+}
+
+/**
+ * Names the observer that has applied most, if that is more than `best` has; else null. Observers have only committed entries, so it holds
+ * acknowledged writes that would be lost. Members know this by what the observer has said, and nobody can ask it.
+ */
+export function newerObserverText(running: readonly Sighting[], best: Copy): string | null {
+  const [newest] = running
+    .flatMap(({ report }) => report?.observers?.listed ?? [])
+    .sort((a, b) => b.appliedIndex - a.appliedIndex);
+  if (newest === undefined || newest.appliedIndex <= best.lastEntry.index) return null;
+  return (
+    `The observer ${JSON.stringify(shortened(newest.name))} has applied entry ${newest.appliedIndex}, so it has writes that this copy lacks. ` +
+    "To keep them, stop it and give a copy of its data directory."
   );
 }
 

@@ -11,7 +11,7 @@ import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
 import { pause, Refusal, say } from "./consent.ts";
 import { directoryFlag, ownCommand } from "./own-command.ts";
 import { type Here, readOrTell } from "./recovery-here.ts";
-import { copyText, memberName, missingText, ranked, refuseBetter } from "./recovery-plan.ts";
+import { copyText, memberName, missingText, newerObserverText, ranked, refuseBetter } from "./recovery-plan.ts";
 import { carryOut, foundingOf, refuseSecondSuccessor } from "./refounding.ts";
 
 /** Members that have lost their majority know it after an election timeout. */
@@ -73,6 +73,8 @@ export async function rescue(here: Here, paths: readonly string[]): Promise<void
     ...running.map(({ member }) => member.id),
   ];
   if (old !== null) say(missingText(old, seenIds, best));
+  const newer = newerObserverText(running, best);
+  if (newer !== null) say(newer);
   await carryOut(here, founding, async () => {
     // The operator may have thought about it for long.
     if (old === null) return;
