@@ -2,6 +2,7 @@
 import { compareEnds, nameOf, shortened } from "@quorate/health";
 import { idText, type Member } from "@quorate/membership";
 import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
+import { forScreen } from "../ctl/terminal.ts";
 import { Refusal } from "./consent.ts";
 
 /**
@@ -66,7 +67,7 @@ export function newerObserverText(running: readonly Sighting[], best: Copy): str
     .sort((a, b) => b.appliedIndex - a.appliedIndex);
   if (newest === undefined || newest.appliedIndex <= best.lastEntry.index) return null;
   return (
-    `The observer ${JSON.stringify(shortened(newest.name))} has applied entry ${newest.appliedIndex}, so it has writes that this copy lacks. ` +
+    `The observer ${forScreen(Buffer.from(JSON.stringify(shortened(newest.name))))} has applied entry ${newest.appliedIndex}, so it has writes that this copy lacks. ` +
     "To keep them, stop it and give a copy of its data directory."
   );
 }

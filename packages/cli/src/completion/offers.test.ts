@@ -87,7 +87,7 @@ test("each part of the program tells a shell its flags", async () => {
     // It has no effect here.
     [() => offerForServe(["--max-w"], [], output), ""],
     [cluster("st"), "start status stop"],
-    [cluster("up", "--members", "3", "--"), "--base-port --data-dir --help --restart --server --verbose"],
+    [cluster("up", "--members", "3", "--"), "--base-port --data-dir --help --observers --restart --server --verbose"],
     [cluster("status", "-w", ""), "table json"],
     [cluster("up", "--", "--initial-"), "--initial-election-tick-advance"],
     [() => exec([OFFER, "--lo"], surroundings), "--lock"],
