@@ -1,6 +1,7 @@
 /**
- * Tries one mutant and judges what came of it. Every mutant meets the same search, which is told only whether it needs observers. A violation counts
- * only if the fault caused it: the patch has to be sound code, and the unpatched code has to keep every promise in the same world.
+ * Tries one mutant and judges what came of it. Every mutant meets the same search, which is told only whether it needs observers. A
+ * violation counts only if the fault caused it: the patch has to be sound code, and the unpatched code has to keep every promise in
+ * the same world.
  */
 import type { Copy, Exit } from "./copy.ts";
 import { type Mutant, StaleEditError } from "./mutant.ts";

@@ -1,4 +1,7 @@
-/** `quorate cluster invite`: prints the command by which one new machine, or any number of observers, joins the cluster of the member on this one. */
+/**
+ * `quorate cluster invite`: prints the command by which one new machine, or any number of observers, joins the cluster of the
+ * member on this one.
+ */
 import { invite, inviteObservers } from "@quorate/server/authority";
 import { parseDurationMs } from "@quorate/world";
 import { durationOf } from "../operating/times.ts";

@@ -124,7 +124,7 @@ export class ClusterStream<Request extends object> implements Waiter, ClientStre
     if (this.#isEnded) return;
     this.#member = member;
     const { age, follows } = this.#options;
-    // Who allows an age has said for how long a member may be without a leader.
+    // A caller that allows an age has said for how long a member may be without a leader.
     this.#metadata =
       this.#method.isLocal || age !== undefined ? this.#credentials.withoutLeader : this.#credentials.withLeader;
     member.pulse.streamCount++;

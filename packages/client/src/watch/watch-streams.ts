@@ -1,6 +1,6 @@
 /**
- * All watchers of a client. Those that allow the same age share one stream, opened when the first watcher needs it and closed after the last. If it is lost,
- * or its member is, the watchers go on by another; if that fails too, after a pause that grows.
+ * All watchers of a client. Those that allow the same age share one stream, opened when the first watcher needs it and closed after
+ * the last. If it is lost, or its member is, the watchers go on by another; if that fails too, after a pause that grows.
  */
 
 import {

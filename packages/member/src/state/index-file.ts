@@ -96,7 +96,7 @@ export class IndexFileWriter {
     return puts + deletes;
   }
 
-  /** Of the time before the store was opened, only the revisions are known. */
+  /** Changes from before the store was opened are known only by their revisions. */
   get #unsaved(): number {
     return Math.max(this.#store.revision - this.#savedRevision, this.#changes - this.#savedChanges);
   }

@@ -203,7 +203,10 @@ export class AuthorityDuties {
     this.#authority.forgetKey();
   }
 
-  /** Answers a request to the peer port if it is about certificates, or its certificate does not allow it. False: it is not, and has no answer yet. */
+  /**
+   * Answers a request to the peer port if it is about certificates, or its certificate does not allow it. False: it is not, and
+   * has no answer yet.
+   */
   answer(member: Member, request: IncomingMessage, response: ServerResponse): boolean {
     if (isForMembers(request.url ?? "") && isByObserver(request)) response.writeHead(403).end("that is for members\n");
     else if (request.url === KEY_PATH) this.#answerKey(member, request, response);

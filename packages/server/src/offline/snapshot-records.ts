@@ -6,9 +6,9 @@ import { IntegrityError } from "./errors.ts";
 import { SnapshotSource } from "./snapshot-source.ts";
 
 /**
- * Visits every record in the order of revisions, and returns the last revision and the compacted one, which is below 1 if there is none. A deletion has its key and `modRevision` alone. The
- * bytes of key and value are borrowed until `visit` returns. A digest is checked first, if the file has one. From the call of
- * `opened` on the file may be removed.
+ * Visits every record in the order of revisions, and returns the last revision and the compacted one, which is below 1 if there is
+ * none. A deletion has its key and `modRevision` alone. The bytes of key and value are borrowed until `visit` returns. A digest is
+ * checked first, if the file has one. From the call of `opened` on the file may be removed.
  * @throws FileError, DigestError, IntegrityError, SnapshotDamagedError
  */
 export function visitSnapshotRecords(

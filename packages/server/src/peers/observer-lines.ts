@@ -34,7 +34,7 @@ export function acceptLine(request: IncomingMessage, response: ServerResponse, f
 }
 
 export interface UpstreamLinkOptions {
-  /** With the observer's own id. */
+  /** Its `memberId` is the observer's own id. */
   readonly local: LocalIdentity;
   /** See {@link UpstreamLink.seeds}. They may change, as DNS does. */
   readonly seeds: () => readonly string[];

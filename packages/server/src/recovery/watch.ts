@@ -25,9 +25,9 @@ export type Replacement =
 /** An observer's data is of no more use, so it begins anew (observing/fresh-start.ts). */
 export interface Obsolete {
   readonly kind: "obsolete";
-  /** For the name of its files' new place. */
+  /** The directory into which its files are moved is named after this. */
   readonly reason: "damaged" | "diverged" | "superseded" | "removed";
-  /** For people. */
+  /** The cause as a sentence for the log. */
   readonly why: string;
 }
 

@@ -9,7 +9,10 @@ import type { Cluster } from "../cluster/cluster.ts";
 import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
 import type { Fault, Strike } from "./fault.ts";
 
-/** They are counted while a member that it reaches takes writes. A line that has broken without a word takes ten, and a pause between two fetches up to 30. */
+/**
+ * They are counted while a member that it reaches takes writes. A line that has broken without a word takes ten, and a pause
+ * between two fetches up to 30.
+ */
 const SERVES_WITHIN_TIMEOUTS = 45;
 /** This is added for a request for a database that is never answered. */
 const SLACK_MS = 20_000;

@@ -17,7 +17,10 @@ export interface Fault {
 
 export interface Strike {
   readonly cluster: Cluster;
-  /** A member that is up or opening: the leader, the one at which something has just happened, or any. For the faults of observers.ts, an observer. */
+  /**
+   * A member that is up or opening: the leader, the one at which something has just happened, or any. For the faults of
+   * observers.ts, an observer.
+   */
   readonly victim: SimNode;
   readonly dice: Dice;
   /** How long the fault should last. */

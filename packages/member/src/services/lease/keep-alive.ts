@@ -31,8 +31,8 @@ const WAITING_RENEWALS_MAX = 16_384;
 
 /**
  * One stream of Lease.LeaseKeepAlive. It handles its requests strictly in order. While one waits, for the revoke of a lease past
- * its time or for the leader, those behind it on the stream wait too, and the next request to the leader takes them along. They also wait while the client does not read its answers;
- * the connection then gives the client no window to ask for more.
+ * its time or for the leader, those behind it on the stream wait too, and the next request to the leader takes them along. They also
+ * wait while the client does not read its answers; the connection then gives the client no window to ask for more.
  *
  * Hot: bench/lease.ts.
  */
