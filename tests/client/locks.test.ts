@@ -138,7 +138,12 @@ onBothStores({ size: 3 }, (clusters) => {
       }
       await Promise.all(taken.slice(0, 2));
       assert.equal(order.length, 2);
-      for (const permit of taken) await (await permit).close();
+      for (const [i, permit] of taken.entries()) {
+        await (await permit).close();
+        // Two that are let in at once may hear of it in either order.
+        await taken[i + 2];
+        assert.equal(order.length, Math.min(i + 3, taken.length));
+      }
       assert.deepEqual(order.slice(2), [2, 3, 4, 5]);
     }));
 
