@@ -161,7 +161,7 @@ async function withReport(look: Look): Promise<Look> {
   return own?.id === idText(look.member.ID) ? { ...look, own } : look;
 }
 
-/** Whoever answers and is not in the list is an observer, or a member that was removed. */
+/** An endpoint that answers and is not in the list of members is an observer, or a member that was removed. */
 async function observersAmong(
   voices: readonly Voice[],
   members: readonly Member[],

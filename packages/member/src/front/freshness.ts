@@ -55,7 +55,7 @@ export class Freshness {
   readonly #options: FreshnessOptions;
   /** Tells very many calls over several turns. */
   readonly #over: ReadWaiters;
-  /** Whoever lets calls wait limits their number. Those that have ended are dropped at the next tick. */
+  /** The waiting room of bounded-reads.ts limits their number. Calls that have ended are dropped at the next tick. */
   #waits: Wait[] = [];
   /** The lowest revision that a call waits for. */
   #awaitedRevision: number = Number.POSITIVE_INFINITY;

@@ -65,8 +65,8 @@ export class DatabaseFetch {
   }
 
   /**
-   * Those of these members that may be asked now. They take turns after failures: one that has no room for a copy, or a damaged
-   * database, stands as well as any other.
+   * Returns the members among `lines` that may be asked for their database now. Only those that have failed least often count, because
+   * a member's standing does not show that its database is damaged, or that its disk has no room for a copy.
    */
   giversAmong(lines: readonly MemberLine[]): MemberLine[] {
     if (this.#waitTicks > 0) return [];

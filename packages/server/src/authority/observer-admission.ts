@@ -5,7 +5,7 @@
  *   its certificate    by this authority, ended or not, with a signature by its key over the hosts that it asks for
  *
  * The second is asked here, and not with that certificate in a handshake, so that it works after the machine was switched off for a year.
- * Whoever repeats such a request gets a certificate for a key that they do not have.
+ * Replaying such a request gains nothing: the new certificate is for the observer's key, which only the observer has.
  */
 import { createPublicKey, type KeyObject, sign, verify, X509Certificate } from "node:crypto";
 import { type Clock, type Log, throwIfBroken } from "@quorate/world";

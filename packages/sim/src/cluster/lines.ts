@@ -29,9 +29,9 @@ interface End {
 interface Way {
   readonly from: End;
   readonly to: End;
-  /** What is on the network, oldest first. */
+  /** These deliveries are still on the network, the oldest first. */
   readonly sent: { readonly dueMs: number; readonly arrive: () => void }[];
-  /** What waits for the receiver's process. */
+  /** These have arrived, and wait for the receiver's process. */
   readonly arrived: (() => void)[];
 }
 

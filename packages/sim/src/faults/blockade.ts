@@ -107,7 +107,7 @@ function blockade({ cluster, victim: observer, dice, truce }: Strike, member: Si
       const detail = `${observer.name}, while ${member.name} ${trouble.text}: ${cluster.describe()}`;
       throw world.verdict.broken("observers", "an observer serves while it reaches a member that does", detail);
     }
-    // Whoever can help the observer has to serve itself.
+    // Time counts against the observer only while a member that it reaches takes writes.
     const helper = trouble.costsVote ? dice.pick(cluster.live().filter((node) => node !== member)) : member;
     probe(cluster, helper, (isTaken) => {
       if (isTaken && away.length === 0) servedMs += everyMs;

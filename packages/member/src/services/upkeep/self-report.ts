@@ -55,7 +55,7 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
   };
 }
 
-/** Whoever may ask for the status gets the report. It needs no leader. Without `askCluster` it is always the member's own. */
+/** A caller that may ask for the status gets the report, also without a leader. Without `askCluster` it is always the member's own. */
 export function reportMethod(
   member: MemberView,
   ofProcess: () => ProcessReport = () => ({}),
