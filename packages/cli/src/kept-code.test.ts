@@ -86,6 +86,17 @@ describe("kept code", () => {
     }
   });
 
+  it("has the strings, regular expressions and templates of its file, in any alphabet, also when it is run from kept code", () => {
+    const program = join(directory, "letters-A.cjs");
+    const literals = '["µs", /^1(µ|μ)s…$/u.test("1\\u03bcs\\u2026"), `é😀`, String.raw`\\ü`]';
+    writeFileSync(program, `(function (require, module) { module.exports = ${literals}; })`);
+    for (let run = 0; run < 2; run++) {
+      const { exports, keepCode } = runCompiled<unknown[]>(program, join(directory, "letters"));
+      assert.deepEqual(exports, ["µs", true, "é😀", "\\ü"]);
+      keepCode();
+    }
+  });
+
   it("is not needed where it cannot be written, and not written where Node is told to keep none or cannot be told apart", () => {
     run("three.cjs", join(directory, "three.cjs/folder"));
     process.env.NODE_DISABLE_COMPILE_CACHE = "1";

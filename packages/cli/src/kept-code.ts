@@ -36,7 +36,7 @@ export interface Here {
 }
 
 /**
- * `path`: a file of ASCII text, which is a function of `require`, `module` and {@link Here}. Its name has a hash behind its last "-".
+ * `path`: a file of UTF-8 text, which is a function of `require`, `module` and {@link Here}. Its name has a hash behind its last "-".
  * `installation`: the folder with which its code is kept. `variant`: a {@link versionTag}, where
  * looking for it is worth the time.
  */
@@ -65,7 +65,9 @@ function compile(path: string, codePath: string | null): { script: VmScript; tex
   const text = readFileSync(path);
   const textChecksum = codePath === null ? 0 : process.getBuiltinModule("node:zlib").crc32(text);
   const code = codePath === null ? null : readIfWhole(codePath, textChecksum);
-  const script = new Script(text.toString("latin1"), {
+  // Both encodings read ASCII alike, and Node decodes Latin-1 by a plain copy.
+  const encoding = process.getBuiltinModule("node:buffer").isAscii(text) ? "latin1" : "utf8";
+  const script = new Script(text.toString(encoding), {
     filename: path,
     ...(code === null ? {} : { cachedData: code }),
   });

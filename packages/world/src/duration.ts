@@ -27,9 +27,9 @@ export function parseDurationMs(text: string): number | null {
   const sign = text.startsWith("-") ? -1 : 1;
   const body = text.startsWith("-") || text.startsWith("+") ? text.slice(1) : text;
   if (body === "0") return 0;
-  if (!/^(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))+$/u.test(body)) return null;
+  if (!/^(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|\u00b5s|\u03bcs|ms|s|m|h))+$/u.test(body)) return null;
   let nanoseconds = 0;
-  for (const [, amount, unit] of body.matchAll(/(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h)/gu)) {
+  for (const [, amount, unit] of body.matchAll(/(\d+\.?\d*|\.\d+)(ns|us|\u00b5s|\u03bcs|ms|s|m|h)/gu)) {
     nanoseconds += Number(amount) * UNIT_NANOSECONDS[unit!]!;
   }
   // Go's Duration is an int64 of nanoseconds and refuses what does not fit.

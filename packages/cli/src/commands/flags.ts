@@ -152,12 +152,12 @@ function problemOf({ type }: Flag, value: string): string | null {
 }
 
 /** The syntax of Go's durations. The value is parsed later, by `parseDurationMs` in duration.ts. */
-const DURATION = /^[+-]?(?:0|(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))+)$/u;
+const DURATION = /^[+-]?(?:0|(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|\u00b5s|\u03bcs|ms|s|m|h))+)$/u;
 
 /** Go's words for the first part that is wrong. */
 function durationProblem(value: string): string {
   const [, unit] =
-    /^[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))*(?:\d+\.?\d*|\.\d+)([^\d.]*)/u.exec(value) ?? [];
+    /^[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|\u00b5s|\u03bcs|ms|s|m|h))*(?:\d+\.?\d*|\.\d+)([^\d.]*)/u.exec(value) ?? [];
   if (unit === undefined) return "invalid";
   return unit === "" ? "missing unit in" : `unknown unit ${JSON.stringify(unit)} in`;
 }
