@@ -4,7 +4,8 @@ import { test } from "node:test";
 import { differenceOf, LISTS } from "./promises/recorded.ts";
 
 for (const name of Object.keys(LISTS)) {
-  test(`the ${name} of earlier releases are there, and new ones are recorded`, async () => {
+  const skip = name === "metrics" && process.platform !== "linux" && "some metrics are read from Linux's /proc";
+  test(`the ${name} of earlier releases are there, and new ones are recorded`, { skip }, async () => {
     const { added, gone } = await differenceOf(name);
     const lost =
       `These ${name} were promised and are gone or changed. Put them back. If every program written before goes on working ` +

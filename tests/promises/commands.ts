@@ -2,6 +2,13 @@
  * The commands with their flags, defaults and exit codes, one line each, read from the pages of help and from the ends of a few
  * runs, as users meet them.
  */
+import { Readable } from "node:stream";
+import { ctl } from "../../packages/cli/src/ctl/ctl.ts";
+import type { Surroundings } from "../../packages/cli/src/ctl/session.ts";
+import { terminal } from "../../packages/cli/src/ctl/terminal.ts";
+import { exec } from "../../packages/cli/src/exec/command.ts";
+import { operate } from "../../packages/cli/src/operating/command.ts";
+import { OPERATING_COMMANDS } from "../../packages/cli/src/parts.ts";
 import { utl } from "../../packages/cli/src/utl/command.ts";
 import { runQuorate } from "../harness/processes.ts";
 
@@ -16,7 +23,19 @@ const RUNS: readonly (readonly string[])[] = [
   ["cluster", "up", "--members=0"],
 ];
 
-/** Pages that list flags; `quorate utl` is asked for its pages one by one. */
+type Program = (args: readonly string[], surroundings: Surroundings) => Promise<number>;
+
+/** The commands that run in this process, by their first word. Each is asked for its pages of help one by one. */
+const PROGRAMS: Readonly<Record<string, Program>> = {
+  utl: (args, { err }) => utl(args, { stdout: err, stderr: err }),
+  ctl: (args, surroundings) => ctl(args, "quorate ctl", surroundings),
+  exec,
+  ...Object.fromEntries(
+    OPERATING_COMMANDS.map((name): [string, Program] => [name, (args, given) => operate(name, args, given)]),
+  ),
+};
+
+/** The other pages that list flags. */
 const PAGES: readonly (readonly string[])[] =
   "up status start stop add remove invite client certificates replace resize rescue restore roll"
     .split(" ")
@@ -36,29 +55,35 @@ export async function commands(): Promise<string[]> {
     flagsOn((await runQuorate(args)).stdout, `quorate ${args.slice(0, -1).join(" ")}`),
   );
   const utlRuns = UTL_RUNS.map(
-    async (args) => `exit code ${(await utlPage(args)).code}: quorate utl ${args.join(" ")}`,
+    async (args) => `exit code ${(await outputOf(PROGRAMS.utl!, args)).code}: quorate utl ${args.join(" ")}`,
   );
-  return [...(await Promise.all([...runs, ...utlRuns])), ...(await Promise.all(pages)).flat(), ...(await utlFlags([]))];
+  const trees = Object.keys(PROGRAMS).map((name) => flagsBelow(name, []));
+  const ctlOptions = flagsOn((await outputOf(PROGRAMS.ctl!, ["options"])).text, "quorate ctl");
+  return [...(await Promise.all([...runs, ...utlRuns, ...pages, ...trees])).flat(), ...ctlOptions];
 }
 
-/** The flags of a command of `quorate utl` and of those below it. */
-async function utlFlags(path: readonly string[]): Promise<string[]> {
-  const { text } = await utlPage([...path, "--help"]);
-  const [, list] = /Available Commands:\n((?: {2}.*\n)+)/.exec(text) ?? [];
-  const below = (list ?? "").split("\n").flatMap((line) => /^ {2}(\S+)/.exec(line)?.[1] ?? []);
-  const words = ["quorate utl", ...path].join(" ");
-  // Every page repeats the flags of `quorate utl` itself.
+/** The flags of a command of one of the {@link PROGRAMS}, and of the commands below it. */
+async function flagsBelow(name: string, path: readonly string[]): Promise<string[]> {
+  const { text } = await outputOf(PROGRAMS[name]!, [...path, "--help"]);
+  const lists = [...text.matchAll(/^[\w -]+ (?:Commands:|commands)\n((?: {2}.*\n)+)/gm)].map(([, list]) => list!);
+  const below = lists.flatMap((list) => list.split("\n").flatMap((line) => /^ {2}(\S+)/.exec(line)?.[1] ?? []));
+  const words = ["quorate", name, ...path].join(" ");
+  // Every page repeats the flags of the program itself.
   const found = [words, ...flagsOn(text.split("\nGlobal Flags:")[0]!, words)];
-  for (const name of below) if (name !== "help") found.push(...(await utlFlags([...path, name])));
+  for (const word of below) if (word !== "help") found.push(...(await flagsBelow(name, [...path, word])));
   return found;
 }
 
-async function utlPage(args: readonly string[]): Promise<{ readonly code: number; readonly text: string }> {
+async function outputOf(
+  program: Program,
+  args: readonly string[],
+): Promise<{ readonly code: number; readonly text: string }> {
   let text = "";
-  const write = (part: string): void => {
-    text += part;
+  const write = (part: string | Uint8Array): void => {
+    text += Buffer.from(part).toString();
   };
-  return { code: await utl(args, { stdout: write, stderr: write }), text };
+  const code = await program(args, { ...terminal({}), stdin: Readable.from([]), out: write, err: write });
+  return { code, text };
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * `node tests/promises/record.ts` records what was added to flags, commands, routes and types. With `--replace` it also drops what
+ * `node tests/promises/record.ts` records what was added to flags, commands, routes, metrics and types. With `--replace` it also drops what
  * is gone or reads differently, for changes with which every program written before goes on working.
  */
 import { differenceOf, LISTS, record } from "./recorded.ts";

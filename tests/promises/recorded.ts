@@ -6,11 +6,18 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { commands } from "./commands.ts";
 import { flags } from "./flags.ts";
+import { metrics } from "./metrics.ts";
 import { routes } from "./routes.ts";
 import { types } from "./types.ts";
 
 /** The lists by name, each made from the code as it is. */
-export const LISTS: Readonly<Record<string, () => Promise<string[]> | string[]>> = { types, flags, commands, routes };
+export const LISTS: Readonly<Record<string, () => Promise<string[]> | string[]>> = {
+  types,
+  flags,
+  commands,
+  routes,
+  metrics,
+};
 
 export interface Difference {
   /** Lines that are not recorded yet. */

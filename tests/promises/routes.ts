@@ -1,4 +1,4 @@
-/** What a member serves, one line each: the methods of gRPC, and the paths of HTTP/1.1 with the status and type of their answers. */
+/** What a member serves, one line each: the methods of gRPC and of the JSON API, and the endpoints with the status and type of their answers. */
 import { METHODS_BY_PATH } from "@quorate/api";
 import type { Condition } from "../../packages/member/src/services/upkeep/member-condition.ts";
 import { DebugRoutes } from "../../packages/server/src/http/debug-routes.ts";
@@ -60,6 +60,7 @@ export async function routes(): Promise<string[]> {
   });
   return [
     ...[...METHODS_BY_PATH.values()].map(({ path, kind }) => `gRPC ${path} ${kind}`),
+    ...[...METHODS_BY_PATH.values()].flatMap(({ http }) => http.map((path) => `POST ${path}`)),
     ...(await Promise.all(paths)),
   ];
 }

@@ -29,21 +29,20 @@ import { NotifySocket } from "../harness/notify-socket.ts";
 import { runQuorate, ServerProcess, type StartOptions, until } from "../harness/processes.ts";
 import { Calls } from "../harness/rpc.ts";
 import { unpackFolder } from "../stored-data/packed-folder.ts";
-import { release, withoutReleases } from "./release.ts";
+import { FIRST_RELEASE, release, withoutReleases } from "./release.ts";
 
-/** An early release of format 1, and the last. */
+/** A build from before the first release. */
 const EARLY = "3edacfa7";
-const LAST = "c14cd76a";
 const VALUE_COUNT = 40;
 
-describe("a directory of format 1", { skip: withoutReleases(EARLY, LAST), timeout: 300_000 }, () => {
+describe("a directory of format 1", { skip: withoutReleases(EARLY, FIRST_RELEASE), timeout: 300_000 }, () => {
   const root = mkdtempSync(join(tmpdir(), "quorate-conversion-"));
   const original = join(root, "original");
   let originalHash = "";
   after(() => rmSync(root, { recursive: true, force: true }));
 
   before(async () => {
-    originalHash = await hashAfter({ main: release(LAST), directory: original }, async (calls) => {
+    originalHash = await hashAfter({ main: release(FIRST_RELEASE), directory: original }, async (calls) => {
       for (let i = 0; i < VALUE_COUNT; i++) await calls.put(`key/${i}`, randomBytes(1_000_000));
     });
   });
@@ -60,7 +59,7 @@ describe("a directory of format 1", { skip: withoutReleases(EARLY, LAST), timeou
     const watcher = watch(database, (_, name) => name?.endsWith(".rev") && void server.kill("SIGKILL"));
     await server.ended().finally(() => watcher.close());
     assert.equal(readFileSync(join(database, "version"), "utf8"), "quorate-storage 1\n");
-    const added = await hashAfter({ main: release(LAST), directory }, async (calls) => {
+    const added = await hashAfter({ main: release(FIRST_RELEASE), directory }, async (calls) => {
       assert.equal(await hashOf(calls), originalHash);
       await calls.put("added", "later");
     });
@@ -136,7 +135,7 @@ describe("a directory of format 1", { skip: withoutReleases(EARLY, LAST), timeou
       const directory = join(root, name);
       unpackFolder(join(import.meta.dirname, "../stored-data", name, "data"), join(directory, "data"));
       await (await ServerProcess.quorate({ directory })).kill("SIGKILL");
-      for (const older of [EARLY, LAST]) {
+      for (const older of [EARLY, FIRST_RELEASE]) {
         await assertRefused({ main: release(older), directory }, /has format .*quorate-storage 2.*this program reads/);
       }
     });

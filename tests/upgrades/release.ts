@@ -22,6 +22,8 @@ const MODULES = join(ROOT, "node_modules");
 const CACHE = join(MODULES, ".cache/quorate-releases");
 /** Its tag or its commit. Whoever makes a release changes the file. */
 export const LAST_RELEASE: string = readFileSync(join(import.meta.dirname, "last-release"), "utf8").trim();
+/** 0.1.0, the last release that writes format 1. */
+export const FIRST_RELEASE = "c14cd76a";
 
 /** For the option `skip`: false if the releases with these tags or commits can be built here, else why not. */
 export function withoutReleases(...names: readonly string[]): string | false {

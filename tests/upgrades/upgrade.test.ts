@@ -1,5 +1,5 @@
 /**
- * A cluster goes from the last release to this one and back, one member after the other, while clients go on. docs/compatibility.md
+ * A cluster goes from an earlier release to this one and back, one member after the other, while clients go on. docs/compatibility.md
  * promises both ways, and has the commands of the way back.
  */
 import assert from "node:assert/strict";
@@ -19,44 +19,54 @@ import { sameHash, verify } from "../faults/verify.ts";
 import { type Cluster, type ClusterMember, type Program, SharedCluster, THIS_PROGRAM } from "../harness/cluster.ts";
 import { MAIN, NODE, RunningCommand, runQuorate, until } from "../harness/processes.ts";
 import { send } from "../harness/rpc.ts";
-import { LAST_RELEASE, release, withoutReleases } from "./release.ts";
+import { FIRST_RELEASE, LAST_RELEASE, release, withoutReleases } from "./release.ts";
 
-const skip = withoutReleases(LAST_RELEASE);
-const main = skip === false ? release(LAST_RELEASE) : "";
 const LEASE = { ID: 7n, TTL: 600 };
 const KEY = "leased";
 
-describe("upgrades", { skip, timeout: 300_000 }, () => {
-  const before: Program = [process.execPath, main, "serve"];
-  const shared = new SharedCluster(() => ({ size: 3, program: before }));
-  after(() => shared.dispose());
+/** `readsOurFormat`: the way back is a plain restart. */
+const RELEASES = [
+  { title: "the last release", name: LAST_RELEASE, readsOurFormat: true },
+  { title: "0.1.0", name: FIRST_RELEASE, readsOurFormat: false },
+] as const;
 
-  it("from the last release to this one and back, no write is lost, members agree, and watches and leases go on", () =>
-    shared.with(async (cluster) => {
-      await grant(cluster.members[0]!);
-      const load = new Load(cluster);
-      await load.untilAnswered(100);
-      for (const program of [THIS_PROGRAM, before]) {
-        if (program === before) await failToRoll(cluster, before, load);
-        // The leader is the last, and hands over to a member of the other release.
-        const leader = await cluster.leader();
-        for (const member of [...cluster.members.filter((each) => each !== leader), leader]) {
-          await member.end("SIGTERM");
-          if (program === before) await takeBack(member);
-          member.program = program;
-          await member.start();
-          await cluster.untilHealthy();
-          await load.untilAnswered(50);
-          await sameHash(cluster);
-          await checkLease(member);
+for (const { title, name, readsOurFormat } of RELEASES) {
+  const skip = withoutReleases(name);
+  const main = skip === false ? release(name) : "";
+
+  describe(`upgrades from ${title}`, { skip, timeout: 300_000 }, () => {
+    const before: Program = [process.execPath, main, "serve"];
+    const shared = new SharedCluster(() => ({ size: 3, program: before }));
+    after(() => shared.dispose());
+
+    it("to this release and back, no write is lost, members agree, and watches and leases go on", () =>
+      shared.with(async (cluster) => {
+        await grant(cluster.members[0]!);
+        const load = new Load(cluster);
+        await load.untilAnswered(100);
+        for (const program of [THIS_PROGRAM, before]) {
+          const mustConvert = program === before && !readsOurFormat;
+          if (mustConvert) await failToRoll(cluster, before, load);
+          // The leader is the last, and hands over to a member of the other release.
+          const leader = await cluster.leader();
+          for (const member of [...cluster.members.filter((each) => each !== leader), leader]) {
+            await member.end("SIGTERM");
+            if (mustConvert) await takeBack(member, main);
+            member.program = program;
+            await member.start();
+            await cluster.untilHealthy();
+            await load.untilAnswered(50);
+            await sameHash(cluster);
+            await checkLease(member);
+          }
         }
-      }
-      await verify(cluster, load);
-    }));
-});
+        await verify(cluster, load);
+      }));
+  });
+}
 
-/** Runs the manual's commands on a stopped member's directory. */
-async function takeBack({ directory }: ClusterMember): Promise<void> {
+/** Runs the manual's commands on a stopped member's directory. `main`: the older release. */
+async function takeBack({ directory }: ClusterMember, main: string): Promise<void> {
   const page = readFileSync(join(import.meta.dirname, "../../docs/compatibility.md"), "utf8");
   const [, commands] = /^## Go back.*?^```sh\n(.*?)^```$/ms.exec(page)!;
   const script = `quorate() { "$NODE" "$MAIN" "$@"; }\nolder() { "$NODE" "$OLDER" "$@"; }\n${commands}`;
