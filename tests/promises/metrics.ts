@@ -12,7 +12,7 @@ const NAME_IN_SOURCE = /"((?:etcd|quorate)_[a-z_]+)"/g;
 export async function metrics(): Promise<string[]> {
   const named = globSync(SOURCES)
     .filter((path) => !path.endsWith(".test.ts"))
-    .flatMap((path) => [...readFileSync(path, "utf8").matchAll(NAME_IN_SOURCE)].map(([, name]) => name));
+    .flatMap((path) => [...readFileSync(path, "utf8").matchAll(NAME_IN_SOURCE)].map(([, name]) => name!));
   return [...named, ...describe(await scrape())];
 }
 
