@@ -154,8 +154,9 @@ describe("a cluster of etcd members", { skip: withoutNamespaces() || without("et
       a.server = QUORATE;
       await a.serve([...flags, `--listen-client-urls=${url}`, `--advertise-client-urls=${url}`]).untilLogged(READY);
       await writer.verify(t);
-      // Nobody could tell the latest revision, so the clock has.
-      assert.ok((await writer.store.put("k", "")).revision > 1e15);
+      // No member could report the latest revision, so it comes from the clock.
+      const { revision } = await writer.store.put("k", "");
+      assert.ok(revision > 1e12 && revision < 1e14, `revision ${revision}`);
       assert.match(await c.serve().untilEnded(), /permanently removed from the cluster/);
     });
   });

@@ -41,6 +41,7 @@ export type ProgramName =
   | "kube-apiserver"
   | "kube-controller-manager"
   | "kubectl"
+  | "lua-cjson"
   | "nghttp"
   | "openssl"
   | "pgrep"
@@ -66,6 +67,7 @@ const SEARCHES: Readonly<Partial<Record<ProgramName, Search>>> = {
   helm: { ask: ["version"] },
   "kube-apiserver": { variable: "KUBE_APISERVER" },
   kubectl: { ask: ["version", "--client"] },
+  "lua-cjson": { places: ["lua5.1", "luajit", "lua"], ask: ["-l", "cjson", "-e", ""] },
   openssl: { ask: ["version"] },
   "python3-etcd3gw": { places: PYTHONS, ask: ["-c", "import etcd3gw"] },
   "python3-patroni": { places: PYTHONS, ask: ["-c", "import patroni.dcs.etcd3"] },

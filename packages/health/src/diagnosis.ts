@@ -22,6 +22,7 @@ import {
   vouchedFor,
 } from "./findings/quorum.ts";
 import { aboutResources } from "./findings/resources.ts";
+import { aboutRevision } from "./findings/revision.ts";
 import { aboutShape } from "./findings/shape.ts";
 import { aboutSpace } from "./findings/space.ts";
 import { type ClusterReport, isObserving, leaderOf, nameOf, type ReportedMember } from "./report.ts";
@@ -75,6 +76,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...aboutClients(members),
     ...aboutCertificates(members, nowMs),
     ...aboutBackups(members),
+    ...aboutRevision(report),
     ...aboutShape(members, quorum.voters),
     ...aboutVouched(vouched),
     ...aboutObservers(report, nowMs),

@@ -7,15 +7,12 @@ import type { Copy, Founding, Roster, Sighting, Site } from "@quorate/server/rec
 import { givenDirectory } from "./access.ts";
 import { isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
 import type { ControlClient } from "./control.ts";
+import { firstRevision } from "./first-revision.ts";
 import { directoryFlag, ownCommand, shellWord } from "./own-command.ts";
 import type { Here } from "./recovery-here.ts";
 import { MUTE, memberName } from "./recovery-plan.ts";
 import { textOf } from "./usage.ts";
 
-/** More than a cluster writes between two backups. */
-const RAISED_BY = 1_000_000_000;
-/** More than any cluster writes, and few enough to stay below 2^53 for two centuries. */
-const REVISIONS_PER_MS = 1000;
 const SERVING_WITHIN_MS = 10 * 60_000;
 const LOOK_EVERY_MS = 200;
 
@@ -62,10 +59,8 @@ export function foundingOf(
       ...member,
     }))
     .filter(({ peerUrls: [url] }) => !able.some((member) => member.peerUrls.includes(url!)));
-  const revisions = [copy, ...read, ...running.map(({ report }) => report)].map((each) => each?.revision ?? 0);
-  // Files may be old ones, from which a cluster has been begun before. The clock is ahead of that cluster, too.
-  const floor = able.length === 0 ? Date.now() * REVISIONS_PER_MS : 0;
-  const revision = Math.max(Math.max(...revisions) + RAISED_BY, floor);
+  const reported = running.flatMap(({ report }) => report?.revision ?? []);
+  const revision = firstRevision({ copies: [copy, ...read], reported }, Date.now());
   const along = [...able.filter((each) => !isObserver(each)), ...stopped].filter(isOther);
   return { ...given, old, own, others: read, along, revision };
 }

@@ -24,6 +24,7 @@ export type FindingKind =
   | "foreign-endpoint"
   | "greedy-client"
   | "history-nearly-full"
+  | "large-revision"
   | "learner"
   | "membership-differs"
   | "memory"
