@@ -6,7 +6,7 @@
  * Invariants:
  *  - at most two pieces of SNAPSHOT_PIECE_BYTES are in memory: one that is being written
  *    and one that gathers meanwhile;
- *  - a file with the final name is whole; a transfer that ends in any other way leaves no file;
+ *  - a file with the final name is whole; a transfer that fails, or whose snapshot is rejected, leaves no file;
  *  - there is one transfer per index and INCOMING_SNAPSHOTS in all; one that stalls is cut off.
  *
  * The file is not synced, and most of it never reaches the disk: the owner makes a database of it, which is synced, and
@@ -134,6 +134,8 @@ export class SnapshotReceiver {
         metrics.databaseReceivedSeconds.observe((endedMs - startedMs) / 1000);
         return { status: 204, headers: {}, body: "" };
       }
+      // A member that stopped during the transfer never took the file over.
+      await process.getBuiltinModule("node:fs/promises").rm(saved.path, { force: true });
       this.#warn("failed to process Raft message", message, problem.message);
       return text(500, `failed to process raft message (${problem.message})\n`);
     } finally {

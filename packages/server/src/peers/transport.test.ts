@@ -400,7 +400,7 @@ test("a snapshot arrives whole, in bounded memory, and its end is reported", asy
   assert.deepEqual(a.unreachable, []);
 });
 
-test("a snapshot that is of no use there, or not as long as announced, is reported as failed", async () => {
+test("a snapshot that is of no use there, or not as long as announced, is reported as failed and leaves no file", async () => {
   const [a, b] = await pair();
   const path = join(a.directory, "out.db");
   writeFileSync(path, Buffer.alloc(100_000, "s"));
@@ -421,11 +421,7 @@ test("a snapshot that is of no use there, or not as long as announced, is report
   assert.equal(released, 2);
   await b.until("the cut", () => b.logged("failed to save incoming database snapshot").length === 1);
   assert.equal(b.snapshotsReceived.length, 1);
-  assert.deepEqual(
-    readdirSync(join(b.directory, "snap")).filter((each) => each.startsWith("tmp")),
-    [],
-  );
-  assert.ok(existsSync(b.snapshotsReceived[0]!.path));
+  assert.deepEqual(readdirSync(join(b.directory, "snap")), []);
 });
 
 test("a member that is removed while it gets a snapshot gets no more of it", async () => {

@@ -133,7 +133,8 @@ export class SimEndpoint implements PeerNetwork {
   receiveSnapshot(from: SimEndpoint, message: Message, path: string, done: (error: Error | null) => void): void {
     this.#tell(() => {
       if (this.#owner.isRemoved(from.id)) from.#tell(() => from.#owner.removedFromCluster(this.id));
-      else this.#owner.receiveSnapshot(message, path, done);
+      // The file is on the disk already, as when the sender is removed during a transfer. The member rejects and deletes it.
+      this.#owner.receiveSnapshot(message, path, done);
     });
   }
 
