@@ -45,6 +45,7 @@ const QUESTIONS = [
   "busy",
   "auth",
   "pods",
+  "encrypted-disk",
   "node-leases",
   "cold-reads",
   "cluster-put",

@@ -32,6 +32,11 @@ export async function steadyDiskBytes({ place }: MeasuredServer): Promise<number
   }
 }
 
+/** Bytes of the data directory without the WAL. */
+export function databaseBytes({ place }: MeasuredServer): number {
+  return allocatedBytes(place.dataDirectory) - allocatedBytes(join(place.dataDirectory, "member/wal"));
+}
+
 function allocatedBytes(directory: string): number {
   const blocksOf = (path: string): number => statSync(join(directory, path), { throwIfNoEntry: false })?.blocks ?? 0;
   return (
