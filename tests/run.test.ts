@@ -72,7 +72,7 @@ test("files that never end are ended with what they have started, and named", (c
   }
 });
 
-/** Runs `npm test`'s program in a repository of these files. */
+/** Runs the program of `npm run test:all` in a repository of these files. */
 function runTests(
   context: TestContext,
   files: Readonly<Record<string, string>>,
@@ -86,5 +86,9 @@ function runTests(
   }
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;
   const program = join(import.meta.dirname, "run.ts");
-  return spawnSync(process.execPath, [program], { cwd: directory, env: { ...env, ...variables }, encoding: "utf8" });
+  return spawnSync(process.execPath, [program, "--all"], {
+    cwd: directory,
+    env: { ...env, ...variables },
+    encoding: "utf8",
+  });
 }

@@ -1,9 +1,12 @@
 /**
  * `npm test`: runs the test files, several at a time, and reports them as one run of Node's test runner.
  *
- *   node tests/run.ts             every test
+ *   node tests/run.ts             the tests beside the code, and those of the main features (selection.ts)
+ *   node tests/run.ts --all       every test
+ *   node tests/run.ts --rest      those that --all adds
  *   node tests/run.ts --quick     those that start no other process, for a first look
  *   node tests/run.ts FILE…       these, by their paths from the repository's root, where all of this runs
+ *   node tests/run.ts --times     also prints how long each process took, to stderr
  *
  * Tests that start or measure processes have one for each file. The others share one for each package (harness/together.ts), because
  * starting Node and loading the package takes longer than most of their files. These only compute, so they run beside the former at a
@@ -15,18 +18,16 @@
  */
 import type { ChildProcess } from "node:child_process";
 import { subscribe } from "node:diagnostics_channel";
-import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join, matchesGlob } from "node:path";
 import { Readable } from "node:stream";
 import { run } from "node:test";
 import { spec, type TestEvent } from "node:test/reporters";
 import { pathToFileURL } from "node:url";
+import { parseArgs } from "node:util";
+import { BESIDE_THE_CODE, testFiles } from "./selection.ts";
 
-const BESIDE_THE_CODE = "packages/*/src/**/*.test.ts";
-const OTHERS = ["build", "checks", "examples", "packages/sim/mutants", "tests"].map(
-  (folder) => `${folder}/**/*.test.ts`,
-);
 /** Found in the text of each file that starts processes or threads, or measures its own process. */
 const APART = /"node:(child_process|worker_threads)"|\/harness\/|process\.(memoryUsage|cpuUsage)/;
 /** Short files that last long: what they try stands elsewhere, or takes its time. */
@@ -50,13 +51,15 @@ const WAIT_FOR_THE_RUNNER = "process.stdout._handle?.setBlocking?.(true)";
 const GIVE_WAY =
   'process.getBuiltinModule("os").setPriority(Math.max(10, process.getBuiltinModule("os").getPriority()))';
 
-const words = process.argv.slice(2);
-const isQuick = words.includes("--quick");
-const named = words.filter((word) => word !== "--quick");
-const paths = named.length > 0 ? named : globSync([BESIDE_THE_CODE, ...OTHERS]);
+const FLAG = { type: "boolean", default: false } as const;
+const { values: flags, positionals: named } = parseArgs({
+  options: { all: FLAG, rest: FLAG, quick: FLAG, times: FLAG },
+  allowPositionals: true,
+});
+const paths = named.length > 0 ? named : testFiles(flags.rest ? "rest" : flags.all ? "all" : "main");
 
 const sharing = paths.filter(mayShare);
-const apart = isQuick ? [] : paths.filter((path) => !mayShare(path)).sort((a, b) => lengthOf(b) - lengthOf(a));
+const apart = flags.quick ? [] : paths.filter((path) => !mayShare(path)).sort((a, b) => lengthOf(b) - lengthOf(a));
 const directory = mkdtempSync(join(tmpdir(), "quorate-tests-"));
 process.once("exit", () => rmSync(directory, { recursive: true, force: true }));
 const packages = [...Map.groupBy(sharing, (path) => path.split("/")[1]!)]
@@ -141,7 +144,8 @@ function noteOf(path: string): string {
 function watch(child: ChildProcess): void {
   // Empty if the process runs a single file, which the runner names.
   let running = "";
-  let sinceMs = Date.now();
+  const startMs = Date.now();
+  let sinceMs = startMs;
   const look = (): void => {
     const path = noteOf(child.spawnargs.at(-1)!);
     if (!existsSync(path)) return;
@@ -161,6 +165,8 @@ function watch(child: ChildProcess): void {
   let timer = setTimeout(check, FILE_MINUTES_MAX * 60_000);
   child.prependOnceListener("exit", (code, signal) => {
     clearTimeout(timer);
+    if (flags.times)
+      process.stderr.write(`${((Date.now() - startMs) / 1000).toFixed(1)} s ${child.spawnargs.at(-1)}\n`);
     look();
     if (running === "") return;
     const how = signal === null ? `exit code ${code}` : signal;
