@@ -111,7 +111,7 @@ onBothStores({ size: 3 }, (clusters) => {
       const third = lock(store, "together", { lease });
       await untilWaiting(store, "together/", 2);
       await Promise.all([lease.close(), assert.rejects(third, { name: "ClosedError" })]);
-      assert.equal(held.state, "closed");
+      assert.equal(held.state, "lost");
     }));
 
   test("a lock is taken once although the answer was lost, and not again by a late attempt", () =>

@@ -39,6 +39,11 @@ export function release(name: string): string {
   return join(built, "dist/quorate.js");
 }
 
+/** Writes these files and folders of the release with this tag or commit below `directory`, under the same paths. */
+export function extract(name: string, paths: readonly string[], directory: string): void {
+  execFileSync("tar", ["-x", "-C", directory], { input: git("archive", name, ...paths) });
+}
+
 function commitOf(name: string): string {
   return git("rev-parse", "--verify", "--quiet", `${name}^{commit}`).toString().trim();
 }
@@ -51,7 +56,7 @@ function build(commit: string, into: string): void {
   // Not below node_modules, where Node runs no TypeScript.
   const directory = mkdtempSync(join(tmpdir(), "quorate-release-"));
   try {
-    execFileSync("tar", ["-x", "-C", directory], { input: git("archive", commit) });
+    extract(commit, [], directory);
     linkModules(directory);
     // Older releases have the script among the sources of the command.
     const script = ["build/build.js", "packages/cli/build.js"].find((path) => existsSync(join(directory, path)))!;

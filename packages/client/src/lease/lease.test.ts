@@ -252,7 +252,7 @@ test("a closed lease is revoked once, aborts its signal and leaves no timer", as
   const lease = await client.lease("9s");
   await Promise.all([lease.close(), lease.close()]);
   assert.equal(lease.signal.aborted, true);
-  assert.equal(lease.state, "closed");
+  assert.equal(lease.state, "lost");
   assert.equal(client.calls.filter(({ path }) => path.includes("Revoke")).length, 1);
   assert.equal(client.world.timerCount, 0);
 });

@@ -3,8 +3,8 @@
  *
  *             no renewal for half of its time              its time is up, or the store says so
  *     safe ─────────────────────────────────▶ jeopardy ─────────────────────────────────────────▶ lost
- *       │  ◀───────────────────────────────── renewed │
- *       └─────────────────────────────────────────────┴──▶ closed, by this program
+ *       │  ◀───────────────────────────────── renewed │                                           ▲
+ *       └─────────────────────────────────────────────┴── this program closes it or its store ────┘
  *
  * The client counts the time from before it asked, the store from after that. So the client never takes a lease for alive that the
  * store has ended for lack of renewal.
@@ -19,14 +19,18 @@ import type { KeptLease } from "./lease-keeper.ts";
 
 /**
  * "safe": renewed as planned. "jeopardy": a renewal is overdue, and the lease may still be saved: begin nothing that cannot be
- * undone. "lost": its keys are gone, or will be. "closed": the same, because this program has ended it, or its store.
+ * undone. "lost": its keys are gone, or will be, also because this program has closed the lease or its store. In that case
+ * `signal.reason` is a ClosedError.
+ *
+ * No state is ever "closed": a second final state would keep `while (lock.state !== "lost")` running without the lock. The word is in
+ * the type so that programs which compare with it compile.
  */
 export type LeaseState = "safe" | "jeopardy" | "lost" | "closed";
 
 export interface LeaseOptions extends CallOptions {
   /** How long the lease outlives its last renewal: whole seconds, 1 at least. A larger one survives longer pauses. */
   readonly ttl: Duration;
-  /** Called when the state has changed, with the new one. */
+  /** Called when the state has changed, with the new one, unless this program has closed the lease or its store. */
   readonly onState?: ((state: LeaseState) => void) | undefined;
   /** Called when the store has answered a renewal, with the seconds it has granted. @internal */
   readonly onRenewed?: ((ttlSeconds: number) => void) | undefined;
@@ -87,7 +91,7 @@ export class Lease implements KeptLease {
   /** How safe the lease is now. Right also when the process was paused a moment ago. */
   get state(): LeaseState {
     const { remainingMs } = this;
-    if (remainingMs === 0) return endOf(this.signal);
+    if (remainingMs === 0) return "lost";
     return remainingMs < this.#ttlMs / 2 ? "jeopardy" : "safe";
   }
 
@@ -208,11 +212,6 @@ export class Lease implements KeptLease {
     const onState = this.#onState;
     if (onState !== undefined) this.#core.cluster.world.timers.nextTurn(() => onState(state));
   }
-}
-
-/** The state of something whose signal has aborted. */
-export function endOf({ reason }: AbortSignal): "lost" | "closed" {
-  return reason instanceof ClosedError ? "closed" : "lost";
 }
 
 // Both may be made twice: the second attempt finds that the lease exists, or that it does not.

@@ -62,7 +62,7 @@ test("who waits for long hears what the holder says of itself, and of the next o
       ["jobs/2", "host b", true],
     ],
   );
-  assert.deepEqual([held.state, line.keys], ["closed", []]);
+  assert.deepEqual([held.state, line.keys], ["lost", []]);
 });
 
 test("who is to stand again takes a new place when the old one is lost, also while no member answers", async () => {

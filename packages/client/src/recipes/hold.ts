@@ -2,7 +2,7 @@
 
 import { LeaseLostError, StoreError } from "../errors.ts";
 import { type CallOptions, type Duration, durationMs } from "../keys/options.ts";
-import { endOf, type LeaseState } from "../lease/lease.ts";
+import type { LeaseState } from "../lease/lease.ts";
 import type { Store } from "../store.ts";
 import type { Condition } from "../txn/operation.ts";
 import { type Ahead, joinLine, Lookout, type Place } from "./line.ts";
@@ -69,9 +69,9 @@ export class Hold {
     return this.#place.signal;
   }
 
-  /** "safe", "jeopardy" while the store is not heard of, "lost", or "closed" if this program has ended it. */
+  /** "safe", "jeopardy" while the store is not heard of, or "lost", also after this program has closed it or its store. */
   get state(): LeaseState {
-    return this.signal.aborted ? endOf(this.signal) : this.#place.lease.state;
+    return this.signal.aborted ? "lost" : this.#place.lease.state;
   }
 
   /**

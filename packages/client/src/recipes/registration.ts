@@ -64,10 +64,10 @@ export class Registration<Value> {
 
   /**
    * Whether others see this process: "safe" if so, "jeopardy" if the lease has to be renewed soon, "lost" until the process is
-   * registered again, which it is by itself.
+   * registered again, which it is by itself. "lost" for good after the registration or its store was closed.
    */
   get state(): LeaseState {
-    return this.#lease === null ? "lost" : this.#lease.state;
+    return this.#lease === null || this.#closing.signal.aborted ? "lost" : this.#lease.state;
   }
 
   /** Aborts when the process cannot be registered any more: the shared lease is lost, the store refuses its user, or was closed. */
