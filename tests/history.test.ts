@@ -122,6 +122,19 @@ describe("the history of keys", { timeout: 300_000 }, () => {
     );
   });
 
+  test("a period includes the day of --until, and takes times as other commands print and take them", async () => {
+    await calls.put("p/a", "1");
+    const timeMs = Date.parse((await jsonLines("history p/a"))[0]!.time as string);
+    const day = `${new Date(timeMs).toISOString().slice(0, 10)}Z`;
+    const seconds = Math.floor(timeMs / 1000);
+    for (const period of [`${day} --until ${day}`, "-6h --until now", `${seconds} --until ${seconds}`]) {
+      assert.match(await ok(`diff p/ --since ${period}`), /^added .* p\/a$/m, period);
+    }
+    assert.doesNotMatch(await ok(`diff p/ --since -6h --until ${seconds - 1}`), /p\/a/);
+    const month = await run("undelete p/ --since 1M");
+    assert.match(month.stderr, /M may mean months or minutes/);
+  });
+
   test("only a key's last deletion is taken back, and none that was not chosen", async () => {
     await calls.put("t/twice", "first");
     await txn([{ requestPut: { key: Buffer.from("t/\xff\0", "latin1"), value: Buffer.of(0xfe) } }]);

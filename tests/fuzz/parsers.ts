@@ -38,6 +38,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "etcd-snap": "etcd-wal/src/snap-file.test.ts",
   // Texts and files from operators.
   config: "server/src/config/config.property.test.ts",
+  times: "cli/src/operating/times.test.ts",
   urls: "membership/src/urls.test.ts",
   "urls-of-clients": "client/src/cluster/endpoints.test.ts",
   "client-file": "client/src/machine/client-file.test.ts",

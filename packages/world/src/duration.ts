@@ -22,6 +22,16 @@ export const SPAN_UNIT_MS: Readonly<Record<string, number>> = {
   w: 604_800_000,
 };
 
+/**
+ * Whether a duration has the unit "M", which other programs take for months, and no hours or seconds beside it that make it minutes.
+ * Parsers that ignore case ask this first, and reject the text with {@link MONTHS_OR_MINUTES}.
+ */
+export function mayMeanMonths(text: string): boolean {
+  return /\d\s*M(?![A-Za-z])/.test(text) && !/\d\s*[hs]/i.test(text);
+}
+
+export const MONTHS_OR_MINUTES = "M may mean months or minutes: write m for minutes, and 30d for a month";
+
 /** Milliseconds, possibly fractional; null if the text is not a Go duration. */
 export function parseDurationMs(text: string): number | null {
   const sign = text.startsWith("-") ? -1 : 1;

@@ -6,7 +6,7 @@
 export { plainAddress } from "./address.ts";
 export { compareBytes, copyBytes, NO_BYTES } from "./bytes.ts";
 export { crowdOf, type HolderOf, Tally } from "./crowd.ts";
-export { formatDuration, parseDurationMs, SPAN_UNIT_MS } from "./duration.ts";
+export { formatDuration, MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs, SPAN_UNIT_MS } from "./duration.ts";
 export { assert, BrokenInvariant, Refusal, throwIfBroken } from "./errors.ts";
 export { escaped, keptText, quoted } from "./go-text.ts";
 export { Intervals } from "./intervals.ts";

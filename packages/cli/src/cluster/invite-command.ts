@@ -3,7 +3,7 @@
  * member on this one.
  */
 import { invite, inviteObservers } from "@quorate/server/authority";
-import { parseDurationMs } from "@quorate/world";
+import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/world";
 import { durationOf } from "../operating/times.ts";
 import { directoryHere, HERE_OPTIONS, membersHere } from "./member-here.ts";
 import { ownCommand } from "./own-command.ts";
@@ -63,6 +63,7 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
 /** The duration that the option `name` gives an invitation; default: an hour. Throws {@link UsageError}. */
 export function lifetimeOf(values: OptionValues, name: string, longestHours: number = LONGEST_HOURS): number {
   const text = textOf(values, name) ?? "1h";
+  if (mayMeanMonths(text)) throw new UsageError(`--${name} is ${JSON.stringify(text)}: ${MONTHS_OR_MINUTES}`);
   const ms = parseDurationMs(text) ?? durationOf(text.trim().toLowerCase());
   if (ms !== null && ms >= 1000 && ms <= longestHours * HOUR_MS) return ms;
   throw new UsageError(`--${name} must be a duration from 1s to ${longestHours}h, not ${JSON.stringify(text)}`);

@@ -1,79 +1,100 @@
-/** Times as people type them for --since and --at, and as they are shown. Both are in the time zone of this process. */
-import { SPAN_UNIT_MS } from "@quorate/world";
+/** Times as people type them for --since and --until, and as they are shown. Both are in the time zone of this process. */
+import { MONTHS_OR_MINUTES, mayMeanMonths, SPAN_UNIT_MS } from "@quorate/world";
 import { badArguments } from "../ctl/command.ts";
+import { calendarSpanOf, type TimeSpan } from "./calendar.ts";
+import { occurrencesOf, readingAt } from "./local-time.ts";
 
 const AMOUNT =
   /(\d+(?:\.\d+)?) ?(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:ours?|rs?)?|d(?:ays?)?|w(?:eeks?)?)(?![a-z]) ?/g;
-const DAY_AND_CLOCK =
-  /^(?:(?<day>today|yesterday|\d{4}-\d\d?-\d\d?)(?:[ t]|$))?(?:(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?<fraction>\.\d+)?)? ?(?<zone>z|utc|[+-]\d\d:?\d\d)?)?$/;
+/** Seconds or milliseconds. Without "@" they need the digits of a time since 2001, so that a forgotten unit is an error. */
+const UNIX_TIME =
+  /^(?:@?(?<milliseconds>[1-9]\d{12})|(?:@(?=\d)|(?=[1-9]\d{9}(?:\.|$)))(?<seconds>\d{1,10})(?:\.(?<fraction>\d+))?)$/;
+
+/** Why a text is no time, by the first pattern that fits it. */
+const CAUSES: readonly (readonly [RegExp, string])[] = [
+  [/^\+|^in |^now ?\+|^tomorrow|^next /, "that is yet to come"],
+  [
+    /(\d|\ba |^last )\s?(mo|mos|months?|y|yrs?|years?)\b/,
+    "months and years differ in length: write 30d, 365d or a date",
+  ],
+  [/\d ?(ms|us|\u00b5s|\u03bcs|ns)\b/, "the smallest unit is s, as in 0.5s"],
+  [
+    /^-?\d+(\.\d+)?$/,
+    "a number needs a unit, as in 6h, or a colon, as in 06:00; a Unix time is in seconds or milliseconds",
+  ],
+  [
+    /^\d\d?[-./]\d\d?([-./]|$)|\b(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)/,
+    "write a date as year-month-day, such as 2026-12-24",
+  ],
+  [
+    /(\d|[ap]m) (?![ap]m$|ago$|utc$|gmt$)([a-z]{1,4}t|[a-z]+\/[a-z_]+)$/,
+    "write a time zone as UTC or as an offset, such as +01:00",
+  ],
+];
 
 /**
- * The Unix time (ms) that `text` means. Throws CommandError, which names `flagName`, if it means none or one that is yet to come.
+ * The first and the last millisecond of what `text` names. Throws CommandError, which names `flagName` and the cause, if it is no time
+ * or begins after `nowMs`.
  *
- * | typed | means |
+ * | typed | names |
  * | --- | --- |
- * | `90s`, `1h30m`, `2d`, `3 hours ago` | so long before `nowMs` |
- * | `02:00`, `02:13:30` | the last time that the clock showed this |
- * | `today`, `yesterday`, `2026-12-24` | the beginning of that day |
- * | `yesterday 18:00`, `2026-12-24 18:00`, `2026-12-24T18:00:00+01:00` | that time |
+ * | `now` | `nowMs` |
+ * | `90s`, `1h30m`, `2d`, `3 hours ago`, `-6h`, `now-6h` | the instant so long before `nowMs`; a day has 24 hours |
+ * | `@1798285200`, `1798285200`, `1798285200123` | that second or millisecond of Unix time |
+ * | a date, a time of day, or both | see {@link calendarSpanOf} |
  */
-export function pastTimeOf(flagName: string, text: string, nowMs: number): number {
-  const typed = text.trim().toLowerCase().replace(/\s+/g, " ");
-  const agoMs = durationOf(typed.replace(/ ago$/, ""));
-  const timeMs = agoMs === null ? calendarTimeOf(typed, nowMs) : Math.max(1, nowMs - agoMs);
-  if (timeMs === null) {
+export function pastSpanOf(flagName: string, text: string, nowMs: number): TimeSpan {
+  const typed = text.trim().toLowerCase().replace(/\s+/g, " ").replaceAll("\u2212", "-");
+  const span = mayMeanMonths(text)
+    ? MONTHS_OR_MINUTES
+    : (relativeSpanOf(typed, nowMs) ?? unixSpanOf(typed) ?? calendarSpanOf(typed, nowMs));
+  if (span === null || typeof span === "string") {
+    const cause = span ?? CAUSES.find(([pattern]) => pattern.test(typed))?.[1];
     const examples = 'such as 02:00, yesterday, "2026-12-24 18:00" or 1h';
-    throw badArguments(
-      `--${flagName} takes a time, a date or a duration, ${examples}, and not ${JSON.stringify(text)}`,
-    );
+    const refusal = `--${flagName} takes a time, a date or a duration, ${examples}, and not ${JSON.stringify(text)}`;
+    throw badArguments(cause === undefined ? refusal : `${refusal}: ${cause}`);
   }
-  if (timeMs > nowMs) throw badArguments(`--${flagName} ${timeText(timeMs)} is yet to come: it is ${timeText(nowMs)}`);
-  return timeMs;
+  if (span.firstMs > nowMs) {
+    throw badArguments(`--${flagName} ${timeText(span.firstMs)} is yet to come: it is ${timeText(nowMs)}`);
+  }
+  // For members the time 0 means "unknown".
+  return { firstMs: Math.max(1, span.firstMs), lastMs: Math.max(1, span.lastMs) };
+}
+
+/** The Unix time (ms) at which what `text` names begins. Throws as {@link pastSpanOf} does. */
+export function pastTimeOf(flagName: string, text: string, nowMs: number): number {
+  return pastSpanOf(flagName, text, nowMs).firstMs;
 }
 
 /** "2026-12-24 18:00:00" */
 export function timeText(timeMs: number): string {
-  const localMs = timeMs - new Date(timeMs).getTimezoneOffset() * 60_000;
-  return new Date(localMs).toISOString().slice(0, 19).replace("T", " ");
+  return new Date(readingAt(timeMs)).toISOString().slice(0, 19).replace("T", " ");
 }
 
-/** Milliseconds of "90s", "1h30m" or "2 days"; null for anything else. */
+/** For a command that is to be typed: {@link timeText}, or the time in UTC if the clock shows that text twice. */
+export function unambiguousTimeText(timeMs: number): string {
+  if (occurrencesOf(readingAt(timeMs)).length === 1) return timeText(timeMs);
+  return `${new Date(timeMs).toISOString().slice(0, 19)}Z`;
+}
+
+/** Milliseconds of "90s", "1h30m" or "2 days", in lower case; null for anything else. */
 export function durationOf(typed: string): number | null {
   if (typed === "" || typed.replace(AMOUNT, "") !== "") return null;
   const parts = [...typed.matchAll(AMOUNT)].map(([, amount, unit]) => Number(amount) * SPAN_UNIT_MS[unit![0]!]!);
   return Math.round(parts.reduce((sum, ms) => sum + ms));
 }
 
-function calendarTimeOf(typed: string, nowMs: number): number | null {
-  const parts = typed === "" ? undefined : DAY_AND_CLOCK.exec(typed)?.groups;
+function relativeSpanOf(typed: string, nowMs: number): TimeSpan | null {
+  const amounts = typed.replace(/^(now ?)?- ?| ago$/g, "").replace(/^an? /, "1 ");
+  const agoMs = typed === "now" ? 0 : durationOf(amounts);
+  return agoMs === null ? null : { firstMs: nowMs - agoMs, lastMs: nowMs - agoMs };
+}
+
+function unixSpanOf(typed: string): TimeSpan | null {
+  const parts = UNIX_TIME.exec(typed)?.groups;
   if (parts === undefined) return null;
-  const { day, zone } = parts;
-  const [hour = 0, minute = 0, second = 0, fraction = 0] = ["hour", "minute", "second", "fraction"].map((name) =>
-    Number(parts[name] ?? 0),
-  );
-  const date = dateOf(day ?? "today", nowMs);
-  if (date === null || hour > 23 || minute > 59 || second > 59) return null;
-  const on = (daysLater: number): number => {
-    const fields = [date.getFullYear(), date.getMonth(), date.getDate() + daysLater, hour, minute, second] as const;
-    const wholeMs = zone === undefined ? new Date(...fields).getTime() : Date.UTC(...fields) - offsetMsOf(zone);
-    return wholeMs + Math.floor(fraction * 1000);
-  };
-  if (day !== undefined) return on(0);
-  // In another zone it may be tomorrow already.
-  return [1, 0, -1, -2].map(on).find((timeMs) => timeMs <= nowMs)!;
-}
-
-/** Null for a day that no calendar has. */
-function dateOf(day: string, nowMs: number): Date | null {
-  const now = new Date(nowMs);
-  if (day === "today") return now;
-  if (day === "yesterday") return new Date(now.getFullYear(), now.getMonth(), now.getDate() - 1, 12);
-  const [year, month, number] = day.split("-").map(Number) as [number, number, number];
-  const date = new Date(year, month - 1, number, 12);
-  return year >= 1970 && date.getMonth() === month - 1 && date.getDate() === number ? date : null;
-}
-
-function offsetMsOf(zone: string): number {
-  const [, sign, hours = 0, minutes = 0] = /([+-])(\d\d):?(\d\d)/.exec(zone) ?? [];
-  return (sign === "-" ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
+  const { milliseconds, seconds, fraction = "" } = parts;
+  const firstMs = Number(milliseconds ?? seconds + fraction.padEnd(3, "0").slice(0, 3));
+  const lengthMs = milliseconds === undefined ? 10 ** Math.max(0, 3 - fraction.length) : 1;
+  return { firstMs, lastMs: firstMs + lengthMs - 1 };
 }

@@ -15,7 +15,7 @@ import {
 } from "../index.ts";
 import { counter } from "../recipes/counter.ts";
 import { FakeStore } from "../testing/fake-store.ts";
-import type { CallOptions } from "./options.ts";
+import { type CallOptions, durationMs } from "./options.ts";
 
 /** An error as a timer makes it, which knows nothing of the call. */
 function lateError(): Promise<Error> {
@@ -99,4 +99,10 @@ test("a mistake in a call rejects it and says what is expected", async () => {
     ],
   ];
   for (const [call, message] of calls) await assert.rejects(call, message);
+});
+
+test("a duration in capitals is read, unless its M may mean months", () => {
+  const read = ["10S", "1H30M", "1M30S", "5MS"].map((text) => durationMs(text, "ttl"));
+  assert.deepEqual(read, [10_000, 5_400_000, 90_000, 5]);
+  assert.throws(() => durationMs("1M", "ttl"), /^RangeError: ttl is "1M": M may mean months or minutes/);
 });

@@ -57,12 +57,13 @@ interface Difference {
 /** The revisions of the period that are kept. Says so if others are not. */
 async function stretchOf(past: Past, ends: Ends, output: Output): Promise<Stretch> {
   const { compactRevision, revision } = await past.extent();
-  const { firstRevision, lastRevision } = await periodOf(past, ends, revision);
+  const period = await periodOf(past, ends, revision);
+  const { firstRevision, lastRevision } = period;
   if (firstRevision > compactRevision) return { firstRevision, lastRevision };
   const compacted = `the history up to revision ${compactRevision} is compacted`;
   if (lastRevision <= compactRevision) {
     const cause = new Error("quorate undelete finds deleted keys in backups");
-    throw new CommandError(EXIT.error, `${compacted}, and with it all changes ${periodText(ends)}`, { cause });
+    throw new CommandError(EXIT.error, `${compacted}, and with it all changes ${periodText(period)}`, { cause });
   }
   output.remark(`${compacted}: only what has changed after it is shown`);
   return { firstRevision: compactRevision + 1, lastRevision };

@@ -35,6 +35,30 @@ test("a revision lies in a period by its own time, or without one by the times a
   assert.equal(await places("--revision=5"), "...+......");
 });
 
+test("--until includes the whole of what was typed, and one that is not over yet leaves the period open", async () => {
+  assert.equal(await places("--since=2", "--until=2026-12-24Z"), "++++++++++");
+  assert.equal(await places("--since=2", "--until=12:00Z"), "++++++++++");
+  assert.equal(await places("--since=2", "--until=11:59Z"), "++++.+....");
+  assert.equal(await places("--since=2", "--until=12:00:10.000Z"), "++++++?...");
+  const day = { since: { timeMs: NOON - 36 * 3_600_000 }, until: { timeMs: NOON - 12 * 3_600_000 - 1 } };
+  assert.deepEqual(ends("--since", "2026-12-23Z", "--until", "2026-12-23Z"), day);
+  for (const until of ["now", "today", "2026-12"]) assert.deepEqual(ends("--since", "-6h", "--until", until).until, {});
+});
+
+test("a number is a Unix time or a date where the store has no such revision", async () => {
+  const seconds = NOON / 1000;
+  assert.equal(await places(`--since=${seconds + 1}`, `--until=${seconds + 10}`), "....+.++?.");
+  assert.equal(await places(`--since=${NOON + 1000}`, "--until=9"), "....+.++..");
+  assert.equal(await places("--since=2", "--until=20261222"), "..........");
+  assert.equal(await places("--since=2", "--until=999999"), "++++++++++");
+  await assert.rejects(places(`--since=${seconds + 1}`, `--until=${seconds - 1}`), /ends before it begins/);
+  const sinceAt = async (typed: string, revision: number) =>
+    (await periodOf(past, ends("--since", typed), revision)).since;
+  assert.deepEqual(await sinceAt(`${seconds}`, seconds + 5000), { revision: seconds });
+  assert.deepEqual(await sinceAt(`@${seconds}`, seconds + 5000), { timeMs: NOON });
+  assert.deepEqual(await sinceAt(`${seconds}`, 1798265941591001), { timeMs: NOON });
+});
+
 test("the revisions of a restored cluster can be named, and none beyond 2^53", () => {
   const revision = 1798265941591001;
   assert.deepEqual(ends(`--revision=${revision}`), { since: { revision }, until: { revision } });

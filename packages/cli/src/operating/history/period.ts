@@ -8,19 +8,24 @@ import type { Stamp } from "@quorate/api/messages";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../../commands/flags.ts";
 import { badArguments } from "../../ctl/command.ts";
-import { pastTimeOf, timeText } from "../times.ts";
+import { pastSpanOf, timeText } from "../times.ts";
 import type { Past } from "./past.ts";
 
 export const PERIOD_FLAGS: readonly Flag[] = [
   flag("since", "string", 'from this time or revision on: 02:00, yesterday, "2026-12-24 18:00", 1h, 5120'),
-  flag("until", "string", "up to this time or revision (default: now)"),
+  flag("until", "string", "up to and including this day, minute, second or revision (default: now)"),
   flag("revision", "string", "only this revision, or these: 5120, 5120-5300"),
 ];
+
+/** The least Unix time with ten digits, in 2001. */
+const UNIX_SECONDS_MIN = 1e9;
 
 /** A Unix time (ms) or a revision; the other is missing. */
 interface End {
   readonly timeMs?: number;
   readonly revision?: number;
+  /** What the number in `revision` means as a Unix time or a date, if it is a past one. {@link periodOf} decides which was meant. */
+  readonly asTime?: End;
 }
 
 export interface Ends {
@@ -41,14 +46,18 @@ export interface Period extends Ends {
 /** Throws CommandError. */
 export function endsOf(values: FlagValues, nowMs: number): Ends {
   const ends = values.isSet("revision") ? endsOfRevisions(values) : endsOfFlags(values, nowMs);
+  if ((ends.since.asTime ?? ends.until.asTime) === undefined) checkOrder(ends);
+  return ends;
+}
+
+function checkOrder(ends: Ends): void {
   const { since, until } = ends;
   if ((since.timeMs ?? 0) > (until.timeMs ?? Infinity) || (since.revision ?? 0) > (until.revision ?? Infinity)) {
     throw badArguments(`${periodText(ends)} ends before it begins`);
   }
-  return ends;
 }
 
-/** With a leading zero it is rather a time without its colon. After `cluster restore` and `rescue` revisions have sixteen digits. */
+/** With a leading zero it is rather a time without its colon. After `cluster restore` and `rescue` revisions may have sixteen digits. */
 function isRevision(text: string): boolean {
   return /^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text));
 }
@@ -65,18 +74,40 @@ function endsOfRevisions(values: FlagValues): Ends {
 
 function endsOfFlags(values: FlagValues, nowMs: number): Ends {
   if (!values.isSet("since")) throw badArguments("say from when on, as in --since 02:00 or --since 1h");
-  const endOf = (name: string): End => {
-    const text = values.text(name);
-    return isRevision(text) ? { revision: Number(text) } : { timeMs: pastTimeOf(name, text, nowMs) };
+  const until = values.isSet("until") ? endOf("until", values.text("until"), nowMs) : {};
+  return { since: endOf("since", values.text("since"), nowMs), until };
+}
+
+function endOf(name: "since" | "until", text: string, nowMs: number): End {
+  const asTime = (): End => {
+    const { firstMs, lastMs } = pastSpanOf(name, text, nowMs);
+    if (name === "since") return { timeMs: firstMs };
+    // "now" and "today" are like no --until: they include what members with a faster clock have just written.
+    return lastMs >= nowMs ? {} : { timeMs: lastMs };
   };
-  const until = values.isSet("until") ? endOf("until") : {};
-  // Times are shown in whole seconds, and what is shown as 02:13:05 belongs to --until 02:13:05.
-  const isWhole = until.timeMs !== undefined && until.timeMs % 1000 === 0;
-  return { since: endOf("since"), until: isWhole ? { timeMs: until.timeMs + 999 } : until };
+  if (!isRevision(text.trim())) return asTime();
+  try {
+    return { revision: Number(text), asTime: asTime() };
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return { revision: Number(text) };
+  }
+}
+
+/**
+ * A number that is also a time means that time if the store has not reached the revision, or has jumped far beyond it in a restore.
+ * `revision`: the store's.
+ */
+function decided({ asTime, ...end }: End, revision: number): End {
+  if (asTime === undefined) return end;
+  const isSkipped = end.revision! >= UNIX_SECONDS_MIN && end.revision! * 100 < revision;
+  return end.revision! > revision + 1 || isSkipped ? asTime : end;
 }
 
 /** `revision`: the store's. Rejects with CommandError for a revision that is yet to come, and for a time if the member keeps none. */
-export async function periodOf(past: Pick<Past, "moment">, ends: Ends, revision: number): Promise<Period> {
+export async function periodOf(past: Pick<Past, "moment">, typed: Ends, revision: number): Promise<Period> {
+  const ends = { since: decided(typed.since, revision), until: decided(typed.until, revision) };
+  checkOrder(ends);
   const { since, until } = ends;
   if ((since.revision ?? 0) > revision + 1) {
     throw new CommandError(EXIT.error, `revision ${since.revision} is yet to come: the store is at ${revision}`);

@@ -8,7 +8,7 @@ import { type FlagValues, flag } from "../../commands/flags.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../../ctl/command.ts";
 import { bytesOf } from "../../ctl/input.ts";
 import type { Session } from "../../ctl/session.ts";
-import { timeText } from "../times.ts";
+import { unambiguousTimeText } from "../times.ts";
 import { readBackups } from "./backups.ts";
 import { counted, Output, word } from "./output.ts";
 import { type Past, rangeOfPrefix, withPast } from "./past.ts";
@@ -182,7 +182,7 @@ function* keysToPutBack({ keys }: Plan): Generator<Row> {
 function againText(values: FlagValues, { period }: Plan): string {
   if (values.isSet("revision")) return "The same command goes on from there.";
   const [since, until] = [period.since, period.until].map(({ timeMs, revision = period.lastRevision }) =>
-    shellWord(timeMs === undefined ? `${revision}` : timeText(timeMs)),
+    shellWord(timeMs === undefined ? `${revision}` : unambiguousTimeText(timeMs)),
   );
   return `The same command with --since ${since} --until ${until} goes on from there.`;
 }
