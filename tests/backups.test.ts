@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -179,6 +179,35 @@ describe("members with --backup-to", { concurrency: true }, () => {
       readdirSync(`${root}/shared`).every((each) => each >= name || !each.endsWith(".db")),
     );
     assert.deepEqual(madeBy(members[0]!), []);
+  });
+
+  test("a copy of the data directory deletes none of the original's backups, and a restore warns of the copy's", async (t) => {
+    const { root, start } = bench(t);
+    const place = join(root, "shared");
+    const flags = [`--backup-to=${place}`];
+    let original = await start({ flags });
+    const name = await until("a backup is made", () => madeBy(original)[0]);
+    await original.kill("SIGTERM");
+    const earlierRelease = name.replace(/-\w{8}-/, "-");
+    cpSync(join(place, name), join(place, earlierRelease));
+    cpSync(original.directory, join(root, "clone"), { recursive: true, preserveTimestamps: true });
+    original = await start({ flags, ports: original.ports });
+
+    const clone = await start({ name: "clone", flags: [...flags, "--backup-every=1s", "--backup-keep=1s"] });
+    await until("the clone has removed a backup", () => clone.logged("removed an expired backup").length > 0);
+    assert.match((await status(clone)).stdout, /has 2 backups \(1 MiB\) with this cluster's id that/);
+    await clone.kill("SIGTERM");
+    const { stdout } = await run(original, "backup", "list", PATIENT);
+    assert.match(stdout, new RegExp(`${name} +default\n`));
+    assert.match(stdout, new RegExp(`${earlierRelease} +default \\(of an earlier release\\)\n`));
+    const [, clones] = /(\S+) +default \(not recorded by this cluster/.exec(stdout)!;
+    assert.match(
+      (await status(original)).stdout,
+      new RegExp(`(?=.*old: ${name}).*Another cluster with the same id`, "s"),
+    );
+
+    const restoring = await runQuorate(["cluster", "restore", clones!, `--data-dir=${original.directory}/data`]);
+    assert.match(restoring.stdout, /Warning: the member here has no record that its cluster wrote this backup/);
   });
 
   test("a place that hangs holds up neither writes nor a stop, and its worker ends with the member", async (t) => {

@@ -18,6 +18,37 @@ export interface BackupsReport {
   readonly failure?: { readonly cause: string; readonly ageMs: number };
   /** Why it could not remove expired backups after its latest one. */
   readonly removalProblem?: string;
+  /** The series of backups that its cluster wrote. Earlier releases report none. */
+  readonly series?: readonly BackupSeries[];
+  /** What its latest listing of the place has shown. */
+  readonly kept?: KeptBackups;
+}
+
+/** How far a cluster has written the backups that have one random id in their names. */
+export interface BackupSeries {
+  /** 8 hexadecimal digits. */
+  readonly id: string;
+  /** The highest Unix time and revision in those names. */
+  readonly lastTimeMs: number;
+  readonly lastRevision: number;
+  /** The record has come through a reboot, which looks the same as being cloned: another cluster may have it too. */
+  readonly isInherited: boolean;
+  /** --backup-every and --backup-keep at the latest backup. */
+  readonly everyMs: number;
+  readonly keep: {
+    readonly allMs: number;
+    readonly thinned: readonly { readonly periodMs: number; readonly count: number }[];
+  };
+}
+
+/** Backups with the cluster's id that retention leaves alone, because they may be another cluster's. */
+export interface KeptBackups {
+  readonly count: number;
+  readonly sizeBytes: number;
+  /** Another cluster has written one of them since the member's start. */
+  readonly isShared: boolean;
+  /** The age of the listing. */
+  readonly ageMs: number;
 }
 
 export interface LastBackup {

@@ -1,4 +1,4 @@
-export type { BackupsReport, LastBackup } from "./backups.ts";
+export type { BackupSeries, BackupsReport, KeptBackups, LastBackup } from "./backups.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export { backupsText } from "./findings/backups.ts";
 export { endsSoon, remainingText } from "./findings/certificates.ts";

@@ -1,18 +1,21 @@
 /** The messages of quorate.Backups, by which a member tells what the place of its --backup-to holds. */
 import { ResponseHeader } from "../messages/cluster.ts";
-import { embedded, int64, type MessageType, message, repeated, string } from "../messages/message-type.ts";
+import { bool, embedded, int64, type MessageType, message, repeated, string } from "../messages/message-type.ts";
 
 export type BackupListRequest = Record<never, never>;
 export const BackupListRequest: MessageType<BackupListRequest> = message("quorate.BackupListRequest", {});
 
 export interface BackupFile {
-  /** It tells time, revision and cluster: quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db. */
+  /** It tells time, revision, series and cluster: quorate-20261224T180000Z-rev4711-3fa9c27b-cdf818194e3a8c32.db. */
   readonly name: string;
   readonly sizeBytes: number;
+  /** The member has a record that its own cluster wrote it. Members of earlier releases say false. */
+  readonly isOwn: boolean;
 }
 export const BackupFile: MessageType<BackupFile> = message("quorate.BackupFile", {
   name: string(1),
   sizeBytes: int64(2, "size_bytes"),
+  isOwn: bool(3, "is_own"),
 });
 
 export interface BackupListResponse {

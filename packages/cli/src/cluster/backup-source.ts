@@ -1,7 +1,8 @@
 /** Finds the backup that `quorate cluster restore` was given: a path, an s3:// URL, or a name from `quorate backup list`. */
 import { existsSync, statSync } from "node:fs";
-import { join } from "node:path";
-import { backupOf, notedPlace, openPlace } from "@quorate/server/backups";
+import { basename, dirname, join } from "node:path";
+import { backupOf, isRecorded, notedPlace, openPlace, readLedger } from "@quorate/server/backups";
+import { seriesRemarks } from "../operating/backup/origin.ts";
 import { Refusal, say } from "./consent.ts";
 import { shellWord } from "./own-command.ts";
 
@@ -80,6 +81,30 @@ async function refusePlace(path: string): Promise<void> {
   if (path === "" || existsSync(join(path, "member"))) return;
   const backups = await (await openPlace(path)).list().catch(() => []);
   if (backups.length > 0) throw new Refusal(`${path} holds backups, of which one has to be named: ${choiceIn(path)}`);
+}
+
+/**
+ * Sentences that warn of a backup which another cluster with the same id may have written; none if a member here has a record of it.
+ * `origin`: as in {@link FoundBackup}. Never rejects.
+ */
+export async function doubtsAbout(
+  origin: string,
+  { dataDirectories, environment }: Pick<BackupSearch, "dataDirectories" | "environment">,
+): Promise<string[]> {
+  const backup = backupOf(basename(origin).replace(/\.gz$/, ""));
+  if (backup === null) return [];
+  const ledgers = dataDirectories.map(readLedger).filter((ledger) => ledger?.clusterId === backup.clusterId);
+  const records = ledgers.flatMap((ledger) => ledger!.records);
+  if (records.some((record) => isRecorded(backup, [record]))) return [];
+  const listed = await openPlace(dirname(origin), environment)
+    .then((place) => place.list())
+    .catch(() => []);
+  const remarks = seriesRemarks(listed.filter(({ clusterId }) => clusterId === backup.clusterId));
+  if (ledgers.length === 0 || backup.series === "") return remarks;
+  return [
+    "Warning: the member here has no record that its cluster wrote this backup. It may be from a clone, which has the same cluster id.",
+    ...remarks,
+  ];
 }
 
 function choiceIn(place: string): string {

@@ -35,16 +35,18 @@ export async function restore(here: Here, [given]: readonly string[]): Promise<v
 
 async function readBackup({ site, values, local }: Here, given: string): Promise<Copy> {
   // Only here: completing a command in a shell loads this file.
-  const { findBackup } = await import("./backup-source.ts");
-  const { path, origin, timeMs } = await findBackup(given, {
+  const { doubtsAbout, findBackup } = await import("./backup-source.ts");
+  const search = {
     from: textOf(values, "from"),
     dataDirectories: [site.config, ...(local?.members.values() ?? [])].map(({ dataDirectory }) => dataDirectory),
     environment: process.env,
     downloadPath: () => site.freePath(),
-  });
+  };
+  const { path, origin, timeMs } = await findBackup(given, search);
   const copy = await site.read(path).catch((error: Error) => {
     throw new Refusal(`cannot read ${origin}: ${error.message.replaceAll(path, origin)}`, { cause: error });
   });
+  for (const doubt of await doubtsAbout(origin, search)) say(doubt);
   return { ...copy, path: origin, writtenMs: timeMs ?? copy.writtenMs };
 }
 

@@ -54,3 +54,14 @@ test("a failure is named with its cause, and degrades the cluster until another 
 test("expired backups that cannot be removed are worth a note", () => {
   assert.deepEqual(kinds(judge(members({ ...last(0), removalProblem: "403" }))), ["backups-pile-up"]);
 });
+
+test("backups that may be another cluster's are counted once, by the latest listing", () => {
+  const kept = { count: 3, sizeBytes: 5 * 1024 ** 2, isShared: false, ageMs: 9 };
+  const { health, findings } = judge(members({ ...last(0), kept }, { kept }));
+  assert.deepEqual(
+    [health, ...findings.map(({ title }) => title)],
+    ["healthy", "/b has 3 backups (5 MiB) with this cluster's id that --backup-keep does not delete."],
+  );
+  assert.deepEqual(kinds(judge(members({ kept }, { kept: { ...kept, count: 0, ageMs: 1 } }))), []);
+  assert.deepEqual(kinds(judge(members({ kept: { ...kept, isShared: true } }))), ["backups-shared"]);
+});

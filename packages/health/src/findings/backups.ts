@@ -1,4 +1,4 @@
-/** Findings about the backups that members make by themselves: attempts that fail, and backups that are overdue. */
+/** Findings about the backups that members make by themselves: attempts that fail, backups that are overdue, and other clusters' backups. */
 import type { BackupsReport, LastBackup } from "../backups.ts";
 import type { ReportedMember } from "../report.ts";
 import { durationText, type Finding, finding, toldBy } from "./finding.ts";
@@ -19,6 +19,7 @@ export function aboutBackups(members: readonly ReportedMember[]): Finding[] {
   return [
     ...aboutOverdue(makers, last),
     ...makers.flatMap((maker) => [...aboutFailure(maker, last), ...aboutRemoval(maker)]),
+    ...[...new Set(makers.map(({ place }) => place))].flatMap((place) => aboutKept(place, makers)),
   ];
 }
 
@@ -64,6 +65,23 @@ function aboutFailure({ id, name, place, failure }: Maker, last: LastBackup | un
     ? "Another member has stood in, and this one tries again when the next backup is due."
     : "Mend the place, or restart the members with another --backup-to. They try again by themselves while a backup is due.";
   return [finding(isCovered ? "note" : "degraded", "backup-fails", title, { advice, memberId: id, ownCommands: LIST })];
+}
+
+/** The member that has listed the place most recently speaks for all. */
+function aboutKept(place: string, makers: readonly Maker[]): Finding[] {
+  const listings = makers.flatMap((maker) => (maker.place === place ? (maker.kept ?? []) : []));
+  const [kept] = listings.sort((a, b) => a.ageMs - b.ageMs);
+  if (kept === undefined || !(kept.count > 0)) return [];
+  const amount = `${kept.count} ${kept.count === 1 ? "backup" : "backups"} (${Math.ceil(kept.sizeBytes / 1024 ** 2)} MiB)`;
+  if (kept.isShared) {
+    const title = `Another cluster with the same id, such as a clone, also backs up to ${place}.`;
+    const advice = `This cluster keeps ${amount} there that may be the other's. Give each cluster its own --backup-to, so that nobody restores the wrong backup.`;
+    return [finding("note", "backups-shared", title, { advice, ownCommands: LIST })];
+  }
+  const title = `${place} has ${amount} with this cluster's id that --backup-keep does not delete.`;
+  const advice =
+    "The members cannot tell that only this cluster owns them: they are from an earlier release, from another cluster with the same id, or from before a copy or a reboot. Delete them by hand once you know that no cluster needs them.";
+  return [finding("note", "backups-kept", title, { advice, ownCommands: LIST })];
 }
 
 function aboutRemoval({ id, name, place, removalProblem }: Maker): Finding[] {

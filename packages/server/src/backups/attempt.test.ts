@@ -6,7 +6,8 @@ import { type TestContext, test } from "node:test";
 import { silentLog } from "@quorate/world";
 import { parseKeep } from "../config/backups.ts";
 import { attemptBackup, type Made } from "./attempt.ts";
-import { backupOf } from "./names.ts";
+import { backupName, backupOf } from "./names.ts";
+import { expiredOf } from "./retention.ts";
 import type { Ask, Works } from "./worker-process.ts";
 
 const nameOf = (hour: number): string => `quorate-20260101T0${hour}0000Z-rev${hour}-c1.db`;
@@ -25,12 +26,16 @@ function attempt(t: TestContext, changed: Partial<Works>): { made: Promise<Made>
     steps.push(`${kind} ${backupOf(String(args.at(-1)))?.revision ?? ""}`.trim());
     return (works[kind] as (() => unknown) | undefined)?.();
   };
+  const viewpoint = { clusterId: "c1", revision: 3, nowMs: Date.UTC(2026, 0, 1, 3) };
   const made = attemptBackup({
     config: { place: "/place", everyMs: 3_600_000, keep: parseKeep("1h") },
     scratch,
     ask: ask as Ask,
     log: silentLog,
-    viewpoint: () => ({ clusterId: "c1", revision: 3, nowMs: Date.UTC(2026, 0, 1, 3) }),
+    records: [],
+    viewpoint: () => viewpoint,
+    expired: (listed) => expiredOf(listed, viewpoint, parseKeep("1h"), 3_600_000),
+    record: async (snapshot) => backupOf(backupName({ ...snapshot, series: "" }))!,
     capture: async (path) => {
       steps.push("capture");
       writeFileSync(path, "", { flag: "wx" });

@@ -8,11 +8,12 @@
  */
 import { mkdir, mkdtemp, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
+import type { BackupSeries } from "@quorate/health";
 import { type Log, throwIfBroken } from "@quorate/world";
 import type { BackupConfig } from "../config/backups.ts";
 import type { Capture } from "./capture.ts";
-import { type Backup, backupName, backupOf } from "./names.ts";
-import { expiredOf, type Viewpoint } from "./retention.ts";
+import type { Backup } from "./names.ts";
+import type { Viewpoint } from "./retention.ts";
 import type { Ask } from "./worker-process.ts";
 
 export interface AttemptParts {
@@ -21,12 +22,20 @@ export interface AttemptParts {
   readonly scratch: string;
   readonly ask: Ask;
   readonly log: Log;
+  /** What the cluster knows to have written. */
+  readonly records: readonly BackupSeries[];
   viewpoint(): Viewpoint;
+  /** Those of a listing that are to be removed. */
+  expired(listed: readonly Backup[]): readonly Backup[];
+  /** Names a snapshot that is about to be stored, and records it as the cluster's. */
+  record(snapshot: Omit<Backup, "name" | "series">, listed: readonly Backup[]): Promise<Backup>;
   capture(path: string): Promise<Capture>;
 }
 
 export interface Made {
   readonly backup: Backup;
+  /** What the place holds afterwards. */
+  readonly listed: readonly Backup[];
   /** Why expired backups are still there; null if they are gone. */
   readonly removalProblem: string | null;
 }
@@ -41,15 +50,16 @@ const CAPTURES_MAX = 5;
 /** Rejects with an Error that says which step has failed, and why. */
 export async function attemptBackup(parts: AttemptParts): Promise<Made> {
   const { config, scratch, ask } = parts;
-  const listed = await ask(SHORT_WORK_MS, "prepare", config.place, parts.viewpoint().clusterId);
+  const listed = await ask(SHORT_WORK_MS, "prepare", config.place, parts.viewpoint().clusterId, parts.records);
   const { left } = await removeExpired(parts, listed);
   await mkdir(scratch, { recursive: true, mode: 0o700 });
   const folder = await mkdtemp(join(scratch, "attempt-"));
   try {
-    const { path, backup, limitMs } = await triedSnapshot(parts, folder);
+    const { path, snapshot, limitMs } = await triedSnapshot(parts, folder);
+    const backup = await parts.record(snapshot, left);
     await ask(limitMs, "put", config.place, path, backup.name);
-    const { problem } = await removeExpired(parts, [...left.filter(({ name }) => name !== backup.name), backup]);
-    return { backup, removalProblem: problem };
+    const after = await removeExpired(parts, [...left.filter(({ name }) => name !== backup.name), backup]);
+    return { backup, listed: after.left, removalProblem: after.problem };
   } finally {
     // What stays is removed with the scratch folder, when the member stops or starts.
     await rm(folder, { recursive: true, force: true }).catch(() => {});
@@ -59,15 +69,15 @@ export async function attemptBackup(parts: AttemptParts): Promise<Made> {
 async function triedSnapshot(
   parts: AttemptParts,
   folder: string,
-): Promise<{ path: string; backup: Backup; limitMs: number }> {
+): Promise<{ path: string; snapshot: Omit<Backup, "name" | "series">; limitMs: number }> {
   const path = join(folder, "snapshot.db");
   for (let count = 0; count < CAPTURES_MAX; count++) {
     const { clusterId, nowMs } = parts.viewpoint();
     const { revision, sizeBytes, expected } = await parts.capture(path).catch(failedAt("no snapshot could be taken"));
     const limitMs = LONG_WORK_MS + 1000 * Math.ceil(sizeBytes / SLOWEST_BYTES_PER_SECOND);
     const verdict = await parts.ask(limitMs, "try", path, expected).catch(failedAt("the trial of the snapshot failed"));
-    const backup = backupOf(backupName({ timeMs: nowMs, revision, clusterId }), (await stat(path)).size)!;
-    if (verdict === "same") return { path, backup, limitMs };
+    const snapshot = { timeMs: nowMs, revision, clusterId, sizeBytes: (await stat(path)).size };
+    if (verdict === "same") return { path, snapshot, limitMs };
     await rm(path);
   }
   throw new Error(`compactions came between the snapshot and its hash ${CAPTURES_MAX} times in a row`);
@@ -81,7 +91,7 @@ async function removeExpired(
   const { config, ask, log } = parts;
   const left = new Set(backups);
   let problem: string | null = null;
-  for (const backup of expiredOf(backups, parts.viewpoint(), config.keep, config.everyMs)) {
+  for (const backup of parts.expired(backups)) {
     try {
       await ask(SHORT_WORK_MS, "remove", config.place, backup.name);
       left.delete(backup);

@@ -6,13 +6,14 @@ import { writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 import { workAlone } from "../world/main-thread.ts";
 import { openPlace } from "./index.ts";
+import { isRecorded } from "./series.ts";
 import type { Answer, Order, Works } from "./worker-process.ts";
 
 const WORKS: Works = {
   list: async (place) => (await openPlace(place)).list(),
-  prepare: async (place, clusterId) => {
+  prepare: async (place, clusterId, records = []) => {
     const opened = await openPlace(place);
-    await opened.prepare(clusterId, Date.now());
+    await opened.prepare(clusterId, Date.now(), (backup) => isRecorded(backup, records));
     return opened.list();
   },
   try: async (path, expected) => {

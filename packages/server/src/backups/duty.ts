@@ -5,6 +5,7 @@
  * Invariants:
  *  - the member's process never touches the place, and its stop never waits for it;
  *  - only a member whose state a majority has just confirmed makes a backup or removes one;
+ *  - only a backup that the ledger records counts as the cluster's latest, or is removed (series.ts);
  *  - whatever has a backup's name was restored, had the member's hash, and was whole when it got that name.
  */
 import { rm } from "node:fs/promises";
@@ -19,15 +20,19 @@ import type { BackupConfig } from "../config/backups.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { attemptBackup, SHORT_WORK_MS } from "./attempt.ts";
 import { capture, isUpToDate } from "./capture.ts";
+import { Ledger, locationOf } from "./ledger.ts";
 import type { Backup } from "./names.ts";
 import { notePlace } from "./note.ts";
 import { latestOf, type Viewpoint } from "./retention.ts";
 import { type Candidate, pauseMsAfter, whoseTurn } from "./rota.ts";
+import { isRecorded, type Review, review } from "./series.ts";
 import { BackupWorkers } from "./worker-process.ts";
 
 export interface BackupDutyOptions {
   readonly config: BackupConfig;
   readonly dataDirectory: string;
+  /** --force-new-cluster. */
+  readonly isForked: boolean;
   readonly member: MemberView;
   readonly client: Pick<PeerClient, "report">;
   readonly log: Log;
@@ -43,12 +48,17 @@ export class BackupDuty {
   readonly #options: BackupDutyOptions;
   readonly #scratch: string;
   readonly #workers: BackupWorkers;
+  readonly #ledger: Ledger;
   readonly #intervals: Intervals;
   readonly #stopping = new AbortController();
   readonly #startedMs: number;
   #last: { readonly backup: Omit<LastBackup, "ageMs">; readonly atMs: number } | null = null;
   #failure: { readonly cause: string; readonly count: number; readonly atMs: number } | null = null;
   #removalProblem: string | null = null;
+  /** The latest listing of the place. */
+  #seen: { readonly listed: readonly Backup[]; readonly kept: Review["kept"]; readonly atMs: number } | null = null;
+  /** Every other member has answered the latest request for its report. */
+  #hasHeardAll = false;
   #failureCount = 0;
   #restsUntilMs = 0;
   /** The first look into the place counts as work: the others have to wait for what it finds. */
@@ -62,6 +72,9 @@ export class BackupDuty {
     this.#options = options;
     this.#scratch = resolve(options.dataDirectory, "backing-up");
     this.#workers = new BackupWorkers(timers);
+    const { dataDirectory, isForked } = options;
+    const { clusterId } = this.#viewpoint();
+    this.#ledger = new Ledger({ dataDirectory, clusterId, location: locationOf(dataDirectory), isForked });
     this.#intervals = new Intervals(timers);
     this.#startedMs = this.#nowMs();
   }
@@ -78,10 +91,15 @@ export class BackupDuty {
     void this.#work(async () => {
       await this.#removeScratch();
       notePlace(dataDirectory, config.place);
+      await this.#ledger.save();
       const { clusterId } = this.#viewpoint();
-      const backups = await this.#workers.with((ask) => ask(SHORT_WORK_MS, "prepare", config.place, clusterId));
+      const listed = await this.#workers.with((ask) =>
+        ask(SHORT_WORK_MS, "prepare", config.place, clusterId, this.#ledger.records),
+      );
+      await this.#noteListing(listed);
       const viewpoint = this.#viewpoint();
-      const latest = latestOf(backups, viewpoint);
+      const own = listed.filter((backup) => this.#isOwn(backup));
+      const latest = latestOf(own, viewpoint);
       if (latest !== null) this.#learn({ ...summaryOf(latest), ageMs: Math.max(0, viewpoint.nowMs - latest.timeMs) });
     }).then(() => this.#look());
     this.#intervals.every(Math.min(LOOK_MS_MAX, config.everyMs / 4), () => void this.#look());
@@ -92,7 +110,7 @@ export class BackupDuty {
     this.#stopping.abort();
     this.#intervals.stop();
     this.#workers.stop();
-    await this.#removeScratch().catch(() => {});
+    await Promise.all([this.#ledger.settled(), this.#removeScratch().catch(() => {})]);
   }
 
   report(): BackupsReport {
@@ -101,6 +119,7 @@ export class BackupDuty {
     const last = this.#last;
     const failure = this.#failure;
     const obstacle = this.#obstacle();
+    const seen = this.#seen;
     const workingSinceMs = this.#workingSinceMs;
     return {
       place,
@@ -112,6 +131,10 @@ export class BackupDuty {
       ...(last === null ? {} : { last: { ...last.backup, ageMs: nowMs - last.atMs } }),
       ...(failure === null ? {} : { failure: { cause: failure.cause, ageMs: nowMs - failure.atMs } }),
       ...(this.#removalProblem === null ? {} : { removalProblem: this.#removalProblem }),
+      series: this.#ledger.records,
+      ...(seen === null
+        ? {}
+        : { kept: { count: 0, sizeBytes: 0, isShared: false, ...seen.kept, ageMs: nowMs - seen.atMs } }),
     };
   }
 
@@ -121,7 +144,10 @@ export class BackupDuty {
     this.#listing ??= this.#workers
       .with((ask) => ask(SHORT_WORK_MS, "list", place))
       .then(
-        (backups) => ({ place, problem: "", backups }),
+        async (listed) => {
+          await this.#noteListing(listed);
+          return { place, problem: "", backups: listed.map((backup) => ({ ...backup, isOwn: this.#isOwn(backup) })) };
+        },
         (error: Error) => ({ place, problem: error.message, backups: [] }),
       )
       .finally(() => {
@@ -143,17 +169,44 @@ export class BackupDuty {
     await this.#work(() => this.#backUp());
   }
 
-  /** Members of etcd, of earlier releases and without the flag tell nothing of backups, like those that do not answer. */
+  /** Asks the other members after the listing, so that their records cover every listed backup that they made. */
+  async #noteListing(listed: readonly Backup[]): Promise<void> {
+    const atMs = this.#nowMs();
+    await this.#askOthers();
+    this.#seen = { listed, kept: this.#review(listed).kept, atMs };
+  }
+
+  #review(listed: readonly Backup[]): Review {
+    const runningMs = this.#nowMs() - this.#startedMs;
+    return review(listed, this.#ledger.records, this.#viewpoint(), this.#options.config, runningMs);
+  }
+
+  #isOwn(backup: Backup): boolean {
+    return backup.clusterId === this.#viewpoint().clusterId && isRecorded(backup, this.#ledger.records);
+  }
+
+  /**
+   * Asks for the other members' reports, and adds their records to the ledger. Members of etcd, of earlier releases and without the flag
+   * tell nothing of backups, like those that do not answer.
+   */
   async #askOthers(): Promise<Candidate[]> {
     const { member, client } = this.#options;
     const { membership } = member.state;
     const others = membership.members().filter(({ id }) => id !== member.id);
     const answers = await Promise.all(others.map((other) => client.report(other, membership.clusterId, ANSWER_MS)));
-    return answers.flatMap((answer) => {
+    const candidates = answers.flatMap((answer) => {
       if (answer.kind !== "reported") return [];
       const { id, backups } = answer.report;
       return isUnderstood(backups) ? [{ id, backups }] : [];
     });
+    this.#hasHeardAll = answers.every(({ kind }) => kind === "reported");
+    const news = candidates.filter(({ backups }) => this.#ledger.learn(backups.series));
+    if (news.length > 0 && !this.#stopping.signal.aborted) {
+      if (this.#seen !== null) this.#seen = { ...this.#seen, kept: this.#review(this.#seen.listed).kept };
+      // The next backup saves the ledger again, and fails with the cause.
+      await this.#ledger.save().catch(() => {});
+    }
+    return candidates;
   }
 
   async #backUp(): Promise<void> {
@@ -164,18 +217,22 @@ export class BackupDuty {
       return;
     }
     const beganMs = this.#nowMs();
-    const { backup, removalProblem } = await this.#workers.with((ask) =>
+    const { backup, listed, removalProblem } = await this.#workers.with((ask) =>
       attemptBackup({
         config,
         scratch: this.#scratch,
         ask,
         log,
+        records: this.#ledger.records,
         viewpoint: () => this.#viewpoint(),
+        expired: (listed) => this.#review(listed).expired,
+        record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasHeardAll),
         capture: (path) => capture(member, path, this.#stopping.signal),
       }),
     );
     const tookMs = this.#nowMs() - beganMs;
     this.#last = { backup: summaryOf(backup), atMs: beganMs };
+    this.#seen = { listed, kept: this.#review(listed).kept, atMs: this.#nowMs() };
     this.#failure = null;
     this.#removalProblem = removalProblem?.slice(0, CAUSE_LENGTH_MAX) ?? null;
     log.info("made a backup", {

@@ -40,14 +40,15 @@ export class Folder implements Place {
     await pipeline(source.createReadStream(), createWriteStream(path, { flags: "wx", mode: 0o600 }));
   }
 
-  async prepare(clusterId: string, nowMs: number): Promise<void> {
+  async prepare(clusterId: string, nowMs: number, isOwn: (backup: Backup) => boolean = () => true): Promise<void> {
     const firstMade = await mkdir(this.text, { recursive: true, mode: 0o700 });
     for (let made = this.text; firstMade !== undefined && made.length >= firstMade.length; made = dirname(made)) {
       await syncDirectory(dirname(made));
     }
     await access(this.text, constants.W_OK);
     for (const name of await readdir(this.text)) {
-      if (backupOf(PARTIAL.exec(name)?.[1] ?? "")?.clusterId !== clusterId) continue;
+      const backup = backupOf(PARTIAL.exec(name)?.[1] ?? "");
+      if (backup?.clusterId !== clusterId || !isOwn(backup)) continue;
       const status = await lstat(join(this.text, name)).catch(nullIfGone);
       if (status?.isFile() && nowMs - status.mtimeMs > ABANDONED_MS) await this.remove(name);
     }
@@ -103,7 +104,8 @@ async function copyDurably(from: string, to: string): Promise<void> {
   }
 }
 
-async function syncDirectory(path: string): Promise<void> {
+/** Makes the names in a directory durable. Rejects with the system's error. */
+export async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path);
   try {
     await directory.sync();

@@ -3,8 +3,10 @@ import { Folder } from "./folder.ts";
 import { parsePlace } from "./names.ts";
 import type { Place } from "./place.ts";
 
+export { readLedger, type StoredLedger } from "./ledger.ts";
 export { type Backup, backupOf, byTime } from "./names.ts";
 export { notedPlace } from "./note.ts";
+export { isRecorded } from "./series.ts";
 export type { Place };
 
 /**

@@ -13,8 +13,11 @@ export interface Place {
   list(): Promise<Backup[]>;
   /** Copies a backup to the new file `path`, which only its owner may read. */
   fetch(name: string, path: string): Promise<void>;
-  /** Makes the place ready for backups of a cluster, and removes what attempts at them have left behind in a crash. */
-  prepare(clusterId: string, nowMs: number): Promise<void>;
+  /**
+   * Makes the place ready for backups of a cluster, and removes what attempts at them have left behind in a crash. `isOwn` says whether
+   * the attempt at a backup with that cluster id was this cluster's; default: yes.
+   */
+  prepare(clusterId: string, nowMs: number, isOwn?: (backup: Backup) => boolean): Promise<void>;
   /** Stores the file at `path` durably, reads it back, and compares. A part of the file is never seen under `name`. */
   put(path: string, name: string): Promise<void>;
   remove(name: string): Promise<void>;

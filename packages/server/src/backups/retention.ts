@@ -1,5 +1,5 @@
 /**
- * Decides which backups count as a cluster's own, which of them is the latest, and which are removed.
+ * Decides which of a cluster's backups is the latest, and which have expired. series.ts decides which backups are the cluster's.
  *
  * Time in which no backup was made does not count against the older ones: spans are also counted in backups and in days that have one.
  * So neither a month without backups nor a clock that jumps ahead empties a place.
@@ -48,8 +48,8 @@ export function expiredOf(backups: readonly Backup[], viewpoint: Viewpoint, keep
 }
 
 /**
- * Those that are plainly the cluster's. One with a revision that the cluster has not reached is of an earlier or another cluster with the
- * same id, which equal flags give. One from the future has no age that could be trusted.
+ * Those that count. One with a revision that the cluster has not reached holds writes that the cluster has lost.
+ * One from the future has no age that could be trusted.
  */
 function ownOf(backups: readonly Backup[], { clusterId, revision, nowMs }: Viewpoint): Backup[] {
   return backups.filter(

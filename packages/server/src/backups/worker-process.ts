@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
+import type { BackupSeries } from "@quorate/health";
 import { formatDuration, type Timers } from "@quorate/world";
 import type { Backup } from "./names.ts";
 import type { ExpectedHash, Verdict } from "./trial.ts";
@@ -11,8 +12,8 @@ import type { ExpectedHash, Verdict } from "./trial.ts";
 /** What the worker can be asked. `place` is the text of one; the methods of Place say the rest. */
 export interface Works {
   list(place: string): Promise<Backup[]>;
-  /** Lists the place afterwards. */
-  prepare(place: string, clusterId: string): Promise<Backup[]>;
+  /** Lists the place afterwards. A member of an earlier release, under which the files were upgraded, sends no `records`. */
+  prepare(place: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
   /** Makes a snapshot file of the database at `path`, and tries it. */
   try(path: string, expected: ExpectedHash): Promise<Verdict>;
   put(place: string, path: string, name: string): Promise<void>;

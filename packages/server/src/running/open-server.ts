@@ -277,14 +277,14 @@ async function observerDutiesOf(config: Config, world: World, log: Log, hooks: S
 
 /** Null, and nothing loaded, without --backup-to. */
 async function backupDutyOf(
-  { backups, dataDirectory }: Config,
+  { backups, dataDirectory, forceNewCluster }: Config,
   member: Member,
   client: PeerClient,
   log: Log,
 ): Promise<BackupDuty | null> {
   if (backups === null) return null;
   const { BackupDuty } = await import("../backups/duty.ts");
-  return new BackupDuty({ config: backups, dataDirectory, member, client, log });
+  return new BackupDuty({ config: backups, dataDirectory, isForked: forceNewCluster, member, client, log });
 }
 
 /** Null, and nothing loaded, unless the configuration asks for tracing. */

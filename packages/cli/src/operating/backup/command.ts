@@ -5,6 +5,7 @@ import { badArguments, type CtlGroup } from "../../ctl/command.ts";
 import { forScreen } from "../../ctl/terminal.ts";
 import { timeText } from "../times.ts";
 import { type HeldBackup, type Holdings, holdingsOfMembers, holdingsOfPlace } from "./holdings.ts";
+import { seriesRemarks } from "./origin.ts";
 
 const HOW = `Members make backups by themselves when they are started with
 
@@ -42,6 +43,7 @@ quorate backup list s3://backups/quorate -w json`,
         for (const problem of holdings.problems) err(`${shown(problem)}\n`);
         if (holdings.places.length === 0) throw noPlace(holdings);
         printer.print(resultOf(holdings));
+        if (place !== undefined) for (const remark of seriesRemarks(holdings.backups)) err(`${remark}\n`);
       },
     },
   ],
@@ -62,8 +64,7 @@ export function resultOf({ clusterId, places, backups, problems }: Holdings): Re
   const headings = ["TIME", "REVISION", "SIZE", "NAME", ...(clusterId === null ? [] : ["SEEN BY"])];
   const cellsOf = (each: HeldBackup): string[] => {
     const cells = [timeText(each.timeMs), String(each.revision), sizeText(each.sizeBytes), each.name];
-    const whose = each.clusterId === clusterId ? "" : " (of another or an earlier cluster)";
-    return clusterId === null ? cells : [...cells, shown(each.members.join()) + whose];
+    return clusterId === null ? cells : [...cells, shown(each.members.join()) + whose(each, clusterId)];
   };
   const linesOf = (place: string): string[] => {
     const rows = backups.filter((each) => each.place === place).map(cellsOf);
@@ -79,6 +80,12 @@ export function resultOf({ clusterId, places, backups, problems }: Holdings): Re
       return JSON.stringify({ clusterId, places, backups: listed, problems });
     },
   };
+}
+
+function whose(backup: HeldBackup, clusterId: string): string {
+  if (backup.clusterId !== clusterId) return " (of another or an earlier cluster)";
+  if (backup.isOwn) return "";
+  return backup.series === "" ? " (of an earlier release)" : " (not recorded by this cluster: perhaps a clone's)";
 }
 
 function aligned(rows: readonly (readonly string[])[]): string[] {

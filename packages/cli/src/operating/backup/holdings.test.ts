@@ -5,7 +5,10 @@ import { joined, type MemberListing } from "./holdings.ts";
 const nameOf = (hour: number): string => `quorate-20260101T0${hour}0000Z-rev${hour}-c1.db`;
 
 function listing(member: string, place: string, hours: readonly number[], problem = ""): MemberListing {
-  return { member, answer: { place, problem, backups: hours.map((hour) => ({ name: nameOf(hour), sizeBytes: 1 })) } };
+  return {
+    member,
+    answer: { place, problem, backups: hours.map((hour) => ({ name: nameOf(hour), sizeBytes: 1, isOwn: false })) },
+  };
 }
 
 test("a backup appears once, with the members that see it, whether they share a folder or each has its own", () => {

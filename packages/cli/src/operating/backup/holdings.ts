@@ -12,6 +12,8 @@ export interface HeldBackup extends Backup {
   readonly place: string;
   /** The names of the members that see it there; none if no member was asked. */
   readonly members: readonly string[];
+  /** One of these members has a record that its cluster wrote it. */
+  readonly isOwn: boolean;
 }
 
 export interface Holdings {
@@ -53,7 +55,7 @@ export async function holdingsOfPlace(text: string, environment: NodeJS.ProcessE
   const listed = await place.list().catch((error: Error) => {
     throw new CommandError(EXIT.error, `cannot list ${place.text}: ${error.message}`);
   });
-  const backups = listed.map((backup) => ({ ...backup, place: place.text, members: [] }));
+  const backups = listed.map((backup) => ({ ...backup, place: place.text, members: [], isOwn: false }));
   return { clusterId: null, places: [place.text], backups, problems: [] };
 }
 
@@ -94,9 +96,13 @@ export function joined(listings: readonly MemberListing[]): Omit<Holdings, "clus
     else if (answer.place !== "") {
       const { place } = answer;
       places.add(place);
-      for (const backup of answer.backups.flatMap(({ name, sizeBytes }) => backupOf(name, sizeBytes) ?? [])) {
-        const path = `${place}/${backup.name}`;
-        held.set(path, { ...backup, place, members: [...(held.get(path)?.members ?? []), member] });
+      for (const { name, sizeBytes, isOwn } of answer.backups) {
+        const backup = backupOf(name, sizeBytes);
+        if (backup === null) continue;
+        const path = `${place}/${name}`;
+        const known = held.get(path);
+        const members = [...(known?.members ?? []), member];
+        held.set(path, { ...backup, place, members, isOwn: isOwn || known?.isOwn === true });
       }
     }
   }

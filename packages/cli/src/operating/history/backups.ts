@@ -16,6 +16,7 @@ import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { reasonOf } from "../../commands/go.ts";
 import type { Session } from "../../ctl/session.ts";
 import { type HeldBackup, holdingsOfMembers, holdingsOfPlace } from "../backup/holdings.ts";
+import { ownAmong } from "../backup/origin.ts";
 import { counted, type Output } from "./output.ts";
 import type { Extent, KeyRange } from "./past.ts";
 import type { Period } from "./period.ts";
@@ -160,9 +161,10 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
   }
   if (places.length === 0) return `${problems[0] ?? "no member has --backup-to"}; ${FROM}`;
   // Revisions of another cluster mean other changes.
-  const own = backups.filter(
+  const withId = backups.filter(
     ({ clusterId, revision }) => clusterId === gap.extent.clusterId && revision <= gap.extent.revision,
   );
+  const own = ownAmong(withId, isPlace ? (await holdingsOfMembers(session)).backups : backups);
   const covering = coveringOf(own, gap);
   if (covering.length === 0) {
     const others = backups.length === 0 ? "" : `, only ${backups.length} of another or an earlier one`;

@@ -1,0 +1,151 @@
+/**
+ * A member's records of the backups that its cluster wrote (series.ts), in the file `backup-ledger` of its data directory.
+ *
+ * The file also says where it was written, by facts that a copy of the files does not take along. At a start these decide:
+ *
+ *   the same directory, and no reboot since      a restart                              the records hold
+ *   the same inode, path and machine name        a reboot, or a clone of the disk       the records are inherited
+ *   anything else, or --force-new-cluster        a copy                                 the records are dropped
+ *
+ * A member that was only moved gets its records back from the other members.
+ */
+import { randomBytes } from "node:crypto";
+import { readFileSync, realpathSync, statSync } from "node:fs";
+import { rename, writeFile } from "node:fs/promises";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import type { BackupSeries } from "@quorate/health";
+import { syncDirectory } from "./folder.ts";
+import { type Backup, backupName, backupOf } from "./names.ts";
+import { merged, type Policy, recordsIn, seriesToContinue } from "./series.ts";
+
+/** Where a ledger is. The texts are only compared. */
+export interface Location {
+  /** The inode and birth time of `member/`, which change when the files are copied or replaced. */
+  readonly directory: string;
+  /** The kernel's boot id and the device; "" where there is no boot id. */
+  readonly mount: string;
+  /** The host name, the machine id and the directory's path. */
+  readonly machine: string;
+}
+
+export interface StoredLedger {
+  /** Hexadecimal. */
+  readonly clusterId: string;
+  readonly location: Partial<Location>;
+  readonly records: readonly BackupSeries[];
+}
+
+export interface LedgerOptions {
+  readonly dataDirectory: string;
+  readonly clusterId: string;
+  readonly location: Location;
+  /** --force-new-cluster: the cluster that wrote the backups may go on elsewhere. */
+  readonly isForked: boolean;
+}
+
+export class Ledger {
+  readonly #options: LedgerOptions;
+  #records: readonly BackupSeries[];
+  #savedText = "";
+  #saving: Promise<void> = Promise.resolve();
+
+  /** Reads the file. One that is missing or corrupt has no records, so every backup is kept. */
+  constructor(options: LedgerOptions) {
+    this.#options = options;
+    this.#records = recordsAtStart(readLedger(options.dataDirectory), options);
+  }
+
+  get records(): readonly BackupSeries[] {
+    return this.#records;
+  }
+
+  /** Adds what another member has reported, in memory. Returns whether any of it was new. */
+  learn(reported: unknown): boolean {
+    const before = JSON.stringify(this.#records);
+    this.#records = merged(this.#records, recordsIn(reported));
+    return JSON.stringify(this.#records) !== before;
+  }
+
+  /**
+   * Names a backup and records it durably, before it is stored: no crash then leaves a backup that its cluster does not know.
+   * `listed` and `hasHeardAll`: see {@link seriesToContinue}. Rejects with the system's error.
+   */
+  async add(
+    snapshot: Omit<Backup, "name" | "series">,
+    { everyMs, keep }: Policy,
+    listed: readonly Backup[],
+    hasHeardAll: boolean,
+  ): Promise<Backup> {
+    const id = seriesToContinue(this.#records, listed, hasHeardAll) ?? randomBytes(4).toString("hex");
+    const backup = backupOf(backupName({ ...snapshot, series: id }), snapshot.sizeBytes)!;
+    const record = { id, lastTimeMs: backup.timeMs, lastRevision: backup.revision, isInherited: false, everyMs, keep };
+    this.#records = merged(this.#records, [record]);
+    await this.save();
+    return backup;
+  }
+
+  /** Replaces the file durably, unless it is up to date. Rejects with the system's error. */
+  save(): Promise<void> {
+    const write = async (): Promise<void> => {
+      const { dataDirectory, clusterId, location } = this.#options;
+      const text = `${JSON.stringify({ clusterId, location, records: this.#records } satisfies StoredLedger)}\n`;
+      if (text === this.#savedText) return;
+      const path = pathIn(dataDirectory);
+      await writeFile(`${path}.new`, text, { mode: 0o600, flush: true });
+      await rename(`${path}.new`, path);
+      await syncDirectory(dataDirectory);
+      this.#savedText = text;
+    };
+    this.#saving = this.#saving.then(write, write);
+    return this.#saving;
+  }
+
+  /** Resolves when no write of the file is under way. */
+  settled(): Promise<void> {
+    return this.#saving.catch(() => {});
+  }
+}
+
+function recordsAtStart(stored: StoredLedger | null, options: LedgerOptions): readonly BackupSeries[] {
+  const { clusterId, location, isForked } = options;
+  if (stored?.clusterId !== clusterId || stored.location.directory !== location.directory || isForked) return [];
+  if (location.mount !== "" && stored.location.mount === location.mount) return stored.records;
+  if (stored.location.machine !== location.machine) return [];
+  return stored.records.map((record) => ({ ...record, isInherited: true }));
+}
+
+/** The ledger as its member last wrote it; null if there is none, or it cannot be read. */
+export function readLedger(dataDirectory: string): StoredLedger | null {
+  try {
+    const { clusterId, location, records } = JSON.parse(readFileSync(pathIn(dataDirectory), "utf8"));
+    return typeof clusterId === "string" ? { clusterId, location: location ?? {}, records: recordsIn(records) } : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Throws the system's error if the data directory has no `member/`. */
+export function locationOf(dataDirectory: string): Location {
+  const path = realpathSync(join(dataDirectory, "member"));
+  const { dev, ino, birthtimeNs, ctimeNs } = statSync(path, { bigint: true });
+  const bootId = textOf("/proc/sys/kernel/random/boot_id");
+  return {
+    // Without the system call statx, Node reports the time of the last change as the birth time.
+    directory: `${ino} ${birthtimeNs === ctimeNs ? 0 : birthtimeNs}`,
+    mount: bootId === "" ? "" : `${bootId} ${dev}`,
+    machine: [hostname(), textOf("/etc/machine-id"), path].join(" "),
+  };
+}
+
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, "utf8").trim();
+  } catch {
+    return "";
+  }
+}
+
+function pathIn(dataDirectory: string): string {
+  return join(dataDirectory, "backup-ledger");
+}
