@@ -18,7 +18,7 @@ import {
   AuthUserGrantRoleResponse,
 } from "@quorate/api/messages";
 import { freePort } from "@quorate/local-cluster/ports";
-import { runQuorate, ServerProcess, sleep, until } from "../harness/processes.ts";
+import { freePorts, runQuorate, ServerProcess, sleep, until } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
 import { Calls } from "../harness/rpc.ts";
 import { Certificates } from "./certificates.ts";
@@ -97,12 +97,16 @@ describe("advisories: a page in somebody's browser", () => {
 
 describe("advisories: what a configuration may say", () => {
   // covers: SA-07
-  it("CVE-2020-15114: no command forwards connections, so none can forward them to itself", async () => {
-    for (const command of ["gateway", "grpc-proxy"]) {
-      const end = await runQuorate([command, "start", "--endpoints=127.0.0.1:23790"]);
-      assert.equal(end.code, 2);
-      assert.match(end.stderr, /unknown command/);
-    }
+  it("CVE-2020-15114: a gateway that would forward connections to itself does not start", async () => {
+    const { client: port } = await freePorts();
+    const end = await runQuorate([
+      "gateway",
+      "start",
+      `--listen-addr=127.0.0.1:${port}`,
+      `--endpoints=localhost:${port}`,
+    ]);
+    assert.equal(end.code, 1);
+    assert.match(end.stderr, /should not resolve to the gateway listen addr/);
   });
 
   // covers: SA-13

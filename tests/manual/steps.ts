@@ -5,7 +5,7 @@ import type { Terminal } from "./terminal.ts";
 
 /** Goes on until Ctrl-C. */
 const STAYS =
-  /^(npm (start|run example)|(npx )?node examples\/|etcd |curl -N )|\b(serve|cluster (up|replace|resize))\b/;
+  /^(npm (start|run example)|(npx )?node examples\/|etcd |curl -N )|\b(serve|gateway start|cluster (up|replace|resize))\b/;
 /** Ends by itself nevertheless. */
 const ENDS = /--(print-config|dry-run|help|version)\b/;
 

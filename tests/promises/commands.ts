@@ -39,7 +39,8 @@ const PROGRAMS: Readonly<Record<string, Program>> = {
 const PAGES: readonly (readonly string[])[] =
   "up status start stop add remove invite client certificates replace resize rescue restore roll"
     .split(" ")
-    .map((command) => ["cluster", command, "--help"]);
+    .map((command) => ["cluster", command, "--help"])
+    .concat([["gateway", "start", "--help"]]);
 
 /** Runs of `quorate utl` that end by themselves and touch nothing. */
 const UTL_RUNS: readonly (readonly string[])[] = [

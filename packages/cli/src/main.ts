@@ -57,6 +57,12 @@ These work without the word ctl:
 Each of them tells more with --help. Begin with:  quorate serve
 `;
 
+const NO_GRPC_PROXY = `quorate: there is no gRPC proxy. Use one of these:
+  an observer         serves reads and watches from its own copy, and forwards writes (docs/many-readers.md)
+  etcd's own proxy    "etcd grpc-proxy start" of an etcd release works in front of Quorate
+  the gateway         "quorate gateway start" forwards TCP connections, if clients only need one address
+`;
+
 /** The first is the name of a file to which this one is linked, the second that of Node in the archive for machines without it. */
 const IS_ETCDCTL = [process.argv[1] ?? "", process.argv0].some((path) => basename(path) === "etcdctl");
 
@@ -71,6 +77,8 @@ function wordsTyped(): string[] {
 
 function inFull(words: string[]): string[] {
   const [first = "", second = ""] = words;
+  // The program `etcd` runs `quorate serve` with its arguments.
+  if (first === "serve" && ["gateway", "grpc-proxy"].includes(second)) return words.slice(1);
   // What works on a file with a snapshot is a command of `quorate utl`.
   const isOffline = first === "snapshot" && ["restore", "status"].includes(second);
   return SHORT_COMMANDS.includes(first) && !isOffline ? ["ctl", ...words] : words;
@@ -120,6 +128,16 @@ switch (command) {
     process.exitCode = await utl(args);
     break;
   }
+  case "gateway": {
+    const { gateway } = await import("./gateway/command.ts");
+    process.exitCode = await gateway(args);
+    break;
+  }
+  case "grpc-proxy":
+    if (args[0] === OFFER) break;
+    process.stderr.write(NO_GRPC_PROXY);
+    process.exitCode = 1;
+    break;
   case "version":
   case "--version": {
     const { VERSIONS } = await import("@quorate/membership/versions");

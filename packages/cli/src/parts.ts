@@ -18,6 +18,7 @@ export const PARTS: readonly (readonly [words: string, does: string])[] = [
   ["ctl", "talk to a cluster: all of etcdctl's commands"],
   ["exec", "run a command while it holds a lock"],
   ["utl", "work on files: snapshots, hashes, data directories (etcdutl's commands)"],
+  ["gateway start", "forward TCP connections from one address to the members (etcd's gateway)"],
   ["version", "show the version"],
 ];
 

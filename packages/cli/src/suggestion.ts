@@ -7,6 +7,7 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
   "quorate cluster up": ["cluster", "up"],
   "quorate cluster status": ["status", "health", "info"],
   "quorate exec": ["exec"],
+  "quorate gateway start": ["gateway", "proxy"],
   "quorate utl": ["utl", "etcdutl"],
   "quorate utl snapshot": ["restore"],
   "quorate utl defrag": ["defrag"],

@@ -46,6 +46,9 @@ export interface ServiceRecord {
   /** With or without the dot at its end. */
   readonly target: string;
   readonly port: number;
+  /** As in RFC 2782. Default of both: 0. */
+  readonly priority?: number;
+  readonly weight?: number;
 }
 
 /** The other cluster's API, as far as v3 discovery uses it. Calls reject if the cluster does not answer. */
@@ -85,7 +88,7 @@ export const machineNames: NameService = {
     const records = await resolveSrv(name);
     return records
       .sort((a, b) => a.priority - b.priority || b.weight - a.weight)
-      .map((record) => ({ target: record.name, port: record.port }));
+      .map(({ name, port, priority, weight }) => ({ target: name, port, priority, weight }));
   },
   async addresses(host) {
     const found = await lookup(host, { all: true, order: "ipv4first" });

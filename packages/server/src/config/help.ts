@@ -18,6 +18,9 @@ export const USAGE = `Usage:
   quorate serve --config-file
     Path to the configuration file. Note that if a configuration file is provided,
     other command line flags and environment variables will be ignored.
+
+  quorate gateway start [flags]
+    Run a TCP proxy in front of a cluster, in place of a member.
 `;
 
 /** Headings of topics, each by the first flag of its topic. */

@@ -31,9 +31,12 @@ export class ClientTls {
     this.#context = clientContext(pair === null ? {} : { cert: pair.cert, key: pair.key, ca: trusted?.pem ?? [] });
   }
 
-  /** Opens a connection for HTTP/2. A server that is refused ends it with an error that says why, and hears nothing. */
-  connect(to: ServerAddress): TLSSocket {
-    const host = "host" in to ? to.host : "localhost";
+  /**
+   * Opens a connection for HTTP/2. A server that is refused ends it with an error that says why, and hears nothing. `name` is the name
+   * that its certificate has to be for; default: the host that is dialled.
+   */
+  connect(to: ServerAddress, name?: string): TLSSocket {
+    const host = name ?? ("host" in to ? to.host : "localhost");
     const socket = connectTcp({ ...to, noDelay: true });
     return connectAsClient({ socket, context: this.#context, host, protocols: ["h2"] }, this.#trust);
   }

@@ -1,0 +1,120 @@
+/** Finds the gateway's endpoints in DNS, and checks before the start that they lead somewhere else than to the gateway. */
+import { once } from "node:events";
+import { type Log, plainAddress, type Timers } from "@quorate/world";
+import type { NameService } from "../bootstrap/discovery-world.ts";
+import type { ClientTls } from "../tls/client-tls.ts";
+import { addressText, type GatewayEndpoint } from "./balancer.ts";
+
+/** The gateway cannot start. The message names the cause. */
+export class GatewayError extends Error {
+  readonly kind = "Gateway";
+}
+
+export interface Discovery {
+  readonly domain: string;
+  /** The suffix of the services' names; may be empty. */
+  readonly serviceName: string;
+  /** Accepts records of endpoints without TLS, and checks no certificate. */
+  readonly isInsecure: boolean;
+  /** Checks the endpoints' certificates; null: they are left to the clients. */
+  readonly tls: Pick<ClientTls, "connect"> | null;
+  readonly names: NameService;
+  readonly timers: Timers;
+  readonly log: Log;
+}
+
+const HANDSHAKE_TIMEOUT_MS = 5000;
+/** Further records of a service are ignored. */
+const RECORDS_MAX = 100;
+
+/**
+ * The acceptable endpoints of `_etcd-client-ssl._tcp.DOMAIN` and `_etcd-client._tcp.DOMAIN`, which may be none. Rejects with GatewayError
+ * if neither name has records.
+ */
+export async function discoverEndpoints(discovery: Discovery): Promise<GatewayEndpoint[]> {
+  const { domain, serviceName, isInsecure, names, log } = discovery;
+  const problems: string[] = [];
+  const lookUp = async (service: string): Promise<GatewayEndpoint[]> => {
+    const name = `_${service}${serviceName === "" ? "" : `-${serviceName}`}._tcp.${domain}`;
+    const records = await names.services(name).catch((error: Error) => {
+      problems.push(error.message);
+      return [];
+    });
+    return records
+      .slice(0, RECORDS_MAX)
+      .map(({ target, ...rest }) => ({ ...rest, host: target.replace(/\.$/, "") }))
+      .filter(({ host }) => host !== "");
+  };
+  const secure = await lookUp("etcd-client-ssl");
+  const plain = await lookUp("etcd-client");
+  if (problems.length === 2) throw new GatewayError(`dns lookup errors: ${problems.join(" and ")}`);
+  const all = [...secure, ...plain];
+  log.info("discovered cluster from SRV", { "srv-server": domain, endpoints: all.map(addressText) });
+  if (isInsecure) return all;
+  const refusals = [
+    ...(await Promise.all(secure.map((endpoint) => certificateProblemOf(endpoint, discovery)))),
+    ...plain.map(() => "it has no TLS, which needs --insecure-discovery"),
+  ];
+  for (const [i, error] of refusals.entries()) {
+    if (error !== null) log.warn("ignored a discovered endpoint", { address: addressText(all[i]!), error });
+  }
+  return all.filter((_, i) => refusals[i] === null);
+}
+
+/** Null if the endpoint has a trusted certificate for the domain or for its own name. */
+async function certificateProblemOf(
+  endpoint: GatewayEndpoint,
+  { domain, tls, timers }: Discovery,
+): Promise<string | null> {
+  if (tls === null) return null;
+  let problem = "";
+  for (const name of [domain.replace(/\.$/, ""), endpoint.host]) {
+    const socket = tls.connect({ host: endpoint.host, port: endpoint.port }, name).on("error", () => {});
+    const timer = timers.after(HANDSHAKE_TIMEOUT_MS, () => socket.destroy(new Error("the TLS handshake timed out")));
+    try {
+      await once(socket, "secureConnect");
+      // A refused certificate destroys the socket within that event.
+      if (!socket.destroyed) return null;
+      problem = socket.errored!.message;
+    } catch (error) {
+      return (error as Error).message || "it does not accept connections";
+    } finally {
+      timer.cancel();
+      socket.destroy();
+    }
+  }
+  return problem;
+}
+
+export interface Listening {
+  /** An IP address; undefined for all. */
+  readonly host: string | undefined;
+  readonly port: number;
+  /** The IP addresses of this machine's interfaces. */
+  readonly ownAddresses: readonly string[];
+}
+
+/** Rejects with GatewayError if an endpoint has no address, or is the gateway, which would then connect to itself without end. */
+export async function checkEndpoints(
+  endpoints: readonly GatewayEndpoint[],
+  listening: Listening,
+  names: NameService,
+): Promise<void> {
+  for (const endpoint of endpoints) {
+    const addresses = await names.addresses(endpoint.host).catch((cause: unknown) => {
+      throw new GatewayError(`failed to resolve endpoint host: ${endpoint.host}`, { cause });
+    });
+    if (endpoint.port === listening.port && addresses.some((address) => leadsTo(plainAddress(address), listening))) {
+      throw new GatewayError(
+        `SRV or endpoint (${addressText(endpoint)}) should not resolve to the gateway listen addr`,
+      );
+    }
+  }
+}
+
+function leadsTo(address: string, { host = "::", ownAddresses }: Listening): boolean {
+  // The kernel dials the loopback address in place of the unspecified one.
+  const dialled = { "0.0.0.0": "127.0.0.1", "::": "::1" }[address] ?? address;
+  const isEverywhere = host === "::" || (host === "0.0.0.0" && !dialled.includes(":"));
+  return isEverywhere ? dialled.startsWith("127.") || ownAddresses.includes(dialled) : dialled === host;
+}

@@ -1,0 +1,80 @@
+/**
+ * `quorate gateway start` as a process: etcd's gateway, a TCP proxy that gives the clients of a machine one address for the cluster. It
+ * has no state, so a signal simply ends it. The package `gateway` is something else: a member's HTTP API.
+ */
+import { networkInterfaces } from "node:os";
+import { machineNames } from "../bootstrap/discovery-world.ts";
+import { ZapLog } from "../log/zap-log.ts";
+import { MachineClock, MachineTimers } from "../world/clock.ts";
+import { descriptorLimit } from "../world/process-figures.ts";
+import { MachineRandom } from "../world/random.ts";
+import { ServiceManager } from "../world/service-manager.ts";
+import { addressText, type GatewayEndpoint } from "./balancer.ts";
+import { checkEndpoints, discoverEndpoints, GatewayError } from "./endpoints.ts";
+import { TcpProxy } from "./tcp-proxy.ts";
+
+export interface GatewayOptions {
+  /** A name or an IP address; "" for all addresses. */
+  readonly listenHost: string;
+  readonly listenPort: number;
+  /** Used if discovery is off, or finds no acceptable endpoint. */
+  readonly endpoints: readonly GatewayEndpoint[];
+  readonly retryDelayMs: number;
+  /** The domain with the SRV records; "" for no discovery. */
+  readonly discoveryDomain: string;
+  readonly discoveryName: string;
+  readonly isDiscoveryInsecure: boolean;
+  /** Checks the certificates of discovered endpoints; "" for none. */
+  readonly trustedCaFile: string;
+}
+
+/** The default of a member's --max-client-connections. */
+const CONNECTIONS_MAX = 32_768;
+/** Open files for Node itself, for DNS and for probes. */
+const DESCRIPTORS_RESERVED = 64;
+
+/** Resolves when the gateway accepts connections, which it does until the process ends. Rejects with an error that has a `kind`. */
+export async function startGateway(options: GatewayOptions): Promise<void> {
+  const clock = new MachineClock();
+  const timers = new MachineTimers();
+  // A log that nobody reads any more must not end the gateway.
+  process.stderr.on("error", () => {});
+  const write = (line: string): void => void process.stderr.write(line);
+  const log = new ZapLog({ level: "info", format: "json", clock, write }).for("gateway");
+  const { listenHost, listenPort: port, retryDelayMs } = options;
+
+  let { endpoints } = options;
+  if (options.discoveryDomain !== "") {
+    const { discoveryDomain: domain, discoveryName: serviceName, isDiscoveryInsecure: isInsecure } = options;
+    const { ClientTls } = await import("../tls/client-tls.ts");
+    const trust = { certFile: null, keyFile: null, checksServer: true, wallMs: () => clock.wallMs() };
+    const tls =
+      options.trustedCaFile === "" || isInsecure ? null : new ClientTls({ ...trust, caFile: options.trustedCaFile });
+    const found = await discoverEndpoints({ domain, serviceName, isInsecure, tls, names: machineNames, timers, log });
+    if (found.length > 0) endpoints = found;
+    else log.warn("discovered no usable endpoint; using --endpoints");
+  } else if (options.trustedCaFile !== "") {
+    log.warn("--trusted-ca-file has no effect without --discovery-srv: clients verify the members through the gateway");
+  }
+  if (endpoints.length === 0) throw new GatewayError("no endpoints found");
+  const host = listenHost === "" ? undefined : await addressOf(listenHost);
+  const ownAddresses = Object.values(networkInterfaces()).flatMap((each = []) => each.map(({ address }) => address));
+  await checkEndpoints(endpoints, { host, port, ownAddresses }, machineNames);
+
+  // Each client takes two sockets.
+  const connectionsMax = Math.max(1, Math.min(CONNECTIONS_MAX, (descriptorLimit() - DESCRIPTORS_RESERVED) / 2)) | 0;
+  const proxy = new TcpProxy({ endpoints, retryDelayMs, connectionsMax, timers, random: new MachineRandom(), log });
+  const bound = await proxy.listen(host, port).catch((cause: Error) => {
+    throw new GatewayError(cause.message, { cause });
+  });
+  (await ServiceManager.find(process.env, timers, log)).ready();
+  log.info("ready to proxy client requests", { endpoints: endpoints.map(addressText), address: addressText(bound) });
+}
+
+async function addressOf(listenHost: string): Promise<string> {
+  try {
+    return (await machineNames.addresses(listenHost))[0]!;
+  } catch (cause) {
+    throw new GatewayError(`failed to resolve listen host: ${listenHost}`, { cause });
+  }
+}

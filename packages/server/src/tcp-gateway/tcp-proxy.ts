@@ -1,0 +1,158 @@
+/**
+ * Forwards each connection that it accepts to one endpoint, byte for byte, so TLS passes through. It stops reading from one side while
+ * the other does not take what was read, so a connection holds only its two sockets' buffers.
+ *
+ *   accepted ──▶ dialling ──▶ forwarding ──▶ one side has ended ──▶ closed: the other has ended too, or stays silent
+ *                 │    ▲
+ *                 └────┘ failed: the endpoint becomes inactive, and the next is tried
+ */
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
+import { formatDuration, Intervals, type Log, type Random, type Timers } from "@quorate/world";
+import { keepAlive } from "../world/sockets.ts";
+import { addressText, Balancer, type GatewayEndpoint } from "./balancer.ts";
+
+export interface TcpProxyOptions {
+  readonly endpoints: readonly GatewayEndpoint[];
+  /** How often inactive endpoints are probed. */
+  readonly retryDelayMs: number;
+  /** Further clients are disconnected at once. */
+  readonly connectionsMax: number;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly log: Log;
+}
+
+/** A host that drops packets would otherwise hold a client for the two minutes that the kernel tries. */
+export const DIAL_TIMEOUT_MS = 3000;
+/** A connection of which one side has ended is closed when the other has sent nothing for so long. */
+export const HALF_CLOSED_IDLE_MS = 30_000;
+
+export class TcpProxy {
+  readonly #options: TcpProxyOptions;
+  readonly #balancer: Balancer;
+  readonly #server: Server;
+  readonly #probes: Intervals;
+  readonly #probed: Set<GatewayEndpoint> = new Set();
+  readonly #sockets: Set<Socket> = new Set();
+
+  constructor(options: TcpProxyOptions) {
+    const { endpoints, connectionsMax, timers, random, log } = options;
+    this.#options = options;
+    this.#balancer = new Balancer(endpoints, random);
+    this.#probes = new Intervals(timers);
+    this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => void this.#serve(client));
+    this.#server.maxConnections = connectionsMax;
+    this.#server.on("drop", () => log.warn("rejected a client: too many connections", { limit: connectionsMax }));
+  }
+
+  /** `host`: undefined for all addresses. Resolves with the bound address; rejects with the system's error. */
+  async listen(host: string | undefined, port: number): Promise<GatewayEndpoint> {
+    await once(this.#server.listen({ port, ...(host === undefined ? {} : { host }) }), "listening");
+    this.#server.on("error", (error) => this.#options.log.warn("failed to accept a connection", { error }));
+    this.#probes.every(this.#options.retryDelayMs, () => {
+      for (const endpoint of this.#balancer.inactive) void this.#probe(endpoint);
+    });
+    const bound = this.#server.address() as AddressInfo;
+    return { host: bound.address, port: bound.port };
+  }
+
+  /** Stops listening, and closes all connections. */
+  close(): void {
+    this.#probes.stop();
+    this.#server.close();
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  async #serve(client: Socket): Promise<void> {
+    this.#adopt(client);
+    const tried = new Set<GatewayEndpoint>();
+    while (!client.destroyed) {
+      const endpoint = this.#balancer.pick(tried);
+      if (endpoint === null) {
+        this.#options.log.warn("rejected a client: no endpoint accepts connections");
+        client.destroy();
+        return;
+      }
+      tried.add(endpoint);
+      const member = await this.#dial(endpoint);
+      if (member instanceof Error) {
+        this.#deactivate(endpoint, member);
+      } else if (client.destroyed) {
+        member.destroy();
+      } else {
+        this.#forward(client, member);
+        this.#forward(member, client);
+        return;
+      }
+    }
+  }
+
+  #forward(from: Socket, to: Socket): void {
+    const closeWhenSilent = (): void => {
+      if (to.destroyed) return;
+      const bytesBefore = to.bytesRead;
+      const timer = this.#options.timers.after(HALF_CLOSED_IDLE_MS, () => {
+        to.off("close", cancel);
+        // A socket that is paused waits for a slow reader on the other side.
+        if (to.bytesRead > bytesBefore || (to.isPaused() && !from.destroyed)) closeWhenSilent();
+        else to.destroy();
+      });
+      const cancel = (): void => timer.cancel();
+      to.once("close", cancel);
+    };
+    from.pipe(to);
+    to.once("finish", closeWhenSilent);
+    from.once("close", () => {
+      // After an orderly end in both directions `to` closes by itself, when it has sent what it still holds.
+      if (!from.readableEnded || !from.writableFinished) to.destroy();
+    });
+  }
+
+  /** Resolves with the connection, or with why there is none. An endpoint that accepts is active. */
+  async #dial(endpoint: GatewayEndpoint): Promise<Socket | Error> {
+    const socket = connect({ host: endpoint.host, port: endpoint.port, allowHalfOpen: true, noDelay: true });
+    this.#adopt(socket);
+    const timer = this.#options.timers.after(DIAL_TIMEOUT_MS, () => {
+      socket.destroy(new Error(`no answer within ${formatDuration(DIAL_TIMEOUT_MS)}`));
+    });
+    try {
+      await once(socket, "connect");
+    } catch (error) {
+      // Node reports a name with several addresses as an AggregateError without a message.
+      return error instanceof AggregateError ? error.errors[0] : (error as Error);
+    } finally {
+      timer.cancel();
+    }
+    if (this.#balancer.inactive.delete(endpoint))
+      this.#options.log.info("activated", { address: addressText(endpoint) });
+    return socket;
+  }
+
+  #adopt(socket: Socket): void {
+    keepAlive(socket);
+    this.#sockets.add(socket);
+    // "close" follows each error, and is handled instead.
+    socket.on("error", () => {}).once("close", () => this.#sockets.delete(socket));
+  }
+
+  #deactivate(endpoint: GatewayEndpoint, error: Error): void {
+    if (this.#balancer.inactive.has(endpoint)) return;
+    this.#balancer.inactive.add(endpoint);
+    this.#warn("deactivated endpoint", endpoint, error);
+  }
+
+  async #probe(endpoint: GatewayEndpoint): Promise<void> {
+    if (this.#probed.has(endpoint)) return;
+    this.#probed.add(endpoint);
+    const outcome = await this.#dial(endpoint);
+    this.#probed.delete(endpoint);
+    if (!(outcome instanceof Error)) outcome.destroy();
+    else this.#warn("failed to activate endpoint (stay inactive for another interval)", endpoint, outcome);
+  }
+
+  #warn(message: string, endpoint: GatewayEndpoint, error: Error): void {
+    const { log, retryDelayMs } = this.#options;
+    log.warn(message, { address: addressText(endpoint), interval: formatDuration(retryDelayMs), error });
+  }
+}
