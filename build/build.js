@@ -17,6 +17,7 @@ import { consoleFiles } from "@quorate/console/build";
 import { build } from "esbuild";
 import { isCompiled, remember, sourcesNow } from "./compiled-from.js";
 import { declarations } from "./declarations.js";
+import { notices, packagesIn } from "./notices.js";
 
 const ROOT = fileURLToPath(new URL("../", import.meta.url));
 const DIST = join(ROOT, "dist");
@@ -41,9 +42,10 @@ const USUAL_OPTIONS = {
  * `quorate ctl` and the server have a file of their own each. In files that they shared, each would load parts of the other as well.
  * They are no ES modules: V8's code of a script can be kept, with the functions that were called (src/kept-code.ts).
  */
-async function buildApart(name, entry) {
+async function buildApart(name, entry, plugins) {
   const { outputFiles } = await build({
     ...USUAL_OPTIONS,
+    plugins,
     entryPoints: { [name]: join(ROOT, entry) },
     // Kept code belongs to one text, and is found by the file's name.
     entryNames: "[name]-[hash]",
@@ -61,6 +63,30 @@ async function buildApart(name, entry) {
   // A script cannot import by itself.
   const contents = Buffer.from(text.replaceAll(/\bimport\(/g, "here.import("));
   return { path, contents };
+}
+
+/**
+ * The code for S3 with the parts of the AWS SDK that it uses, in one file that nothing loads until a bucket is opened. `plugin` makes the
+ * other files import it.
+ */
+async function buildS3() {
+  const { outputFiles, metafile } = await build({
+    ...USUAL_OPTIONS,
+    absWorkingDir: ROOT,
+    entryPoints: { s3: join(ROOT, "packages/server/src/backups/bucket.ts") },
+    entryNames: "[name]-[hash]",
+    format: "esm",
+    // Unused code can be left out of the SDK's ES modules only.
+    mainFields: ["module", "main"],
+    conditions: ["module"],
+    // Users see none of its stack traces, and the names are a third of its size.
+    minifyIdentifiers: true,
+    metafile: true,
+  });
+  const [file] = outputFiles;
+  const imported = () => ({ path: `./${basename(file.path)}`, external: true });
+  const plugin = { name: "s3", setup: ({ onResolve }) => onResolve({ filter: /^\.\/bucket\.ts$/ }, imported) };
+  return { file, plugin, packages: packagesIn(metafile) };
 }
 
 /** In the other files these stand for what is apart. */
@@ -86,8 +112,9 @@ ${readFileSync(join(ROOT, "build/head.sh"), "utf8")}exec node "$0" "$@"
 
 /** The compiled files, as text or bytes by their path inside dist/. */
 async function compiled() {
-  const ctl = await buildApart("ctl", "packages/cli/src/ctl/ctl.ts");
-  const server = await buildApart("server", "packages/server/src/index.ts");
+  const s3 = await buildS3();
+  const ctl = await buildApart("ctl", "packages/cli/src/ctl/ctl.ts", [s3.plugin]);
+  const server = await buildApart("server", "packages/server/src/index.ts", [s3.plugin]);
   const nameOf = ({ path }) => JSON.stringify(basename(path));
   const { outputFiles } = await build({
     ...USUAL_OPTIONS,
@@ -103,7 +130,7 @@ async function compiled() {
     },
     splitting: true,
     format: "esm",
-    plugins: [APART],
+    plugins: [APART, s3.plugin],
     define: { CTL_FILE: nameOf(ctl), SERVER_FILE: nameOf(server) },
   });
   // For Jest, which has tests call require() and cannot load an ES module that way.
@@ -114,14 +141,15 @@ async function compiled() {
     format: "cjs",
     define: { "import.meta.filename": "__filename" },
   });
-  const compiledFiles = [...outputFiles, ctl, server, ...forRequire].map((file) => [
+  const compiledFiles = [...outputFiles, ctl, server, s3.file, ...forRequire].map((file) => [
     relative(DIST, file.path),
     file.contents,
   ]);
   const command = compiledFiles.find(([name]) => name === "quorate.js");
   command[1] = Buffer.concat([Buffer.from(HEAD), command[1]]);
   const page = [...(await consoleFiles())].map(([name, contents]) => [join("console", name), contents]);
-  return new Map([...compiledFiles, ...page]);
+  const licences = notices(ROOT, [...s3.packages, "node_modules/preact", "node_modules/uplot"]);
+  return new Map([...compiledFiles, ...page, ["THIRD-PARTY-NOTICES", licences]]);
 }
 
 async function client() {

@@ -38,7 +38,10 @@ const ROOMS: Readonly<Record<string, string>> = {
   member:
     "world protobuf api raft wal mvcc auth lease membership health rpc node:crypto{createHash} node:crypto{createHmac}",
   server:
-    "world crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates gateway member bcryptjs jose koffi s3mini yaml node:*",
+    "world crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates gateway member bcryptjs jose koffi yaml node:*",
+  // The AWS SDK is compiled into one file with these, and into no other.
+  "server/src/backups/bucket":
+    "@aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
   console: "health preact uplot",
   client: "world protobuf api rpc node:stream{Duplex}",
   "client/src/machine": "world api rpc certificates node:*",

@@ -16,12 +16,12 @@ import { olderNodes, without, withoutOlderNodes } from "./harness/programs.ts";
 const ROOT = join(import.meta.dirname, "..");
 const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
 /**
- * More is a sign that something got in which its users do not need. The client has a sixth of it. `quorate ctl`, `serve` and `utl` share no
- * large files, so that each starts quickly.
+ * More is a sign that something got in which its users do not need. The client and the AWS SDK have a tenth of it each. `quorate ctl`,
+ * `serve` and `utl` share no large files, so that each starts quickly.
  */
-const PACKED_BYTES_MOST = 1_700_000;
+const PACKED_BYTES_MOST = 1_950_000;
 /** With its dependencies, apart from the optional one. */
-const INSTALLED_BYTES_MOST = 7_300_000;
+const INSTALLED_BYTES_MOST = 7_700_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
 
 interface Packed {
@@ -49,7 +49,7 @@ describe("the package", { timeout: 300_000 }, () => {
       .map(({ path }) => path)
       .filter(
         (path) =>
-          !/^(dist\/.*\.(c?js|d\.c?ts)|dist\/client\/(LICENSE|README\.md|package\.json)|dist\/console\/(app|icon|index)\.(css|html|js|svg)(\.gz)?|docs\/(recipes\/)?[a-z0-9-]+\.md|(README|CHANGELOG)\.md|LICENSE|package\.json)$/.test(
+          !/^(dist\/.*\.(c?js|d\.c?ts)|dist\/THIRD-PARTY-NOTICES|dist\/client\/(LICENSE|README\.md|package\.json)|dist\/console\/(app|icon|index)\.(css|html|js|svg)(\.gz)?|docs\/(recipes\/)?[a-z0-9-]+\.md|(README|CHANGELOG)\.md|LICENSE|package\.json)$/.test(
             path,
           ),
       );
@@ -132,6 +132,8 @@ describe("the package", { timeout: 300_000 }, () => {
 
 /** What these need is compiled into the package, or used to compile it. */
 const COMPILED: readonly string[] = ["cli", "client", "console", "sim"];
+/** The rooms themselves and the AWS SDK are compiled into the package too. */
+const COMPILED_SCOPES = /^@(quorate|aws-sdk|smithy)\//;
 
 it("the package asks for the very versions that its rooms ask for", () => {
   const names = readdirSync(join(ROOT, "packages")).filter((name) => !COMPILED.includes(name));
@@ -139,11 +141,7 @@ it("the package asks for the very versions that its rooms ask for", () => {
     const wanted = names.flatMap((name) =>
       Object.entries(JSON.parse(readFileSync(join(ROOT, "packages", name, "package.json"), "utf8"))[kind] ?? {}),
     );
-    assert.deepEqual(
-      SETTINGS[kind],
-      Object.fromEntries(wanted.filter(([name]) => !name.startsWith("@quorate/"))),
-      kind,
-    );
+    assert.deepEqual(SETTINGS[kind], Object.fromEntries(wanted.filter(([name]) => !COMPILED_SCOPES.test(name))), kind);
   }
 });
 

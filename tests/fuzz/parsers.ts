@@ -42,5 +42,6 @@ export const PARSERS: Readonly<Record<string, string>> = {
   urls: "membership/src/urls.test.ts",
   "urls-of-clients": "client/src/cluster/endpoints.test.ts",
   "client-file": "client/src/machine/client-file.test.ts",
+  "aws-variables": "server/src/backups/bucket-settings.test.ts",
   crl: "server/src/tls/revocation-list.property.test.ts",
 };

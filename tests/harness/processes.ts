@@ -11,6 +11,7 @@ import { isServing } from "@quorate/local-cluster/answers";
 import { initialClusterOf, placeFlags } from "@quorate/local-cluster/flags";
 import { type MemberEnd, MemberProcess } from "@quorate/local-cluster/member-process";
 import { freePort } from "@quorate/local-cluster/ports";
+import "../../packages/server/src/testing/no-aws.ts";
 import { pathOf, unless } from "./programs.ts";
 
 /**

@@ -42,6 +42,7 @@ export type ProgramName =
   | "kube-controller-manager"
   | "kubectl"
   | "lua-cjson"
+  | "minio"
   | "nghttp"
   | "openssl"
   | "pgrep"

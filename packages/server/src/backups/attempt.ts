@@ -42,7 +42,10 @@ export interface Made {
 
 /** For a listing or a removal. */
 export const SHORT_WORK_MS = 60_000;
-/** Trying and storing may each take this long, and a second more for each of {@link SLOWEST_BYTES_PER_SECOND}. */
+/**
+ * Trying and storing may each take this long, and a second more for each of {@link SLOWEST_BYTES_PER_SECOND}. For S3 that time begins
+ * again whenever bytes move.
+ */
 const LONG_WORK_MS = 5 * 60_000;
 const SLOWEST_BYTES_PER_SECOND = 256 * 1024;
 const CAPTURES_MAX = 5;

@@ -22,9 +22,21 @@ const WORKS: Works = {
     await appendDigest(path);
     return tryRestoring(path, expected);
   },
-  put: async (place, path, name) => (await openPlace(place)).put(path, name),
+  put: async (place, path, name) => (await openPlace(place)).put(path, name, progressReporter()),
   remove: async (place, name) => (await openPlace(place)).remove(name),
 };
+
+const PROGRESS_EVERY_MS = 1000;
+
+/** Keeps the member from giving up a transfer that is slow and moves. */
+function progressReporter(): () => void {
+  let reportedAtMs = Number.NEGATIVE_INFINITY;
+  return () => {
+    if (performance.now() - reportedAtMs < PROGRESS_EVERY_MS) return;
+    reportedAtMs = performance.now();
+    process.send!({ isProgress: true } satisfies Answer, () => {});
+  };
+}
 
 /** Lets the member have the processor first, and has Linux end this process instead of the member when memory runs out. */
 function giveWay(): void {

@@ -1,87 +1,293 @@
-/** What a real server does not do on demand. tests/backups.test.ts has a real one. */
+/** What a real server does not do on demand. tests/backups.test.ts and tests/s3.test.ts have real ones. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { createServer, type IncomingMessage } from "node:http";
-import type { AddressInfo } from "node:net";
-import { type TestContext, test } from "node:test";
-import { endpointOf } from "./bucket.ts";
-import { openPlace, type Place } from "./index.ts";
+import { randomBytes } from "node:crypto";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, type TestContext, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { alternativeNames, buildCertificate } from "@quorate/certificates/testing";
+import { etagOf, FakeS3, type S3Call } from "../testing/fake-s3.ts";
+import { openBucket, partsOf } from "./bucket.ts";
+import { TIMING, type Timing } from "./bucket-client.ts";
+import type { Place } from "./place.ts";
 
 const KEYS = { AWS_ACCESS_KEY_ID: "the-id", AWS_SECRET_ACCESS_KEY: "the-secret" };
+const ADDRESS = { kind: "bucket", text: "s3://vault/a", bucket: "vault", prefix: "a/" } as const;
 const NAME = "quorate-20260101T000000Z-rev1-c1.db";
+const OF_A_CLONE = "quorate-20260101T000000Z-rev1-0123abcd-c1.db";
+const KEY = `a/${NAME}`;
+const MIB = 1024 * 1024;
+const STALLING = { stallMs: 50, slowestBytesPerSecond: 2 ** 40 };
 
-/** A bucket whose server answers as told. `seen` has the requests. */
-async function bucket(
-  t: TestContext,
-  answer: (request: IncomingMessage) => readonly [number, string],
-  more: NodeJS.ProcessEnv = {},
-): Promise<{ place: Place; seen: IncomingMessage[] }> {
-  const seen: IncomingMessage[] = [];
-  const server = createServer((request, response) => {
-    seen.push(request);
-    const [status, body] = answer(request);
-    request.resume().on("end", () => response.writeHead(status, { connection: "close" }).end(body));
-  });
-  t.after(() => server.close());
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const AWS_ENDPOINT_URL = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  return { place: await openPlace("s3://vault/a", { ...KEYS, AWS_ENDPOINT_URL, ...more }), seen };
+const folder = mkdtempSync(join(tmpdir(), "quorate-"));
+after(() => rmSync(folder, { recursive: true }));
+const SMALL = fileOf("small", 300_000);
+const IN_PARTS = fileOf("in-parts", 8 * MIB + 1000);
+
+function fileOf(name: string, sizeBytes: number): { path: string; bytes: Buffer } {
+  const file = { path: join(folder, name), bytes: randomBytes(sizeBytes) };
+  writeFileSync(file.path, file.bytes);
+  return file;
 }
 
-test("without both keys nobody is asked", async () => {
-  await assert.rejects(openPlace("s3://vault", { AWS_ACCESS_KEY_ID: "the-id" }), /are not both set/);
+function open(s3: FakeS3, timing: Partial<Timing> = {}, more: NodeJS.ProcessEnv = {}): Promise<Place> {
+  const environment = { ...KEYS, AWS_ENDPOINT_URL: s3.endpoint, ...more };
+  return openBucket(ADDRESS, environment, { ...TIMING, backoffMs: 1, ...timing });
+}
+
+async function bucket(t: TestContext, faults: FakeS3["faults"] = {}, timing: Partial<Timing> = {}) {
+  const s3 = await FakeS3.start(t);
+  Object.assign(s3.faults, faults);
+  return { s3, place: await open(s3, timing) };
+}
+
+/** The fault happens in the first `count` calls only. */
+function atFirst(count: number, fault: (call: S3Call) => unknown): (call: S3Call) => unknown {
+  return (call) => (call.count <= count ? fault(call) : call.serve());
+}
+
+const unavailable = (call: S3Call): Promise<void> => call.refuse(503, "SlowDown");
+const silent = (): void => {};
+
+/** Begins the answer with SMALL, and sends only so much of it. */
+function begin({ response }: S3Call, sizeBytes: number, then: () => void = () => response.destroy()): void {
+  response.writeHead(200, { "content-length": SMALL.bytes.length, ...etagOf(SMALL.bytes) });
+  response.write(SMALL.bytes.subarray(0, sizeBytes), then);
+}
+
+async function fetched(place: Place): Promise<Buffer> {
+  const path = join(mkdtempSync(join(folder, "fetched-")), NAME);
+  await place.fetch(NAME, path).catch((error) => {
+    assert.ok(!existsSync(path), "a part of the backup has stayed");
+    throw error;
+  });
+  return readFileSync(path);
+}
+
+test("uploads carry the MD5 that Object Lock requires, and none of the checksums that other servers reject", async (t) => {
+  const { s3, place } = await bucket(t);
+  for (const { path, bytes } of [SMALL, IN_PARTS]) {
+    await place.put(path, NAME);
+    assert.ok((await fetched(place)).equals(bytes));
+    assert.equal((await place.list())[0]!.sizeBytes, bytes.length);
+  }
+  assert.equal(s3.operations.filter((each) => each === "UploadPart").length, 2);
 });
 
-test("the endpoint is Amazon's in the region, unless a variable names another", () => {
-  assert.equal(endpointOf("vault", "eu-west-1", {}), "https://vault.s3.eu-west-1.amazonaws.com");
-  assert.equal(endpointOf("a.b", "eu-west-1", {}), "https://s3.eu-west-1.amazonaws.com/a.b");
-  const both = { AWS_ENDPOINT_URL: "http://all", AWS_ENDPOINT_URL_S3: "https://s3:9000/" };
-  assert.equal(endpointOf("vault", "x", both), "https://s3:9000/vault");
-  for (const AWS_ENDPOINT_URL of ["s3:9000", "http://me:secret@s3"]) {
-    assert.throws(() => endpointOf("vault", "x", { AWS_ENDPOINT_URL }), /^Error: AWS_ENDPOINT_URL has to be http/);
+test("the SDK's checksum takes the place of the MD5 if a variable asks for it", async (t) => {
+  const { s3 } = await bucket(t);
+  const place = await open(s3, {}, { AWS_REQUEST_CHECKSUM_CALCULATION: "when_supported" });
+  await assert.rejects(place.put(SMALL.path, NAME), /501 NotImplemented: A header you provided/);
+  const { headers } = s3.calls[0]!.request;
+  assert.deepEqual([headers["content-md5"], headers["x-amz-checksum-crc32"]?.length], [undefined, 8]);
+});
+
+test("every size up to S3's limit fits into 10,000 parts, of which 32 MiB or a single one are sent at a time", () => {
+  for (const size of [0, 2 ** 31, 2 ** 32, 2 ** 32 + 1, 80_000 * MIB, 80_000 * MIB + 1, 2 ** 40, 5 * 2 ** 40]) {
+    const { partSize, queueSize } = partsOf(size);
+    assert.ok(partSize >= 5 * MIB && Math.ceil(size / partSize) <= 10_000, `${size}`);
+    assert.ok(queueSize === 1 || (queueSize > 1 && queueSize * partSize <= 32 * MIB), `${size}`);
   }
 });
 
-test("a session's token is sent and signed", async (t) => {
-  const { place, seen } = await bucket(t, () => [200, "<ListBucketResult><Name>vault</Name></ListBucketResult>"], {
-    AWS_SESSION_TOKEN: "the-token",
+test("a listing has all pages, and sizes beyond 2^32", async (t) => {
+  const page = (name: string, rest: string): string =>
+    `<ListBucketResult><Contents><Key>a/${name}</Key><Size>${2 ** 32 + 5}</Size></Contents>${rest}</ListBucketResult>`;
+  const more = "<IsTruncated>true</IsTruncated><NextContinuationToken>next</NextContinuationToken>";
+  const { place } = await bucket(t, {
+    ListObjectsV2: ({ url, answer }) =>
+      answer(
+        200,
+        url.searchParams.has("continuation-token") ? page(NAME, "") : page(NAME.replace("rev1", "rev2"), more),
+      ),
   });
-  assert.deepEqual(await place.list(), []);
-  assert.equal(seen[0]!.headers["x-amz-security-token"], "the-token");
-  assert.match(seen[0]!.headers.authorization!, /SignedHeaders=\S*x-amz-security-token/);
-});
-
-test("of a refusal only the status and the code are told", async (t) => {
-  const { place } = await bucket(t, () => [
-    403,
-    "<Error><Code>InvalidAccessKeyId</Code><Message>the-id</Message></Error>",
-  ]);
-  await assert.rejects(place.list(), { message: "the server answers 403 InvalidAccessKeyId" });
-});
-
-test("a page that is no listing is not taken for an empty bucket", async (t) => {
-  const { place } = await bucket(t, () => [200, "Welcome"]);
-  await assert.rejects(place.list());
-});
-
-test("an object that is read back changed is removed", async (t) => {
-  const { place, seen } = await bucket(t, ({ method }) => [200, method === "GET" ? "something else" : ""]);
-  await assert.rejects(place.put(import.meta.filename, NAME), /other bytes/);
   assert.deepEqual(
-    seen.map(({ method, url }) => `${method} ${url}`),
-    ["PUT", "GET", "DELETE"].map((method) => `${method} /vault/a/${NAME}`),
+    (await place.list()).map(({ revision, sizeBytes }) => [revision, sizeBytes]),
+    [1, 2].map((revision) => [revision, 2 ** 32 + 5]),
   );
 });
 
-test("uploads in parts are aborted if they are this cluster's and old", async (t) => {
-  const names = [NAME, NAME.replace("c1", "c2"), NAME.replace("0101", "0102"), "quorate-mine"];
+test("a page that is no listing, or only the start of one, is not taken for the bucket's contents", async (t) => {
+  const cut = "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>";
+  for (const page of ["Welcome", "", "<html><body>Welcome</body></html>", cut, Buffer.alloc(17 * MIB)]) {
+    const { place } = await bucket(t, { ListObjectsV2: (call) => call.answer(200, page) });
+    await assert.rejects(place.list(), /the server/);
+  }
+});
+
+test("transient errors of every step are retried", async (t) => {
+  const steps = ["CreateMultipartUpload", "UploadPart", "CompleteMultipartUpload", "GetObject"];
+  for (const fault of [unavailable, ({ response }: S3Call) => response.destroy()]) {
+    const { s3, place } = await bucket(t, Object.fromEntries(steps.map((step) => [step, atFirst(3, fault)])));
+    await place.put(IN_PARTS.path, NAME);
+    assert.ok(s3.objects.get(KEY)!.equals(IN_PARTS.bytes));
+  }
+});
+
+const FAILED_READS: Readonly<Record<string, (call: S3Call) => unknown>> = {
+  "503": unavailable,
+  "404": (call) => call.refuse(404, "NoSuchKey"),
+  "a broken connection": (call) => begin(call, 1000),
+  "a proxy's web page": (call) => call.answer(200, "Back soon", { "content-type": "text/html" }),
+  "bytes that change on the way": (call) => call.answer(200, `noise ${call.count}`),
+};
+
+for (const [what, fault] of Object.entries(FAILED_READS)) {
+  test(`${what} during verification: once is no failure, and always does not delete the backup`, async (t) => {
+    await (await bucket(t, { GetObject: atFirst(1, fault) })).place.put(SMALL.path, NAME);
+    const { s3, place } = await bucket(t, { GetObject: fault });
+    await assert.rejects(place.put(SMALL.path, NAME), /was uploaded and is kept/);
+    assert.ok(s3.objects.get(KEY)!.equals(SMALL.bytes));
+  });
+}
+
+test("an object that is read back changed twice is deleted, or the error says that it could not be", async (t) => {
+  const { s3, place } = await bucket(t, { GetObject: (call) => call.answer(200, "something else") });
+  await assert.rejects(place.put(SMALL.path, NAME), /other bytes than it was given; quorate-\S+ was deleted/);
+  assert.deepEqual(s3.operations, ["PutObject", "GetObject", "GetObject", "DeleteObject"]);
+  s3.faults.DeleteObject = (call) => call.refuse(403, "AccessDenied");
+  await assert.rejects(place.put(SMALL.path, NAME), /could not be deleted: .* needs s3:DeleteObject/);
+});
+
+test("an error inside the 200 that completes an upload is retried, and fails the backup if it stays", async (t) => {
+  const error = '<?xml version="1.0" encoding="UTF-8"?>\n  \n<Error><Code>InternalError</Code></Error>';
+  for (const body of [error, ` \n${error}\n`, "  "]) {
+    const fault = (call: S3Call): Promise<void> => call.answer(200, body);
+    const { s3, place } = await bucket(t, { CompleteMultipartUpload: fault });
+    await assert.rejects(place.put(IN_PARTS.path, NAME), /the server answers 200 with an error( InternalError)?$/);
+    assert.deepEqual([s3.objects.size, s3.uploads.size], [0, 0]);
+  }
+  const { place } = await bucket(t, { CompleteMultipartUpload: atFirst(1, (call) => call.answer(200, `${error}\n`)) });
+  await place.put(IN_PARTS.path, NAME);
+});
+
+test("an upload whose completion lost its answer is verified like any other", async (t) => {
+  const lost = (call: S3Call): Promise<void> => {
+    t.mock.method(call.response, "end", () => call.response.destroy());
+    return call.serve();
+  };
+  const { s3, place } = await bucket(t, { CompleteMultipartUpload: atFirst(1, lost) });
+  await place.put(IN_PARTS.path, NAME);
+  assert.equal(s3.operations.at(-1), "GetObject");
+});
+
+test("a failed upload is aborted, and its own error is told even if the abort fails", async (t) => {
+  const { s3, place } = await bucket(t, { UploadPart: (call) => call.refuse(507, "QuotaExceeded") });
+  await assert.rejects(place.put(IN_PARTS.path, NAME), { message: "the server answers 507 QuotaExceeded" });
+  assert.equal(s3.uploads.size, 0);
+  s3.faults.AbortMultipartUpload = (call) => call.refuse(403, "AccessDenied");
+  await assert.rejects(place.put(IN_PARTS.path, NAME), /507 QuotaExceeded/);
+});
+
+test("uploads are aborted later if they are this cluster's, old, and have got no part lately", async (t) => {
+  const names = [NAME, NAME.replace("c1", "c2"), NAME.replace("0101", "0102"), "quorate-mine", NAME, OF_A_CLONE];
   const uploads = names.map((name, i) => `<Upload><Key>a/${name}</Key><UploadId>u${i}</UploadId></Upload>`).join("");
-  const { place, seen } = await bucket(t, ({ method }) =>
-    method === "GET" ? [200, `<ListMultipartUploadsResult>${uploads}</ListMultipartUploadsResult>`] : [204, ""],
-  );
-  await place.prepare("c1", Date.UTC(2026, 0, 2));
+  const moving = "<ListPartsResult><Part><LastModified>2026-01-01T23:00:00Z</LastModified></Part></ListPartsResult>";
+  const { s3, place } = await bucket(t, {
+    ListMultipartUploads: (call) =>
+      call.answer(200, `<ListMultipartUploadsResult>${uploads}</ListMultipartUploadsResult>`),
+    ListParts: (call) => (call.count === 2 ? call.answer(200, moving) : call.refuse(403, "AccessDenied")),
+  });
+  await place.prepare("c1", Date.UTC(2026, 0, 2), ({ name }) => name !== OF_A_CLONE);
+  const aborted = s3.calls.filter(({ operation }) => operation === "AbortMultipartUpload");
   assert.deepEqual(
-    seen.slice(1).map(({ method, url }) => `${method} ${url}`),
-    [`DELETE /vault/a/${NAME}?uploadId=u0`],
+    aborted.map(({ key, url }) => [key, url.searchParams.get("uploadId")]),
+    [[KEY, "u0"]],
   );
+});
+
+test("a server that refuses to list uploads, or hangs in that, still takes backups", async (t) => {
+  await (await bucket(t)).place.prepare("c1", 0);
+  await (await bucket(t, { ListMultipartUploads: silent }, STALLING)).place.prepare("c1", 0);
+});
+
+test("a download that breaks goes on where it was, also at a server without ranges", async (t) => {
+  const { s3, place } = await bucket(t, {
+    GetObject: atFirst(1, (call) => begin(call, 1000, () => call.response.socket!.end())),
+  });
+  s3.objects.set(KEY, SMALL.bytes);
+  assert.ok((await fetched(place)).equals(SMALL.bytes));
+  assert.equal(s3.calls[1]!.request.headers.range, "bytes=1000-");
+  s3.faults.GetObject = (call) => begin(call, (call.count - 2) * 30_000, () => call.response.socket!.end());
+  assert.ok((await fetched(place)).equals(SMALL.bytes));
+});
+
+test("a download is not pieced together from two versions of an object", async (t) => {
+  const { s3, place } = await bucket(t, {
+    GetObject: atFirst(1, (call) => begin(call, 1000, () => call.response.socket!.end())),
+  });
+  s3.objects.set(KEY, randomBytes(SMALL.bytes.length));
+  await assert.rejects(fetched(place), /replaced while it was read/);
+});
+
+test("a request that stalls fails with the server's name, wherever it stalls", async (t) => {
+  const stalled = /http:\/\/127\.0\.0\.1:\d+: no answer for \d+ s$/;
+  const halfway = (call: S3Call): void => begin(call, 1000, silent);
+  const faults = { ListObjectsV2: silent, PutObject: silent, GetObject: halfway };
+  const { s3, place } = await bucket(t, faults, STALLING);
+  await assert.rejects(place.list(), stalled);
+  await assert.rejects(place.put(SMALL.path, NAME), stalled);
+  await assert.rejects(fetched(place), stalled);
+  s3.faults.ListObjectsV2 = halfway;
+  await assert.rejects(place.list(), stalled);
+});
+
+test("over HTTPS, transfers that move take as long as they need, and report their progress", async (t) => {
+  const { pem, keyPem } = buildCertificate({ name: "s3", extensions: [alternativeNames("IP:7f000001")] });
+  const caPath = join(folder, "ca.pem");
+  writeFileSync(caPath, `\uFEFF${pem.replaceAll("\n", "\r\n")}`);
+  const s3 = await FakeS3.start(t, { cert: pem, key: keyPem });
+  // The kernel takes the whole upload at once, so the client sees no progress until the answer comes.
+  s3.faults.PutObject = async (call) => {
+    await sleep(1500);
+    await call.serve();
+  };
+  s3.faults.GetObject = async (call) => {
+    begin(call, 0, silent);
+    for (let offset = 0; offset < SMALL.bytes.length; offset += 10_000) {
+      await sleep(50);
+      call.response.write(SMALL.bytes.subarray(offset, offset + 10_000));
+    }
+    call.response.end();
+  };
+  await assert.rejects((await open(s3)).list(), /AWS_CA_BUNDLE names the CA to trust/);
+  let progress = 0;
+  await (await open(s3, { stallMs: 1000 }, { AWS_CA_BUNDLE: `${caPath}\n` })).put(SMALL.path, NAME, () => progress++);
+  assert.ok(progress >= 30);
+});
+
+test("errors name their cause, and hold nothing that the server quotes of the credentials", async (t) => {
+  const token = "FwoGZXIvYXdzEBYaDHqa0AP1/abc+def==";
+  const quoted = `the-id the-secret ${token} ${encodeURIComponent(token)} ${token.slice(3, 30)} \u001b[2J`;
+  const { s3 } = await bucket(t);
+  const place = await open(s3, {}, { AWS_SESSION_TOKEN: token });
+  const rows = [
+    [403, "InvalidAccessKeyId", "403 InvalidAccessKeyId: it does not know the access key id"],
+    [
+      403,
+      "SignatureDoesNotMatch",
+      "403 SignatureDoesNotMatch: the secret access key is wrong, or a proxy has changed the request",
+    ],
+    [400, "ExpiredToken", "400 ExpiredToken: the session token has expired"],
+    [403, "AccessDenied", "403 AccessDenied: the request needs s3:ListBucket"],
+    [404, "NoSuchBucket", "404 NoSuchBucket: there is no such bucket"],
+    [301, "PermanentRedirect", "301 PermanentRedirect: set AWS_REGION to the bucket's region"],
+    [
+      403,
+      "SecondLevelDomainForbidden",
+      "403 SecondLevelDomainForbidden: the server wants the bucket in the host name: set AWS_S3_ADDRESSING_STYLE=virtual",
+    ],
+    [400, "InvalidArgument", "400 InvalidArgument: *** *** *** *** ***  [2J"],
+    [400, "the-id", "400"],
+  ] as const;
+  for (const [status, code, expected] of rows) {
+    s3.faults.ListObjectsV2 = (call) => call.refuse(status, code, quoted);
+    await assert.rejects(place.list(), { message: `the server answers ${expected}` });
+  }
+  s3.faults.ListObjectsV2 = (call) => call.answer(502, `<html>${quoted}`);
+  await assert.rejects(place.list(), { message: "the server answers 502" });
+  const elsewhere = "<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>";
+  s3.faults.ListObjectsV2 = (call) => call.answer(400, elsewhere);
+  await assert.rejects(place.list(), /set AWS_REGION to eu-west-1$/);
 });

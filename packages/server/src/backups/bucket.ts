@@ -1,147 +1,248 @@
 /**
  * Backups under a prefix in a bucket of S3, or of a server that speaks its API. An object appears whole or not at all, also one that
- * is sent in parts, so it gets its name at once; it is removed again if it cannot be read back as it was sent.
+ * is sent in parts, so it gets its name at once. It is then read back, and deleted only if that proves it wrong: an object that cannot
+ * be read may well be good.
  *
- * Only variables say who calls and where. No file of credentials is read, and no metadata service is asked.
+ * This file, those that it imports and the AWS SDK are compiled into a file of their own (build/build.js), which only S3 loads.
  */
-import { createReadStream, createWriteStream, openAsBlob, readFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { createReadStream } from "node:fs";
+import { open, rm, stat } from "node:fs/promises";
+import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import type { S3mini } from "s3mini";
-import { fetchWith } from "./bucket-requests.ts";
+import {
+  AbortMultipartUploadCommand,
+  DeleteObjectCommand,
+  GetObjectCommand,
+  ListMultipartUploadsCommand,
+  ListObjectsV2Command,
+  paginateListParts,
+} from "@aws-sdk/client-s3";
+import { Upload } from "@aws-sdk/lib-storage";
+import { type BucketClient, backOff, openClient, RETRIES_MAX, TIMING, type Timing } from "./bucket-client.ts";
+import { BucketError, explained, type SdkError, StalledError } from "./bucket-errors.ts";
 import { type Backup, backupOf, byTime, type PlaceAddress } from "./names.ts";
-import { compare, type Place } from "./place.ts";
+import type { Place } from "./place.ts";
 
 type BucketAddress = Extract<PlaceAddress, { kind: "bucket" }>;
+type Limit = { readonly abortSignal: AbortSignal };
 
 /** More objects than a backup each minute makes in two months. */
 const LISTED_MAX = 100_000;
-/** An upload in parts that began so long ago has no sender any more. Its parts cost money until it is aborted. */
+const PAGES_MAX = 2000;
+/** An upload that has got no part for so long has no sender any more. Its parts cost money until it is aborted. */
 const ABANDONED_MS = 6 * 3_600_000;
+const PART_BYTES = 8 * 1024 * 1024;
+/** The limit of S3. */
+const PARTS_MAX = 10_000;
+/** The parts that are being sent have at most this size together, unless a single one is larger. */
+const SENDING_BYTES_MAX = 4 * PART_BYTES;
 
-/** Rejects with an Error that names the variable which is missing or wrong. */
-export async function openBucket(address: BucketAddress, environment: NodeJS.ProcessEnv): Promise<Place> {
-  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = environment;
-  if (!accessKeyId || !secretAccessKey) throw new Error("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not both set");
-  const region = environment.AWS_REGION || environment.AWS_DEFAULT_REGION || "us-east-1";
-  const endpoint = endpointOf(address.bucket, region, environment);
-  const fetch = fetchWith(authoritiesIn(environment.AWS_CA_BUNDLE));
-  const { S3mini } = await import("s3mini");
-  const client = new S3mini({ accessKeyId, secretAccessKey, region, endpoint, fetch });
-  if (environment.AWS_SESSION_TOKEN) signWithToken(client, environment.AWS_SESSION_TOKEN);
-  return new Bucket(address, client);
+/** Finds the credentials. Rejects with an Error that names the setting which is missing or wrong. */
+export async function openBucket(
+  address: BucketAddress,
+  environment: NodeJS.ProcessEnv,
+  timing: Timing = TIMING,
+): Promise<Place> {
+  return new Bucket(address, await openClient(address.bucket, environment, timing), timing);
 }
 
-/** The URL of the bucket. */
-export function endpointOf(bucket: string, region: string, environment: NodeJS.ProcessEnv): string {
-  if (!/^[\w-]+$/.test(region)) throw new Error("AWS_REGION is not the name of a region");
-  const given = environment.AWS_ENDPOINT_URL_S3 || environment.AWS_ENDPOINT_URL;
-  if (!given) {
-    const host = `s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
-    // Amazon's certificates cover one label before the host.
-    return bucket.includes(".") ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
-  }
-  const url = URL.canParse(given) ? new URL(given) : null;
-  if (url === null || !/^https?:$/.test(url.protocol) || url.username !== "" || url.password !== "") {
-    throw new Error("AWS_ENDPOINT_URL has to be http://HOST:PORT or https://HOST:PORT, without a user");
-  }
-  return `${url.origin}${url.pathname.replace(/\/+$/, "")}/${bucket}`;
-}
-
-function authoritiesIn(path: string | undefined): Buffer | undefined {
-  try {
-    return path ? readFileSync(path) : undefined;
-  } catch (error) {
-    throw new Error(`AWS_CA_BUNDLE cannot be read: ${(error as Error).message}`, { cause: error });
-  }
-}
-
-/**
- * Temporary credentials have a token, which must be among the signed headers of every request. s3mini has no option for it, and signs
- * all requests in one method. Its version is pinned, and bucket.test.ts fails if that method changes.
- */
-function signWithToken(client: S3mini, token: string): void {
-  type Sign = (method: string, key: string, query: object, headers: object) => Promise<unknown>;
-  const signer = client as unknown as { _sign: Sign };
-  const sign = signer._sign.bind(client);
-  signer._sign = (method, key, query, headers) =>
-    sign(method, key, query, { ...headers, "x-amz-security-token": token });
-}
-
-interface Upload {
-  readonly Key: string;
-  readonly UploadId: string;
+/** How a file is cut into parts, and how many of them are sent at a time. */
+export function partsOf(sizeBytes: number): { partSize: number; queueSize: number } {
+  const partSize = Math.max(PART_BYTES, Math.ceil(sizeBytes / PARTS_MAX));
+  return { partSize, queueSize: Math.max(1, Math.floor(SENDING_BYTES_MAX / partSize)) };
 }
 
 class Bucket implements Place {
   readonly text: string;
+  readonly #bucket: string;
   readonly #prefix: string;
-  readonly #client: S3mini;
+  readonly #client: BucketClient;
+  readonly #timing: Timing;
 
-  constructor({ text, prefix }: BucketAddress, client: S3mini) {
+  constructor({ text, bucket, prefix }: BucketAddress, client: BucketClient, timing: Timing) {
     this.text = text;
+    this.#bucket = bucket;
     this.#prefix = prefix;
     this.#client = client;
+    this.#timing = timing;
   }
 
   async list(): Promise<Backup[]> {
-    const objects = await this.#client.listObjects("/", `${this.#prefix}quorate-`, LISTED_MAX).catch(explain);
-    if (objects === null) throw new Error("there is no such bucket");
-    if (objects.length >= LISTED_MAX) throw new Error(`there are more than ${LISTED_MAX} backups under this prefix`);
-    return objects.flatMap(({ Key, Size }) => backupOf(Key.slice(this.#prefix.length), Size) ?? []).sort(byTime);
+    const backups: Backup[] = [];
+    const wanted = { Bucket: this.#bucket, Prefix: `${this.#prefix}quorate-`, Delimiter: "/" };
+    let ContinuationToken: string | undefined;
+    for (let count = 0; count < PAGES_MAX && backups.length <= LISTED_MAX; count++) {
+      const listing = new ListObjectsV2Command({ ...wanted, ContinuationToken });
+      const page = await this.#client.s3.send(listing).catch(this.#explain("s3:ListBucket"));
+      // The SDK reads any web page as an empty listing.
+      if ((page.Name ?? page.IsTruncated ?? page.KeyCount ?? page.Contents) === undefined) {
+        throw new BucketError("the server's answer is no listing of a bucket; check AWS_ENDPOINT_URL");
+      }
+      backups.push(...(page.Contents ?? []).flatMap(({ Key, Size }) => this.#backupOf(Key, Size) ?? []));
+      if (page.IsTruncated !== true) return backups.sort(byTime);
+      ContinuationToken = page.NextContinuationToken;
+      if (!ContinuationToken) throw new BucketError("the server has cut its listing short, and offers no next page");
+    }
+    throw new BucketError(`there are more than ${LISTED_MAX} backups under this prefix`);
   }
 
   async fetch(name: string, path: string): Promise<void> {
-    await pipeline(await this.#read(name), createWriteStream(path, { flags: "wx", mode: 0o600 }));
-  }
-
-  async prepare(clusterId: string, nowMs: number): Promise<void> {
-    // Backups work without the right to see or abort uploads, which many policies do not grant.
-    await this.#abortAbandoned(clusterId, nowMs).catch(() => {});
-  }
-
-  async put(path: string, name: string): Promise<void> {
-    // A file of more than 8 MiB goes in parts of that size, of which four are in memory at a time.
-    const answer = await this.#client.putAnyObject(this.#prefix + name, await openAsBlob(path)).catch(explain);
-    if ("body" in answer) await answer.body?.cancel();
+    const file = await open(path, "wx", 0o600);
     try {
-      await compare(createReadStream(path), () => this.#read(name));
+      await pipeline(this.#read(name), file.createWriteStream());
     } catch (error) {
-      await this.remove(name).catch(() => {});
+      await rm(path, { force: true });
       throw error;
     }
   }
 
+  async prepare(clusterId: string, nowMs: number, isOwn: (backup: Backup) => boolean = () => true): Promise<void> {
+    const isOfCluster = (backup: Backup): boolean => backup.clusterId === clusterId && isOwn(backup);
+    // Backups work without the right to see or abort uploads, which many policies do not grant.
+    const abortSignal = AbortSignal.timeout(Math.ceil(this.#timing.stallMs / 3));
+    await this.#abortAbandoned(isOfCluster, nowMs, { abortSignal }).catch(() => {});
+  }
+
+  async put(path: string, name: string, onProgress: () => void = () => {}): Promise<void> {
+    const digest = await digestOf(createReadStream(path));
+    this.#client.requests.onProgress = onProgress;
+    await this.#upload(path, name);
+    await this.#verify(name, digest);
+  }
+
   async remove(name: string): Promise<void> {
-    await this.#client.deleteObject(this.#prefix + name).catch(explain);
-  }
-
-  async #read(name: string): Promise<AsyncIterable<Uint8Array>> {
-    const answer = await this.#client.getObjectResponse(this.#prefix + name).catch(explain);
-    if (!answer?.body) throw new Error("there is no such object");
-    return answer.body;
-  }
-
-  async #abortAbandoned(clusterId: string, nowMs: number): Promise<void> {
-    const answer = await this.#client.listMultipartUploads("/", "", "GET", { prefix: `${this.#prefix}quorate-` });
-    const { ListMultipartUploadsResult: result } = answer as {
-      ListMultipartUploadsResult?: { Upload?: Upload | Upload[] };
-    };
-    for (const { Key, UploadId } of [result?.Upload ?? []].flat()) {
-      const backup = Key.startsWith(this.#prefix) ? backupOf(Key.slice(this.#prefix.length)) : null;
-      if (backup?.clusterId !== clusterId || nowMs - backup.timeMs < ABANDONED_MS) continue;
-      await this.#client.abortMultipartUpload(Key, UploadId);
+    try {
+      await this.#client.s3.send(new DeleteObjectCommand(this.#objectOf(name)));
+    } catch (error) {
+      // Amazon answers 204 for an object that is gone already, and Google 404.
+      if ((error as SdkError).Code !== "NoSuchKey") this.#explain("s3:DeleteObject")(error as SdkError);
     }
+  }
+
+  async #upload(path: string, name: string): Promise<void> {
+    const { s3 } = this.#client;
+    const { size } = await stat(path);
+    const Body = createReadStream(path, { highWaterMark: 1024 * 1024 });
+    // The SDK would abort a failed upload too, but report a failure of that in place of the cause.
+    const params = { ...this.#objectOf(name), Body };
+    const upload = new Upload({ client: s3, params, ...partsOf(size), leavePartsOnError: true });
+    try {
+      await upload.done();
+    } catch (error) {
+      const { uploadId: UploadId } = upload;
+      if (UploadId !== undefined) {
+        // If this fails too, `prepare` aborts it later.
+        await s3.send(new AbortMultipartUploadCommand({ ...this.#objectOf(name), UploadId })).catch(() => {});
+      }
+      // The request that completes an upload gets this if it is repeated because its answer was lost.
+      if ((error as SdkError).Code === "NoSuchUpload" && (await this.#isListed(name))) return;
+      this.#explain("s3:PutObject")(error as SdkError);
+    } finally {
+      Body.destroy();
+    }
+  }
+
+  async #isListed(name: string): Promise<boolean> {
+    return (await this.list()).some((each) => each.name === name);
+  }
+
+  /** One read with other bytes may be the fault of the way back. Two with the same other bytes show what is stored. */
+  async #verify(name: string, digest: string): Promise<void> {
+    const readBack = (): Promise<string> =>
+      digestOf(this.#read(name, { isNew: true })).catch((error: Error) => {
+        throw new BucketError(`the backup was uploaded and is kept, but could not be read back: ${error.message}`);
+      });
+    const first = await readBack();
+    const second = first === digest ? first : await readBack();
+    if (second === digest) return;
+    if (second !== first) throw new BucketError("the backup was uploaded and is kept, but each read gives other bytes");
+    const outcome = await this.remove(name).then(
+      () => "was deleted",
+      (error: Error) => `could not be deleted: ${error.message}`,
+    );
+    throw new BucketError(`the server gives back other bytes than it was given; ${name} ${outcome}`);
+  }
+
+  /** The object's bytes. A download that breaks goes on where it was, as long as that brings it further. */
+  async *#read(name: string, { isNew = false } = {}): AsyncGenerator<Buffer> {
+    let offset = 0;
+    let version: string | undefined;
+    for (let failures = 0; ; failures++) {
+      const rest = offset === 0 ? {} : { Range: `bytes=${offset}-` };
+      const object = await this.#client.s3
+        .send(new GetObjectCommand({ ...this.#objectOf(name), ...rest }))
+        .catch((error: SdkError) => {
+          // Some servers show a new object only after a moment.
+          if (isNew && error.Code === "NoSuchKey" && failures < RETRIES_MAX) return null;
+          return this.#explain("s3:GetObject")(error);
+        });
+      if (object !== null) {
+        const body = object.Body as Readable;
+        try {
+          if (object.ContentType?.startsWith("text/html")) throw new BucketError("the server answers with a web page");
+          if (offset === 0) version = object.ETag;
+          if (object.ETag !== version) throw new BucketError("the object was replaced while it was read");
+          // A server that does not know ranges begins again.
+          let position = Number(/^bytes (\d+)-/.exec(object.ContentRange ?? "")?.[1] ?? 0);
+          if (position > offset) throw new BucketError("the server sends another range than it was asked for");
+          for await (const chunk of body as AsyncIterable<Buffer>) {
+            position += chunk.length;
+            if (position <= offset) continue;
+            yield chunk.subarray(chunk.length - (position - offset));
+            offset = position;
+            failures = 0;
+          }
+          return;
+        } catch (error) {
+          if (failures >= (error instanceof StalledError ? 1 : RETRIES_MAX)) throw error;
+        } finally {
+          body.destroy();
+        }
+      }
+      await backOff(this.#timing, failures);
+    }
+  }
+
+  async #abortAbandoned(isOwn: (backup: Backup) => boolean, nowMs: number, limit: Limit): Promise<void> {
+    const { s3 } = this.#client;
+    const listing = new ListMultipartUploadsCommand({ Bucket: this.#bucket, Prefix: `${this.#prefix}quorate-` });
+    for (const { Key, UploadId } of (await s3.send(listing, limit)).Uploads ?? []) {
+      const backup = this.#backupOf(Key);
+      if (backup === null || !isOwn(backup) || nowMs - backup.timeMs < ABANDONED_MS) continue;
+      const upload = { Bucket: this.#bucket, Key, UploadId };
+      // Without the right to list its parts, the age of the upload decides.
+      if (nowMs - (await this.#lastPartMs(upload, limit).catch(() => 0)) < ABANDONED_MS) continue;
+      await s3.send(new AbortMultipartUploadCommand(upload), limit);
+    }
+  }
+
+  async #lastPartMs(upload: Parameters<typeof paginateListParts>[1], limit: Limit): Promise<number> {
+    let lastMs = 0;
+    const pages = paginateListParts({ client: this.#client.s3, stopOnSameToken: true }, { ...upload }, limit);
+    for await (const { Parts = [] } of pages) {
+      for (const { LastModified } of Parts) lastMs = Math.max(lastMs, LastModified?.getTime() ?? 0);
+    }
+    return lastMs;
+  }
+
+  #objectOf(name: string): { Bucket: string; Key: string } {
+    return { Bucket: this.#bucket, Key: this.#prefix + name };
+  }
+
+  #backupOf(key: string | undefined, sizeBytes?: number): Backup | null {
+    return key?.startsWith(this.#prefix) ? backupOf(key.slice(this.#prefix.length), sizeBytes) : null;
+  }
+
+  #explain(permission: string): (error: SdkError) => never {
+    return (error) => {
+      throw explained(error, permission, this.#client.secrets);
+    };
   }
 }
 
-/** Of a refusal only the status and the code are told: its body may quote the key's id, the signature and the token. */
-function explain(error: Error & { status?: number; body?: string }): never {
-  if (error.status === undefined) throw error.cause instanceof Error ? error.cause : error;
-  const code = /<Code>(\w{1,64})<\/Code>/.exec(error.body ?? "")?.[1];
-  const region = /<Region>([\w-]{1,32})<\/Region>/.exec(error.body ?? "")?.[1];
-  const advice =
-    error.status === 301 || code === "AuthorizationHeaderMalformed"
-      ? `; set AWS_REGION to ${region ?? "the bucket's"}`
-      : "";
-  throw new Error(`the server answers ${error.status}${code === undefined ? "" : ` ${code}`}${advice}`);
+async function digestOf(chunks: AsyncIterable<Uint8Array>): Promise<string> {
+  const hash = createHash("sha256");
+  for await (const chunk of chunks) hash.update(chunk);
+  return hash.digest("hex");
 }

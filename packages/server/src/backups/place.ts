@@ -18,8 +18,11 @@ export interface Place {
    * the attempt at a backup with that cluster id was this cluster's; default: yes.
    */
   prepare(clusterId: string, nowMs: number, isOwn?: (backup: Backup) => boolean): Promise<void>;
-  /** Stores the file at `path` durably, reads it back, and compares. A part of the file is never seen under `name`. */
-  put(path: string, name: string): Promise<void>;
+  /**
+   * Stores the file at `path` durably, reads it back, and compares. A part of the file is never seen under `name`. `onProgress` may be
+   * called while bytes move.
+   */
+  put(path: string, name: string, onProgress?: () => void): Promise<void>;
   remove(name: string): Promise<void>;
 }
 

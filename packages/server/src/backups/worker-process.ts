@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import type { BackupSeries } from "@quorate/health";
-import { formatDuration, type Timers } from "@quorate/world";
+import { formatDuration, type Timer, type Timers } from "@quorate/world";
 import type { Backup } from "./names.ts";
 import type { ExpectedHash, Verdict } from "./trial.ts";
 
@@ -28,9 +28,11 @@ export interface Order {
 export interface Answer {
   readonly result?: unknown;
   readonly problem?: string;
+  /** This is not the answer yet: the work still moves. */
+  readonly isProgress?: true;
 }
 
-/** One order at a time. Rejects with the worker's error, or if it has ended or not answered within `limitMs`. */
+/** One order at a time. Rejects with the worker's error, or if it has ended or has for `limitMs` neither answered nor reported progress. */
 export type Ask = <Kind extends keyof Works>(
   limitMs: number,
   kind: Kind,
@@ -74,9 +76,17 @@ export class BackupWorkers {
     });
 
     const ask = async (limitMs: number, kind: Order["kind"], ...args: unknown[]): Promise<unknown> => {
-      const timer = this.#timers.after(limitMs, () => giveUp(`no answer within ${formatDuration(limitMs)}`));
+      const startTimer = (): Timer =>
+        this.#timers.after(limitMs, () => giveUp(`no answer within ${formatDuration(limitMs)}`));
+      let timer = startTimer();
       try {
-        const answered = new Promise<Answer>((resolve) => child.once("message", resolve));
+        const answered = new Promise<Answer>((resolve) => {
+          child.on("message", (answer: Answer) => {
+            if (answer.isProgress !== true) return resolve(answer);
+            timer.cancel();
+            timer = startTimer();
+          });
+        });
         // A worker that cannot be written to has ended, and "exit" says why.
         if (child.connected) child.send({ kind, args } satisfies Order, () => {});
         const { result, problem } = await Promise.race([gone, answered]);
@@ -84,6 +94,7 @@ export class BackupWorkers {
         return result;
       } finally {
         timer.cancel();
+        child.removeAllListeners("message");
       }
     };
     try {

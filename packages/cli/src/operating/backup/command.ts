@@ -25,7 +25,8 @@ export const backup: CtlGroup = {
       summary: "Lists backups with their time, revision and size, the newest last",
       description: `Lists backups with their time, revision and size, the newest last. Without PLACE it asks the members what they
 see, as root if authentication is on. With PLACE it looks there itself, and needs no cluster; for s3:// it takes
-AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION, AWS_ENDPOINT_URL and AWS_CA_BUNDLE.
+AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION, AWS_ENDPOINT_URL, AWS_CA_BUNDLE and
+AWS_S3_ADDRESSING_STYLE, or a profile in ~/.aws, or the role of the pod or the instance.
 
 ${HOW}`,
       examples: `quorate backup list

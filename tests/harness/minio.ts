@@ -1,0 +1,53 @@
+/** MinIO on loopback: a real server that speaks S3, with Object Lock, bucket names in the host name, and STS. */
+import { join } from "node:path";
+import { CreateBucketCommand, PutObjectLockConfigurationCommand, S3Client } from "@aws-sdk/client-s3";
+import { freePort } from "@quorate/local-cluster/ports";
+import { RunningCommand, until } from "./processes.ts";
+import { pathOf } from "./programs.ts";
+
+export const MINIO_KEYS = { AWS_ACCESS_KEY_ID: "tester", AWS_SECRET_ACCESS_KEY: "the-secret-key" } as const;
+
+export interface Minio {
+  readonly process: RunningCommand;
+  readonly port: number;
+  /** The variables with which Quorate reaches it. */
+  readonly environment: Readonly<Record<string, string>>;
+  readonly client: S3Client;
+}
+
+/** Keeps its files below `folder`. It has the bucket "vault", whose objects are locked for a day. The caller stops `process`. */
+export async function startMinio(folder: string, variables: Readonly<Record<string, string>> = {}): Promise<Minio> {
+  const port = await freePort();
+  const endpoint = `http://127.0.0.1:${port}`;
+  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = MINIO_KEYS;
+  const args = ["server", join(folder, "objects"), `--address=127.0.0.1:${port}`, `--certs-dir=${folder}/certs`];
+  const server = new RunningCommand(pathOf("minio"), args, {
+    env: {
+      PATH: process.env.PATH,
+      HOME: folder,
+      MINIO_ROOT_USER: accessKeyId,
+      MINIO_ROOT_PASSWORD: secretAccessKey,
+      MINIO_BROWSER: "off",
+      // It would look for a newer version on the internet.
+      MINIO_UPDATE: "off",
+      ...variables,
+    },
+  });
+  const client = new S3Client({
+    endpoint,
+    region: "us-east-1",
+    forcePathStyle: true,
+    credentials: { accessKeyId, secretAccessKey },
+  });
+  try {
+    const bucket = new CreateBucketCommand({ Bucket: "vault", ObjectLockEnabledForBucket: true });
+    await until("MinIO makes a bucket", () => client.send(bucket).catch(() => null));
+    const Rule = { DefaultRetention: { Mode: "COMPLIANCE", Days: 1 } } as const;
+    const ObjectLockConfiguration = { ObjectLockEnabled: "Enabled", Rule } as const;
+    await client.send(new PutObjectLockConfigurationCommand({ Bucket: "vault", ObjectLockConfiguration }));
+  } catch (error) {
+    await server.stop();
+    throw new Error(`MinIO did not start; it wrote:\n${server.output}`, { cause: error });
+  }
+  return { process: server, port, environment: { ...MINIO_KEYS, AWS_ENDPOINT_URL: endpoint }, client };
+}
