@@ -111,7 +111,7 @@ describe("a cluster that grows by invitations", { skip, timeout: 300_000 }, () =
     const late = serve(6, "--join", code);
     delete process.env.NODE_OPTIONS;
     await until("it is refused", () => late.hasEnded);
-    assert.match(late.log, /cannot start: this machine's clock is more than a day behind the cluster's/);
+    assert.match(late.log, /cannot start: this machine's clock is 3 days off the cluster's/);
   });
 
   it("lets nobody without a certificate do more on the peer port than show an invitation", async () => {

@@ -220,6 +220,16 @@ test("a certificate counts from 30 days before its end, and the advice fits who 
   );
 });
 
+test("a certificate that is not yet valid is a finding", () => {
+  const from = (fromMs: number) =>
+    judge([member(1, { certificates: [{ shownTo: "clients", fromMs, untilMs: NOW_MS + 99 * DAY_MS }] })]);
+  assert.deepEqual(from(NOW_MS).findings, []);
+  const { health, findings } = from(NOW_MS + 2 * DAY_MS);
+  assert.equal(health, "degraded");
+  assert.match(findings[0]!.title, /^A certificate of m1 is not valid until \d{4}-.* UTC\.$/);
+  assert.equal(findings[0]!.clusterCommand, "certificates");
+});
+
 test("memory, descriptors and connections count from four fifths of their limits on", () => {
   const using = (used: number): Partial<SelfReport> => ({
     memory: { used: used * 1e7, limit: 1e9, limitedBy: "container" },

@@ -1,7 +1,7 @@
 export type { BackupSeries, BackupsReport, KeptBackups, LastBackup } from "./backups.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export { backupsText } from "./findings/backups.ts";
-export { endsSoon, remainingText } from "./findings/certificates.ts";
+export { endsSoon, remainingText, timeText } from "./findings/certificates.ts";
 export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
 export { aboutItself, conditionText, observersText, shortened } from "./findings/observers.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";

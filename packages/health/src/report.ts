@@ -145,6 +145,8 @@ export function compareEnds(a: LogEnd, b: LogEnd): number {
 
 export interface Certificate {
   readonly shownTo: "clients" | "members";
+  /** When it becomes valid, in milliseconds since 1970. Members of earlier releases do not report that. */
+  readonly fromMs?: number;
   readonly untilMs: number;
   /**
    * Who makes the next one: the member itself by the cluster's own authority, a start with --auto-tls, or the operator, which is the

@@ -8,7 +8,15 @@ import { endsSoon } from "@quorate/health";
 import { signingCertificate } from "@quorate/server/authority";
 import { askToRenew } from "@quorate/server/certificates";
 import { ASKING } from "./access.ts";
-import { adviceFor, isSignedBy, renewerOf, type Sight, untilMsOf } from "./certificate-report.ts";
+import {
+  adviceFor,
+  fromMsOf,
+  isSignedBy,
+  renewerOf,
+  type Sight,
+  UPGRADE_ADVICE,
+  untilMsOf,
+} from "./certificate-report.ts";
 import { lookAt } from "./certificate-survey.ts";
 import { newClientFile, orderOf, replaceFile } from "./client-files.ts";
 import { asRefusal, isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
@@ -40,6 +48,12 @@ export async function renewMembers(sights: readonly Sight[], values: OptionValue
   const { directory, authority } = signerHere(values);
   const foreign = ours.find(({ shown }) => !isSignedBy(shown[0]!, authority));
   if (foreign !== undefined) throw new Refusal(`${foreign.url} is of another cluster than the member in ${directory}`);
+  const early = ours.filter(({ shown }) => shown.slice(1).some((ca) => fromMsOf(ca) > Date.now()));
+  if (early.length > 0) {
+    const cause =
+      "the CA certificate is not yet valid by this machine's clock, and an earlier release cannot reissue it";
+    throw new Refusal(`${cause}.\n${namesOf(early).join(", ")}: ${UPGRADE_ADVICE}`);
+  }
 
   const names = namesOf(ours.filter(({ shownTo, isLearner }) => shownTo === "members" && !isLearner));
   if (names.length === 0) throw new Refusal("no voter answers at its peer URL, where it would be told to renew");
@@ -68,7 +82,10 @@ export async function renewMembers(sights: readonly Sight[], values: OptionValue
 async function renew(before: readonly Sight[], directory: string): Promise<string | null> {
   const peerUrls = before.filter(({ shownTo }) => shownTo === "members").map(({ url }) => url);
   const isNew = ({ shown: [own] }: Sight, i: number): boolean =>
-    own !== undefined && !own.raw.equals(before[i]!.shown[0]!.raw) && !endsSoon(untilMsOf(own), Date.now());
+    own !== undefined &&
+    fromMsOf(own) <= Date.now() &&
+    !own.raw.equals(before[i]!.shown[0]!.raw) &&
+    !endsSoon(untilMsOf(own), Date.now());
   const endMs = performance.now() + RENEWAL_MS;
   let problem: string | null = "it was not asked";
   while (performance.now() < endMs) {

@@ -1,6 +1,6 @@
-/** Makes the table of `quorate cluster certificates` from what was seen, judges it, and says what to do about each that ends. */
+/** Makes the table of `quorate cluster certificates` from what was seen, judges it, and says what to do about each that is not valid or expires soon. */
 import type { X509Certificate } from "node:crypto";
-import { endsSoon, remainingText } from "@quorate/health";
+import { endsSoon, remainingText, timeText } from "@quorate/health";
 import { isOwnAuthority } from "@quorate/server/authority";
 import { DAY_MS } from "./client-files.ts";
 import { shellWord } from "./own-command.ts";
@@ -26,6 +26,8 @@ export interface Sights {
 export interface Held {
   readonly name: string;
   readonly isClientFile: boolean;
+  /** It is a FILE of the command, and not one of the credentials that flags and variables name. Default false. */
+  readonly isArgument?: boolean;
   /** Its own certificate, and the others in it. */
   readonly shown: readonly X509Certificate[];
 }
@@ -34,6 +36,17 @@ export interface Seen extends Sights {
   readonly held: readonly Held[];
   /** The authorities that the user trusts, of which those count that vouch for something. */
   readonly trusted: readonly X509Certificate[];
+  readonly trust: Trust;
+}
+
+/** Whether the files and the members belong together (certificate-trust.ts). */
+export interface Trust {
+  /** Sentences about what is wrong. */
+  readonly problems: readonly string[];
+  /** Sentences about what is no failure, such as what could not be checked. */
+  readonly notes: readonly string[];
+  /** The names of the files that belong to another cluster. */
+  readonly foreign: readonly string[];
 }
 
 /** By whose hand a certificate is renewed. */
@@ -54,8 +67,14 @@ interface Row {
   readonly shownTo: string;
   /** Null: there is no certificate, and `remark` says why. */
   readonly untilMs: number | null;
+  /** When it becomes valid; undefined if it has. */
+  readonly fromMs?: number | undefined;
   readonly renewer: Renewer;
   readonly remark?: string;
+}
+
+export function fromMsOf({ validFrom }: X509Certificate): number {
+  return Date.parse(validFrom);
 }
 
 export function untilMsOf({ validTo }: X509Certificate): number {
@@ -73,19 +92,21 @@ export function renewerOf({ shown }: Pick<Sight, "shown">): Renewer {
   return isSignedBy(own, own) ? "auto-tls" : "operator";
 }
 
-/** `program`: what the user types for `quorate`. `isWell`: all certificates were seen, and none ends soon. */
+/** `program`: what the user types for `quorate`. `isWell`: all certificates were seen, belong together, are valid, and none expires soon. */
 export function reportOn(
   seen: Seen,
   nowMs: number,
   program: string,
 ): { readonly text: string; readonly isWell: boolean } {
-  const rows = rowsOf(seen);
+  const rows = rowsOf(seen, nowMs);
   const dated = rows.filter((row): row is Row & { untilMs: number } => row.untilMs !== null);
   const ending = dated.filter(({ untilMs }) => endsSoon(untilMs, nowMs));
   const endedCount = ending.filter(({ untilMs }) => untilMs <= nowMs).length;
   const counted = (count: number, one: string, several: string): string[] =>
     count === 0 ? [] : [count === 1 ? `1 certificate ${one}.` : `${count} certificates ${several}.`];
   const troubles = [
+    ...seen.trust.problems,
+    ...aboutNotYetValid(rows, nowMs, program),
     ...counted(endedCount, "has ended", "have ended"),
     ...counted(ending.length - endedCount, "ends soon", "end soon"),
     ...[...new Set(ending.map(({ renewer }) => renewer))].map((renewer) => {
@@ -102,9 +123,29 @@ export function reportOn(
     dated.length === 0
       ? "This cluster has no certificates."
       : `All are good; the first ends ${remainingText(firstMs, nowMs)}.`;
-  const lines = troubles.length === 0 ? [well] : troubles;
+  const lines = [...(troubles.length === 0 ? [well] : troubles), ...seen.trust.notes];
   return { text: `${tableOf(rows, nowMs)}\n\n${lines.join("\n")}`, isWell: troubles.length === 0 };
 }
+
+function aboutNotYetValid(rows: readonly Row[], nowMs: number, program: string): string[] {
+  const early = rows.filter(({ fromMs }) => fromMs !== undefined);
+  if (early.length === 0) return [];
+  const count = early.length === 1 ? "1 certificate is" : `${early.length} certificates are`;
+  const until = timeText(Math.max(...early.map(({ fromMs }) => fromMs!)));
+  const advice = [...new Set(early.map(({ renewer }) => renewer))].map((renewer) => {
+    const names = [...new Set(early.filter((row) => row.renewer === renewer).map(({ name }) => name))];
+    if (renewer === "member") return `${names.join(", ")}: ${UPGRADE_ADVICE}`;
+    if (renewer !== "nobody") return adviceFor(renewer, names, program);
+    const files = `"${program} cluster certificates --renew FILE" puts it into a client file`;
+    return `${names.join(", ")}: voters of this release reissue it with the same key, as authority/authority.pem in their data directory; ${files}.`;
+  });
+  const cause = `If it is ${timeText(nowMs)} now, a clock was ahead when it issued ${early.length === 1 ? "it" : "them"}`;
+  return [`${count} not valid until ${until}. ${cause}; otherwise set this machine's clock.`, ...advice];
+}
+
+/** For members whose certificate, or that of their built-in CA, is not yet valid. */
+export const UPGRADE_ADVICE =
+  "restart each with this release, the voters first. It then issues certificates that are valid whatever its clock says.";
 
 const UNLISTED = "Other members and the peer ports were not looked at, because no endpoint tells who the members are";
 const UNLISTED_ADVICE = "Give all with --endpoints, or --cacert, --cert and --key that let you in.";
@@ -140,28 +181,44 @@ export function adviceFor(renewer: Renewer, names: readonly string[], program: s
   }
 }
 
-function rowsOf({ sights, held, trusted }: Seen): Row[] {
+function rowsOf({ sights, held, trusted, trust }: Seen, nowMs: number): Row[] {
+  const datesOf = (own: X509Certificate, ...cas: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> => {
+    const fromMs = Math.max(...[own, ...cas].map(fromMsOf));
+    return { untilMs: untilMsOf(own), fromMs: fromMs > nowMs ? fromMs : undefined };
+  };
+  // A member and a client file are renewed together with their copy of the built-in CA's certificate.
+  const withBuiltInCa = ([own, ...others]: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> =>
+    datesOf(own!, ...others.filter((each) => isOwnAuthority(each.toString()) && isSignedBy(own!, each)));
   const ofMembers = sights.map(({ member, shownTo, shown, problem }): Row => {
     const [own] = shown;
     const row = { name: member, shownTo, renewer: renewerOf({ shown }) };
     return own === undefined
       ? { ...row, untilMs: null, remark: problem === null ? "no TLS" : "unknown" }
-      : { ...row, untilMs: untilMsOf(own) };
+      : { ...row, ...withBuiltInCa(shown) };
   });
   const ofFiles = held.map(({ name, isClientFile, shown }): Row => {
+    if (trust.foreign.includes(name))
+      return { name, shownTo: "", untilMs: null, renewer: "nobody", remark: "another cluster's" };
+    if (isOwnAuthority(shown[0]!.toString())) return { name, shownTo: "", renewer: "nobody", ...datesOf(shown[0]!) };
     const renewer = shown[0]!.ca
       ? "authority"
       : isClientFile && renewerOf({ shown }) === "member"
         ? "client-file"
         : "holder";
-    return { name, shownTo: renewer === "authority" ? "" : "members", untilMs: untilMsOf(shown[0]!), renewer };
+    return { name, shownTo: renewer === "authority" ? "" : "members", renewer, ...withBuiltInCa(shown) };
   });
-  const ofAuthorities = authoritiesOf([...sights, ...held], trusted).map((each): Row => {
+  const ours = held.filter(({ name }) => !trust.foreign.includes(name));
+  const vouching = authoritiesOf([...sights, ...ours], trusted, nowMs);
+  // The user's copy of the built-in CA's certificate may be older than the one that the members show.
+  const copies = trusted.filter(
+    (each) => isOwnAuthority(each.toString()) && vouching.some(({ publicKey }) => publicKey.equals(each.publicKey)),
+  );
+  const ofAuthorities = [...vouching, ...copies].map((each): Row => {
     const name = `authority ${JSON.stringify(/^CN=(.*)$/m.exec(each.subject)?.[1] ?? each.subject ?? "")}`;
     return {
       name,
       shownTo: "",
-      untilMs: untilMsOf(each),
+      ...datesOf(each),
       renewer: isOwnAuthority(each.toString()) ? "nobody" : "authority",
     };
   });
@@ -169,11 +226,18 @@ function rowsOf({ sights, held, trusted }: Seen): Row[] {
   return [...new Map([...ofMembers, ...ofFiles, ...ofAuthorities].map((row) => [JSON.stringify(row), row])).values()];
 }
 
-/** Those that vouch for something that is shown, at any remove. Of an authority that was renewed, the later certificate counts. */
-function authoritiesOf(all: readonly Pick<Sight, "shown">[], trusted: readonly X509Certificate[]): X509Certificate[] {
+/** The CAs that vouch for something that is shown, at any remove. Of a renewed CA, the later certificate counts if it is valid at `nowMs`. */
+export function authoritiesOf(
+  all: readonly Pick<Sight, "shown">[],
+  trusted: readonly X509Certificate[],
+  nowMs: number = Number.POSITIVE_INFINITY,
+): X509Certificate[] {
+  const waits = (each: X509Certificate): number => Number(fromMsOf(each) > nowMs);
   const found = new Map<string, X509Certificate>();
   for (const { shown } of all) {
-    const candidates = [...shown.slice(1), ...trusted].sort((a, b) => untilMsOf(b) - untilMsOf(a));
+    const candidates = [...shown.slice(1), ...trusted].sort(
+      (a, b) => waits(a) - waits(b) || untilMsOf(b) - untilMsOf(a),
+    );
     for (let each = shown[0]; each !== undefined && !isSignedBy(each, each); ) {
       const signed: X509Certificate = each;
       each = candidates.find((authority) => isSignedBy(signed, authority));
@@ -188,9 +252,11 @@ function authoritiesOf(all: readonly Pick<Sight, "shown">[], trusted: readonly X
 const NO_END = "9999";
 
 function tableOf(rows: readonly Row[], nowMs: number): string {
-  const cells = rows.map(({ name, shownTo, untilMs, renewer, remark = "" }) => {
+  const cells = rows.map(({ name, shownTo, fromMs, untilMs, renewer, remark = "" }) => {
     if (untilMs === null) return [name, shownTo, remark, "", ""];
-    const until = `${new Date(untilMs).toISOString().slice(0, 16).replace("T", " ")} UTC`;
+    const until = timeText(untilMs);
+    if (fromMs !== undefined)
+      return [name, shownTo, until.startsWith(NO_END) ? "no end" : until, "not yet valid", RENEWERS[renewer]];
     if (until.startsWith(NO_END)) return [name, shownTo, "no end", "", ""];
     return [
       name,

@@ -2,7 +2,7 @@
  * Finds the certificates that the members of a cluster show, also on the night on which they have ended and nobody is let in. They are
  * taken from handshakes, which every member makes with anybody. Who the members are is told by the first of these that knows:
  *
- *   the endpoints ─▶ the roster of the member here ─▶ the endpoints, judged as of the last moment of their certificates
+ *   the endpoints ─▶ the roster of the member here ─▶ the endpoints, judged as of a time at which their certificates are valid
  *
  * If none does, the endpoints stand for the members.
  */
@@ -12,7 +12,7 @@ import { parseUrl } from "@quorate/membership";
 import { directoryWithData } from "@quorate/server/authority";
 import { certificatesAt, readRoster } from "@quorate/server/certificates";
 import { type Access, ASKING, credentialsAsOf, givenDirectory } from "./access.ts";
-import { type Sight, type Sights, untilMsOf } from "./certificate-report.ts";
+import { fromMsOf, type Sight, type Sights, untilMsOf } from "./certificate-report.ts";
 import { type Address, addressText, type Credentials, Endpoint } from "./endpoint.ts";
 import type { OptionValues } from "./usage.ts";
 
@@ -35,8 +35,10 @@ export async function surveyCertificates(access: Access, values: OptionValues): 
     .map(addressText)
     .map((name) => ({ name, isLearner: false, clientUrls: [`https://${name}`], peerUrls: [] }));
   const sights = await sightsOf(given);
-  const endsMs = sights.flatMap(({ shown }) => shown.map(untilMsOf)).filter((untilMs) => untilMs < Date.now());
-  const earlier = endsMs.length === 0 ? "" : await membersAt(secure, credentialsAsOf(values, Math.min(...endsMs)));
+  const shown = sights.flatMap((sight) => sight.shown);
+  const nowMs = Date.now();
+  const validMs = Math.min(Math.max(nowMs, ...shown.map(fromMsOf)), ...shown.map(untilMsOf));
+  const earlier = validMs === nowMs ? "" : await membersAt(secure, credentialsAsOf(values, validMs));
   if (typeof earlier !== "string") return { sights: await sightsOf(earlier), unlisted: null };
   return { sights, unlisted: earlier || (asked as string) };
 }

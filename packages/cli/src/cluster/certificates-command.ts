@@ -2,8 +2,10 @@
 import type { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { ClientFileSource, hasEndpoints } from "@quorate/client/client-file";
-import { ACCESS_OPTIONS, accessOf, authorityFileOf, clientFileOf, setting } from "./access.ts";
+import { directoryWithAuthority, ownCertificates } from "@quorate/server/authority";
+import { ACCESS_OPTIONS, accessOf, authorityFileOf, clientFileOf, givenDirectory, setting } from "./access.ts";
 import { type Held, reportOn } from "./certificate-report.ts";
+import type { LocalCa } from "./certificate-trust.ts";
 import { DAYS_MOST } from "./client-files.ts";
 import { CONSENT_OPTIONS, Refusal, say } from "./consent.ts";
 import { HERE_OPTIONS } from "./member-here.ts";
@@ -34,7 +36,8 @@ const HELP = `Usage:
 
   quorate cluster certificates [FILE...] [flags]
     Show until when the certificates are good: those of all members, Quorate's or etcd's, of their authority, and of the FILEs, which
-    are client files or certificates. It works when they have ended, too, and says what to do.
+    are client files or certificates. It works when they are not valid, too, and says what to do. Each FILE is verified against the
+    cluster's CA. The cluster is that of --endpoints or --client-file, else that of the member on this machine, else the first FILE's.
 
   quorate cluster certificates --renew [FILE...] [flags]
     On the machine of a voter that was started with --address or --join: have all members make new certificates now, or write the
@@ -42,8 +45,8 @@ const HELP = `Usage:
 
 Flags:
 ${optionsText(CERTIFICATES_OPTIONS)}
-Exit codes: 0 all are good for 30 more days, or were renewed; 1 some end sooner, have ended, were not seen or were not renewed;
-2 arguments that make no sense.
+Exit codes: 0 all are good for 30 more days, or were renewed; 1 some expire sooner, have expired, are not yet valid, are of another
+cluster, were not seen or were not renewed; 2 arguments that make no sense, or a FILE that is unreadable or has the wrong key.
 `;
 
 /** Resolves with the exit code. Rejects with {@link UsageError} or {@link Refusal}. */
@@ -57,10 +60,16 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
   if (days !== undefined && (flags.renew !== true || names.length === 0))
     throw new UsageError("--days goes with --renew FILE");
   // Only here: they load much of the server, and completing a command in a shell loads this file.
-  const { certificatesInFile } = await import("@quorate/server/certificates");
+  const { certificatesInFile, checkKeyInFile } = await import("@quorate/server/certificates");
   const { surveyCertificates } = await import("./certificate-survey.ts");
   const { renewFiles, renewMembers } = await import("./certificate-renewal.ts");
-  const files = names.map((path) => heldIn(path, certificatesInFile));
+  const { isOfAnotherCluster, trustOf } = await import("./certificate-trust.ts");
+  const readWithKey = (contents: Uint8Array): X509Certificate[] => {
+    const certificates = certificatesInFile(contents);
+    checkKeyInFile(contents, certificates);
+    return certificates;
+  };
+  const files = names.map((path) => ({ ...heldIn(path, readWithKey), isArgument: true }));
 
   if (flags.renew === true && files.length > 0) {
     const other = files.find(({ isClientFile }) => !isClientFile);
@@ -77,8 +86,10 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
     return 0;
   }
 
-  // A client file that is asked about also says where its cluster is.
-  const leading = flags.endpoints === undefined ? files.find(({ isClientFile }) => isClientFile)?.name : undefined;
+  // A client file that is asked about also says where its cluster is, unless the member on this machine is of another one.
+  const local = localCaOf(flags, certificatesInFile);
+  const leader = files.find((file) => file.isClientFile && !isOfAnotherCluster(file, local));
+  const leading = flags.endpoints === undefined ? leader?.name : undefined;
   const values: OptionValues = { "client-file": leading, ...flags };
   const access = await accessOf(values, { takesEnded: true });
   let sights = await surveyCertificates(access, values);
@@ -94,15 +105,26 @@ export async function certificatesCommand(args: readonly string[]): Promise<numb
     ...(own === undefined ? [] : [heldIn(own, certificatesInFile)]),
   ];
   const trusted = authorityFile === null ? [] : trustedIn(authorityFile, certificatesInFile);
-  const { text, isWell } = reportOn({ ...sights, held, trusted }, Date.now(), ownCommand());
+  const seen = { ...sights, held, trusted };
+  const { text, isWell } = reportOn({ ...seen, trust: trustOf(seen, local, ownCommand()) }, Date.now(), ownCommand());
   say(text);
   return isWell ? 0 : 1;
 }
 
 type Read = (contents: Uint8Array | string) => X509Certificate[];
 
+/** Null if there is no member with the built-in CA here, this user cannot read its files, or a flag names the cluster. */
+function localCaOf(flags: OptionValues, read: Read): LocalCa | null {
+  const isNamed = flags.endpoints !== undefined || flags["client-file"] !== undefined;
+  if (isNamed && flags["data-dir"] === undefined) return null;
+  const directory = directoryWithAuthority(givenDirectory(flags), process.cwd());
+  const caFile = directory === null ? undefined : ownCertificates(directory)?.caFile;
+  const [certificate] = caFile === undefined ? [] : trustedIn(caFile, read);
+  return certificate === undefined ? null : { directory: directory!, certificate };
+}
+
 /** Throws {@link UsageError}. */
-function heldIn(path: string, read: Read): Held {
+function heldIn(path: string, read: (contents: Uint8Array) => X509Certificate[]): Held {
   try {
     const contents = readFileSync(path);
     return hasEndpoints(contents)

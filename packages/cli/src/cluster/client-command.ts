@@ -1,7 +1,8 @@
 /** `quorate cluster client`: writes what a program on another machine needs to reach the cluster of the member on this one. */
 import { existsSync, fchmodSync, fstatSync, readFileSync, writeFileSync } from "node:fs";
 import { CLIENT_FILE_VARIABLE, ClientFileSource, pemsOf } from "@quorate/client/client-file";
-import { DAYS_MOST, newClientFile } from "./client-files.ts";
+import { timeText } from "@quorate/health";
+import { DAY_MS, DAYS_MOST, newClientFile, replaceFile } from "./client-files.ts";
 import { say } from "./consent.ts";
 import { directoryHere, endpointsHere, HERE_OPTIONS } from "./member-here.ts";
 import { ownCommand, shellWord } from "./own-command.ts";
@@ -27,6 +28,9 @@ export const CLIENT_OPTIONS: OptionTable = {
   ...HERE_OPTIONS,
   help: { type: "boolean", short: "h" },
 };
+
+/** A clock that is earlier than this program is wrong, as on a machine without a battery that starts in 1970. */
+const CLOCK_MS_MIN = Date.UTC(2026, 0, 1);
 
 const HELP = `Usage:
 
@@ -82,6 +86,12 @@ async function write(name: string, values: OptionValues): Promise<void> {
   const path = textOf(values, "out") ?? `${name}.pem`;
   const directory = directoryHere(values);
   const text = newClientFile(directory, { name, days, endpoints: await endpointsHere(directory, values) });
+  if (Date.now() < CLOCK_MS_MIN) {
+    const until = timeText(Date.now() + days * DAY_MS);
+    process.stderr.write(
+      `Warning: this machine's clock says ${timeText(Date.now())}, so the file expires on ${until}.\n`,
+    );
+  }
   if (path === "-") {
     // A shell makes files that everybody may read.
     const output = fstatSync(1);
@@ -110,12 +120,26 @@ function split(path: string): void {
   if (source.path === null) throw new UsageError("--split takes the path of a client file");
   const { ca } = pemsOf(source.file);
   const authorityPath = `${path.replace(/\.pem$/, "")}-ca.pem`;
-  if (!existsSync(authorityPath)) writeFileSync(authorityPath, ca, { flag: "wx" });
-  else if (readFileSync(authorityPath, "latin1") !== ca) {
-    throw new Error(`${authorityPath} is there already, with something else in it: remove it first`);
+  const before = existsSync(authorityPath) ? readFileSync(authorityPath, "latin1") : null;
+  if (before === null) writeFileSync(authorityPath, ca, { flag: "wx" });
+  else if (before !== ca) {
+    if (!isSameCa(before, ca))
+      throw new Error(`${authorityPath} is there already, with something else in it: remove it first`);
+    replaceFile(authorityPath, ca);
   }
   const [own, authority] = [path, authorityPath].map(shellWord);
   say(`# ${authorityPath} has the authority. ${path} is both the certificate and the key.
 export ETCDCTL_ENDPOINTS=${shellWord(source.file.endpoints.join())}
 export ETCDCTL_CACERT=${authority} ETCDCTL_CERT=${own} ETCDCTL_KEY=${own}`);
+}
+
+/** Whether both texts are one certificate and nothing else, with the same key. A renewed client file may have a reissued CA certificate. */
+function isSameCa(one: string, other: string): boolean {
+  const { X509Certificate } = process.getBuiltinModule("node:crypto");
+  try {
+    const areSingle = [one, other].every((text) => text.split("-----BEGIN").length === 2);
+    return areSingle && new X509Certificate(one).publicKey.equals(new X509Certificate(other).publicKey);
+  } catch {
+    return false;
+  }
 }

@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { type ClientFile, encodeClientFile } from "@quorate/client/client-file";
-import { identify } from "@quorate/server/authority";
+import { identify, issuedAtMsOf } from "@quorate/server/authority";
 
 export const DAY_MS: number = 24 * 60 * 60 * 1000;
 export const DAYS_MOST = 36_500;
@@ -31,9 +31,10 @@ export function newClientFile(dataDirectory: string, { name, days, endpoints }: 
   return encodeClientFile({ endpoints, key, certificate, authorities: [new X509Certificate(authority)] });
 }
 
-/** The name and the days with which a file was made. A certificate begins a day before it is made, because clocks differ. */
+/** The name and the days with which a file was made. Earlier releases let a certificate begin a day before they issued it. */
 export function orderOf({ certificate }: ClientFile): Pick<ClientOrder, "name" | "days"> {
-  const days = Math.round((Date.parse(certificate.validTo) - Date.parse(certificate.validFrom)) / DAY_MS) - 1;
+  const issuedAtMs = issuedAtMsOf(certificate) ?? Date.parse(certificate.validFrom) + DAY_MS;
+  const days = Math.round((Date.parse(certificate.validTo) - issuedAtMs) / DAY_MS);
   return { name: /^CN=(.*)$/m.exec(certificate.subject)?.[1] ?? "", days: Math.max(1, days) };
 }
 

@@ -43,6 +43,10 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
     "Its certificate must name the address at which it is asked, which is the one that it advertises",
   ],
   [
+    /x509: certificate has expired or is not yet valid: current time \S+ is before/,
+    'Its certificate, or our copy of the CA certificate, is not yet valid: check the clock here, then run "quorate cluster certificates"',
+  ],
+  [
     /x509: certificate has expired/,
     "Clients refuse it as well: renew the certificate. The member reads the new file by itself",
   ],

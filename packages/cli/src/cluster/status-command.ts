@@ -12,13 +12,14 @@ import {
   sentencesOf,
 } from "@quorate/health";
 import { forScreen } from "../ctl/terminal.ts";
-import { ACCESS_OPTIONS, ASKING, accessOf } from "./access.ts";
+import { ACCESS_OPTIONS, ASKING, accessOf, authorityFileOf } from "./access.ts";
 import { type Address, addressText, parseAddress } from "./endpoint.ts";
 import { accessFlags, followUp, ownCommand } from "./own-command.ts";
 import { printable, roleOf, tablesOf } from "./status-tables.ts";
 import { keepShown, type Shown } from "./status-watch.ts";
 import { diagnoseSurvey, type Survey, survey } from "./survey.ts";
 import type { SurveyReport } from "./survey-report.ts";
+import { aboutTrustedCa } from "./trusted-ca-findings.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
 
 export const STATUS_OPTIONS: OptionTable = {
@@ -72,7 +73,7 @@ export async function statusCommand(args: readonly string[]): Promise<number> {
     const areDown = addresses.every((each) => seen.silent.some(({ endpoint }) => endpoint === addressText(each)));
     const endpoints = others.map((each) => `${each.isTls ? "https" : "http"}://${addressText(each)}`).join();
     const typed = typedWith(areDown && endpoints !== "" ? { ...values, endpoints } : values, local);
-    const diagnosis = diagnoseSurvey(seen, Date.now());
+    const diagnosis = diagnoseSurvey(seen, Date.now(), aboutTrustedCa(authorityFileOf(values), Date.now()));
     const { health, findings } = diagnosis;
     const observerIds =
       report === null

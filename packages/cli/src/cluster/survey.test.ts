@@ -249,6 +249,11 @@ test("if no endpoint lists the members, the finding says whether they are down o
     ["connection closed", "unknown", /https:/],
     ["tls: failed to verify certificate: x509: certificate signed by unknown authority", "unknown", /--cacert/],
     ["tls: failed to verify certificate: x509: certificate is valid for a.test, not b.test", "unknown", /must name/],
+    [
+      "x509: certificate has expired or is not yet valid: current time 2030 is before 2031",
+      "unknown",
+      /not yet valid: check the clock/,
+    ],
     ["ssl/tls alert certificate required: SSL alert number 116", "unknown", /--cert FILE and --key/],
   ];
   for (const [problem, expected, expectedAdvice] of cases) {

@@ -290,19 +290,19 @@ function alarmsOf(statuses: readonly StatusResponse[]): readonly Alarm[] {
   return [...alarms.values()];
 }
 
-/** The findings about the cluster, and those about the endpoints that were given. */
-export function diagnoseSurvey(seen: Survey, nowMs: number): Diagnosis {
+/** The findings about the cluster, and those about the endpoints that were given. `local`: those about files on this machine. */
+export function diagnoseSurvey(seen: Survey, nowMs: number, local: readonly Finding[] = []): Diagnosis {
   const { report } = seen;
   if (report === null) {
     const finding = nobodyAnswered(seen);
     const quorum = { voters: 0, needed: 0, reachable: 0, survives: 0 };
-    return { health: finding.severity, findings: [finding], quorum, leadership: "" };
+    return { health: finding.severity, findings: [finding, ...local], quorum, leadership: "" };
   }
   const members = report.later.members.map((member) => {
     const advice = adviceFor(member.problem ?? "");
     return advice === undefined ? member : { ...member, problem: `${member.problem}. ${advice}` };
   });
-  const others = [...endpointFindings(seen, report), ...aboutRelayed(report)];
+  const others = [...endpointFindings(seen, report), ...aboutRelayed(report), ...local];
   const hasLookedTwice = report.later.members !== report.members;
   return diagnose({ ...report.later, members }, nowMs, hasLookedTwice ? { earlier: report, others } : { others });
 }

@@ -264,7 +264,10 @@ function explained({ host, path, isSecure }: Endpoint, code: string, said: strin
     case "CERT_HAS_EXPIRED":
       return lasting("the member's certificate has expired");
     case "CERT_NOT_YET_VALID":
-      return lasting("the member's certificate is not valid yet; is the clock right?");
+      return lasting(
+        "the member's certificate is not valid yet; is the clock right? If it is, " +
+          '"quorate cluster certificates" shows whether that certificate or your copy of the CA certificate has to be renewed',
+      );
     case "ERR_TLS_CERT_ALTNAME_INVALID":
       return lasting("the member's certificate is for another name; tls.serverName can say which to expect");
     case "UNABLE_TO_VERIFY_LEAF_SIGNATURE":

@@ -1,4 +1,4 @@
-/** Findings about certificates that have ended or soon will, with the way to renew each kind. */
+/** Findings about certificates that are not yet valid, have expired or soon will, with the way to renew each kind. */
 import type { Certificate, ReportedMember } from "../report.ts";
 import { type Finding, finding, toldBy } from "./finding.ts";
 
@@ -34,16 +34,35 @@ const RENEWALS: Readonly<Record<Renewer, Required<Pick<Finding, "advice" | "clus
 
 /** Certificates are mostly renewed together, so of each kind there is one finding about the expired, and one about those that follow. */
 export function aboutCertificates(members: readonly ReportedMember[], nowMs: number): Finding[] {
-  const ending = toldBy(members)
-    .flatMap(({ name, certificates }) => certificates.map((each) => ({ ...each, name })))
-    .filter(({ untilMs }) => endsSoon(untilMs, nowMs))
-    .sort((a, b) => a.untilMs - b.untilMs);
-  return [true, false].flatMap((haveExpired) =>
+  const all = toldBy(members).flatMap(({ name, certificates }) => certificates.map((each) => ({ ...each, name })));
+  const early = all.filter(({ fromMs }) => fromMs !== undefined && fromMs > nowMs);
+  const ending = all.filter(({ untilMs }) => endsSoon(untilMs, nowMs)).sort((a, b) => a.untilMs - b.untilMs);
+  const aboutExpiry = [true, false].flatMap((haveExpired) =>
     (Object.keys(RENEWALS) as Renewer[]).flatMap((renewer) => {
       const those = ending.filter((each) => each.untilMs <= nowMs === haveExpired && renewerOf(each) === renewer);
       return those.length === 0 ? [] : aboutEnding(those, renewer, nowMs);
     }),
   );
+  return early.length === 0 ? aboutExpiry : [aboutNotYetValid(early, nowMs), ...aboutExpiry];
+}
+
+/** `those`: at least one. */
+function aboutNotYetValid(those: readonly (Certificate & { name: string })[], nowMs: number): Finding {
+  const names = [...new Set(those.map(({ name }) => name))].join(", ");
+  const fromMs = Math.max(...those.map((each) => each.fromMs!));
+  const what = those.every(({ renewer }) => renewer === "authority") ? "A CA certificate" : "A certificate";
+  return finding("degraded", "certificate", `${what} of ${names} is not valid until ${timeText(fromMs)}.`, {
+    advice:
+      `Clients and members refuse it until then. If it is ${timeText(nowMs)} now, the clock was ahead where it was issued, and it ` +
+      "has to be replaced; otherwise set this machine's clock.",
+    clusterCommand: "certificates",
+  });
+}
+
+/** "2030-01-31 00:00 UTC". */
+export function timeText(ms: number): string {
+  // biome-ignore lint/style/noRestrictedGlobals: it writes a time that is given, and asks for none.
+  return `${new Date(ms).toISOString().slice(0, 16).replace("T", " ")} UTC`;
 }
 
 function renewerOf({ renewer }: Certificate): Renewer {

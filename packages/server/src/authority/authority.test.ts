@@ -1,10 +1,15 @@
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { createPublicKey, generateKeyPairSync, X509Certificate } from "node:crypto";
-import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { Authorities, certificatesIn, judge, readCertificate } from "@quorate/certificates";
+import { pathOf, without } from "../../../../tests/harness/programs.ts";
+import { passingCertificate } from "../gathering/waiting-room.ts";
+import { makeEarlier } from "../testing/earlier-certificates.ts";
+import { issuedAtMsOf } from "../tls/issue.ts";
 import { Authority } from "./authority.ts";
 
 const directories: string[] = [];
@@ -17,12 +22,12 @@ const START_MS = Date.UTC(2026, 5, 1);
 const HOST = "10.0.0.1";
 const at = (wallMs: number) => ({ wallMs: () => wallMs, monotonicMs: () => 0 });
 
-function begun(): Authority {
+function begun(wallMs = START_MS): Authority {
   const directory = mkdtempSync(join(tmpdir(), "authority-"));
   directories.push(directory);
   const authority = new Authority(directory);
-  authority.create(at(START_MS));
-  assert.equal(authority.renew(HOST, at(START_MS)), "renewed");
+  authority.create(at(wallMs));
+  assert.equal(authority.renew(HOST, at(wallMs)), "renewed");
   return authority;
 }
 
@@ -83,4 +88,82 @@ test("a new voter takes only the authority's own key, and then makes the same pr
   second.becomeVoter(first.keyPem);
   assert.deepEqual(second.invitationSecret, first.invitationSecret);
   assert.equal(second.invitation, null);
+});
+
+const WRONG_CLOCKS = {
+  "three days ahead": START_MS + 3 * DAY_MS,
+  "a year ahead": START_MS + 365 * DAY_MS,
+  "in 1970": 0,
+};
+const memberPem = ({ directory }: Authority): string => readFileSync(join(directory, "member.pem"), "latin1");
+
+for (const [wrong, wrongMs] of Object.entries(WRONG_CLOCKS)) {
+  for (const release of ["this release", "an earlier release"]) {
+    test(`a CA that ${release} made with the clock ${wrong} works once the clock is right, with the same key`, () => {
+      const authority = begun(wrongMs);
+      if (release !== "this release") makeEarlier(authority);
+      const [fingerprint, secret] = [authority.fingerprint, authority.invitationSecret];
+      authority.renew(HOST, at(START_MS));
+      assert.equal(verdictOf(authority, memberPem(authority), "server", HOST, START_MS), "good");
+      assert.ok(memberPem(authority).endsWith(authority.certificatePem));
+      assert.deepEqual([authority.fingerprint, authority.invitationSecret], [fingerprint, secret]);
+      assert.equal(authority.renew(HOST, at(START_MS)), "still good");
+    });
+  }
+
+  test(`a renewal with the clock ${wrong} leaves a certificate that machines with the right time accept`, () => {
+    const authority = begun();
+    assert.equal(authority.renew(HOST, at(wrongMs), true), "renewed");
+    assert.equal(verdictOf(authority, memberPem(authority), "client", HOST, START_MS), "good");
+  });
+}
+
+test("a client file made with the clock ahead is valid at once, also before the member has reissued an earlier CA certificate", () => {
+  const aheadMs = START_MS + 3 * DAY_MS;
+  const authority = begun(aheadMs);
+  makeEarlier(authority);
+  assert.match(verdictOf(authority, memberPem(authority), "server", HOST, START_MS), /not yet valid/);
+  const [own, ca] = certificatesIn(authority.identify("app", DAY_MS, at(aheadMs)));
+  const authorities = new Authorities([readCertificate(ca!)]);
+  assert.ok("chain" in judge([own!], { authorities, purpose: "client", wallMs: START_MS }, null));
+  assert.equal(issuedAtMsOf(own!), aheadMs);
+});
+
+test("a CA that is adopted from another voter's copy keeps this member's certificate, though the two have reissued it apart", () => {
+  const [first, second] = [begun(), begun()];
+  makeEarlier(first);
+  second.adopt(first);
+  for (const each of [first, second]) each.renew(HOST, at(START_MS));
+  assert.notEqual(first.certificatePem, second.certificatePem);
+  assert.equal(verdictOf(first, memberPem(second), "client", HOST, START_MS), "good");
+  second.adopt(first);
+  assert.ok(second.hasMemberCertificate);
+});
+
+test("every kind of certificate passes OpenSSL's strict checks", { skip: without("openssl") }, () => {
+  const now = at(Date.now());
+  const authority = begun(Date.now());
+  makeEarlier(authority);
+  const [earlierCa, earlierMember] = [authority.certificatePem, memberPem(authority)];
+  const verified = (ca: string, pem: string, purpose: string): string => {
+    const [caFile, file] = [join(authority.directory, "ca"), join(authority.directory, "checked")];
+    writeFileSync(caFile, ca);
+    writeFileSync(file, pem);
+    const flags = ["-x509_strict", "-purpose", purpose, "-CAfile", caFile, "-untrusted", file];
+    const { status, stdout, stderr } = spawnSync(pathOf("openssl"), ["verify", ...flags, file], { encoding: "utf8" });
+    return status === 0 ? "good" : stdout + stderr;
+  };
+  assert.match(verified(earlierCa, earlierMember, "sslserver"), /Missing Authority Key Identifier/);
+  assert.equal(authority.renew(HOST, now), "renewed");
+  const observer = authority.certifyObserver(createPublicKey(authority.memberKey()), [HOST], now);
+  // Clients of an upgraded cluster still hold the earlier CA certificate.
+  for (const ca of [earlierCa, authority.certificatePem]) {
+    assert.equal(verified(ca, ca, "any"), "good");
+    assert.equal(verified(ca, authority.identify("app", DAY_MS, now), "sslclient"), "good");
+    for (const pem of [memberPem(authority), observer]) {
+      for (const purpose of ["sslserver", "sslclient"]) assert.equal(verified(ca, pem, purpose), "good");
+    }
+  }
+  const { cert } = passingCertificate();
+  assert.equal(verified(cert, cert, "sslserver"), "good");
 });

@@ -8,7 +8,7 @@
  *                       invitation       of a member that has no vote yet
  *                       has-run          a member has run here, so a start without its data begins no cluster
  *
- * A member's certificate is good for a year, and is renewed when half of that has passed. It is for the member's address, for
+ * A member's certificate is good for a year, and is renewed when half of that has passed (renewal.ts). It is for the member's address, for
  * connections in both directions, and names {@link MEMBER_NAME}: the peer port lets in nobody else, also not clients with
  * certificates by the same authority. An observer's lies in the same file and names {@link OBSERVER_NAME}, with which it may call the
  * peer port, and never gets the key (observer-certificate.ts).
@@ -30,12 +30,10 @@ import { issue, KeyUsage, type Name, NEVER_MS, Purpose } from "../tls/issue.ts";
 import { commonNameOf } from "../tls/remote-check.ts";
 import { writePrivateFile } from "../world/private-file.ts";
 import { encodeInvitation, FOR_OBSERVERS, fingerprintOf, peerOf } from "./invitation.ts";
+import { isOfEarlierRelease, nextExpiryMs, type RenewalReason, renewalReason, type Validity } from "./renewal.ts";
 
-const DAY_MS = 24 * 60 * 60 * 1000;
-const VALID_MS: number = 365 * DAY_MS;
-/** Other machines' clocks may be behind. */
-const EARLIER_MS: number = DAY_MS;
 const ORGANIZATION = "quorate";
+const OWN_CA_NAME = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;
 const SECRET_PURPOSE = "quorate invitations";
 
 /** The files of a directory. Whoever holds an object reads them anew each time: another part may have written them. */
@@ -128,17 +126,7 @@ export class Authority {
       organization: ORGANIZATION,
       commonName: `${ORGANIZATION} ${fingerprintOf(publicKey).toString("hex", 0, 4)}`,
     };
-    const contents = {
-      subject: name,
-      publicKey,
-      notBeforeMs: clock.wallMs() - EARLIER_MS,
-      notAfterMs: NEVER_MS,
-      isAuthority: true,
-      keyUsage: KeyUsage.CertSign | KeyUsage.CrlSign,
-      purposes: [],
-      hosts: [],
-    };
-    this.#become(issue(contents, { name, key: privateKey }), pemOf(privateKey));
+    this.#become(caCertificate(name, privateKey, clock), pemOf(privateKey));
   }
 
   /** Becomes the same authority as `other`, which has its key. */
@@ -148,20 +136,54 @@ export class Authority {
 
   /** The key comes last: where it is, the rest belongs to it. */
   #become(certificatePem: string, keyPem: string): void {
-    const isAnother = !this.exists || this.certificatePem !== certificatePem;
+    const isAnother = !this.exists || !this.#isSameAs(certificatePem);
     for (const name of isAnother ? ["invitation", "member.pem"] : []) rmSync(this.#path(name), { force: true });
     this.#write("authority.pem", certificatePem);
     this.#write("authority.key", keyPem);
   }
 
-  /** A certificate of a member at `host`, which is good for `names` too, followed by the authority's. */
-  certify(publicKey: KeyObject, host: string, clock: Clock, names: readonly string[] = []): string {
-    return this.#sign(publicKey, MEMBER_NAME, withLocalHosts([host, ...names]), clock.wallMs(), VALID_MS);
+  /** Voters reissue the CA certificate each for itself, so the key tells whether two are the same CA. A corrupt file is no CA. */
+  #isSameAs(certificatePem: string): boolean {
+    const { publicKey } = new X509Certificate(certificatePem);
+    try {
+      return new X509Certificate(this.certificatePem).publicKey.equals(publicKey);
+    } catch {
+      return false;
+    }
   }
 
-  /** The same for an observer at these hosts. */
-  certifyObserver(publicKey: KeyObject, hosts: readonly string[], clock: Clock): string {
-    return this.#sign(publicKey, OBSERVER_NAME, withLocalHosts(hosts), clock.wallMs(), VALID_MS);
+  /**
+   * The CA certificate to hand out: the stored one, or in place of an earlier release's a new one with the same name and key. Join tokens,
+   * and certificates that either of the two has signed, are valid with both. Needs the CA key, and writes nothing.
+   */
+  #currentCertificatePem(clock: Clock): string {
+    const pem = this.certificatePem;
+    const stored = new X509Certificate(pem);
+    if (!isOfEarlierRelease(validityOf(stored))) return pem;
+    const key = createPrivateKey(this.keyPem);
+    if (!stored.checkPrivateKey(key)) throw new Error(`${this.#path("authority.key")} is not the key of the CA`);
+    return caCertificate(nameIn(stored), key, clock);
+  }
+
+  /** A certificate of a member at `host`, which is good for `names` too, followed by the authority's. */
+  certify(publicKey: KeyObject, host: string, clock: Clock, names: readonly string[] = []): string {
+    return this.#sign(
+      publicKey,
+      MEMBER_NAME,
+      withLocalHosts([host, ...names]),
+      nextExpiryMs(null, clock.wallMs()),
+      clock,
+    );
+  }
+
+  /** The same for an observer at these hosts. `previous`: the validity of the certificate that the new one replaces. */
+  certifyObserver(
+    publicKey: KeyObject,
+    hosts: readonly string[],
+    clock: Clock,
+    previous: Validity | null = null,
+  ): string {
+    return this.#sign(publicKey, OBSERVER_NAME, withLocalHosts(hosts), nextExpiryMs(previous, clock.wallMs()), clock);
   }
 
   /**
@@ -172,43 +194,55 @@ export class Authority {
     if (name === MEMBER_NAME) throw new Error(`${MEMBER_NAME} is the name of all members`);
     if (name === OBSERVER_NAME) throw new Error(`${OBSERVER_NAME} is the name of all observers`);
     const { publicKey, privateKey } = newKeys();
-    return pemOf(privateKey) + this.#sign(publicKey, name, [], clock.wallMs(), validMs);
+    return pemOf(privateKey) + this.#sign(publicKey, name, [], Math.min(clock.wallMs() + validMs, NEVER_MS), clock);
   }
 
   /** Without `hosts` it is for clients alone. */
-  #sign(publicKey: KeyObject, commonName: string, hosts: readonly string[], nowMs: number, validMs: number): string {
+  #sign(publicKey: KeyObject, commonName: string, hosts: readonly string[], notAfterMs: number, clock: Clock): string {
     const contents = {
       subject: { organization: ORGANIZATION, commonName },
       publicKey,
-      notBeforeMs: nowMs - EARLIER_MS,
-      notAfterMs: nowMs + validMs,
+      issuedAtMs: clock.wallMs(),
+      notAfterMs,
       isAuthority: false,
       keyUsage: KeyUsage.DigitalSignature,
       purposes: hosts.length === 0 ? [Purpose.Client] : [Purpose.Server, Purpose.Client],
       hosts,
     };
     const name = nameIn(new X509Certificate(this.certificatePem));
-    return issue(contents, { name, key: createPrivateKey(this.keyPem) }) + this.certificatePem;
+    return issue(contents, { name, key: createPrivateKey(this.keyPem) }) + this.#currentCertificatePem(clock);
   }
 
   /**
-   * Makes this member's certificate, or another one when half of its time has passed, it is not good yet, it lacks `host` or one of
-   * `names`, or it `isDue` anyway. Does nothing without the authority's key.
+   * Issues this member's certificate if there is a {@link renewalReason}, or it `isDue` anyway. A CA certificate of an earlier release is
+   * reissued before it. Does nothing without the CA key.
    */
   renew(host: string, clock: Clock, isDue = false, names: readonly string[] = []): "renewed" | "still good" | "no key" {
-    if (!isDue && this.isFresh([host, ...names], clock)) return "still good";
+    const hosts = [host, ...names];
+    const isCaDue = this.hasKey && isOfEarlierRelease(validityOf(new X509Certificate(this.certificatePem)));
+    if (!isDue && !isCaDue && this.renewalReason(hosts, clock) === null) return "still good";
     if (!this.hasKey) return "no key";
-    const key = this.memberKey();
-    this.#write("member.pem", this.certify(createPublicKey(key), host, clock, names));
+    if (isCaDue) this.#write("authority.pem", this.#currentCertificatePem(clock));
+    const notAfterMs = nextExpiryMs(this.#ownValidity(), clock.wallMs());
+    const publicKey = createPublicKey(this.memberKey());
+    this.#write("member.pem", this.#sign(publicKey, MEMBER_NAME, withLocalHosts(hosts), notAfterMs, clock));
     return "renewed";
   }
 
-  /** Whether this machine's certificate is good now, for all `hosts`, and for more than half of its time. */
-  isFresh(hosts: readonly string[], clock: Clock): boolean {
+  /** Null if this machine has no certificate, or a corrupt one, which a requested renewal replaces. */
+  #ownValidity(): Validity | null {
+    try {
+      return validityOf(new X509Certificate(this.#read("member.pem")));
+    } catch {
+      return null;
+    }
+  }
+
+  /** Why this machine needs a new certificate for `hosts`; null if it needs none. */
+  renewalReason(hosts: readonly string[], clock: Clock): RenewalReason | null {
     const own = this.ownCertificate;
-    if (own === null || !hosts.every((each) => isFor(own, each))) return false;
-    const nowMs = clock.wallMs();
-    return Date.parse(own.validFrom) <= nowMs && Date.parse(own.validTo) - nowMs > VALID_MS / 2;
+    const current = own && { ...validityOf(own), namesAllHosts: hosts.every((each) => isFor(own, each)) };
+    return renewalReason(current, clock.wallMs());
   }
 
   /** This member's own key, which is made when it is first asked for, and never leaves the machine. */
@@ -252,7 +286,12 @@ export class Authority {
 
 /** Whether `pem` begins with the certificate of an authority that a member has made. */
 export function isOwnAuthority(pem: string): boolean {
-  return new X509Certificate(pem).subject.startsWith(`O=${ORGANIZATION}\nCN=${ORGANIZATION} `);
+  return OWN_CA_NAME.test(new X509Certificate(pem).subject);
+}
+
+/** Whether a certificate names such a CA as its issuer. The signature is not checked. */
+export function isByOwnAuthority({ issuer }: X509Certificate): boolean {
+  return OWN_CA_NAME.test(issuer);
 }
 
 /** `host`: an IP address or a DNS name. */
@@ -263,6 +302,25 @@ export function isFor(certificate: X509Certificate, host: string): boolean {
 /** The certificate is taken as it is: whether the authority has signed it is not looked at. */
 export function isObservers(certificate: X509Certificate): boolean {
   return commonNameOf(certificate.raw) === OBSERVER_NAME;
+}
+
+export function validityOf({ validFrom, validTo }: X509Certificate): Validity {
+  return { notBeforeMs: Date.parse(validFrom), notAfterMs: Date.parse(validTo) };
+}
+
+/** A self-signed CA certificate that does not expire, as PEM. `key` is the private one. */
+function caCertificate(name: Name, key: KeyObject, clock: Clock): string {
+  const contents = {
+    subject: name,
+    publicKey: createPublicKey(key),
+    issuedAtMs: clock.wallMs(),
+    notAfterMs: NEVER_MS,
+    isAuthority: true,
+    keyUsage: KeyUsage.CertSign | KeyUsage.CrlSign,
+    purposes: [],
+    hosts: [],
+  };
+  return issue(contents, { name, key });
 }
 
 function withLocalHosts(hosts: readonly string[]): string[] {

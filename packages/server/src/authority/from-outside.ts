@@ -1,7 +1,7 @@
 /** What `quorate cluster certificates` asks of running members: which certificates they show, and to make new ones. */
-import type { X509Certificate } from "node:crypto";
+import { createPrivateKey, type X509Certificate } from "node:crypto";
 import { connect } from "node:net";
-import { certificatesIn, pemText } from "@quorate/certificates";
+import { Authorities, certificatesIn, judge, pemText } from "@quorate/certificates";
 import { glanceAt } from "@quorate/certificates/machine";
 import { silentLog } from "@quorate/world";
 import { configOf } from "../config/config.ts";
@@ -31,6 +31,31 @@ export async function certificatesAt(to: ServerAddress, limitMs: number): Promis
 /** The certificates in a PEM file. Throws an Error that says what is wrong with "it". */
 export function certificatesInFile(contents: Uint8Array | string): X509Certificate[] {
   return certificatesIn(pemText(contents));
+}
+
+/** Throws an Error about "it" if a PEM file has an unencrypted private key that fits none of its `certificates`. */
+export function checkKeyInFile(contents: Uint8Array, certificates: readonly X509Certificate[]): void {
+  const text = pemText(contents);
+  if (!text.includes("PRIVATE KEY-----") || text.includes("ENCRYPTED")) return;
+  const key = createPrivateKey(text);
+  if (!certificates.some((each) => each.checkPrivateKey(key)))
+    throw new Error("it has no certificate that fits its key");
+}
+
+/**
+ * Why a verifier that trusts `authorities` refuses the first of `shown` for any host; null if it accepts it, or if only the dates are wrong.
+ */
+export function refusalApartFromDates(
+  shown: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+  purpose: "client" | "server",
+): string | null {
+  // At this time the leaf itself is valid, so the verifier goes on to its signature.
+  const wallMs = Date.parse(shown[0]!.validTo);
+  const verdict = judge(shown, { authorities: Authorities.readable(authorities.map(String)), purpose, wallMs }, null);
+  if (!("refusal" in verdict)) return null;
+  const { code, text } = verdict.refusal;
+  return code === "CERT_HAS_EXPIRED" || code === "CERT_NOT_YET_VALID" ? null : text;
 }
 
 /**

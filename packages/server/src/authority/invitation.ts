@@ -117,8 +117,9 @@ export function endedText(untilMs: number): string {
 export function clockProblem(theirsMs: number, ownMs: number): string | null {
   if (Math.abs(theirsMs - ownMs) <= CLOCKS_APART_MS) return null;
   const minutes = Math.round(Math.abs(theirsMs - ownMs) / 60_000);
+  const apart = minutes < 48 * 60 ? `${minutes} minutes` : `${Math.round(minutes / (24 * 60))} days`;
   const time = new Date(ownMs).toISOString();
-  return `this machine's clock is ${minutes} minutes off the cluster's, which says ${time}: set the one that is wrong`;
+  return `this machine's clock is ${apart} off the cluster's, which says ${time}: set the one that is wrong`;
 }
 
 /** `host:port` of a URL. */

@@ -105,3 +105,12 @@ test("a request with missing or odd fields is none", () => {
     assert.equal(observerRequestOf({ ...whole, ...odd }), null);
   }
 });
+
+test("a voter whose clock is behind gives an observer no certificate that expires sooner than the one it has", () => {
+  const certificate = authority.certifyObserver(createPublicKey(key), hosts, clock);
+  const proof = { certificate, signature: signatureOf(hosts, key) };
+  const voter = { authority, host: hostWith([], []), clock: { ...clock, wallMs: () => 0 }, log: silentLog };
+  const answer = admitObserver({ wants: "observer", hosts, nowMs: NOW_MS, proof }, voter);
+  assert.ok(answer.kind === "observer");
+  assert.equal(new X509Certificate(answer.certificate).validTo, new X509Certificate(certificate).validTo);
+});

@@ -10,7 +10,7 @@
 import { createPublicKey, type KeyObject, sign, verify, X509Certificate } from "node:crypto";
 import { type Clock, type Log, throwIfBroken } from "@quorate/world";
 import { hostIn } from "../config/gathering.ts";
-import { type Authority, isObservers } from "./authority.ts";
+import { type Authority, isObservers, validityOf } from "./authority.ts";
 import { clockProblem, decodeInvitation, endedText, isGenuine, NOT_GENUINE } from "./invitation.ts";
 
 export interface ObserverRequest {
@@ -47,7 +47,8 @@ export function admitObserver(asked: ObserverRequest, admitting: Admitting): Obs
   try {
     const key = "code" in proof ? invitedKey(proof, nowMs, admitting) : knownKey(proof, hosts, authority);
     if (typeof key === "string") return { kind: "refused", why: key };
-    const certificate = authority.certifyObserver(key, hosts, clock);
+    const previous = "code" in proof ? null : validityOf(new X509Certificate(proof.certificate));
+    const certificate = authority.certifyObserver(key, hosts, clock, previous);
     log.info("code" in proof ? "let an observer in" : "renewed an observer's certificate", { hosts });
     return { kind: "observer", certificate, authority: authority.certificatePem };
   } catch (error) {

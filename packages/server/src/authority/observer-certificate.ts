@@ -11,8 +11,12 @@ import { codeIn, decodeInvitation, peerOf } from "./invitation.ts";
 import { signatureOf } from "./observer-admission.ts";
 import { type CallerWorld, ReceptionCaller } from "./reception-caller.ts";
 
-/** No second renewal follows sooner. With a clock that is months ahead, each new certificate would look old. */
-const RENEWED_MS = 60 * 60_000;
+/**
+ * The backoff after a renewal whose certificate is due at once: it is by a voter of an earlier release, or a clock is months off. It doubles
+ * with each such renewal.
+ */
+const BACKOFF_MS_MIN = 1000;
+const BACKOFF_MS_MAX = 10 * 60_000;
 
 export class ObserverCertificate {
   readonly #files: Authority;
@@ -20,6 +24,7 @@ export class ObserverCertificate {
   readonly #world: CallerWorld;
   #isRenewing = false;
   #restsUntilMs = 0;
+  #backoffMs = BACKOFF_MS_MIN;
   #problem = "";
 
   constructor({ directory, host, givenNames }: AuthorityConfig, world: CallerWorld) {
@@ -64,10 +69,15 @@ export class ObserverCertificate {
     if (this.#isRenewing || clock.monotonicMs() < this.#restsUntilMs) return;
     this.#isRenewing = true;
     try {
-      if (this.#files.isFresh(this.#hosts, clock)) return;
+      const reason = this.#files.renewalReason(this.#hosts, clock);
+      if (reason === null) {
+        this.#backoffMs = BACKOFF_MS_MIN;
+        return;
+      }
       await this.#renew(peerUrls);
-      log.info("a voter has renewed this observer's certificate", { directory: this.#files.directory });
-      this.#restsUntilMs = clock.monotonicMs() + RENEWED_MS;
+      log.info("a voter has renewed this observer's certificate", { directory: this.#files.directory, reason });
+      this.#restsUntilMs = clock.monotonicMs() + this.#backoffMs;
+      this.#backoffMs = Math.min(2 * this.#backoffMs, BACKOFF_MS_MAX);
       this.#problem = "";
     } catch (error) {
       throwIfBroken(error);

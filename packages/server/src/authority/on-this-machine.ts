@@ -8,9 +8,11 @@ import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { hasObserverNote } from "../observing/note.ts";
 import { MachineClock } from "../world/clock.ts";
-import { Authority, isOwnAuthority } from "./authority.ts";
+import { Authority, isByOwnAuthority, isOwnAuthority } from "./authority.ts";
 
-export { isOwnAuthority };
+export { issuedAtMsOf } from "../tls/issue.ts";
+export { isOfEarlierRelease } from "./renewal.ts";
+export { isByOwnAuthority, isOwnAuthority };
 
 /** Where packages and containers keep the data. */
 const INSTALLED = "/var/lib/quorate/data";
@@ -148,6 +150,6 @@ export function inviteObservers(dataDirectory: string, peerUrls: readonly string
 
 /** What a client called `name` shows, and whom it trusts, as PEM. Throws an Error for people if this machine, or this user, cannot sign. */
 export function identify(dataDirectory: string, name: string, validMs: number): { own: string; authority: string } {
-  const authority = signingAuthority(dataDirectory);
-  return { own: authority.identify(name, validMs, new MachineClock()), authority: authority.certificatePem };
+  const own = signingAuthority(dataDirectory).identify(name, validMs, new MachineClock());
+  return { own, authority: own.slice(own.lastIndexOf("-----BEGIN CERTIFICATE-----")) };
 }

@@ -98,8 +98,7 @@ export class ReceptionCaller {
         const { code } = error as NodeJS.ErrnoException;
         if (code === "CERT_NOT_YET_VALID" || code === "CERT_HAS_EXPIRED") {
           const now = new Date(this.#world.clock.wallMs()).toISOString();
-          const off = code === "CERT_HAS_EXPIRED" ? "months ahead of" : "more than a day behind";
-          return { kind: "refused", why: `this machine's clock is ${off} the cluster's: set it, it says ${now}` };
+          return { kind: "refused", why: clockText(code, peer, now) };
         }
         const isTooOld = asked.wants === "observer" && (error as Error).cause === UNKNOWN_REQUEST;
         if (isTooOld) tooOldCount++;
@@ -154,6 +153,14 @@ export class ReceptionCaller {
       request.end(body);
     });
   }
+}
+
+/** A member's certificate is not valid at the time `now` of this machine. Either clock may be the wrong one. */
+function clockText(code: "CERT_NOT_YET_VALID" | "CERT_HAS_EXPIRED", peer: string, now: string): string {
+  return code === "CERT_HAS_EXPIRED"
+    ? `this machine's clock is months ahead of the cluster's: it says ${now}, when the certificate of ${peer} has expired. Set the clock that is wrong`
+    : `the certificate of ${peer} or of its CA is not yet valid by this machine's clock, which says ${now}. Set this clock if it is ` +
+        "behind. Otherwise an earlier release has issued the certificate while its clock was ahead: upgrade the members, which then reissue it";
 }
 
 interface Silence {

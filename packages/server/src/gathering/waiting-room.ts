@@ -85,7 +85,7 @@ export function passingCertificate(): { readonly cert: string; readonly key: str
   const contents = {
     subject: name,
     publicKey,
-    notBeforeMs: 0,
+    issuedAtMs: 0,
     notAfterMs: NEVER_MS,
     isAuthority: false,
     keyUsage: KeyUsage.DigitalSignature,

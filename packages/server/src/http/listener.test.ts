@@ -308,7 +308,7 @@ test("a peer's request may take its time, but not to say what it is", async () =
 function selfSignedAcceptor(): TlsAcceptor {
   const { certificatePem, keyPem } = makeSelfSigned({
     hosts: [],
-    notBeforeMs: Date.now() - 1000,
+    issuedAtMs: Date.now() - 1000,
     notAfterMs: NEVER_MS,
   });
   const [cert, key] = [join(directory, "cert.pem"), join(directory, "key.pem")];

@@ -16,6 +16,7 @@ import { expiriesOf } from "./expiries.ts";
 
 const extensions = [basicConstraints(true)];
 const endOf = (year: number): Date => new Date(Date.UTC(year, 0, 1));
+const yearOf = (ms: number): number => new Date(ms).getUTCFullYear();
 const root = buildCertificate({ name: "root", extensions, notAfter: endOf(2049) });
 
 /** Who renews each certificate of a client port with these files, and in which year it ends. */
@@ -33,7 +34,8 @@ function expiries(
   const config = tlsConfigFrom("client", `--cert-file=${own}`, `--key-file=${own}`, `--trusted-ca-file=${ca}`);
   const ports = { client: new Credentials(config, new MachineClock(), silentLog), peer: noCredentials() };
   return expiriesOf(ports, isOwn ? directory : null).map(
-    ({ renewer, untilMs }) => `${renewer} ${new Date(untilMs).getUTCFullYear()}`,
+    ({ renewer, fromMs, untilMs }) =>
+      `${renewer} ${yearOf(untilMs)}${fromMs! > Date.now() ? `, from ${yearOf(fromMs!)}` : ""}`,
   );
 }
 
@@ -48,4 +50,21 @@ test("of the authorities the first to end counts, but none that vouches for noth
 test("a certificate in the directory of the cluster's own authority is renewed by its member", (t) => {
   const own = buildCertificate({ name: "own", by: root, notAfter: endOf(2048) });
   assert.deepEqual(expiries(t, [own, root], [root], true), ["member 2048"]);
+});
+
+test("a certificate that is not yet valid is reported so, but not the next one of a CA whose current one is valid", (t) => {
+  const notBefore = endOf(2045);
+  const next = buildCertificate({
+    name: "root",
+    key: root.key,
+    extensions,
+    notBefore,
+    notAfter: new Date(Date.UTC(2049, 11, 1)),
+  });
+  const own = buildCertificate({ name: "own", by: root, notAfter: endOf(2048) });
+  const early = buildCertificate({ name: "own", by: root, notBefore, notAfter: endOf(2048) });
+  assert.deepEqual(expiries(t, [early], [root]), ["operator 2048, from 2045", "authority 2049"]);
+  assert.deepEqual(expiries(t, [own], [next]), ["operator 2048", "authority 2049, from 2045"]);
+  assert.deepEqual(expiries(t, [own], [next, root]), ["operator 2048", "authority 2049"]);
+  assert.deepEqual(expiries(t, [own, next], [next], true), ["member 2048, from 2045"]);
 });

@@ -1,12 +1,15 @@
-/** Tells when the certificates on which a member depends stop being valid, and who renews each. */
+/** Tells when the certificates on which a member depends start and stop being valid, and who renews each. */
 import type { X509Certificate } from "node:crypto";
 import { dirname } from "node:path";
 import { certificatesIn } from "@quorate/certificates";
 import type { Certificate } from "@quorate/health";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
 
-/** It belongs to the process: it only remembers what files have said, so that they are parsed once after each change. */
-const KNOWN: WeakMap<LoadedFiles, readonly Certificate[]> = new WeakMap();
+/** It belongs to the process: it only remembers what files have said, so that they are not parsed for each report. */
+const KNOWN: WeakMap<LoadedFiles, { readonly certificates: readonly Certificate[]; readonly atMs: number }> =
+  new WeakMap();
+/** Which certificate of a renewed CA counts depends on the time. */
+const KNOWN_MS = 60_000;
 
 /**
  * Those of the files as they are now; empty without TLS. `authorityDirectory`: where a cluster with an authority of its own keeps this
@@ -22,8 +25,12 @@ export function expiriesOf(
     const files = credentials.current();
     const isOwn = dirname(keyPair.certFile) === authorityDirectory;
     const renewer = isOwn ? "member" : selfSigned === null ? "operator" : "auto-tls";
-    if (!KNOWN.has(files)) KNOWN.set(files, expiriesIn(files, shownTo, renewer));
-    return KNOWN.get(files)!;
+    const nowMs = credentials.clock.wallMs();
+    const known = KNOWN.get(files);
+    if (known !== undefined && Math.abs(nowMs - known.atMs) < KNOWN_MS) return known.certificates;
+    const certificates = expiriesIn(files, shownTo, renewer, nowMs);
+    KNOWN.set(files, { certificates, atMs: nowMs });
+    return certificates;
   };
   return [...ofPort("clients", client), ...ofPort("members", peer)];
 }
@@ -32,19 +39,31 @@ function expiriesIn(
   { pems }: LoadedFiles,
   shownTo: Certificate["shownTo"],
   renewer: NonNullable<Certificate["renewer"]>,
+  nowMs: number,
 ): Certificate[] {
   const chains = pems.own.map((pem) => certificatesIn(pem));
-  const own = { shownTo, untilMs: Math.min(...chains.map(([first]) => untilMsOf(first!))), renewer };
-  // The cluster's own authority does not end.
-  if (renewer !== "operator") return [own];
+  const leaves = chains.map(([first]) => first!);
   const trusted = pems.trusted === null ? [] : certificatesIn(pems.trusted);
-  const untilMs = Math.min(...chains.flatMap((chain) => authoritiesOf(chain, trusted)).map(untilMsOf));
-  return Number.isFinite(untilMs) ? [own, { shownTo, untilMs, renewer: "authority" }] : [own];
+  const authorities = chains.flatMap((chain) => authoritiesOf(chain, trusted, nowMs));
+  // The member renews the built-in CA's certificate together with its own.
+  if (renewer !== "operator") return [{ shownTo, ...validityOf([...leaves, ...authorities]), renewer }];
+  const own = { shownTo, ...validityOf(leaves), renewer };
+  return authorities.length === 0 ? [own] : [own, { shownTo, ...validityOf(authorities), renewer: "authority" }];
 }
 
-/** Those that vouch for the first of `chain`, at any remove. Of an authority that was renewed, the later certificate counts. */
-function authoritiesOf(chain: readonly X509Certificate[], trusted: readonly X509Certificate[]): X509Certificate[] {
-  const candidates = [...chain.slice(1), ...trusted].sort((a, b) => untilMsOf(b) - untilMsOf(a));
+/** The time in which all of these are valid. */
+function validityOf(all: readonly X509Certificate[]): Pick<Required<Certificate>, "fromMs" | "untilMs"> {
+  return { fromMs: Math.max(...all.map(fromMsOf)), untilMs: Math.min(...all.map(untilMsOf)) };
+}
+
+/** Those that vouch for the first of `chain`, at any remove. Of an authority that was renewed, the later certificate counts once it is valid. */
+function authoritiesOf(
+  chain: readonly X509Certificate[],
+  trusted: readonly X509Certificate[],
+  nowMs: number,
+): X509Certificate[] {
+  const waits = (each: X509Certificate): number => Number(fromMsOf(each) > nowMs);
+  const candidates = [...chain.slice(1), ...trusted].sort((a, b) => waits(a) - waits(b) || untilMsOf(b) - untilMsOf(a));
   const found: X509Certificate[] = [];
   for (let signed = chain[0]!; !isSignedBy(signed, signed); ) {
     const authority = candidates.find((each) => isSignedBy(signed, each));
@@ -53,6 +72,10 @@ function authoritiesOf(chain: readonly X509Certificate[], trusted: readonly X509
     signed = authority;
   }
   return found;
+}
+
+function fromMsOf({ validFrom }: X509Certificate): number {
+  return Date.parse(validFrom);
 }
 
 function untilMsOf({ validTo }: X509Certificate): number {

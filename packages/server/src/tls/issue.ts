@@ -5,9 +5,10 @@
  *   Certificate  SEQUENCE { tbsCertificate, algorithm, signature BIT STRING }
  *   tbs          SEQUENCE { [0] 2, serial, algorithm, issuer, validity, subject, public key, [3] extensions }
  *
- * All keys are on the curve P-256, which every client and browser takes.
+ * All keys are on the curve P-256, which every client and browser takes. The extensions are those that strict verifiers require, such as
+ * `openssl verify -x509_strict` and Python from 3.13 on.
  */
-import type { KeyObject } from "node:crypto";
+import type { KeyObject, X509Certificate } from "node:crypto";
 import { addressBytes } from "@quorate/certificates";
 import { element, objectId, Tag } from "@quorate/certificates/der";
 
@@ -16,6 +17,8 @@ export const KeyUsage = { DigitalSignature: 0x80, KeyEncipherment: 0x20, CertSig
 
 export const Purpose = { Server: "1.3.6.1.5.5.7.3.1", Client: "1.3.6.1.5.5.7.3.2" } as const;
 
+/** The start of every certificate's validity: the beginning of 1970, so that it does not depend on the issuing machine's clock. */
+export const ALWAYS_MS = 0;
 /** The last moment a certificate can name, which means that it does not expire (RFC 5280, section 4.1.2.5). */
 export const NEVER_MS: number = Date.UTC(9999, 11, 31, 23, 59, 59);
 
@@ -27,7 +30,8 @@ export interface Name {
 export interface CertificateContents {
   readonly subject: Name;
   readonly publicKey: KeyObject;
-  readonly notBeforeMs: number;
+  /** The issuing machine's time, in milliseconds since 1970. It is recorded in the serial number, and limits nothing. */
+  readonly issuedAtMs: number;
   /** At most {@link NEVER_MS}. */
   readonly notAfterMs: number;
   /** May sign other certificates. */
@@ -50,24 +54,35 @@ const ECDSA_WITH_SHA256 = element(Tag.Sequence, objectId("1.2.840.10045.4.3.2"))
 
 /** The certificate as PEM. */
 export function issue(contents: CertificateContents, issuer: Issuer): string {
-  const { randomBytes, sign } = process.getBuiltinModule("node:crypto");
-  const serial = randomBytes(16);
-  // The first byte makes the number positive, and keeps it in its shortest form.
-  serial[0] = (serial[0]! & 0x7f) | 0x40;
+  const { createPublicKey, sign } = process.getBuiltinModule("node:crypto");
   const tbs = element(
     Tag.Sequence,
     element(Tag.Explicit0, element(Tag.Integer, Buffer.from([2]))),
-    element(Tag.Integer, serial),
+    element(Tag.Integer, serialOf(contents.issuedAtMs)),
     ECDSA_WITH_SHA256,
     nameOf(issuer.name),
-    element(Tag.Sequence, time(contents.notBeforeMs), time(contents.notAfterMs)),
+    element(Tag.Sequence, time(ALWAYS_MS), time(contents.notAfterMs)),
     nameOf(contents.subject),
     contents.publicKey.export({ type: "spki", format: "der" }),
-    element(Tag.Explicit3, element(Tag.Sequence, ...extensionsOf(contents))),
+    element(Tag.Explicit3, element(Tag.Sequence, ...extensionsOf(contents, createPublicKey(issuer.key)))),
   );
   const certificate = element(Tag.Sequence, tbs, ECDSA_WITH_SHA256, bitString(sign("sha256", tbs, issuer.key)));
   const lines = certificate.toString("base64").replace(/.{64}/g, "$&\n").trimEnd();
   return `-----BEGIN CERTIFICATE-----\n${lines}\n-----END CERTIFICATE-----\n`;
+}
+
+/** A serial number is: the byte 1, which keeps it positive and in its shortest form │ the time of issue, 6 bytes │ 12 random bytes. */
+function serialOf(issuedAtMs: number): Buffer {
+  const serial = process.getBuiltinModule("node:crypto").randomBytes(19);
+  serial[0] = 1;
+  serial.writeUIntBE(Math.max(0, Math.floor(issuedAtMs)), 1, 6);
+  return serial;
+}
+
+/** The {@link CertificateContents.issuedAtMs} of a certificate that {@link issue} has written; null for one of an earlier release. */
+export function issuedAtMsOf({ serialNumber }: X509Certificate): number | null {
+  const digits = /^01([0-9A-F]{12})[0-9A-F]{24}$/i.exec(serialNumber)?.[1];
+  return digits === undefined ? null : Number.parseInt(digits, 16);
 }
 
 function nameOf({ organization, commonName }: Name): Buffer {
@@ -79,10 +94,9 @@ function nameOf({ organization, commonName }: Name): Buffer {
   );
 }
 
-function extensionsOf({ publicKey, isAuthority, keyUsage, purposes, hosts }: CertificateContents): Buffer[] {
-  const { hash } = process.getBuiltinModule("node:crypto");
+function extensionsOf(contents: CertificateContents, issuerKey: KeyObject): Buffer[] {
+  const { publicKey, isAuthority, keyUsage, purposes, hosts } = contents;
   const isTrue = element(Tag.Boolean, Buffer.from([0xff]));
-  const keyId = hash("sha1", publicKey.export({ type: "spki", format: "der" }), "buffer");
   const extension = (id: string, critical: boolean, value: Buffer): Buffer =>
     element(Tag.Sequence, objectId(id), ...(critical ? [isTrue] : []), element(Tag.OctetString, value));
   // The number of unused bits stands before them.
@@ -91,11 +105,19 @@ function extensionsOf({ publicKey, isAuthority, keyUsage, purposes, hosts }: Cer
     extension("2.5.29.15", true, element(Tag.BitString, Buffer.from([unused, keyUsage]))),
     ...(purposes.length === 0 ? [] : [extension("2.5.29.37", false, element(Tag.Sequence, ...purposes.map(objectId)))]),
     extension("2.5.29.19", true, element(Tag.Sequence, ...(isAuthority ? [isTrue] : []))),
-    extension("2.5.29.14", false, element(Tag.OctetString, keyId)),
+    extension("2.5.29.14", false, element(Tag.OctetString, keyIdOf(publicKey))),
+    // The authority key identifier names the key alone, and no serial number, so that it fits every certificate of that CA.
+    extension("2.5.29.35", false, element(Tag.Sequence, element(0x80, keyIdOf(issuerKey)))),
     ...(hosts.length === 0
       ? []
       : [extension("2.5.29.17", false, element(Tag.Sequence, ...hosts.map(alternativeName)))]),
   ];
+}
+
+/** This must never change: OpenSSL compares it with the identifier in the CA certificates that clients already hold. */
+function keyIdOf(publicKey: KeyObject): Buffer {
+  const { hash } = process.getBuiltinModule("node:crypto");
+  return hash("sha1", publicKey.export({ type: "spki", format: "der" }), "buffer");
 }
 
 /** GeneralName: [2] a name, [7] the bytes of an address. */

@@ -5,6 +5,7 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writ
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
+import { buildCertificate } from "@quorate/certificates/testing";
 import { silentLog } from "@quorate/world";
 import { without } from "../../../../tests/harness/programs.ts";
 import { makePrivate } from "../opening/data-directory.ts";
@@ -24,13 +25,13 @@ const YEAR_MS = 365 * 24 * 3600 * 1000;
 test("a certificate of our own has a key that browsers take, etcd's organisation, and is good for the hosts and for servers", () => {
   const { certificatePem, keyPem } = makeSelfSigned({
     hosts: HOSTS,
-    notBeforeMs: NOW_MS,
+    issuedAtMs: NOW_MS,
     notAfterMs: NOW_MS + YEAR_MS,
   });
   const certificate = new X509Certificate(certificatePem);
   assert.equal(certificate.subject, "O=etcd");
   assert.equal(certificate.issuer, "O=etcd");
-  assert.equal(Date.parse(certificate.validFrom), NOW_MS);
+  assert.equal(Date.parse(certificate.validFrom), 0);
   assert.equal(Date.parse(certificate.validTo), NOW_MS + YEAR_MS);
   assert.equal(certificate.publicKey.asymmetricKeyDetails?.namedCurve, "prime256v1");
   assert.ok(certificate.verify(certificate.publicKey));
@@ -44,7 +45,7 @@ test("a certificate of our own has a key that browsers take, etcd's organisation
 
 test("years from 2050 on are written as they must be, up to the last there is", () => {
   for (const notAfterMs of [Date.UTC(2049, 11, 31), Date.UTC(2050, 0, 1), Date.UTC(2126, 5, 6), NEVER_MS]) {
-    const { certificatePem } = makeSelfSigned({ hosts: [], notBeforeMs: NOW_MS, notAfterMs });
+    const { certificatePem } = makeSelfSigned({ hosts: [], issuedAtMs: NOW_MS, notAfterMs });
     assert.equal(Date.parse(new X509Certificate(certificatePem).validTo), notAfterMs);
   }
 });
@@ -53,12 +54,20 @@ test("openssl finds nothing wrong with it", { skip: without("openssl") }, () => 
   for (let i = 0; i < 3; i++) {
     const { certificatePem } = makeSelfSigned({
       hosts: HOSTS,
-      notBeforeMs: Date.now() - 1000,
+      issuedAtMs: Date.now() - 1000,
       notAfterMs: Date.now() + YEAR_MS,
     });
     const file = join(directory, "checked.pem");
     writeFileSync(file, certificatePem);
-    const verified = execFileSync("openssl", ["verify", "-CAfile", file, "-verify_ip", "127.0.0.1", file]);
+    const verified = execFileSync("openssl", [
+      "verify",
+      "-x509_strict",
+      "-CAfile",
+      file,
+      "-verify_ip",
+      "127.0.0.1",
+      file,
+    ]);
     assert.match(verified.toString(), /: OK\n$/);
     const text = execFileSync("openssl", ["x509", "-in", file, "-noout", "-text"]).toString();
     assert.match(text, /Key Usage: critical\s+Digital Signature, Key Encipherment, CRL Sign\n/);
@@ -122,4 +131,18 @@ test("files that somebody put there are used as they are", () => {
   const { lines, pair } = ensure(data, Date.now());
   assert.deepEqual(lines, []);
   assert.equal(readFileSync(pair.certFile, "utf8"), "garbage");
+});
+
+test("a certificate made with the clock ahead is valid now, and one that is not yet valid is kept with a warning", () => {
+  const data = join(directory, "ahead");
+  const { pair } = ensure(data, NOW_MS + YEAR_MS);
+  assert.ok(Date.parse(new X509Certificate(readFileSync(pair.certFile)).validFrom) <= NOW_MS);
+  assert.deepEqual(ensure(data, NOW_MS).lines, []);
+  const { pem } = buildCertificate({ name: "early", notBefore: new Date(NOW_MS + YEAR_MS) });
+  writeFileSync(pair.certFile, pem);
+  assert.match(
+    ensure(data, NOW_MS).lines[0]!.message,
+    /not yet valid; if this machine's clock is right, delete the file/,
+  );
+  assert.equal(readFileSync(pair.certFile, "utf8"), pem);
 });

@@ -1,6 +1,8 @@
 /**
  * Makes the certificate and key for --auto-tls and --peer-auto-tls under <data-dir>/fixtures, if they are missing or
  * the certificate has expired. (etcd goes on using an expired one, which clients that check certificates refuse.)
+ *
+ * A certificate that is not yet valid is kept, with a warning: the clock may be behind now, and clients may trust that very certificate.
  */
 
 import { existsSync, readFileSync } from "node:fs";
@@ -18,40 +20,49 @@ interface AutoTlsWorld {
 }
 
 const YEAR_MS: number = 365 * 24 * 60 * 60 * 1000;
+const NOT_YET_VALID =
+  "the self-signed certificate is not yet valid; if this machine's clock is right, delete the file and restart to get a new one";
 
 /** Does nothing unless the configuration asks for it. Throws the system's error if a file cannot be written. */
 export function ensureSelfSigned({ keyPair, selfSigned }: TlsConfig, { makePrivate, clock, log }: AutoTlsWorld): void {
   if (selfSigned === null || keyPair === null) return;
   const { certFile, keyFile } = keyPair;
   const nowMs = clock.wallMs();
-  if (existsSync(certFile) && existsSync(keyFile) && !hasExpired(certFile, nowMs)) return;
+  if (existsSync(certFile) && existsSync(keyFile)) {
+    const validity = validityIn(certFile);
+    if (validity !== null && validity.fromMs > nowMs) {
+      log.warn(NOT_YET_VALID, { path: certFile, "valid-from": new Date(validity.fromMs).toISOString() });
+    }
+    if (validity === null || validity.untilMs >= nowMs) return;
+  }
   const fixtures = dirname(dirname(certFile));
   for (const directory of [dirname(fixtures), fixtures, dirname(certFile)]) makePrivate(directory);
   const notAfterMs = Math.min(nowMs + selfSigned.validityYears * YEAR_MS, NEVER_MS);
   log.warn("automatically generate certificates", {
     "certificate-validity-bound-not-after": new Date(notAfterMs).toISOString(),
   });
-  const { certificatePem, keyPem } = makeSelfSigned({ hosts: selfSigned.hosts, notBeforeMs: nowMs, notAfterMs });
+  const { certificatePem, keyPem } = makeSelfSigned({ hosts: selfSigned.hosts, issuedAtMs: nowMs, notAfterMs });
   writePrivateFile(certFile, certificatePem);
   log.info("created cert file", { path: certFile });
   writePrivateFile(keyFile, keyPem);
   log.info("created key file", { path: keyFile });
 }
 
-/** False also for a file that is no certificate: what is wrong with it will be reported when it is read for use. */
-function hasExpired(certFile: string, nowMs: number): boolean {
+/** Null for a file that is no certificate: what is wrong with it will be reported when it is read for use. */
+function validityIn(certFile: string): { readonly fromMs: number; readonly untilMs: number } | null {
   const { X509Certificate } = process.getBuiltinModule("node:crypto");
   try {
-    return Date.parse(new X509Certificate(readFileSync(certFile)).validTo) < nowMs;
+    const { validFrom, validTo } = new X509Certificate(readFileSync(certFile));
+    return { fromMs: Date.parse(validFrom), untilMs: Date.parse(validTo) };
   } catch {
-    return false;
+    return null;
   }
 }
 
 interface SelfSignedOptions {
   /** Names and IP addresses. */
   readonly hosts: readonly string[];
-  readonly notBeforeMs: number;
+  readonly issuedAtMs: number;
   /** At most NEVER_MS. */
   readonly notAfterMs: number;
 }

@@ -1,0 +1,20 @@
+/**
+ * The finding of `quorate cluster status` about the built-in CA's certificate that the command itself trusts. Members of earlier releases do
+ * not report when their certificates become valid, and on their own machine they answer without TLS, so nothing else would show this.
+ */
+import { readFileSync } from "node:fs";
+import { type Finding, timeText } from "@quorate/health";
+import { isOfAuthority } from "@quorate/server/authority";
+
+/** `caFile`: a path, or PEM; null if the command trusts the machine's CAs. */
+export function aboutTrustedCa(caFile: string | null, nowMs: number): Finding[] {
+  if (caFile === null || !isOfAuthority(caFile)) return [];
+  const { X509Certificate } = process.getBuiltinModule("node:crypto");
+  const isPem = caFile.includes("-----BEGIN");
+  const fromMs = Date.parse(new X509Certificate(isPem ? caFile : readFileSync(caFile)).validFrom);
+  if (fromMs <= nowMs) return [];
+  const title = `The CA certificate in ${isPem ? "the client file" : caFile} is not valid until ${timeText(fromMs)}.`;
+  const advice =
+    "Clients and members that hold this copy refuse every member. A clock is wrong, or was when it was issued.";
+  return [{ kind: "certificate", severity: "degraded", title, advice, clusterCommand: "certificates" }];
+}

@@ -1,0 +1,40 @@
+/** Turns the files of a built-in CA into those that releases up to f942494b wrote, for tests that start no process of such a release. */
+import { createPrivateKey, randomBytes, sign, X509Certificate } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
+import { type Element, element, elementAt, elementsOf, objectId, Tag } from "@quorate/certificates/der";
+import type { Authority } from "../authority/authority.ts";
+import { issuedAtMsOf } from "../tls/issue.ts";
+
+const DAY_MS = 86_400_000;
+const AUTHORITY_KEY_ID = objectId("2.5.29.35");
+
+/** Rewrites the CA certificate and the member's certificate in the directory of `authority`, which has the CA key. */
+export function makeEarlier(authority: Authority): void {
+  for (const name of ["authority.pem", "member.pem"]) {
+    const path = `${authority.directory}/${name}`;
+    writeFileSync(path, asEarlier(readFileSync(path, "latin1"), authority));
+  }
+}
+
+/** The same text, in which each certificate starts a day before its issue, has a random serial number, and no authority key identifier. */
+export function asEarlier(text: string, { keyPem }: Authority): string {
+  return text.replace(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----\n/g, (pem) => {
+    const certificate = new X509Certificate(pem);
+    const issuedAtMs = issuedAtMsOf(certificate);
+    if (issuedAtMs === null) return pem;
+    const { raw } = certificate;
+    const copy = ({ tag, start, end }: Element): Buffer => element(tag, raw.subarray(start, end));
+    const [tbs, algorithm] = elementsOf(raw, elementAt(raw, 0));
+    const parts = elementsOf(raw, tbs!);
+    const notBefore = `${new Date(issuedAtMs - DAY_MS).toISOString().slice(2, 19).replace(/\D/g, "")}Z`;
+    const extensions = elementsOf(raw, elementsOf(raw, parts[7]!)[0]!).map(copy);
+    const body = parts.map(copy);
+    body[1] = element(Tag.Integer, Buffer.from([0x40]), randomBytes(15));
+    body[4] = element(Tag.Sequence, element(Tag.UtcTime, Buffer.from(notBefore)), copy(elementsOf(raw, parts[4]!)[1]!));
+    const kept = extensions.filter((each) => each.indexOf(AUTHORITY_KEY_ID) !== 2);
+    body[7] = element(Tag.Explicit3, element(Tag.Sequence, ...kept));
+    const signed = element(Tag.Sequence, ...body);
+    const signature = element(Tag.BitString, Buffer.from([0]), sign("sha256", signed, createPrivateKey(keyPem)));
+    return new X509Certificate(element(Tag.Sequence, signed, copy(algorithm!), signature)).toString();
+  });
+}
