@@ -85,6 +85,13 @@ function inFull(words: string[]): string[] {
 }
 
 const [command, ...args] = wordsTyped();
+if (process.platform === "win32") {
+  const refusal = (await import("./windows.ts")).refusalOnWindows(command, args);
+  if (refusal !== null) {
+    writeFileSync(2, `quorate: ${refusal}\n`);
+    process.exit(1);
+  }
+}
 switch (command) {
   case "serve": {
     if (args[0] === OFFER) {

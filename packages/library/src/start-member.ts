@@ -3,6 +3,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { type Failure, MemberThread, settingsOfFields, withFieldNames } from "@quorate/server/embedding";
+import { NOT_ON_WINDOWS } from "@quorate/world";
 import type { MemberFlags } from "./member-flags.ts";
 
 export interface MemberOptions extends MemberFlags {
@@ -63,7 +64,7 @@ export interface Member extends AsyncDisposable {
  * is when a majority runs, so start those together. With `join` it is when the member has its vote.
  *
  * Rejects with an Error of one sentence if the start is refused: an option is wrong, a port is taken, the data directory cannot be
- * used. Its `cause` is the system's error, if there is one. Nothing is left open then.
+ * used, the system is Windows. Its `cause` is the system's error, if there is one. Nothing is left open then.
  *
  * ```js
  * const member = await startMember({ dataDir: "data" });
@@ -75,6 +76,7 @@ export async function startMember(options: MemberOptions = {}): Promise<Member> 
   const site = new Error();
   // Whatever goes wrong, the program's line says more than one of this package.
   Error.captureStackTrace(site, startMember);
+  if (process.platform === "win32") throw errorAt(site, NOT_ON_WINDOWS);
   const { settings, isTemporary, log, signal } = checked(options, site);
   signal?.throwIfAborted();
   const dataDir = isTemporary ? await temporaryDirectory(site) : settings.get("data-dir");

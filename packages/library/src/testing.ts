@@ -8,7 +8,9 @@
  * The keeper (packages/local-cluster/src/keeper.ts) sees the channel end when the test's process ends, however that happens, and removes everything.
  * It goes on while the test is busy: a test may wait for a program that talks to the cluster and do nothing else.
  */
+
 import { KeeperLink, type MemberAddress } from "@quorate/local-cluster/keeper-link";
+import { NOT_ON_WINDOWS } from "@quorate/world";
 
 const MEMBERS_DEFAULT = 3;
 const MEMBERS_MOST = 7;
@@ -76,9 +78,7 @@ export class TestCluster implements AsyncDisposable {
     if (!Array.isArray(flags) || flags.some((flag) => typeof flag !== "string")) {
       throw new TypeError('flags are a list of strings, such as ["--max-txn-ops=1000"]');
     }
-    if (process.platform === "win32") {
-      throw new Error("a test cluster needs Linux or macOS; on Windows, run the tests in WSL");
-    }
+    if (process.platform === "win32") throw new Error(NOT_ON_WINDOWS);
     const keeper = new KeeperLink();
     try {
       const started = await keeper.ask({ kind: "start", plan: { memberCount, observerCount, flags, startLimitMs } });

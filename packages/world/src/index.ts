@@ -13,5 +13,6 @@ export { Intervals } from "./intervals.ts";
 export type { Clock, Disk, DiskFile, FieldsOf, Log, LogFields, LogLevel, Random, Timer, Timers } from "./outside.ts";
 export { silentLog } from "./outside.ts";
 export { endlessPace, finish, Pace, type Paced, Slices } from "./pace.ts";
+export { NOT_ON_WINDOWS } from "./platform.ts";
 export { type Ascending, SortedTexts } from "./sorted-texts.ts";
 export { SpreadMap } from "./spread-map.ts";

@@ -26,6 +26,8 @@ export class Program {
   readonly #killAfterMs: number;
   readonly #stopped: AbortController = new AbortController();
   readonly #hasTerminal: boolean = [0, 1, 2].some((descriptor) => isatty(descriptor));
+  /** Windows has no process groups that could be sent a signal. */
+  readonly #hasOwnGroup: boolean = !this.#hasTerminal && process.platform !== "win32";
   #child: ChildProcess | null = null;
 
   /** `killAfterMs`: how long it may go on after it was told to end. */
@@ -51,7 +53,7 @@ export class Program {
       const child = spawn(program, args, {
         stdio: "inherit",
         env: { ...process.env, ...variables },
-        detached: !this.#hasTerminal,
+        detached: this.#hasOwnGroup,
       });
       if (child.pid !== undefined) watch.begin(this.#targetOf(child.pid));
       this.#child = child;
@@ -82,7 +84,7 @@ export class Program {
 
   /** The program alone, or all of its group. */
   #targetOf(pid: number): number {
-    return this.#hasTerminal ? pid : -pid;
+    return this.#hasOwnGroup ? -pid : pid;
   }
 
   #send(signal: NodeJS.Signals): void {

@@ -266,6 +266,8 @@ function remove(path: string): void {
 }
 
 function syncDirectory(path: string): void {
+  // Node cannot sync a directory there.
+  if (process.platform === "win32") return;
   const descriptor = openSync(path, "r");
   try {
     fsyncSync(descriptor);
