@@ -12,7 +12,7 @@ import {
   RangeRequest,
   RangeResponse,
 } from "@quorate/api/messages";
-import { type CallOptions, type ClientCall, RpcClient, type RpcError } from "@quorate/rpc";
+import { type CallOptions, type ClientCall, RpcClient, type RpcError, type RpcLimits } from "@quorate/rpc";
 import type { Clock, Timers } from "@quorate/world";
 
 export const machineClock: Clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
@@ -40,12 +40,13 @@ interface ReadOptions extends CallOptions {
 export class Calls {
   readonly client: RpcClient;
 
-  constructor(port: number, host = "127.0.0.1") {
+  constructor(port: number, host = "127.0.0.1", limits: Partial<RpcLimits> = {}) {
     this.client = new RpcClient({
       connect: () => connect({ port, host, noDelay: true }),
       authority: `${host}:${port}`,
       clock: machineClock,
       timers: machineTimers,
+      limits,
     });
   }
 

@@ -37,6 +37,11 @@ export class ControlPlane {
     this.authority = join(directory, "apiserver.crt");
   }
 
+  /** The end of what the API server has logged. */
+  get apiServerLog(): string {
+    return this.#apiServer.log;
+  }
+
   async start(): Promise<void> {
     this.#store = await ServerProcess.quorate({ flags: ["--unsafe-no-fsync"] });
     await this.startApiServer(`http://${this.#store.endpoint}`);

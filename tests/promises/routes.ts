@@ -34,7 +34,7 @@ const CONDITION: Condition = {
   versions: { etcd: "3.7.1", own: "0.1.0" },
   clusterVersion: () => "3.7.0",
   storageVersion: () => "3.7.0",
-  hasLeader: () => true,
+  hasLeader: (done) => done(true),
   isLearner: () => false,
   alarms: () => [],
   probeRead: (_isSerializable, done) => done(null),

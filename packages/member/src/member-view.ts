@@ -9,6 +9,7 @@ import type { LongReads } from "./answers/long-reads.ts";
 import type { RequestTurns } from "./answers/request-turns.ts";
 import type { MemberCounters } from "./counters/member-counters.ts";
 import type { Freshness } from "./front/freshness.ts";
+import type { LeaderWaits } from "./front/leader-waits.ts";
 import type { RightsReview } from "./front/rights-review.ts";
 import type { LeaderCertainty } from "./leading/leader-certainty.ts";
 import type { Leadership } from "./leading/leadership.ts";
@@ -90,6 +91,8 @@ export interface MemberView {
   readonly appliedWaits: Pick<AppliedWaits, "whenApplied" | "whenAppliedOrHeldUp">;
   /** Says how old the applied state may be, and lets calls wait until it is new enough. */
   readonly freshness: Pick<Freshness, "ageMs" | "ageWithin" | "keep" | "wait">;
+  /** Lets what requires a leader wait out an election. */
+  readonly leaderWaits: Pick<LeaderWaits, "hold" | "whenDecided">;
   /** Says whether a leader still leads for certain. */
   readonly certainty: Pick<LeaderCertainty, "confirm" | "mayRenew" | "prove">;
   /** Hands leadership over. */

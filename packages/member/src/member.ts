@@ -28,6 +28,7 @@ import { LongReads } from "./answers/long-reads.ts";
 import { RequestTurns } from "./answers/request-turns.ts";
 import { MemberCounters } from "./counters/member-counters.ts";
 import { Freshness } from "./front/freshness.ts";
+import { LeaderWaits } from "./front/leader-waits.ts";
 import { RightsReview } from "./front/rights-review.ts";
 import { AutoCompactor } from "./leading/auto-compactor.ts";
 import { LeaderCertainty } from "./leading/leader-certainty.ts";
@@ -107,6 +108,7 @@ export class Member implements MemberView {
   readonly heaviest: HeaviestPrefixes;
   readonly appliedWaits: AppliedWaits;
   readonly freshness: Freshness;
+  readonly leaderWaits: LeaderWaits;
   readonly certainty: LeaderCertainty;
   readonly leadership: Leadership;
   readonly longReads: LongReads;
@@ -196,6 +198,7 @@ export class Member implements MemberView {
     // What is read, watched and downloaded takes turns with everything else.
     this.appliedWaits = new AppliedWaits(consensus, clock);
     this.freshness = new Freshness({ consensus, state, counters, flush }, options);
+    this.leaderWaits = new LeaderWaits(consensus, options, flush);
     this.longReads = new LongReads(timers, flush);
     this.requestTurns = new RequestTurns(clock, timers, flush);
     this.rightsReview = new RightsReview(timers, flush);
@@ -400,6 +403,7 @@ export class Member implements MemberView {
     this.leadership.stop();
     this.appliedWaits.stop();
     this.freshness.stop();
+    this.leaderWaits.stop();
     this.consensus.stop();
     this.proposals.stop();
     this.#owner.flush();
@@ -440,6 +444,7 @@ export class Member implements MemberView {
       turnEnded: () => {
         this.appliedWaits.release();
         this.freshness.release();
+        this.leaderWaits.release();
         this.options.tokens.applied(this.consensus.appliedIndex);
         // There may have been no time to deliver all events of the entries that were applied.
         if (state.hub.turnEnded()) this.watchReplay.begin();
@@ -488,6 +493,7 @@ export class Member implements MemberView {
       this.options.log.info(`raft.node: ${idText(this.id)} elected leader ${idText(leader)} at term ${term}`);
     }
     this.leadership.changed(leader, role === Role.Leader);
+    this.leaderWaits.leaderChanged();
     this.feeds.tellStanding();
     if (role === Role.Leader) return;
     this.certainty.deposed();
@@ -565,6 +571,7 @@ export class Member implements MemberView {
     this.upstream?.tick();
     this.appliedWaits.expire();
     this.freshness.tick();
+    this.leaderWaits.tick();
     if (!this.#others.isRemoved) return;
     // No entry arrives here any more. Clients are sent to the others now, not when the process ends.
     this.proposals.stop();

@@ -17,6 +17,7 @@ export { type Reader, ReadingTurns } from "./http2/connection-set.ts";
 export { clientPreface } from "./http2/frames.ts";
 export type { BodySource } from "./http2/output.ts";
 export { DEFAULT_LIMITS, InvalidLimit, type RpcLimits } from "./limits.ts";
+export { Inbox, type InboxSource } from "./server/inbox.ts";
 export type {
   AcceptedSocket,
   CallOwner,

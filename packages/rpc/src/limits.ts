@@ -3,7 +3,7 @@
  * only one of them uses says so. Limits are per connection unless their comment says otherwise.
  *
  * Hostile connections can make a server hold, at most,
- *   maxTornBytes                                  messages whose end has not arrived (512 MiB), and
+ *   maxTornBytes                                  messages that are incomplete or paused (512 MiB), and
  *   maxUnsentBytes                                answers that are not read (1 GiB), on all connections together, of which
  *                                                 one connection can hold half;
  *   maxConcurrentStreams × what a call takes      about half a kilobyte here (50 MiB), more in its service, and
@@ -40,8 +40,8 @@ export interface RpcLimits {
   readonly assemblyBudgetBytes: number;
 
   /**
-   * Memory for messages whose end has not arrived and for large metadata of open calls, on all connections together
-   * (http2/connection-set.ts). A call whose message or metadata finds no room ends with UNAVAILABLE. The connection that holds
+   * Memory for messages whose end has not arrived or whose stream is paused, and for large metadata of open calls, on all
+   * connections together (http2/connection-set.ts). A call whose message or metadata finds no room ends with UNAVAILABLE. The connection that holds
    * the most is closed when others find no room.
    */
   readonly maxTornBytes: number;

@@ -130,7 +130,7 @@ function brokenSocket(): Duplex {
   return socket.destroy(new Error("the member has closed the connection"));
 }
 
-/** The member refuses a call with this at once when it has no leader, instead of letting it wait. */
+/** A member that stays without a leader refuses a call with this, instead of letting it wait for the request timeout. */
 export const HAS_LEADER: Metadata = [["hasleader", "true"]];
 
 /** How long a member may take to answer its first call, TLS and name resolution included. */

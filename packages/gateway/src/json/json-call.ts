@@ -16,15 +16,17 @@ import {
   type ExchangeOwner,
   type HeaderFields,
   type HttpExchange,
+  Inbox,
+  type InboxSource,
   type Method,
   type ObservedCall,
   type Reader,
   type ServerCall,
   type ServerPeer,
   StatusCode,
-  type StreamHandler,
 } from "@quorate/rpc";
 import type { Timer } from "@quorate/world";
+import type { ArrivingBody } from "../bodies.ts";
 import { httpStatusOf } from "../context.ts";
 import { MessageStream, type RequestOwner, SingleMessage } from "./request-body.ts";
 import { metadataBytesOf, metadataOf, type Route } from "./request-head.ts";
@@ -36,7 +38,9 @@ const JSON_TYPE = { "content-type": "application/json" } as const;
 const ANSWER_HEADERS = { ...JSON_TYPE, "grpc-metadata-content-type": "application/grpc" } as const;
 const DEADLINE_EXCEEDED = "context deadline exceeded";
 
-export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, RequestOwner, Queued {
+export class JsonCall
+  implements ServerCall, ObservedCall, ExchangeOwner, RequestOwner, Queued, InboxSource, ArrivingBody
+{
   readonly path: string;
   readonly connection: ServerPeer;
   readonly deadlineMs: number;
@@ -59,8 +63,10 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
   readonly #shared: SharedParts;
   readonly #body: SingleMessage | MessageStream;
   #answerHeaders: HeaderFields = ANSWER_HEADERS;
-  /** Null until the stream is open, and when its client has sent all that counts. */
-  #handler: StreamHandler | null = null;
+  /** Null unless the client streams and the stream was opened. */
+  #inbox: Inbox | null = null;
+  /** The client has sent all that counts. */
+  #isRequestEnded = false;
   #longAnswer: LongAnswer | null = null;
   #timer: Timer | null = null;
   /** The method was called, or a stream was opened. */
@@ -90,7 +96,10 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
 
   /** Opens a stream, or reads the message of another call before that begins. */
   start(): void {
-    if (this.#method.kind === "stream" && this.#open()) this.#handler = this.#method.open(this);
+    if (this.#method.kind === "stream" && this.#open()) {
+      this.#inbox = new Inbox(this, this);
+      this.#inbox.open(this.#method);
+    }
     if (this.isOpen) this.#exchange.readBody(this.#body);
   }
 
@@ -110,7 +119,7 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
   }
 
   get isReading(): boolean {
-    return this.#handler !== null && this.isOpen;
+    return this.#inbox !== null && !this.#isRequestEnded && this.isOpen;
   }
 
   messageReceived(text: Buffer): void {
@@ -127,14 +136,38 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
     this.#hasMessage = true;
     this.receivedBytes += bytes;
     hooks?.messageReceived?.(this.path, bytes, this, message, 0);
-    if (method.kind === "stream") this.#handler!.message(this, message, 0, bytes);
+    if (method.kind === "stream") this.#inbox!.message(this, message, 0, bytes);
     else method.handle(this, message, 0, bytes);
   }
 
   requestEnded(): void {
-    const handler = this.#handler;
-    this.#handler = null;
-    if (this.isOpen) handler?.halfClosed(this);
+    if (!this.isReading) return;
+    this.#isRequestEnded = true;
+    this.#inbox!.halfClosed();
+  }
+
+  pauseMessages(): void {
+    this.#inbox!.pause();
+  }
+
+  resumeMessages(): void {
+    this.#inbox!.resume();
+  }
+
+  inboxGrows(bytes: number): boolean {
+    this.#exchange.pauseBody();
+    this.#shared.bodyRoom.moved(this, bytes);
+    return this.isOpen;
+  }
+
+  inboxEmptied(): void {
+    this.#shared.bodyRoom.release(this);
+    if (this.isOpen && !this.#isQueueFull) this.#exchange.resumeBody();
+  }
+
+  /** Other requests need the memory of the paused messages. */
+  giveUp(): void {
+    this.refuse(StatusCode.Unavailable, "too many messages are waiting to be handled");
   }
 
   refuse(code: number, message: string): void {
@@ -278,8 +311,9 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
 
   drained(): void {
     if (this.#isAnswered) return;
-    if (this.#isQueueFull) this.#exchange.resumeBody();
+    const wasFull = this.#isQueueFull;
     this.#isQueueFull = false;
+    if (wasFull && this.#inbox?.isBuffering !== true) this.#exchange.resumeBody();
     this.owner?.drained?.(this);
   }
 
@@ -332,6 +366,7 @@ export class JsonCall implements ServerCall, ObservedCall, ExchangeOwner, Reques
     this.#isAnswered = true;
     this.#timer?.cancel();
     this.#body.release();
+    this.#inbox?.close();
     if (this.#holdsSlot) this.#shared.heldSlots++;
     if (this.#isCalled) this.#shared.context.hooks?.callEnded?.(this, code, message);
   }

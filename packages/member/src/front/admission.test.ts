@@ -100,12 +100,12 @@ test("a promoted learner serves everything", async () => {
   assert.equal(call.status!.code, 0);
 });
 
-test("without a leader, calls that ask for one are refused at once and others wait", async () => {
+test("at a member that is cut off, calls that ask for a leader are refused at once and others wait", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];
   assert.equal(follower.send(RANGE, RangeRequest, { ...a, serializable: true }, asking(RANGE)).status!.code, 0);
   cluster.cutOff(follower);
-  cluster.advance(3000);
+  cluster.advance(4000);
   const local = { ...a, serializable: true };
   assert.deepEqual(follower.send(RANGE, RangeRequest, local, asking(RANGE)).status, NO_LEADER);
   assert.deepEqual(follower.openStream(WATCH, asking(WATCH)).call.status, NO_LEADER);

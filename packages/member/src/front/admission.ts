@@ -5,8 +5,8 @@
  *   1. a learner serves only serializable ranges and the few methods whose rows say so, such as its status, unless it
  *      was started as an observer;
  *   2. the client's version (metadata `client-api-version`) must be text; calls are counted by it ({@link ClientVersions});
- *   3. a call with the metadata `hasleader: true` is refused while no leader is known. A stream with it also ends later, after
- *      three election timeouts without a leader ({@link LeaderMonitor});
+ *   3. a call with the metadata `hasleader: true` waits out an election, and is refused if no leader is known then
+ *      (leader-waits.ts). A stream with it also ends later, after three election timeouts without one ({@link LeaderMonitor});
  *   4. a list waits until a turn of the loop has time for it (answers/request-turns.ts);
  *   5. while auth is on, the caller must be allowed to call the method (gate.ts);
  *   6. a read or watch that says how old its answer may be waits until the member is that new (bounded-reads.ts).
@@ -16,7 +16,8 @@
 import { METHODS_BY_PATH, RangeView } from "@quorate/api";
 import { MalformedMessage } from "@quorate/protobuf";
 import { NO_NODE } from "@quorate/raft";
-import type { Method, ServerCall } from "@quorate/rpc";
+import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
+import { NO_BYTES } from "@quorate/world";
 import { failWith } from "../answers/answer.ts";
 import type { Counter } from "../counters/instruments.ts";
 import type { MemberView } from "../member-view.ts";
@@ -81,18 +82,28 @@ class Admission {
         return {
           kind: "unary",
           handle: (call, buffer, start, end) => {
-            if (this.#admitsUnary(path, call, buffer, start, end)) method.handle(call, buffer, start, end);
+            if (!this.#admitsUnary(path, call, buffer, start, end)) return;
+            if (this.#lacksLeader(call)) this.#handleLater(method, call, buffer.subarray(start, end));
+            else method.handle(call, buffer, start, end);
           },
         };
       case "serverStream":
         return {
           kind: "serverStream",
           handle: (call, buffer, start, end) => {
-            if (this.#admitsStream(path, call)) method.handle(call, buffer, start, end);
+            if (!this.#admitsStream(path, call)) return;
+            if (this.#lacksLeader(call)) this.#handleLater(method, call, buffer.subarray(start, end));
+            else method.handle(call, buffer, start, end);
           },
         };
       case "stream":
-        return { kind: "stream", open: (call) => (this.#admitsStream(path, call) ? method.open(call) : REFUSED) };
+        return {
+          kind: "stream",
+          open: (call) => {
+            if (!this.#admitsStream(path, call)) return REFUSED;
+            return this.#lacksLeader(call) ? this.#openLater(method, call) : method.open(call);
+          },
+        };
       default:
         return method satisfies never;
     }
@@ -102,7 +113,7 @@ class Admission {
     return this.#member.isLearner && !this.#member.isObserver && !this.#isForLearners;
   }
 
-  /** Hot. A leader is no learner and knows a leader, so its calls skip the checks for these. */
+  /** Hot. A leader is no learner, so its calls skip that check. */
   #admitsUnary(path: string, call: ServerCall, buffer: Uint8Array, start: number, end: number): boolean {
     const member = this.#member;
     if (member.consensus.isLeader) return this.#isCounted(call, "unary");
@@ -112,7 +123,7 @@ class Admission {
         return false;
       }
     }
-    return this.#isCounted(call, "unary") && this.#hasLeader(call);
+    return this.#isCounted(call, "unary");
   }
 
   #admitsStream(path: string, call: ServerCall): boolean {
@@ -120,7 +131,7 @@ class Admission {
       failWith(call, "NotSupportedForLearner");
       return false;
     }
-    if (!this.#isCounted(call, "stream") || !this.#hasLeader(call)) return false;
+    if (!this.#isCounted(call, "stream")) return false;
     if (requiresLeader(call)) this.#monitor.watch(call);
     return true;
   }
@@ -132,11 +143,26 @@ class Admission {
     return isText;
   }
 
-  /** Refuses a call that requires a leader while none is known, and returns false then. */
-  #hasLeader(call: ServerCall): boolean {
-    if (this.#member.consensus.leader !== NO_NODE || !requiresLeader(call)) return true;
-    failWith(call, "NoLeader");
-    return false;
+  #lacksLeader(call: ServerCall): boolean {
+    return this.#member.consensus.leader === NO_NODE && requiresLeader(call);
+  }
+
+  #handleLater(method: Exclude<Method, { readonly kind: "stream" }>, call: ServerCall, request: Uint8Array): void {
+    this.#member.leaderWaits.hold(call, request, (copy) => method.handle(call, copy, 0, copy.length));
+  }
+
+  /** Opens the stream when a leader is known. Its messages are paused until then, so they keep their order. */
+  #openLater(method: Extract<Method, { readonly kind: "stream" }>, call: ServerCall): StreamHandler {
+    let handler = REFUSED;
+    call.pauseMessages();
+    this.#member.leaderWaits.hold(call, NO_BYTES, () => {
+      handler = method.open(call);
+      call.resumeMessages();
+    });
+    return {
+      message: (_call, buffer, start, end) => handler.message(call, buffer, start, end),
+      halfClosed: () => handler.halfClosed(call),
+    };
   }
 
   /** True for a serializable range. Also for malformed bytes, which the method itself refuses. */

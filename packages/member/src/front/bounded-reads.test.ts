@@ -251,3 +251,17 @@ test("the copies of waiting requests have a limit, and a member that stops ends 
   machine.member.stop(() => {});
   assert.equal(calls.filter(({ status }) => status?.message === ERRORS.Stopped.message).length, 16);
 });
+
+test("a stream whose watchers wait for their bound is paused, and all of them begin in order", async () => {
+  const { cluster, machine } = await served();
+  const stream = machine.openStream(WATCH, new FakeCall(WATCH, { [MAX_AGE]: "0" }));
+  const ids = Array.from({ length: 20_000 }, (_, i) => BigInt(i + 1));
+  const key = Buffer.alloc(1000, "k");
+  for (const watchId of ids) stream.send(WatchRequest, { createRequest: { key, watchId } });
+  assert.equal(stream.call.inbox.isBuffering, true);
+  cluster.advance(1000);
+  assert.deepEqual(
+    stream.received(WatchResponse).map(({ watchId }) => watchId),
+    ids,
+  );
+});

@@ -32,7 +32,8 @@ import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
 import { failWith } from "../answers/answer.ts";
 import type { MemberView } from "../member-view.ts";
 import { refusalOfRead, refusalOfReadTxn, refusalOfWatch } from "../state/key-permissions.ts";
-import { type Gate, REFUSED, refuseTooMany, type Stay, WaitingRoom } from "./gate.ts";
+import { type Gate, REFUSED, refuseTooMany } from "./gate.ts";
+import { type Stay, WaitingRoom } from "./waiting-room.ts";
 
 type ServedMember = Pick<MemberView, "freshness" | "options" | "state">;
 type Handler = Exclude<Method, { readonly kind: "stream" }>;
@@ -165,6 +166,9 @@ function inspected(inspect: Inspect, call: ServerCall, buffer: Uint8Array, start
   }
 }
 
+/** A stream is paused while its waiting messages take this much room, which some 200 of the usual size do. */
+const STREAM_WAITING_BYTES_MAX = 64 * 1024;
+
 /** Lets each watcher of a stream begin only while the member is within the stream's bound. Later messages wait behind it. */
 class BoundedWatch implements StreamHandler {
   readonly #member: ServedMember;
@@ -173,6 +177,7 @@ class BoundedWatch implements StreamHandler {
   readonly #inspect: Inspect;
   readonly #inner: StreamHandler;
   #waiting: Stay | null = null;
+  #isPaused = false;
 
   constructor(member: ServedMember, room: WaitingRoom, bound: Bound, inspect: Inspect, inner: StreamHandler) {
     this.#member = member;
@@ -208,6 +213,9 @@ class BoundedWatch implements StreamHandler {
 
   #hold(waiting: Stay, call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
     if (call.isOpen && !waiting.add(buffer, start, end)) refuseTooMany(call);
+    if (this.#isPaused || waiting.sizeBytes < STREAM_WAITING_BYTES_MAX) return;
+    this.#isPaused = true;
+    call.pauseMessages();
   }
 
   /** Waits for the messages that are there. Those that come meanwhile need newer data, and so a wait of their own. */
@@ -228,10 +236,14 @@ class BoundedWatch implements StreamHandler {
     this.#begin(call, ageMs);
     const later = this.#member.freshness.ageWithin(this.#bound) === null ? messages.splice(count) : [];
     for (const message of messages) if (call.isOpen) this.#inner.message(call, message, 0, message.length);
-    if (later.length === 0) return;
-    const waiting = this.#room.enter(call);
-    this.#waiting = waiting;
-    for (const message of later) this.#hold(waiting, call, message, 0, message.length);
-    this.#wait(waiting, call);
+    const wasPaused = this.#isPaused;
+    this.#isPaused = false;
+    if (later.length > 0) {
+      const waiting = this.#room.enter(call);
+      this.#waiting = waiting;
+      for (const message of later) this.#hold(waiting, call, message, 0, message.length);
+      this.#wait(waiting, call);
+    }
+    if (wasPaused) call.resumeMessages();
   }
 }

@@ -11,7 +11,8 @@ import fc from "fast-check";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import { callWith, Users } from "../testing/users.ts";
-import { Gate, WaitingRoom } from "./gate.ts";
+import { Gate } from "./gate.ts";
+import { WaitingRoom } from "./waiting-room.ts";
 
 const key = (text: string): Buffer => Buffer.from(text);
 const EMPTY = ERRORS.UserEmpty.message;
@@ -324,16 +325,25 @@ test("16 MiB wait for their callers, of all calls together; the next call is one
 test("streams share the room, and one that ends gives its part back", async () => {
   const { simulated } = await withAuth();
   const key = Buffer.alloc(MIB);
-  const streams = Array.from({ length: 5 }, () => simulated.openStream(WATCH, strangersCall(WATCH)));
-  for (const stream of streams) for (let i = 0; i < 3; i++) stream.send(WatchRequest, { createRequest: { key } });
-  for (const { call } of streams) assert.equal(call.isOpen, true);
-  streams[0]!.send(WatchRequest, { createRequest: { key } });
-  assert.equal(streams[0]!.call.status!.message, TOO_MANY);
-  for (let i = 0; i < 3; i++) streams[1]!.send(WatchRequest, { createRequest: { key } });
-  assert.equal(streams[1]!.call.isOpen, true);
-  streams[2]!.call.cancel();
-  for (let i = 0; i < 3; i++) streams[1]!.send(WatchRequest, { createRequest: { key } });
-  assert.equal(streams[1]!.call.isOpen, true);
+  const watch = (): FakeCall => {
+    const stream = simulated.openStream(WATCH, strangersCall(WATCH));
+    stream.send(WatchRequest, { createRequest: { key } });
+    return stream.call;
+  };
+  const calls = Array.from({ length: 15 }, watch);
+  for (const call of calls) assert.equal(call.isOpen, true);
+  assert.equal(watch().status!.message, TOO_MANY);
+  calls[2]!.cancel();
+  assert.equal(watch().isOpen, true);
+});
+
+test("a stream whose token is being checked is paused, and all its messages are answered after one wait", async () => {
+  const { simulated } = await withAuth();
+  const stream = simulated.openStream(WATCH, strangersCall(WATCH));
+  for (let i = 0; i < 5000; i++) stream.send(WatchRequest, { createRequest: { key: Buffer.from("a") } });
+  assert.deepEqual([stream.call.inbox.isBuffering, stream.call.messages.length], [true, 0]);
+  simulated.advance(6000);
+  assert.deepEqual([stream.call.isOpen, stream.call.messages.length], [true, 5000]);
 });
 
 test("a caller whose token can't even wait to be checked is told of too many requests, not of a bad token", async () => {

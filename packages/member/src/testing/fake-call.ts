@@ -3,7 +3,7 @@
  * contract of ServerCall (rpc/src/server/method.ts), with the same limits as a connection.
  */
 import { PassThrough } from "node:stream";
-import type { BodySource, CallOwner, ServerCall, ServerPeer } from "@quorate/rpc";
+import { type BodySource, type CallOwner, Inbox, type ServerCall, type ServerPeer } from "@quorate/rpc";
 import { assert } from "@quorate/world";
 
 /** `send` returns false from this queue length on, as on a connection with default limits. */
@@ -29,6 +29,8 @@ export class FakeCall implements ServerCall {
   usage: unknown = undefined;
   isRead = false;
   isCarriedOut = false;
+  /** Takes the client's messages if the method is a stream. */
+  readonly inbox: Inbox = new Inbox(this, null);
   /** Whole messages, in order. */
   readonly messages: Buffer[] = [];
   /** What the service has sent by `sendHeader`. */
@@ -102,6 +104,7 @@ export class FakeCall implements ServerCall {
     const source = this.#source;
     this.#isGone = true;
     this.isCutOff = true;
+    this.inbox.close();
     this.#source = null;
     source?.body.released?.();
   }
@@ -149,6 +152,14 @@ export class FakeCall implements ServerCall {
     this.#isOwnerWaiting = true;
   }
 
+  pauseMessages(): void {
+    this.inbox.pause();
+  }
+
+  resumeMessages(): void {
+    this.inbox.resume();
+  }
+
   end(): void {
     this.fail(0, "");
   }
@@ -156,6 +167,7 @@ export class FakeCall implements ServerCall {
   fail(code: number, message: string): void {
     if (!this.isOpen) return;
     this.status = { code, message };
+    this.inbox.close();
     this.onEnd?.();
   }
 
@@ -176,6 +188,7 @@ export class FakeCall implements ServerCall {
     if (this.#isGone) return;
     const wasOpen = this.isOpen;
     this.#isGone = true;
+    this.inbox.close();
     const source = this.#source;
     this.#source = null;
     source?.body.released?.();

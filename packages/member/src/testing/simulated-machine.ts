@@ -263,7 +263,8 @@ export class SimulatedMachine {
   openStream(path: string, call: FakeCall = new FakeCall(path)): FakeStream {
     const method = this.methods.get(path)!;
     assert(method !== undefined && method.kind === "stream", "the method is a stream");
-    return new FakeStream(call, method.open(call));
+    call.inbox.open(method);
+    return new FakeStream(call, call.inbox);
   }
 }
 

@@ -310,8 +310,13 @@ export abstract class Connection extends Transport implements FrameSink, WindowG
     if (to > from) stream.receive(buffer, from, to);
     if (stream.isGone) return;
     if (endsStream) this.remoteEnded(stream);
-    else if (stream.isHeldBack) return;
-    else if (!this.isServer || stream.sending === null) this.#windows.topUp(stream);
+    else this.offerWindow(stream);
+  }
+
+  /** Lets the peer send more on a stream, unless its receiver holds it back. */
+  offerWindow(stream: Stream): void {
+    if (stream.isHeldBack || stream.isRemoteClosed) return;
+    if (!this.isServer || stream.sending === null) this.#windows.topUp(stream);
     // A client that does not read its answers gets no window to ask for more.
     else if (stream.sending.bytes >= this.limits.streamHighWaterBytes) stream.sending.isPeerWaiting = true;
     else if (!stream.sending.isPeerWaiting) this.#windows.topUp(stream);

@@ -26,11 +26,12 @@ import {
   responseHeadersWith,
   unknownEncoding,
 } from "./answers.ts";
-import type { CallOwner, Method, ObservedCall, ServerCall, StreamHandler } from "./method.ts";
+import { Inbox, type InboxSource } from "./inbox.ts";
+import type { CallOwner, Method, ObservedCall, ServerCall } from "./method.ts";
 import type { RequestConnection } from "./request-connection.ts";
 import type { RequestHead } from "./request-head.ts";
 
-export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed {
+export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed, InboxSource {
   declare readonly connection: RequestConnection;
   owner: CallOwner | null = null;
   state: unknown = undefined;
@@ -46,7 +47,8 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed 
   deadlineAfter: Timed | null = null;
   readonly #head: RequestHead;
   readonly #method: Method;
-  #handler: StreamHandler | null = null;
+  /** Null unless the client streams. */
+  #inbox: Inbox | null = null;
   /** A copy of a unary call's message that came before the end of its stream. */
   #held: Buffer | null = null;
   #messages = 0;
@@ -102,7 +104,9 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed 
     if (keptBytes > 0) this.connection.torn.change(keptBytes);
     if (this.deadlineMs !== Number.POSITIVE_INFINITY) this.connection.deadlines.add(this);
     this.connection.hooks?.callStarted?.(this);
-    if (this.#method.kind === "stream") this.#handler = this.#method.open(this);
+    if (this.#method.kind !== "stream") return;
+    this.#inbox = new Inbox(this, this);
+    this.#inbox.open(this.#method);
   }
 
   protected override message(buffer: Buffer, start: number, end: number, isLast: boolean): void {
@@ -112,7 +116,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed 
     // The service is not interested in messages that come after its answer.
     if (this.#isAnswered) return;
     const method = this.#method;
-    if (method.kind === "stream") this.#handler!.message(this, buffer, start, end);
+    if (method.kind === "stream") this.#inbox!.message(this, buffer, start, end);
     else if (this.#messages > 1) {
       this.fail(
         StatusCode.Internal,
@@ -139,7 +143,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed 
       return;
     }
     const method = this.#method;
-    if (method.kind === "stream") this.#handler!.halfClosed(this);
+    if (method.kind === "stream") this.#inbox!.halfClosed();
     else if (this.#messages === 0) {
       this.fail(
         StatusCode.Internal,
@@ -278,6 +282,31 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed 
     if (this.sending !== null) this.sending.isOwnerWaiting = true;
   }
 
+  pauseMessages(): void {
+    this.#inbox!.pause();
+  }
+
+  resumeMessages(): void {
+    this.#inbox!.resume();
+  }
+
+  inboxGrows(bytes: number, oldBytes: number): boolean {
+    const { torn } = this.connection;
+    if (!torn.findsRoom(bytes - oldBytes)) {
+      this.messageRefused(StatusCode.Unavailable, "grpc: too many messages are waiting to be handled");
+      return false;
+    }
+    torn.change(bytes - oldBytes);
+    this.isHeldBack = true;
+    return true;
+  }
+
+  inboxEmptied(bytes: number): void {
+    this.connection.torn.change(-bytes);
+    this.isHeldBack = false;
+    if (this.isOpen) this.connection.offerWindow(this);
+  }
+
   end(): void {
     if (!this.isOpen) return;
     this.#sendHeaders();
@@ -307,6 +336,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed 
 
   override gone(): void {
     super.gone();
+    this.#inbox?.close();
     const { keptBytes } = this.#head;
     if (keptBytes > 0) this.connection.torn.change(-keptBytes);
     if (this.#holdsSlot) this.connection.heldSlots++;
@@ -341,6 +371,7 @@ export class Call extends GrpcStream implements ServerCall, ObservedCall, Timed 
   #answered(code: number, message = ""): void {
     this.#isAnswered = true;
     this.#held = null;
+    this.#inbox?.close();
     this.connection.deadlines.remove(this);
     this.connection.hooks?.callEnded?.(this, code, message);
   }

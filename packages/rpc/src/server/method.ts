@@ -107,6 +107,13 @@ export interface ServerCall {
   readonly queuedBytes: number;
   /** Makes the server call `owner.drained` once, as if `send` had returned false. */
   awaitDrain(): void;
+  /**
+   * Backpressure on a stream of the client's messages: the handler gets no message, nor the half-close, until `resumeMessages` was
+   * called as often as this. The client is slowed down by its transport's flow control. Only for methods of the kind "stream".
+   */
+  pauseMessages(): void;
+  /** Ends one pause. After the last one the handler gets the messages that have arrived meanwhile, before this returns. */
+  resumeMessages(): void;
   /** Ends a stream with status OK, after the queued messages. */
   end(): void;
   /** Ends the call with an error, after the queued messages. `message` may be any text; its first 2048 characters are sent. */

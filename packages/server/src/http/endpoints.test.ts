@@ -11,7 +11,7 @@ const healthy: Condition = {
   versions: { etcd: "3.7.1", own: "0.1.0" },
   clusterVersion: () => "3.7.0",
   storageVersion: () => "3.7.0",
-  hasLeader: () => true,
+  hasLeader: (done) => done(true),
   isLearner: () => false,
   alarms: () => [],
   probeRead: (_isSerializable, done) => done(null),
@@ -61,8 +61,8 @@ test("/health asks alarms, then the leader, then a read", () => {
   assert.equal(ask("/health", nospace).status, 503);
   assert.equal(ask("/health", nospace).body, '{"health":"false","reason":"ALARM NOSPACE"}\n');
   assert.equal(ask("/health?exclude=NOSPACE", nospace).status, 200);
-  assert.match(ask("/health", { hasLeader: () => false }).body, /RAFT NO LEADER/);
-  assert.equal(ask("/health?serializable=true", { hasLeader: () => false }).status, 200);
+  assert.match(ask("/health", { hasLeader: (done) => done(false) }).body, /RAFT NO LEADER/);
+  assert.equal(ask("/health?serializable=true", { hasLeader: (done) => done(false) }).status, 200);
   const stuck = {
     probeRead: (_: boolean, done: (problem: string | null) => void) => done("etcdserver: request timed out"),
   };

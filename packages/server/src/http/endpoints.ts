@@ -96,8 +96,10 @@ export class Endpoints {
     const alarm = this.#condition.alarms().find((each) => !excluded.has(each));
     if (alarm !== undefined) return finish(`ALARM ${alarm}`);
     const isSerializable = query.get("serializable") === "true";
-    if (!isSerializable && !this.#condition.hasLeader()) return finish("RAFT NO LEADER");
-    this.#condition.probeRead(isSerializable, (problem) => finish(problem === null ? "" : `RANGE ERROR:${problem}`));
+    const read = (): void =>
+      this.#condition.probeRead(isSerializable, (problem) => finish(problem === null ? "" : `RANGE ERROR:${problem}`));
+    if (isSerializable) read();
+    else this.#condition.hasLeader((isKnown) => (isKnown ? read() : finish("RAFT NO LEADER")));
   }
 
   #checks(

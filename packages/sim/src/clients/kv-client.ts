@@ -27,6 +27,8 @@ const OTHER_REFUSALS: readonly ErrorKind[] = [
   "UserEmpty",
 ];
 
+const REQUIRE_LEADER: Metadata = { hasleader: "true" };
+
 /** Members look for calls that are overdue twice a second. */
 const MARGIN_MS = 1500;
 /** The margin passes in ticks, so that a pause of the member takes only one of them. */
@@ -40,6 +42,8 @@ export class KvClient {
   inFlight = 0;
   readonly #cluster: Cluster;
   readonly #history: History;
+  /** Every third call without a bound requires a leader. */
+  #unboundedCount = 0;
 
   constructor(name: string, cluster: Cluster, history: History) {
     this.name = name;
@@ -72,7 +76,8 @@ export class KvClient {
         compactRevision,
       },
     };
-    const metadata = bound === undefined ? {} : metadataOf(bound);
+    const requiresLeader = bound === undefined && ++this.#unboundedCount % 3 === 0;
+    const metadata = bound === undefined ? (requiresLeader ? REQUIRE_LEADER : {}) : metadataOf(bound);
     const { path, type, request, read } = callOf(operation);
     this.#history.asked(question);
     world.trace.line(
@@ -80,7 +85,7 @@ export class KvClient {
       () =>
         `asks ${at.name}: ${describeOperation(operation)}${bound === undefined ? "" : ` ${JSON.stringify(metadata)}`}`,
     );
-    const ended = this.#demandEnd(at, operation);
+    const ended = this.#demandEnd(at, operation, requiresLeader);
     this.inFlight++;
     const told = (result: CallResult): void => {
       this.inFlight--;
@@ -125,9 +130,10 @@ export class KvClient {
    * Times the call by its member's own timers, so that pauses do not count, and returns the function that stops them. A read may wait
    * for the round before its own, and so for two request timeouts. No call times out while an entry takes many turns to apply.
    */
-  #demandEnd(at: SimNode, operation: KvOperation): () => void {
+  #demandEnd(at: SimNode, operation: KvOperation, requiresLeader: boolean): () => void {
     const { process, member } = at;
-    const limitMs = member.requestTimeoutMs * (isRead(operation) ? 2 : 1);
+    const electionWaitMs = requiresLeader ? 2 * this.#cluster.world.scenario.electionMs : 0;
+    const limitMs = electionWaitMs + member.requestTimeoutMs * (isRead(operation) ? 2 : 1);
     const overdue = (): void => {
       const detail = `${this.name} has waited ${limitMs + MARGIN_MS} ms for ${at.name} to ${describeOperation(operation)}`;
       throw this.#cluster.world.verdict.broken("liveness", "a member ends each call in time", detail);

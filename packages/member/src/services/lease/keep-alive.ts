@@ -26,13 +26,13 @@ import {
 import type { Pending, ProposalHandler } from "../../proposals/pending.ts";
 import { refusalOfLease } from "../../state/key-permissions.ts";
 
-/** Requests that may wait on one stream: more than a client can send before it needs another window. */
-const WAITING_RENEWALS_MAX = 16_384;
+/** The stream is paused while this many requests wait on it. They fill the next two requests to the leader. */
+const WAITING_RENEWALS_MAX: number = 2 * RENEWALS_AT_ONCE_MAX;
 
 /**
  * One stream of Lease.LeaseKeepAlive. It handles its requests strictly in order. While one waits, for the revoke of a lease past
  * its time or for the leader, those behind it on the stream wait too, and the next request to the leader takes them along. They also
- * wait while the client does not read its answers; the connection then gives the client no window to ask for more.
+ * wait while the client does not read its answers. When many wait, the stream is paused, so flow control slows the client down.
  *
  * Hot: bench/lease.ts.
  */
@@ -51,6 +51,7 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
   /** The client has to read before more requests are answered. */
   #isUnread = false;
   readonly #waiting = new WaitingRenewals();
+  #isPaused = false;
   #isWorkingOff = false;
   #isHalfClosed = false;
 
@@ -69,14 +70,11 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
       failStreamThrown(call, error);
       return;
     }
-    if (!this.#isBusy && !this.#isUnread) {
-      this.#renew(this.#view.id);
-    } else if (this.#waiting.count < WAITING_RENEWALS_MAX) {
-      this.#waiting.add(this.#view.id);
-    } else {
-      this.cancelled();
-      failWith(call, "TooManyRequests");
-    }
+    if (!this.#isBusy && !this.#isUnread) return this.#renew(this.#view.id);
+    this.#waiting.add(this.#view.id);
+    if (this.#waiting.count < WAITING_RENEWALS_MAX) return;
+    this.#isPaused = true;
+    call.pauseMessages();
   }
 
   halfClosed(): void {
@@ -176,6 +174,10 @@ export class KeepAliveStream implements StreamHandler, CallOwner, RenewalOwner {
     this.#isWorkingOff = true;
     while (this.#waiting.count > 0 && !this.#isBusy && !this.#isUnread) this.#renew(this.#waiting.take());
     this.#isWorkingOff = false;
+    if (this.#isPaused && this.#waiting.count < WAITING_RENEWALS_MAX) {
+      this.#isPaused = false;
+      this.#call.resumeMessages();
+    }
     this.#endIfDone();
   }
 

@@ -54,6 +54,22 @@ test("the leader answers a follower's keep-alives, in the order they came", asyn
   assert.equal(stream.call.status!.code, 0);
 });
 
+test("30,000 keep-alives at a follower pause their stream, and all are answered in order before it ends", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  for (let id = 1; id <= 7; id++) grant(cluster, cluster.leader, id, 10 * id);
+  const stream = cluster.followers[0]!.openStream(KEEP_ALIVE);
+  const ids = Array.from({ length: 30_000 }, (_, i) => 1 + (i % 7));
+  keepAlive(stream, ...ids);
+  stream.halfClose();
+  assert.equal(stream.call.inbox.isBuffering, true);
+  cluster.settle();
+  assert.deepEqual(
+    answers(stream),
+    ids.map((id) => `${id}:${10 * id}`),
+  );
+  assert.equal(stream.call.status!.code, 0);
+});
+
 test("keep-alives that wait on a stream go to the leader together, as far as none of them has to wait there", async () => {
   const cluster = await SimulatedCluster.serving(3);
   const [follower] = cluster.followers as [ClusterMachine];

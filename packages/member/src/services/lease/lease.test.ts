@@ -108,19 +108,16 @@ test("a client that goes away while it waits is forgotten", async () => {
   );
 });
 
-test("a stream that sends malformed bytes or too much while it waits fails, and renews nothing afterwards", async () => {
-  for (const kind of ["nonsense", "too much"] as const) {
-    const simulated = await withLeases({ 7: 5, 9: 60 });
-    const stream = simulated.openStream(KEEP_ALIVE);
-    simulated.world.nowMs += 5001;
-    keepAlive(stream, 7, 9);
-    if (kind === "nonsense") stream.sendBytes(Buffer.from([0xff]));
-    else for (let i = 0; i < 16_384; i++) keepAlive(stream, 9);
-    assert.notEqual(stream.call.status!.code, 0);
-    simulated.advance(600);
-    assert.deepEqual(answers(stream), []);
-    assert.ok(simulated.member.state.lessor.timeToLive(9n)!.remainingSeconds! < 56);
-  }
+test("a stream that sends malformed bytes while it waits fails, and renews nothing afterwards", async () => {
+  const simulated = await withLeases({ 7: 5, 9: 60 });
+  const stream = simulated.openStream(KEEP_ALIVE);
+  simulated.world.nowMs += 5001;
+  keepAlive(stream, 7, 9);
+  stream.sendBytes(Buffer.from([0xff]));
+  assert.notEqual(stream.call.status!.code, 0);
+  simulated.advance(600);
+  assert.deepEqual(answers(stream), []);
+  assert.ok(simulated.member.state.lessor.timeToLive(9n)!.remainingSeconds! < 56);
 });
 
 test("a client that does not read its answers gets no more until it does, and then all of them, in order", async () => {
@@ -134,7 +131,7 @@ test("a client that does not read its answers gets no more until it does, and th
   };
   while (asked === call.messages.length) ask(1);
   const queuedBytes = call.queuedBytes;
-  ask(9000);
+  ask(30_000);
   stream.halfClose();
   assert.equal(call.queuedBytes, queuedBytes);
   while (call.status === null) call.take();

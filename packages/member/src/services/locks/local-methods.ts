@@ -14,13 +14,13 @@ import {
   type BodySource,
   type CallOwner,
   DEFAULT_LIMITS,
+  Inbox,
   type Method,
   type ObservedCall,
   type RpcHooks,
   type ServerCall,
   type ServerPeer,
   StatusCode,
-  type StreamHandler,
 } from "@quorate/rpc";
 import { assert, type Clock, type Timers } from "@quorate/world";
 import { REQUIRE_RIGHTS } from "../../front/callers.ts";
@@ -78,13 +78,13 @@ export class LocalMethods {
     const method = this.#methods.get(path);
     assert(method !== undefined && method.kind !== "unary", "services open streams that exist");
     const call = new LocalCall(path, outer, this.#timers, caller, this.#observation);
-    const handler: StreamHandler | null = method.kind === "stream" ? method.open(call) : null;
+    if (method.kind === "stream") call.open(method);
     for (const request of requests) {
       const bytes = requestType.encode(request);
       if (!call.isOpen) break;
       call.sending(bytes);
-      if (handler !== null) handler.message(call, bytes, 0, bytes.length);
-      else if (method.kind === "serverStream") method.handle(call, bytes, 0, bytes.length);
+      if (method.kind === "stream") call.inbox!.message(call, bytes, 0, bytes.length);
+      else method.handle(call, bytes, 0, bytes.length);
     }
     return call;
   }
@@ -176,6 +176,8 @@ export class LocalCall implements ServerCall, ObservedCall {
   receivedBytes = 0;
   sentBytes = 0;
   trace: unknown = undefined;
+  /** Takes the caller's messages once {@link open} was called. */
+  inbox: Inbox | null = null;
   readonly #hooks: RpcHooks | null;
   readonly #outer: CallOrigin;
   readonly #timers: Timers;
@@ -209,6 +211,12 @@ export class LocalCall implements ServerCall, ObservedCall {
     this.#hooks?.callStarted?.(this);
   }
 
+  /** Opens the call at a method that takes a stream of messages. */
+  open(method: Extract<Method, { readonly kind: "stream" }>): void {
+    this.inbox = new Inbox(this, null);
+    this.inbox.open(method);
+  }
+
   /** The next message for the service, which the caller hands to it. */
   sending(message: Uint8Array): void {
     this.receivedBytes += message.length;
@@ -220,6 +228,7 @@ export class LocalCall implements ServerCall, ObservedCall {
     if (this.#isAbandoned) return;
     const wasOpen = this.isOpen;
     this.#isAbandoned = true;
+    this.inbox?.close();
     this.#messages = [];
     this.#releaseBody();
     if (!wasOpen) return;
@@ -324,6 +333,14 @@ export class LocalCall implements ServerCall, ObservedCall {
     this.#isOwnerWaiting = this.#queuedBytes > 0;
   }
 
+  pauseMessages(): void {
+    this.inbox!.pause();
+  }
+
+  resumeMessages(): void {
+    this.inbox!.resume();
+  }
+
   end(): void {
     if (!this.isOpen) return;
     this.#answered();
@@ -347,6 +364,7 @@ export class LocalCall implements ServerCall, ObservedCall {
 
   #answered(): void {
     this.#isAnswered = true;
+    this.inbox?.close();
     this.#hooks?.callEnded?.(this, this.#failure?.code ?? StatusCode.Ok, this.#failure?.message ?? "");
   }
 

@@ -4,6 +4,7 @@ import { AlarmType, ERRORS } from "@quorate/api";
 import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { MemberView } from "../../member-view.ts";
+import type { ReadWaiter } from "../../turn/read-rounds.ts";
 
 /** What the endpoints need to know of the member. */
 export interface Condition {
@@ -11,7 +12,8 @@ export interface Condition {
   /** null until the cluster has decided on one. */
   clusterVersion(): string | null;
   storageVersion(): string | null;
-  hasLeader(): boolean;
+  /** Tells `done` whether a leader is known, after an election that may be under way. */
+  hasLeader(done: (isKnown: boolean) => void): void;
   /** It is a learner that refuses most calls. */
   isLearner(): boolean;
   /** Types of the alarms raised anywhere in the cluster. */
@@ -24,14 +26,19 @@ export interface Condition {
 }
 
 export function conditionOf(
-  member: Pick<MemberView, "consensus" | "isLearner" | "isObserver" | "options" | "state" | "upstream">,
+  member: Pick<MemberView, "consensus" | "isLearner" | "isObserver" | "leaderWaits" | "options" | "state" | "upstream">,
   metrics: { render(): string } & Pick<Condition, "checked">,
 ): Condition {
   /** Rendered once for all requests of a turn: over HTTP/2 a client may send a thousand. */
   let metricsText: string | null = null;
+  // A load balancer should not have to wait to hear that an observer is cut off.
+  const isCutOff = (): boolean => member.upstream?.sourceId === NO_NODE;
   return {
     ...versionsOf(member),
-    hasLeader: () => member.consensus.leader !== NO_NODE,
+    hasLeader: (done) => {
+      if (isCutOff()) done(member.consensus.leader !== NO_NODE);
+      else member.leaderWaits.whenDecided(done);
+    },
     isLearner: () => member.isLearner && !member.isObserver,
     alarms: () =>
       member.state.alarms
@@ -40,9 +47,8 @@ export function conditionOf(
     // A local read cannot fail here: the state is in this process.
     probeRead: (isSerializable, done) => {
       if (isSerializable) done(null);
-      // A load balancer should not have to wait for the time limit to hear that an observer is cut off.
-      else if (member.upstream?.sourceId === NO_NODE) done("this observer follows no member");
-      else member.consensus.read({ readReady: () => done(null), readFailed: (reason) => done(ERRORS[reason].message) });
+      else if (isCutOff()) done("this observer follows no member");
+      else readAcrossElection(member, done);
     },
     metricsText: () => {
       if (metricsText === null) {
@@ -55,6 +61,21 @@ export function conditionOf(
     },
     checked: (kind, name, isOk) => metrics.checked(kind, name, isOk),
   };
+}
+
+/** Makes a linearizable read. If a change of leader fails it, it is made once more when the next leader is known. */
+function readAcrossElection(
+  { consensus, leaderWaits }: Pick<MemberView, "consensus" | "leaderWaits">,
+  done: (problem: string | null) => void,
+): void {
+  const last: ReadWaiter = { readReady: () => done(null), readFailed: (reason) => done(ERRORS[reason].message) };
+  consensus.read({
+    ...last,
+    readFailed: (reason) => {
+      if (reason !== "LeaderChanged") return last.readFailed(reason);
+      leaderWaits.whenDecided((hasLeader) => (hasLeader ? consensus.read(last) : last.readFailed(reason)));
+    },
+  });
 }
 
 /** The answers to `/version`, which both the client port and the peer port serve. */

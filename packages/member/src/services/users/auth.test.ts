@@ -478,7 +478,9 @@ test("messages of a stream wait behind one whose token cannot be told at once, i
 
   const flood = simulated.openStream(path, callWith(path, token));
   for (let i = 0; i < 2000; i++) flood.send(WatchRequest, { createRequest: { key: a } });
-  assert.equal(flood.call.status!.message, ERRORS.TooManyRequests.message);
+  assert.equal(slow.waitingCount, 1);
+  slow.answer();
+  assert.deepEqual([flood.call.isOpen, flood.received(WatchResponse).length], [true, 2000]);
 });
 
 // covers: AU-03 (etcd#14547, etcd#14995)

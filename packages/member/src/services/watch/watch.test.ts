@@ -465,26 +465,29 @@ test("a client that does not read is not sent progress for ever", async () => {
   assert.equal(stream.call.queuedBytes, queuedBytes);
 });
 
-/** Asks up to `most` times without reading an answer. Returns how often the stream took it. */
+/** Asks up to `most` times without reading an answer. Returns how often it had asked when the stream was paused. */
 function askUnread(stream: FakeStream, most: number): number {
   stream.call.isReading = false;
   const request = WatchRequest.encode({ createRequest: { key: Buffer.from("a"), startRevision: -1 } });
   let count = 0;
-  while (stream.call.isOpen && count < most) {
+  while (!stream.call.inbox.isBuffering && count < most) {
     stream.sendBytes(request);
     count++;
   }
   return count;
 }
 
-test("a client that goes on asking without reading the answers is cut off, to connect again", async () => {
+test("a client that goes on asking without reading the answers is paused, and gets them all when it reads", async () => {
   const simulated = await SimulatedMember.serving();
   const stream = simulated.openStream(WATCH);
   create(stream, "a");
   const count = askUnread(stream, 1_000_000);
   assert.ok(count > 50_000 && count < 1_000_000, `${count} answers were kept`);
-  assert.equal(stream.call.isCutOff, true);
-  assert.deepEqual([simulated.member.state.hub.streamCount, simulated.member.state.hub.watcherCount], [0, 0]);
+  create(stream, "b");
+  assert.deepEqual([stream.call.messages.length, simulated.member.state.hub.watcherCount], [count, 1]);
+  stream.call.take();
+  assert.deepEqual([stream.call.messages.length, simulated.member.state.hub.watcherCount], [count + 2, 2]);
+  assert.equal(stream.call.isOpen, true);
 });
 
 test("streams whose clients do not read answers share the room for them, until they read", async () => {

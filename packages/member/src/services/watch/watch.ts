@@ -88,8 +88,8 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   readonly #backlog: WatchBacklog;
   /**
    * Limits the unread answers of all streams to creates, cancels and progress requests. One stream alone may have 7 MiB, some
-   * 200,000 answers. Unlike events they can't be read from history later, so the stream of a client that goes on asking without
-   * reading is cut off, in a way that makes the client connect again.
+   * 200,000 answers. Unlike events they can't be read from history later, so the requests of a client that goes on asking without
+   * reading are paused until it reads.
    */
   readonly #answers: WatchBacklog;
   /** All streams share it. */
@@ -104,6 +104,8 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   readonly #unreadAnswers = new UnreadAnswers();
   /** Bytes of unread answers, as last reported to `#answers`. */
   #unreadBytes = 0;
+  /** The client's requests wait until it has read its answers. */
+  #isPaused = false;
   /** Null until a watcher was created, and for streams that are not reviewed. */
   #caller: StandingCaller | null = null;
   /** Rights have changed, and not all watchers have been judged since. */
@@ -137,10 +139,10 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
       else if (request.progressRequest !== undefined) this.#progress();
       const sentBytes = this.#sentBytes;
       const unreadBytes = this.#unreadAnswers.answered(sentBytes - sentBefore, sentBytes, call.queuedBytes);
-      // A client that has read everything stays, however much waits for others.
-      if (unreadBytes === 0 || unreadBytes <= this.#answers.shareBytes) return this.#accountAnswers(unreadBytes);
-      this.#close();
-      call.cutOff();
+      this.#accountAnswers(unreadBytes);
+      if (this.#isPaused || this.#hasRoomForAnswers) return;
+      this.#isPaused = true;
+      call.pauseMessages();
     } catch (error) {
       this.#close();
       failStreamThrown(call, error);
@@ -156,6 +158,14 @@ class WatchStreamCall implements StreamHandler, CallOwner, WatchSink, ProgressSe
   drained(): void {
     this.#account();
     this.#goOn();
+    if (!this.#isPaused || !this.#hasRoomForAnswers) return;
+    this.#isPaused = false;
+    this.#call.resumeMessages();
+  }
+
+  /** A client that has read everything may go on, however much waits for others. */
+  get #hasRoomForAnswers(): boolean {
+    return this.#unreadBytes === 0 || this.#unreadBytes <= this.#answers.shareBytes;
   }
 
   /** Lets the hub deliver again, if it has stopped and there is room. */

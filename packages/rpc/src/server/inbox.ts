@@ -1,0 +1,129 @@
+/**
+ * Backpressure for the messages of a client's stream. Every kind of ServerCall passes the messages of a stream through an inbox,
+ * which implements `pauseMessages` and `resumeMessages` for it.
+ *
+ *   transport ── message ─┬─ not paused, nothing buffered ──────────────────────────────▶ the method's handler
+ *       ▲                 └─ otherwise: buffered, and the transport stops reading ── resumed ──┘
+ *       └──────────────── reads on when the buffer is empty
+ *
+ * Invariants:
+ *  - the handler gets the messages in the order they came, and the half-close after the last of them;
+ *  - the handler gets nothing while the inbox is paused, and nothing after `close`;
+ *  - the buffer holds only what was already on its way when the transport stopped reading: over HTTP/2, one stream window.
+ */
+import { assert, NO_BYTES } from "@quorate/world";
+import type { Method, ServerCall, StreamHandler } from "./method.ts";
+
+/** The transport from which an inbox gets its messages. */
+export interface InboxSource {
+  /**
+   * The buffer has to grow from `oldBytes` to `bytes`. The source stops reading from the client, and counts the memory. If there is
+   * none, it fails the call, tells the call's owner, and returns false.
+   */
+  inboxGrows(bytes: number, oldBytes: number): boolean;
+  /** The buffer of `bytes` was freed. The source reads from the client again if the call is still open. */
+  inboxEmptied(bytes: number): void;
+}
+
+/** Each buffered message is preceded by its length. */
+const LENGTH_BYTES = 4;
+const FIRST_BYTES = 256;
+
+export class Inbox implements StreamHandler {
+  readonly #call: ServerCall;
+  readonly #source: InboxSource | null;
+  /** Null before `open` has returned, and after `close`. */
+  #handler: StreamHandler | null = null;
+  #pauseCount = 0;
+  /** The buffered messages are in [#start, #end). */
+  #buffer: Buffer = NO_BYTES;
+  #start = 0;
+  #end = 0;
+  #isHalfCloseDue = false;
+  #isDelivering = false;
+
+  /** `source` is null if the messages come from this process, which cannot be slowed down. */
+  constructor(call: ServerCall, source: InboxSource | null) {
+    this.#call = call;
+    this.#source = source;
+  }
+
+  /** Opens the stream at its method, which may pause or end the call before this returns. */
+  open(method: Extract<Method, { readonly kind: "stream" }>): void {
+    const handler = method.open(this.#call);
+    if (this.#call.isOpen) this.#handler = handler;
+  }
+
+  /** True while messages are buffered: the source must not read from the client. */
+  get isBuffering(): boolean {
+    return this.#buffer.length > 0;
+  }
+
+  /** Hot: bench/echo.ts. */
+  message(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
+    if (this.#pauseCount === 0 && this.#end === 0) this.#handler?.message(call, buffer, start, end);
+    else if (this.#handler !== null) this.#add(buffer, start, end);
+  }
+
+  halfClosed(): void {
+    this.#isHalfCloseDue = true;
+    this.#deliver();
+  }
+
+  /** See {@link ServerCall.pauseMessages}. */
+  pause(): void {
+    this.#pauseCount++;
+  }
+
+  /** See {@link ServerCall.resumeMessages}. */
+  resume(): void {
+    assert(this.#pauseCount > 0, "only paused messages are resumed");
+    this.#pauseCount--;
+    this.#deliver();
+  }
+
+  /** Drops the buffered messages. Call when the call has ended. */
+  close(): void {
+    this.#handler = null;
+    this.#free();
+  }
+
+  #add(message: Uint8Array, start: number, end: number): void {
+    const old = this.#buffer;
+    const newEnd = this.#end + LENGTH_BYTES + end - start;
+    if (newEnd > old.length) {
+      const bytes = Math.max(newEnd, 2 * old.length, FIRST_BYTES);
+      if (this.#source?.inboxGrows(bytes, old.length) === false) return;
+      this.#buffer = Buffer.allocUnsafeSlow(bytes);
+      old.copy(this.#buffer, 0, 0, this.#end);
+    }
+    this.#buffer.writeUInt32BE(end - start, this.#end);
+    this.#buffer.set(message.subarray(start, end), this.#end + LENGTH_BYTES);
+    this.#end = newEnd;
+  }
+
+  /** The handler may pause, resume and end the call while it gets a message. */
+  #deliver(): void {
+    if (this.#isDelivering) return;
+    this.#isDelivering = true;
+    while (this.#pauseCount === 0 && this.#start < this.#end) {
+      const start = this.#start + LENGTH_BYTES;
+      this.#start = start + this.#buffer.readUInt32BE(this.#start);
+      this.#handler!.message(this.#call, this.#buffer, start, this.#start);
+    }
+    this.#isDelivering = false;
+    if (this.#start === this.#end) this.#free();
+    if (!this.#isHalfCloseDue || this.#pauseCount > 0 || this.#end > 0) return;
+    this.#isHalfCloseDue = false;
+    this.#handler?.halfClosed(this.#call);
+  }
+
+  #free(): void {
+    const bytes = this.#buffer.length;
+    if (bytes === 0) return;
+    this.#buffer = NO_BYTES;
+    this.#start = 0;
+    this.#end = 0;
+    this.#source?.inboxEmptied(bytes);
+  }
+}
