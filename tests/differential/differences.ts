@@ -10,12 +10,15 @@ import { type Operation, operation, show } from "./operation.ts";
 
 export interface KnownDifference {
   readonly reason: string;
-  /** The etcds that differ. */
+  /** The etcds that differ. By default there is no first one. */
+  readonly since?: string;
   readonly before: string;
   /** Whether the difference explains these answers, which are not the same. */
   covers?(operation: Operation, theirs: Answer, ours: Answer): boolean;
   /** Their answer as 3.7 would have given it, for comparing. */
   corrects?(operation: Operation, theirs: Answer): Answer;
+  /** Our answer without what those etcds leave out. */
+  hides?(operation: Operation, answer: Answer): Answer;
 }
 
 export const knownDifferences: readonly KnownDifference[] = [
@@ -26,10 +29,11 @@ export const knownDifferences: readonly KnownDifference[] = [
       path === RANGE_STREAM && theirs.code === StatusCode.Unimplemented && ours.code !== StatusCode.Ok,
   },
   {
-    reason: "since 3.7 a range of keys only is answered without looking at the records, so it shows no leases",
-    before: "3.7",
-    corrects: (operation, theirs) =>
-      mapRanges(operation, theirs, ({ keysOnly, sortTarget }, response) => {
+    reason: "3.7 shows no leases in a range of keys only, unless it is sorted by value; 3.6 shows them",
+    since: "3.7",
+    before: "3.8",
+    hides: (operation, answer) =>
+      mapRanges(operation, answer, ({ keysOnly, sortTarget }, response) => {
         if (!keysOnly || sortTarget === SortTarget.VALUE) return response;
         return { ...response, kvs: response.kvs.map((kv) => ({ ...kv, lease: 0n })) };
       }),
@@ -96,6 +100,16 @@ export function corrected(operation: Operation, theirs: Answer, version: string)
   let answer = theirs;
   for (const { before, corrects } of knownDifferences) {
     if (corrects !== undefined && isBefore(version, before)) answer = corrects(operation, answer);
+  }
+  return answer;
+}
+
+/** Our answer without what an etcd of this version leaves out. */
+export function reduced(operation: Operation, whole: Answer, version: string): Answer {
+  let answer = whole;
+  for (const { since = "0", before, hides } of knownDifferences) {
+    if (hides !== undefined && !isBefore(version, since) && isBefore(version, before))
+      answer = hides(operation, answer);
   }
   return answer;
 }

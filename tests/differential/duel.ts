@@ -24,7 +24,7 @@ import {
 import { PATIENCE_MS, ServerProcess, until } from "../harness/processes.ts";
 import { type Answer, comparable, comparableHeader, decodeAnswer } from "./answers.ts";
 import { Connection, type Stream } from "./connection.ts";
-import { askedOfReference, corrected, isBefore, knownDifferences } from "./differences.ts";
+import { askedOfReference, corrected, isBefore, knownDifferences, reduced } from "./differences.ts";
 import { Generator, type Step } from "./generator.ts";
 import { History, KnownState } from "./known-state.ts";
 import { type Operation, operation, show, showOperation } from "./operation.ts";
@@ -143,7 +143,8 @@ export class Duel {
     if (isCompaction || op.path === HASH_KV || op.path === ALARM) await this.#settleCompaction();
     const [theirs, ours] = await this.#ask(op);
     const right = corrected(op, theirs, this.#known.version);
-    const [expected, actual] = [comparable(op, right, ours), comparable(op, ours, right)];
+    const shown = reduced(op, ours, this.#known.version);
+    const [expected, actual] = [comparable(op, right, shown), comparable(op, shown, right)];
     if (expected !== actual && !this.#isKnownDifference(op, theirs, ours)) {
       assert.equal(actual, expected, showOperation(op));
     }

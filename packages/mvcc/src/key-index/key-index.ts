@@ -346,6 +346,16 @@ export class KeyIndex {
     return this.#nodes.hasLease(node);
   }
 
+  /** The id of a node's lease; 0n if it has none, or if {@link cacheLease} was not called for it. */
+  cachedLease(node: number): bigint {
+    return this.#nodes.cachedLease(node);
+  }
+
+  /** Keeps the id of the lease of a node that has one, for as long as the node is in the index. */
+  cacheLease(node: number, lease: bigint): void {
+    this.#nodes.cacheLease(node, lease);
+  }
+
   keyLength(slot: number): number {
     return this.#slab.length(slot);
   }

@@ -16,6 +16,9 @@
  *
  * Every node has its own create revision and version (both 0 in a tombstone). That costs 16 bytes for each revision
  * after a key's first, but an old revision is answered from one node, whatever compaction has removed around it.
+ *
+ * The ids of leases are cached beside the nodes, so that a range with keys_only reads no records. That costs 8 bytes for each
+ * node of a chunk in which some node has a lease. Checkpoints do not have the ids.
  */
 import { assert } from "@quorate/world";
 import { RECORD_OVERHEAD_BYTES } from "../backend/storage.ts";
@@ -87,6 +90,9 @@ export const SAVED_NODE_BYTES = 28;
 
 export class RevisionNodes {
   readonly #chunks: Uint32Array[] = [];
+  /** For each chunk the ids of its nodes' leases, 0 where none is cached; null until the first is. */
+  readonly #leaseChunks: (BigInt64Array | null)[] = [];
+  #leaseChunkCount = 0;
   #firstFree: number = NONE;
   #freshCount = 0;
   #count = 0;
@@ -103,7 +109,7 @@ export class RevisionNodes {
   }
 
   get memoryBytes(): number {
-    return this.#chunks.length * NODES_PER_CHUNK * NODE_WORDS * 4;
+    return (this.#chunks.length * NODE_WORDS * 4 + this.#leaseChunkCount * 8) * NODES_PER_CHUNK;
   }
 
   /** Throws KeyIndexLimitError. */
@@ -142,6 +148,8 @@ export class RevisionNodes {
     const at = (node & NODE_MASK) * NODE_WORDS;
     assert((words[at + 3]! & (FREE << HIGH_BITS)) === 0, "a freed node was in use");
     this.#totalBytes -= this.countedBytes(node);
+    const leases = this.#leaseChunks[node >>> NODE_SHIFT]!;
+    if (leases !== null) leases[node & NODE_MASK] = 0n;
     words[at + 3] = FREE << HIGH_BITS;
     words[at + 8] = this.#firstFree;
     this.#firstFree = node;
@@ -212,6 +220,22 @@ export class RevisionNodes {
     return (this.#flags(node) & HAS_LEASE) !== 0;
   }
 
+  /** 0n if the node has no lease, or if its id is not cached. */
+  cachedLease(node: number): bigint {
+    return this.#leaseChunks[node >>> NODE_SHIFT]?.[node & NODE_MASK] ?? 0n;
+  }
+
+  cacheLease(node: number, lease: bigint): void {
+    assert(this.hasLease(node), "only a node with a lease has its id");
+    let leases = this.#leaseChunks[node >>> NODE_SHIFT]!;
+    if (leases === null) {
+      leases = new BigInt64Array(NODES_PER_CHUNK);
+      this.#leaseChunks[node >>> NODE_SHIFT] = leases;
+      this.#leaseChunkCount++;
+    }
+    leases[node & NODE_MASK] = lease;
+  }
+
   /** Writes SAVED_NODE_BYTES at into[at …], little-endian: words 0–4, 7 and 9. */
   save(node: number, into: DataView, at: number): void {
     const words = this.#chunks[node >>> NODE_SHIFT]!;
@@ -250,7 +274,10 @@ export class RevisionNodes {
       node = this.#freshCount;
       // The last number is not used, because SlotNodes stores numbers plus 1.
       if (node === NONE - 1) throw new KeyIndexLimitError(`put: key index holds ${node} revisions, its limit`);
-      if ((node & NODE_MASK) === 0) this.#chunks.push(new Uint32Array(NODES_PER_CHUNK * NODE_WORDS));
+      if ((node & NODE_MASK) === 0) {
+        this.#chunks.push(new Uint32Array(NODES_PER_CHUNK * NODE_WORDS));
+        this.#leaseChunks.push(null);
+      }
       this.#freshCount++;
     }
     this.#count++;

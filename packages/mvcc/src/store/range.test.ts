@@ -99,14 +99,20 @@ test("what sorts alike stays in the order of its keys, also descending", () => {
   }
 });
 
-test("keys_only drops the lease too, except when sorted by value", () => {
+test("keys_only drops the value and keeps the lease, in every order and with filters", () => {
   const it = fourKeys();
-  const plain = it.store.range(range("b", "", { keysOnly: true }));
-  assert.deepEqual(decodeAll(plain.records), [{ key: "b", create: 3, mod: 3, version: 1, value: "", lease: 0n }]);
-  for (const sortOrder of [SortOrder.NONE, SortOrder.ASCEND, SortOrder.DESCEND]) {
-    const sorted = it.store.range(range("a", "z", { keysOnly: true, sortTarget: SortTarget.VALUE, sortOrder }));
-    const b = decodeAll(sorted.records).find((kv) => kv.key === "b");
-    assert.deepEqual(b, { key: "b", create: 3, mod: 3, version: 1, value: "", lease: 5n });
+  const expected = { key: "b", create: 3, mod: 3, version: 1, value: "", lease: 5n };
+  assert.deepEqual(decodeAll(it.store.range(range("b", "", { keysOnly: true })).records), [expected]);
+  for (const sortTarget of Object.values(SortTarget)) {
+    for (const sortOrder of Object.values(SortOrder)) {
+      for (const minModRevision of [0, 3]) {
+        const { records } = it.store.range(range("a", "z", { keysOnly: true, sortTarget, sortOrder, minModRevision }));
+        assert.deepEqual(
+          decodeAll(records).find((kv) => kv.key === "b"),
+          expected,
+        );
+      }
+    }
   }
 });
 

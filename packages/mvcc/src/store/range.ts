@@ -15,6 +15,7 @@
 import { SortOrder, SortTarget } from "@quorate/api";
 import { NONE } from "../key-index/limits.ts";
 import { NodeList } from "../key-index/revision-nodes.ts";
+import { readingCost } from "./compare.ts";
 import { isForOrder, LEARNT_MIN } from "./creation-orders.ts";
 import { ENDLESS, RangeWalk } from "./range-walk.ts";
 import { NODE_BYTES, RecordList } from "./record-list.ts";
@@ -78,6 +79,7 @@ export class RangeScan extends RangeWalk {
   readonly #range: RangeInput;
   readonly #isCounted: boolean;
   readonly #isFiltered: boolean;
+  readonly #isKeysOnly: boolean;
   /** Most keys to keep, in the order of the index, before anything is sorted. */
   readonly #keptMax: number;
   readonly #nodes: NodeList;
@@ -109,6 +111,7 @@ export class RangeScan extends RangeWalk {
     this.#range = range;
     this.#isCounted = isCounted;
     this.#isFiltered = !range.countOnly && isFiltered(range);
+    this.#isKeysOnly = range.keysOnly;
     this.#keptMax = keptMax(range);
     const isSorted = !range.countOnly && !isInKeyOrder(range);
     this.#order = isSorted ? new RowOrder(state, range.sortTarget, range.sortOrder, limitOf(range)) : null;
@@ -181,7 +184,7 @@ export class RangeScan extends RangeWalk {
 
   /** The answer, once `step` has returned false. A new object at each call. */
   get result(): RangeResult {
-    const { keysOnly, countOnly, sortTarget } = this.#range;
+    const { keysOnly, countOnly } = this.#range;
     let nodes = this.#nodes;
     let slots = this.#slots;
     if (this.#order !== null) {
@@ -189,7 +192,7 @@ export class RangeScan extends RangeWalk {
       nodes = NodeList.of(rows.nodes, rows.length);
       slots = keysOnly ? NodeList.of(rows.slots, rows.length) : null;
     }
-    const records = new RecordList(this.#state, nodes, slots, sortTarget === SortTarget.VALUE);
+    const records = new RecordList(this.#state, nodes, slots);
     const more = !countOnly && this.#passed > limitOf(this.#range);
     return new RangeResult(this.#current, this.readRevision, records, more, this.#count);
   }
@@ -217,9 +220,17 @@ export class RangeScan extends RangeWalk {
       this.#nodes.push(node);
       this.#slots?.push(slot);
     }
+    if (this.#isKeysOnly && this.index.hasLeaseAt(node)) this.#cacheLease(node);
     this.#passed++;
     this.#count++;
     return true;
+  }
+
+  /** Reads a lease that the index lacks here, where the budget counts it. The answer is then made from the index alone. */
+  #cacheLease(node: number): void {
+    if (this.index.cachedLease(node) !== 0n) return;
+    this.#state.leaseAt(node);
+    this.left -= readingCost(this.index.sizeBytes(node));
   }
 
   #passes(node: number): boolean {

@@ -6,11 +6,10 @@
  * A list is valid until the next compaction step that goes beyond the revision at which it was read. An answer that is
  * encoded in the same turn needs no pin; one that takes longer pins the revision (`Store.pin`).
  *
- * It has three forms, because answers with keys_only are not stored anywhere:
+ * It has two forms, because answers with keys_only are not stored anywhere:
  *
  *     whole records        nodes                    copied as they are
- *     keys only            nodes, slots             {key, create, mod, version} written from the index
- *     keys only, by value  nodes, slots             the same with the lease, which etcd shows only when it sorts by value
+ *     keys only            nodes, slots             {key, create, mod, version, lease} written from the index
  */
 
 import { varintSize } from "@quorate/protobuf";
@@ -26,17 +25,17 @@ export class RecordList {
   readonly #state: StoreState;
   readonly #nodes: NodeList;
   readonly #slots: NodeList | null;
-  readonly #showsLeases: boolean;
   /** Size in an answer of the records before #measured, each with its tag and length. */
   #framedBytes = 0;
   #measured = 0;
+  /** Each key is copied here on its way from the index into the answer. */
+  #key: Uint8Array = NO_BYTES;
 
-  /** With `slots` the records are written without their values, and without their leases unless `showsLeases`. */
-  constructor(state: StoreState, nodes: NodeList, slots: NodeList | null = null, showsLeases = false) {
+  /** With `slots` the records are written without their values. */
+  constructor(state: StoreState, nodes: NodeList, slots: NodeList | null = null) {
     this.#state = state;
     this.#nodes = nodes;
     this.#slots = slots;
-    this.#showsLeases = showsLeases;
   }
 
   get length(): number {
@@ -60,7 +59,7 @@ export class RecordList {
       index.main(node),
       index.versionAt(node),
       0,
-      this.#leaseOf(node),
+      this.#state.leaseAt(node),
     );
   }
 
@@ -108,15 +107,13 @@ export class RecordList {
     const index = this.#state.index;
     const node = this.#nodes.nodes[i]!;
     const slot = this.#slots!.nodes[i]!;
-    const key = new Uint8Array(index.keyLength(slot));
+    const keyLength = index.keyLength(slot);
+    if (this.#key.length < keyLength) this.#key = new Uint8Array(2 * keyLength);
+    const key = this.#key;
     index.copyKey(slot, key, 0);
-    const lease = this.#leaseOf(node);
+    const lease = this.#state.leaseAt(node);
     const create = index.createRevisionAt(node);
     const version = index.versionAt(node);
-    return writeRecord(into, at, key, 0, key.length, create, index.main(node), version, NO_BYTES, 0, 0, lease);
-  }
-
-  #leaseOf(node: number): bigint {
-    return this.#showsLeases && this.#state.index.hasLeaseAt(node) ? this.#state.view(node).lease : 0n;
+    return writeRecord(into, at, key, 0, keyLength, create, index.main(node), version, NO_BYTES, 0, 0, lease);
   }
 }

@@ -27,7 +27,13 @@ function everything(it: Pick<TestStore, "store" | "leases" | "hashKv">): unknown
   const { store } = it;
   const states: unknown[] = [store.revision, store.compactRevision, it.leases.attachments(), it.hashKv().hash];
   for (let revision = store.compactRevision; revision <= store.revision; revision += 10) {
-    states.push(decodeAll(store.range(range("\0", "\0", { revision })).records));
+    const whole = decodeAll(store.range(range("\0", "\0", { revision })).records);
+    const keysOnly = decodeAll(store.range(range("\0", "\0", { revision, keysOnly: true })).records);
+    assert.deepEqual(
+      keysOnly,
+      whole.map((kv) => ({ ...kv, value: "" })),
+    );
+    states.push(whole);
   }
   return states;
 }
@@ -152,6 +158,33 @@ test("a start from a checkpoint and the records behind it equals one from all re
   const expected = everything(later);
   assert.deepEqual(everything(later.reopen({ checkpoint: reader(checkpoint) })), expected);
   assert.deepEqual(everything(later.reopen()), expected);
+});
+
+test("keys_only reads no record for a lease, except once for an old revision that came from a checkpoint", (t) => {
+  const leases = [-(2n ** 63n), 2n ** 63n - 1n];
+  const before = new TestStore({ leases });
+  for (const lease of leases) for (const key of ["a", "b"]) before.put(key, "value", lease);
+  before.flush();
+  const checkpoint = checkpointOf(before.store, 100);
+  const readsFor = ({ store, backend }: TestStore, revision: number, lease: bigint): number => {
+    const read = t.mock.method(backend, "read");
+    const kvs = decodeAll(store.range(range("\0", "\0", { revision, keysOnly: true })).records);
+    assert.deepEqual(
+      kvs.map((kv) => kv.lease),
+      [lease, lease],
+    );
+    const count = read.mock.callCount();
+    read.mock.restore();
+    return count;
+  };
+  const reads = (it: TestStore): number[] => [
+    readsFor(it, 0, leases[1]!),
+    readsFor(it, 3, leases[0]!),
+    readsFor(it, 3, leases[0]!),
+  ];
+  assert.deepEqual(reads(before), [0, 0, 0]);
+  assert.deepEqual(reads(before.reopen()), [0, 0, 0]);
+  assert.deepEqual(reads(before.reopen({ checkpoint: reader(checkpoint) })), [0, 2, 0]);
 });
 
 test("what is written while a checkpoint is taken does not get into it", () => {

@@ -63,9 +63,21 @@ export class IndexRestore implements RecordVisitor {
     if (isTombstone) {
       index.restoreTombstone(bytes, view.keyStart, view.keyEnd, main, sub, ON_DISK, size);
     } else {
-      const { createRevision, version } = view;
-      const hasLease = view.lease !== 0n;
-      index.restorePut(bytes, view.keyStart, view.keyEnd, main, sub, createRevision, version, ON_DISK, size, hasLease);
+      const { keyStart, keyEnd, createRevision, version, lease } = view;
+      const hasLease = lease !== 0n;
+      const slot = index.restorePut(
+        bytes,
+        keyStart,
+        keyEnd,
+        main,
+        sub,
+        createRevision,
+        version,
+        ON_DISK,
+        size,
+        hasLease,
+      );
+      if (hasLease) index.cacheLease(index.newest(slot), lease);
     }
   }
 }
@@ -96,6 +108,7 @@ export class LeaseAttachment {
     const node = index.newest(slot);
     if (node === NONE) return;
     const view = this.#state.view(node);
+    index.cacheLease(node, view.lease);
     if (leases.exists(view.lease)) {
       leases.attach(view.lease, view.buffer.subarray(view.keyStart, view.keyEnd));
     } else {

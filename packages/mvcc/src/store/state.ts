@@ -90,6 +90,20 @@ export class StoreState {
     return this.#view;
   }
 
+  /**
+   * The lease of a node's put; 0n if it has none. Reads the record only for an old revision that came from a checkpoint of the
+   * index, and only the first time.
+   */
+  leaseAt(node: number): bigint {
+    const { index } = this;
+    if (!index.hasLeaseAt(node)) return 0n;
+    const cached = index.cachedLease(node);
+    if (cached !== 0n) return cached;
+    const { lease } = this.view(node);
+    index.cacheLease(node, lease);
+    return lease;
+  }
+
   /** Throws unless `revision` can be read now. 0 is not taken to mean now. */
   checkReadable(revision: number): void {
     if (revision > this.revision) throw new FutureRevisionError(revision, this.revision);

@@ -242,6 +242,7 @@ export class WriteTxn {
     }
     if (slot === NONE) slot = index.put(key, keyStart, keyEnd, main, sub, position, size, lease !== 0n);
     else index.putAt(slot, main, sub, position, size, lease !== 0n);
+    if (lease !== 0n) index.cacheLease(index.newest(slot), lease);
     this.#changed(slot);
     const { creations } = this.#state;
     if (!isUpdate && !creations.isEmpty) creations.created(key.subarray(keyStart, keyEnd), slot, main);

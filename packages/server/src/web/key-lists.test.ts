@@ -6,6 +6,8 @@ import {
   CompactionRequest,
   CompactionResponse,
   DeleteRangeRequest,
+  LeaseGrantRequest,
+  LeaseGrantResponse,
   PutRequest,
   TxnRequest,
 } from "@quorate/api/messages";
@@ -504,4 +506,20 @@ test("a user sees only what it may read", async () => {
   }
   assert.match(client.get("/kv/a?list", alice).text, /may not read all keys that begin with \/kv\/a;/);
   assert.match(client.get("/kv/b/1?wait", alice).text, /may not read \/kv\/b\/1;/);
+});
+
+test("a list as JSON names the lease of each key that has one", async () => {
+  const client = await Client.ofNewMember();
+  client.simulated.call(
+    "/etcdserverpb.Lease/LeaseGrant",
+    LeaseGrantRequest,
+    { ID: 0x2an, TTL: 600 },
+    LeaseGrantResponse,
+  );
+  client.simulated.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("app/a"), lease: 0x2an });
+  client.put("app/b");
+  assert.deepEqual(
+    client.list("/kv/app/?list").keys.map(({ lease }) => lease),
+    ["2a", undefined],
+  );
 });

@@ -135,8 +135,7 @@ export class Execution {
       .filter(({ modRevision }) => isWithin(modRevision, range.minModRevision, range.maxModRevision))
       .filter(({ createRevision }) => isWithin(createRevision, range.minCreateRevision, range.maxCreateRevision))
       .sort((a, b) => order(a[sortBy], b[sortBy]) * (range.descending === true ? -1 : 1));
-    // As in etcd, keys without values show their leases only if they are sorted by value.
-    const bare = (key: KeyState): KeyState => ({ ...key, value: "", lease: sortBy === "value" ? key.lease : 0n });
+    const bare = (key: KeyState): KeyState => ({ ...key, value: "" });
     const keys = passed.slice(0, limit);
     return { keys: range.keysOnly === true ? keys.map(bare) : keys, count: all.length, more: passed.length > limit };
   }

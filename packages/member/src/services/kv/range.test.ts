@@ -7,11 +7,17 @@ import {
   CompactionRequest,
   CompactionResponse,
   DeleteRangeRequest,
+  type Init,
+  LeaseGrantRequest,
+  LeaseGrantResponse,
   PutRequest,
   PutResponse,
   RangeRequest,
   RangeResponse,
   RangeStreamResponse,
+  type RequestOp,
+  TxnRequest,
+  TxnResponse,
 } from "@quorate/api/messages";
 import { SeededRandom } from "@quorate/world/simulated";
 import { FakeCall } from "../../testing/fake-call.ts";
@@ -181,6 +187,32 @@ test("the chunks of a stream, merged, are what Range answers", async () => {
     chunkCount += call.messages.length;
   }
   assert.ok(chunkCount > 600, `${chunkCount} chunks`);
+});
+
+test("keys_only returns the leases in a range, in its stream and in transactions, small or sent in pieces", async () => {
+  const simulated = await SimulatedMember.serving();
+  simulated.call("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest, { ID: -7n, TTL: 600 }, LeaseGrantResponse);
+  const all = Array.from({ length: 2500 }, (_, i) => (i % 3 === 0 ? -7n : 0n));
+  for (const [i, lease] of all.entries()) put(simulated, `k${1000 + i}`, 10, lease);
+  simulated.settle();
+  for (const limit of [5, all.length]) {
+    const requestRange = { ...ALL, keysOnly: true, limit };
+    const stream = simulated.send(RANGE_STREAM, RangeRequest, requestRange);
+    simulated.settle();
+    const inTxn = (success: Init<RequestOp>[]): RangeResponse =>
+      simulated.call("/etcdserverpb.KV/Txn", TxnRequest, { success }, TxnResponse).responses[0]!.responseRange!;
+    for (const { kvs } of [
+      simulated.call(RANGE, RangeRequest, requestRange, RangeResponse),
+      RangeResponse.decode(merged(stream)),
+      inTxn([{ requestRange }]),
+      inTxn([{ requestRange }, { requestPut: { key: Buffer.from("z") } }]),
+    ]) {
+      assert.deepEqual(
+        kvs.map(({ lease, value }) => [lease, value.length]),
+        all.slice(0, limit).map((lease) => [lease, 0]),
+      );
+    }
+  }
 });
 
 /** A stream of 2.4 MB whose client has read nothing yet; every key is then written again. */

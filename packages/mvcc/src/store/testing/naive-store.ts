@@ -263,7 +263,7 @@ export function select(all: readonly KeyValue[], input: RangeInput): { more: boo
   }
   const more = limit > 0 && kvs.length > limit;
   if (more) kvs = kvs.slice(0, limit);
-  if (input.keysOnly) kvs = kvs.map((kv) => ({ ...kv, value: "", lease: target === 4 ? kv.lease : 0n }));
+  if (input.keysOnly) kvs = kvs.map((kv) => ({ ...kv, value: "" }));
   return { more, kvs };
 }
 
