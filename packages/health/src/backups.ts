@@ -18,6 +18,8 @@ export interface BackupsReport {
   readonly failure?: { readonly cause: string; readonly ageMs: number };
   /** Why it could not remove expired backups after its latest one. */
   readonly removalProblem?: string;
+  /** It was killed during a backup while memory was tight. For so much longer it makes none, and neither do others with little memory. */
+  readonly killPauseMs?: number;
   /** The series of backups that its cluster wrote. Earlier releases report none. */
   readonly series?: readonly BackupSeries[];
   /** What its latest listing of the place has shown. */

@@ -65,3 +65,8 @@ test("backups that may be another cluster's are counted once, by the latest list
   assert.deepEqual(kinds(judge(members({ kept }, { kept: { ...kept, count: 0, ageMs: 1 } }))), []);
   assert.deepEqual(kinds(judge(members({ kept: { ...kept, isShared: true } }))), ["backups-shared"]);
 });
+
+test("a backup that lacks memory is not put down to its destination", () => {
+  const { findings } = judge(members({ failure: { cause: "not enough memory: it needs about 90 MiB", ageMs: 0 } }));
+  assert.match(findings[0]!.advice!, /^Give the members more memory/);
+});

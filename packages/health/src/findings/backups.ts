@@ -61,9 +61,12 @@ function aboutFailure({ id, name, place, failure }: Maker, last: LastBackup | un
   if (failure === undefined) return [];
   const isCovered = last !== undefined && last.ageMs <= failure.ageMs;
   const title = `${name} cannot back up to ${place}: ${failure.cause}.`;
+  const remedy = /not enough memory|when memory runs out/.test(failure.cause)
+    ? "Give the members more memory, or compact the history and delete keys."
+    : "Mend the place, or restart the members with another --backup-to.";
   const advice = isCovered
     ? "Another member has stood in, and this one tries again when the next backup is due."
-    : "Mend the place, or restart the members with another --backup-to. They try again by themselves while a backup is due.";
+    : `${remedy} They try again by themselves while a backup is due.`;
   return [finding(isCovered ? "note" : "degraded", "backup-fails", title, { advice, memberId: id, ownCommands: LIST })];
 }
 

@@ -38,16 +38,21 @@ function progressReporter(): () => void {
   };
 }
 
-/** Lets the member have the processor first, and has Linux end this process instead of the member when memory runs out. */
+/** Lets the member have the processor first. */
 function giveWay(): void {
   try {
     setPriority(Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
-    writeFileSync("/proc/self/oom_score_adj", "1000");
   } catch {
-    // Not every system allows either, and a backup is worth more.
+    // Not every system allows it, and a backup is worth more.
   }
 }
 
+try {
+  // Has Linux kill this process instead of the member when memory runs out.
+  writeFileSync("/proc/self/oom_score_adj", "1000");
+} catch {
+  // Other systems have no such file.
+}
 workAlone();
 // An orderly exit would wait for a thread that hangs in a file server's call.
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));

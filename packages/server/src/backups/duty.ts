@@ -9,24 +9,33 @@
  *  - whatever has a backup's name was restored, had the member's hash, and was whole when it got that name.
  */
 import { rm } from "node:fs/promises";
-import { resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { AlarmType } from "@quorate/api";
 import { type BackupsReport, FAR_BEHIND_ENTRIES, type LastBackup } from "@quorate/health";
 import type { BackupListing, MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
-import { Intervals, type Log, throwIfBroken } from "@quorate/world";
+import { formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/world";
 import type { BackupConfig } from "../config/backups.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
-import { attemptBackup, SHORT_WORK_MS } from "./attempt.ts";
+import { freeMemory } from "../world/free-memory.ts";
+import { attemptBackup, type Made, SHORT_WORK_MS } from "./attempt.ts";
 import { capture, isUpToDate } from "./capture.ts";
 import { Ledger, locationOf } from "./ledger.ts";
+import {
+  attemptBytes,
+  killCountAt,
+  MemoryGuard,
+  pauseMsAfterKills,
+  WORKER_BYTES,
+  withKillMark,
+} from "./memory-guard.ts";
 import type { Backup } from "./names.ts";
 import { notePlace } from "./note.ts";
 import { latestOf, type Viewpoint } from "./retention.ts";
-import { type Candidate, pauseMsAfter, whoseTurn } from "./rota.ts";
+import { type Candidate, cautionMs, pauseMsAfter, whoseTurn } from "./rota.ts";
 import { isRecorded, type Review, review } from "./series.ts";
-import { BackupWorkers } from "./worker-process.ts";
+import { type Ask, BackupWorkers } from "./worker-process.ts";
 
 export interface BackupDutyOptions {
   readonly config: BackupConfig;
@@ -49,6 +58,7 @@ export class BackupDuty {
   readonly #scratch: string;
   readonly #workers: BackupWorkers;
   readonly #ledger: Ledger;
+  readonly #memory: MemoryGuard;
   readonly #intervals: Intervals;
   readonly #stopping = new AbortController();
   readonly #startedMs: number;
@@ -61,6 +71,12 @@ export class BackupDuty {
   #hasHeardAll = false;
   #failureCount = 0;
   #restsUntilMs = 0;
+  /** How often in a row this member was killed during a backup while memory was tight, and until when it pauses for that. */
+  #kills = { count: 0, pauseUntilMs: 0 };
+  /** A member has died during a backup. Until then this one makes none if its own memory is tight. */
+  #cautiousUntilMs = 0;
+  /** The ids of the members that were making a backup when they were last asked. */
+  #workingIds: readonly string[] = [];
   /** The first look into the place counts as work: the others have to wait for what it finds. */
   #workingSinceMs: number | null = null;
   #isStarted = false;
@@ -72,6 +88,7 @@ export class BackupDuty {
     this.#options = options;
     this.#scratch = resolve(options.dataDirectory, "backing-up");
     this.#workers = new BackupWorkers(timers);
+    this.#memory = new MemoryGuard(timers, freeMemory);
     const { dataDirectory, isForked } = options;
     const { clusterId } = this.#viewpoint();
     this.#ledger = new Ledger({ dataDirectory, clusterId, location: locationOf(dataDirectory), isForked });
@@ -89,11 +106,12 @@ export class BackupDuty {
     const { config, dataDirectory } = this.#options;
     this.#isStarted = true;
     void this.#work(async () => {
+      this.#noteKills(await killCountAt(this.#killMarkPath()));
       await this.#removeScratch();
       notePlace(dataDirectory, config.place);
       await this.#ledger.save();
       const { clusterId } = this.#viewpoint();
-      const listed = await this.#workers.with((ask) =>
+      const listed = await this.#withWorker(WORKER_BYTES, (ask) =>
         ask(SHORT_WORK_MS, "prepare", config.place, clusterId, this.#ledger.records),
       );
       await this.#noteListing(listed);
@@ -125,12 +143,14 @@ export class BackupDuty {
       place,
       everyMs,
       watchedMs: nowMs - this.#startedMs,
-      isReady: obstacle === null && workingSinceMs === null && nowMs >= this.#restsUntilMs,
+      isReady:
+        obstacle === null && workingSinceMs === null && nowMs >= Math.max(this.#restsUntilMs, this.#kills.pauseUntilMs),
       ...(obstacle === null ? {} : { obstacle }),
       ...(workingSinceMs === null ? {} : { workingMs: nowMs - workingSinceMs }),
       ...(last === null ? {} : { last: { ...last.backup, ageMs: nowMs - last.atMs } }),
       ...(failure === null ? {} : { failure: { cause: failure.cause, ageMs: nowMs - failure.atMs } }),
       ...(this.#removalProblem === null ? {} : { removalProblem: this.#removalProblem }),
+      ...(nowMs < this.#kills.pauseUntilMs ? { killPauseMs: this.#kills.pauseUntilMs - nowMs } : {}),
       series: this.#ledger.records,
       ...(seen === null
         ? {}
@@ -141,8 +161,7 @@ export class BackupDuty {
   /** What the place holds, as this member sees it. Callers who come meanwhile share one listing. */
   readonly list = (done: (listing: BackupListing) => void): void => {
     const { place } = this.#options.config;
-    this.#listing ??= this.#workers
-      .with((ask) => ask(SHORT_WORK_MS, "list", place))
+    this.#listing ??= this.#withWorker(WORKER_BYTES, (ask) => ask(SHORT_WORK_MS, "list", place))
       .then(
         async (listed) => {
           await this.#noteListing(listed);
@@ -164,6 +183,11 @@ export class BackupDuty {
     const others = await this.#askOthers();
     this.#isAsking = false;
     for (const { backups } of others) if (backups.last !== undefined) this.#learn(backups.last);
+    this.#cautiousUntilMs = Math.max(
+      this.#cautiousUntilMs,
+      this.#nowMs() + cautionMs(this.#workingIds, others, config.everyMs),
+    );
+    this.#workingIds = others.filter(({ backups }) => backups.workingMs !== undefined).map(({ id }) => id);
     const id = idText(member.id);
     if (this.#stopping.signal.aborted || whoseTurn([...others, { id, backups: this.report() }]) !== id) return;
     await this.#work(() => this.#backUp());
@@ -211,13 +235,37 @@ export class BackupDuty {
 
   async #backUp(): Promise<void> {
     const { config, member, log } = this.#options;
-    if (!(await isUpToDate(member))) {
+    const { store, backend } = member.state;
+    const neededBytes = attemptBytes(store.index.memoryBytes(), backend.sizeInUseBytes());
+    const isTight = await this.#memory.isTight(neededBytes);
+    if ((isTight && this.#nowMs() < this.#cautiousUntilMs) || !(await isUpToDate(member))) {
       // That is no failure of backups. The rest lets another member have its turn.
       this.#restsUntilMs = this.#nowMs() + pauseMsAfter(1, config.everyMs);
       return;
     }
     const beganMs = this.#nowMs();
-    const { backup, listed, removalProblem } = await this.#workers.with((ask) =>
+    const attempt = (): Promise<Made> => this.#attempt(neededBytes);
+    const killCount = this.#kills.count;
+    const { backup, listed, removalProblem } = await (isTight
+      ? withKillMark(this.#killMarkPath(), killCount, attempt)
+      : attempt());
+    const tookMs = this.#nowMs() - beganMs;
+    this.#last = { backup: summaryOf(backup), atMs: beganMs };
+    this.#seen = { listed, kept: this.#review(listed).kept, atMs: this.#nowMs() };
+    this.#failure = null;
+    this.#kills = { count: 0, pauseUntilMs: 0 };
+    this.#removalProblem = removalProblem?.slice(0, CAUSE_LENGTH_MAX) ?? null;
+    log.info("made a backup", {
+      place: config.place,
+      name: backup.name,
+      "total-bytes": backup.sizeBytes,
+      "took-ms": tookMs,
+    });
+  }
+
+  #attempt(neededBytes: number): Promise<Made> {
+    const { config, member, log } = this.#options;
+    return this.#withWorker(neededBytes, (ask, signal) =>
       attemptBackup({
         config,
         scratch: this.#scratch,
@@ -227,20 +275,30 @@ export class BackupDuty {
         viewpoint: () => this.#viewpoint(),
         expired: (listed) => this.#review(listed).expired,
         record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasHeardAll),
-        capture: (path) => capture(member, path, this.#stopping.signal),
+        capture: (path) => capture(member, path, signal),
       }),
     );
-    const tookMs = this.#nowMs() - beganMs;
-    this.#last = { backup: summaryOf(backup), atMs: beganMs };
-    this.#seen = { listed, kept: this.#review(listed).kept, atMs: this.#nowMs() };
-    this.#failure = null;
-    this.#removalProblem = removalProblem?.slice(0, CAUSE_LENGTH_MAX) ?? null;
-    log.info("made a backup", {
-      place: config.place,
-      name: backup.name,
-      "total-bytes": backup.sizeBytes,
-      "took-ms": tookMs,
-    });
+  }
+
+  #withWorker<Result>(neededBytes: number, work: (ask: Ask, signal: AbortSignal) => Promise<Result>): Promise<Result> {
+    return this.#memory.run(neededBytes, this.#stopping.signal, (signal) =>
+      this.#workers.with((ask) => work(ask, signal), signal),
+    );
+  }
+
+  #noteKills(count: number): void {
+    if (count === 0) return;
+    const { config, log } = this.#options;
+    const pauseMs = pauseMsAfterKills(count);
+    const cause = `not enough memory, it seems: the member was killed during a backup, so backups pause for ${formatDuration(pauseMs)}`;
+    this.#kills = { count, pauseUntilMs: this.#nowMs() + pauseMs };
+    this.#failure = { cause, count, atMs: this.#nowMs() };
+    this.#failureCount++;
+    log.warn("failed to make a backup", { place: config.place, error: cause });
+  }
+
+  #killMarkPath(): string {
+    return join(this.#scratch, "kills");
   }
 
   /** Never rejects, except for a broken invariant. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BackupsReport } from "@quorate/health";
-import { pauseMsAfter, whoseTurn } from "./rota.ts";
+import { cautionMs, pauseMsAfter, whoseTurn } from "./rota.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -55,4 +55,12 @@ test("pauses after failures double, up to a quarter of an hour or the interval",
     [5000, 10_000, 20_000, 900_000],
   );
   assert.equal(pauseMsAfter(3, 1000), 1000);
+});
+
+test("members with little memory wait for one that vanished during a backup, and while one pauses after a kill", () => {
+  const backups = { place: "/b", everyMs: 3_600_000, watchedMs: 0, isReady: true };
+  assert.equal(cautionMs(["a"], [{ id: "a", backups }], 3_600_000), 0);
+  assert.equal(cautionMs([], [], 3_600_000), 0);
+  assert.equal(cautionMs(["a"], [{ id: "b", backups }], 3_600_000), 300_000);
+  assert.equal(cautionMs([], [{ id: "a", backups: { ...backups, killPauseMs: 7000 } }], 1000), 7000);
 });

@@ -14,6 +14,7 @@ export interface Candidate {
 
 /** The others wait for a member at work for one interval, and at least this long. */
 const PATIENCE_MS = 10 * 60_000;
+const RESTART_MS = 5 * 60_000;
 const FIRST_PAUSE_MS = 5000;
 const LONGEST_PAUSE_MS = 15 * 60_000;
 
@@ -36,6 +37,16 @@ export function whoseTurn(candidates: readonly Candidate[]): string | null {
 function rankOf({ failure }: BackupsReport, lastAgeMs: number): number {
   if (failure === undefined) return 1;
   return failure.ageMs > lastAgeMs ? 0 : 2 + 1 / (1 + failure.ageMs);
+}
+
+/**
+ * How long a member with little memory should make no backup, because another may have died of one. `workingIds`: the members that were
+ * making one at the last request. One that has fallen silent gets the time to restart and report a pause.
+ */
+export function cautionMs(workingIds: readonly string[], others: readonly Candidate[], everyMs: number): number {
+  const hasVanished = workingIds.some((workingId) => others.every(({ id }) => id !== workingId));
+  const pausesMs = others.map(({ backups }) => Math.min(Number(backups.killPauseMs) || 0, LONGEST_PAUSE_MS));
+  return Math.max(hasVanished ? Math.min(everyMs, RESTART_MS) : 0, ...pausesMs);
 }
 
 /** How long a member rests after `failureCount` failures in a row. Each attempt may cost it a whole snapshot. */

@@ -6,6 +6,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import type { BackupSeries } from "@quorate/health";
 import { formatDuration, type Timer, type Timers } from "@quorate/world";
+import { nodeProgram } from "../world/node-program.ts";
 import type { Backup } from "./names.ts";
 import type { ExpectedHash, Verdict } from "./trial.ts";
 
@@ -52,8 +53,8 @@ export class BackupWorkers {
     this.#timers = timers;
   }
 
-  /** Runs `work` with a worker of its own, which is killed afterwards. */
-  async with<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
+  /** Runs `work` with a worker of its own, which is killed afterwards, or when `signal` is aborted. */
+  async with<Result>(work: (ask: Ask) => Promise<Result>, signal?: AbortSignal): Promise<Result> {
     if (this.#isStopped) throw new Error("the member stops");
     if (this.#alive.size >= PROCESSES_MAX)
       throw new Error(`${PROCESSES_MAX} earlier attempts still hang, and cannot be ended`);
@@ -66,13 +67,17 @@ export class BackupWorkers {
       child.channel?.unref();
     };
     this.#alive.set(child, giveUp);
+    const abort = (): void => giveUp("the work was aborted");
+    signal?.addEventListener("abort", abort);
     child.on("error", (error) => {
       if (child.pid === undefined) this.#alive.delete(child);
       giveUp(`the process for backups failed: ${error.message}`);
     });
-    child.on("exit", (code, signal) => {
+    child.on("exit", (code, killer) => {
       this.#alive.delete(child);
-      reject(new Error(`the process for backups ended ${signal === null ? `with code ${code}` : `by ${signal}`}`));
+      const how = killer === null ? `with code ${code}` : `by ${killer}`;
+      const hint = killer === "SIGKILL" ? ", which Linux sends when memory runs out" : "";
+      reject(new Error(`the process for backups ended ${how}${hint}`));
     });
 
     const ask = async (limitMs: number, kind: Order["kind"], ...args: unknown[]): Promise<unknown> => {
@@ -100,6 +105,7 @@ export class BackupWorkers {
     try {
       return await work(ask as Ask);
     } finally {
+      signal?.removeEventListener("abort", abort);
       giveUp("the work is done");
     }
   }
@@ -115,7 +121,7 @@ function startWorker(): ChildProcess {
   // Compiled code has the compiled worker beside it.
   const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
   const script = fileURLToPath(new URL(`./backup-worker.${extension}`, import.meta.url));
-  return spawn(process.execPath, [script], {
+  return spawn(nodeProgram(), [script], {
     // It gets none of the member's outputs, whose readers would wait for a worker that hangs.
     stdio: ["ignore", "ignore", "ignore", "ipc"],
     // A program that embeds the member may be Electron, which would start a second time.

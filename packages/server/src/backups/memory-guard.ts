@@ -1,0 +1,139 @@
+/**
+ * Keeps a backup from using the memory that its member needs. The kernel would prefer to kill the worker (backup-worker.ts), but
+ * Kubernetes has it kill every process of the container. So the backup has to fail before the kernel steps in.
+ *
+ *   before the work   the estimated need and a reserve must be free
+ *   during the work   it is aborted when less than the reserve is free
+ *   after a kill      a member that was killed during a backup with little memory pauses, and so do the others that have little
+ */
+import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { dirname } from "node:path";
+import { type Timer, type Timers, throwIfBroken } from "@quorate/world";
+import type { FreeMemory } from "../world/free-memory.ts";
+
+const MIB = 1024 * 1024;
+/** A worker that only lists or removes. */
+export const WORKER_BYTES: number = 24 * MIB;
+/** The worker with its threads, and the member's thread that writes the snapshot. */
+const ATTEMPT_BYTES = 56 * MIB;
+/** Buffers that wait for the garbage collector. They grow with the database, up to this. */
+const BUFFERS_BYTES_MAX = 64 * MIB;
+/** The reserve is a twentieth of the limit, within these bounds. */
+const RESERVE_BYTES_MIN = 24 * MIB;
+const RESERVE_BYTES_MAX = 128 * MIB;
+/** Memory is checked again before it could be used up at this rate. */
+const GROWTH_BYTES_PER_MS = 2 * MIB;
+const CHECK_MS_MIN = 10;
+const CHECK_MS_MAX = 1000;
+/** With so many times the estimated need free, a member's death is not put down to its backup. */
+const AMPLE_FACTOR = 4;
+const FIRST_PAUSE_MS = 5 * 60_000;
+const LONGEST_PAUSE_MS = 6 * 3_600_000;
+
+/** An estimate of what one attempt needs. The trial builds a second key index. */
+export function attemptBytes(indexBytes: number, databaseBytes: number): number {
+  return ATTEMPT_BYTES + indexBytes + Math.min(BUFFERS_BYTES_MAX, databaseBytes / 2);
+}
+
+/** How long backups pause after a member was killed during `killCount` of them in a row. */
+export function pauseMsAfterKills(killCount: number): number {
+  return Math.min(FIRST_PAUSE_MS * 4 ** (killCount - 1), LONGEST_PAUSE_MS);
+}
+
+export class MemoryGuard {
+  readonly #timers: Timers;
+  readonly #freeMemory: () => Promise<FreeMemory | null>;
+
+  constructor(timers: Timers, freeMemory: () => Promise<FreeMemory | null>) {
+    this.#timers = timers;
+    this.#freeMemory = freeMemory;
+  }
+
+  /** Whether work that needs so much could exhaust the memory if the estimate is wrong. */
+  async isTight(neededBytes: number): Promise<boolean> {
+    const free = await this.#freeMemory();
+    return free !== null && free.freeBytes < AMPLE_FACTOR * neededBytes;
+  }
+
+  /**
+   * Runs `work`, which has to end soon after its signal is aborted. That happens when memory runs short, or `stopping` is aborted.
+   * Rejects with an Error for people that begins with "not enough memory", or with the error of `work`.
+   */
+  async run<Result>(
+    neededBytes: number,
+    stopping: AbortSignal,
+    work: (signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    const before = await this.#freeMemory();
+    stopping.throwIfAborted();
+    if (before === null) return work(stopping);
+    if (spareBytes(before) < neededBytes) {
+      const needs = `it needs about ${mibText(neededBytes)} and leaves ${mibText(reserveBytes(before))} for the member`;
+      throw new Error(`not enough memory: ${needs}, and ${freeText(before)}`);
+    }
+    const aborting = new AbortController();
+    const stop = (): void => aborting.abort();
+    let shortage: Error | undefined;
+    let timer: Timer | undefined;
+    const watch = (free: FreeMemory | null): void => {
+      if (aborting.signal.aborted) return;
+      if (free !== null && spareBytes(free) < 0) {
+        shortage = new Error(`not enough memory: it was stopped to spare the member, because only ${freeText(free)}`);
+        return stop();
+      }
+      const safeMs = spareBytes(free ?? before) / GROWTH_BYTES_PER_MS;
+      const delayMs = Math.min(Math.max(safeMs, CHECK_MS_MIN), CHECK_MS_MAX);
+      timer = this.#timers.after(delayMs, () => void this.#freeMemory().then(watch));
+    };
+    stopping.addEventListener("abort", stop);
+    watch(before);
+    try {
+      return await work(aborting.signal);
+    } catch (error) {
+      throwIfBroken(error);
+      throw shortage ?? error;
+    } finally {
+      stopping.removeEventListener("abort", stop);
+      timer?.cancel();
+      stop();
+    }
+  }
+}
+
+/** Runs `work` with a file at `path` that only a kill leaves behind. It is not synced, because the page cache survives a kill. */
+export async function withKillMark<Result>(
+  path: string,
+  earlierKillCount: number,
+  work: () => Promise<Result>,
+): Promise<Result> {
+  await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+  await writeFile(path, String(earlierKillCount + 1));
+  try {
+    return await work();
+  } finally {
+    await rm(path, { force: true }).catch(() => {});
+  }
+}
+
+/** How often in a row the process was killed in {@link withKillMark}; 0 if it was not the last time. Never rejects. */
+export async function killCountAt(path: string): Promise<number> {
+  const text = await readFile(path, "utf8").catch(() => "");
+  return /^\d{1,6}$/.test(text) ? Number(text) : 0;
+}
+
+function reserveBytes({ limitBytes }: FreeMemory): number {
+  return Math.min(Math.max(limitBytes / 20, RESERVE_BYTES_MIN), RESERVE_BYTES_MAX);
+}
+
+function spareBytes(free: FreeMemory): number {
+  return free.freeBytes - reserveBytes(free);
+}
+
+function freeText({ freeBytes, limitBytes, limitedBy }: FreeMemory): string {
+  const whole = limitedBy === "machine" ? "the machine's" : "the cgroup's limit of";
+  return `${mibText(freeBytes)} of ${whole} ${mibText(limitBytes)} are free`;
+}
+
+function mibText(bytes: number): string {
+  return `${Math.round(bytes / MIB)} MiB`;
+}

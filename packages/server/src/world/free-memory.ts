@@ -1,0 +1,79 @@
+/**
+ * How much more memory this process and its children can use before Linux kills one of them: the least that the machine, the process's
+ * control group or one of its ancestors has left. The page cache counts as free, because the kernel reclaims it first. Node's own
+ * process.availableMemory() counts it as used, and does not look at ancestors.
+ *
+ * The files are those of the kernel's admin-guide/cgroup-v2.rst and admin-guide/cgroup-v1/memory.rst.
+ */
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+
+export interface FreeMemory {
+  readonly freeBytes: number;
+  readonly limitBytes: number;
+  readonly limitedBy: "machine" | "cgroup";
+}
+
+/** Without a limit cgroup v1 reports nearly 2^63. */
+const NO_LIMIT_BYTES = 2 ** 60;
+
+/** Null where there is no /proc. `root`: the directory that has proc/ and sys/. Never rejects. */
+export async function freeMemory(root = "/"): Promise<FreeMemory | null> {
+  const groups = await textOf(join(root, "proc/self/cgroup"));
+  const v1 = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(groups)?.[1];
+  const v2 = /^0::(.*)$/m.exec(groups)?.[1];
+  const found = [await ofMachine(root)];
+  const mount = join(root, v1 === undefined ? "sys/fs/cgroup" : "sys/fs/cgroup/memory");
+  const names = (v1 ?? v2 ?? "").split("/").filter((name) => name !== "" && name !== "..");
+  // A container may have its own group mounted as the root, while the path is still the host's. The walk ends there too.
+  for (let depth = names.length; depth >= 0; depth--) {
+    found.push(await (v1 === undefined ? ofV2 : ofV1)(join(mount, ...names.slice(0, depth))));
+  }
+  return found.filter((each) => each !== null).sort((a, b) => a.freeBytes - b.freeBytes)[0] ?? null;
+}
+
+async function ofMachine(root: string): Promise<FreeMemory | null> {
+  const text = await textOf(join(root, "proc/meminfo"));
+  const [total, available, swap] = ["MemTotal:", "MemAvailable:", "SwapFree:"].map((name) => fieldOf(text, name));
+  if (total === undefined || available === undefined) return null;
+  return { freeBytes: 1024 * (available + (swap ?? 0)), limitBytes: 1024 * total, limitedBy: "machine" };
+}
+
+/** Above memory.high nothing is killed, but the member would be throttled along with the process that caused it. */
+async function ofV2(directory: string): Promise<FreeMemory | null> {
+  const limits = [await numberIn(directory, "memory.max"), await numberIn(directory, "memory.high")];
+  const limitBytes = Math.min(...limits.map((limit) => limit ?? NO_LIMIT_BYTES));
+  if (limitBytes >= NO_LIMIT_BYTES) return null;
+  const stat = await textOf(join(directory, "memory.stat"));
+  return leftOf(limitBytes, await numberIn(directory, "memory.current"), stat, "");
+}
+
+async function ofV1(directory: string): Promise<FreeMemory | null> {
+  const stat = await textOf(join(directory, "memory.stat"));
+  // This includes the limits of ancestors that a container cannot see.
+  const limitBytes = fieldOf(stat, "hierarchical_memory_limit") ?? (await numberIn(directory, "memory.limit_in_bytes"));
+  if (limitBytes === undefined || limitBytes >= NO_LIMIT_BYTES) return null;
+  return leftOf(limitBytes, await numberIn(directory, "memory.usage_in_bytes"), stat, "total_");
+}
+
+/** Files in tmpfs cannot be reclaimed, and are on neither of the two lists. */
+function leftOf(limitBytes: number, usedBytes: number | undefined, stat: string, prefix: string): FreeMemory | null {
+  if (usedBytes === undefined) return null;
+  const cacheBytes = (fieldOf(stat, `${prefix}active_file`) ?? 0) + (fieldOf(stat, `${prefix}inactive_file`) ?? 0);
+  return { freeBytes: Math.max(0, limitBytes - Math.max(0, usedBytes - cacheBytes)), limitBytes, limitedBy: "cgroup" };
+}
+
+function fieldOf(text: string, name: string): number | undefined {
+  const digits = new RegExp(`^${name} +(\\d+)`, "m").exec(text)?.[1];
+  return digits === undefined ? undefined : Number(digits);
+}
+
+/** Undefined for "max", and for a missing file. */
+async function numberIn(directory: string, name: string): Promise<number | undefined> {
+  const text = (await textOf(join(directory, name))).trim();
+  return /^\d+$/.test(text) ? Number(text) : undefined;
+}
+
+function textOf(path: string): Promise<string> {
+  return readFile(path, "utf8").catch(() => "");
+}
