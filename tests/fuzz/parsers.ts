@@ -34,6 +34,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   lmdb: "server/src/storage/format-1/conversion.test.ts",
   bbolt: "bbolt/src/round-trip.test.ts",
   "bbolt-snapshots": "mvcc/src/backend/snapshot-file.test.ts",
+  "snapshot-formats": "server/src/offline/foreign-formats.test.ts",
   "etcd-log": "etcd-wal/src/read-log.test.ts",
   "etcd-snap": "etcd-wal/src/snap-file.test.ts",
   // Texts and files from operators.

@@ -90,13 +90,13 @@ export const snapshotStatus: Command = {
   name: "status",
   operands: "<filename>",
   summary: "Gets backend snapshot status of a given file",
-  run(values, operands) {
+  async run(values, operands) {
     if (operands.length !== 1) {
       throw new CommandError(EXIT.badArguments, "snapshot status requires exactly one argument");
     }
     const path = operands[0]!;
     const printer = printerOf(values);
-    const { hash, revision, totalKeys, sizeBytes, storageVersion } = statusWithin(path);
+    const { hash, revision, totalKeys, sizeBytes, storageVersion } = await statusWithin(path);
     printer.print(
       rowResult(
         {
@@ -119,9 +119,9 @@ function printerOf(values: FlagValues): Printer {
 }
 
 /** For a missing file etcdutl reports a failed `stat`, not a failed `open`. */
-function statusWithin(path: string): ReturnType<typeof statusOf> {
+async function statusWithin(path: string): ReturnType<typeof statusOf> {
   try {
-    return statusOf(path, consoleLog(TERMINAL.stderr));
+    return await statusOf(path, consoleLog(TERMINAL.stderr));
   } catch (error) {
     if (error instanceof FileError && error.code === "ENOENT") throw new FileError("stat", path, error.cause);
     throw error;

@@ -1,15 +1,18 @@
 /** A snapshot becomes a data directory as a whole, or nothing is left of the attempt. */
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { gzipSync } from "node:zlib";
 import { PutRequest, SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
 import { silentLog } from "@quorate/world";
 import type { MemberParts } from "../../../member/src/opening/open-member.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
 import { openDataDirectory } from "../opening/data-directory.ts";
+import { readCopy } from "../recovery/copies.ts";
 import { type RestoreOptions, restoreSnapshot } from "./restore-snapshot.ts";
+import { visitSnapshotRecords } from "./snapshot-records.ts";
 import { keysHashOf, snapshotStatus } from "./snapshot-source.ts";
 import { configOfDirectory, machineWorld } from "./unfinished-member.ts";
 
@@ -210,15 +213,56 @@ test("a restored member opens at its state, and not at all once the database is 
 test("status reports damage as an error, and a wrong digest alone as a warning", async () => {
   const whole = await snapshotBytes();
   writeFileSync(path, whole);
-  const { revision, totalKeys, sizeBytes, storageVersion } = snapshotStatus(path, silentLog);
+  const { revision, totalKeys, sizeBytes, storageVersion } = await snapshotStatus(path, silentLog);
   assert.deepEqual([revision, totalKeys, sizeBytes, storageVersion], [61, 60, whole.length - 32, "3.7.0"]);
   const warnings: string[] = [];
   const log = { ...silentLog, warn: (message: string) => warnings.push(message) };
   const altered = Buffer.from(whole);
   altered[altered.indexOf(Buffer.alloc(100, 7))]! ^= 1;
   writeFileSync(path, altered);
-  assert.equal(snapshotStatus(path, log).revision, 61);
+  assert.equal((await snapshotStatus(path, log)).revision, 61);
   assert.deepEqual(warnings, ["the file is not what was saved; it cannot be restored"]);
   writeFileSync(path, whole.subarray(0, -8192));
-  assert.throws(() => snapshotStatus(path, silentLog), /snapshot file integrity check failed\. 1 errors found\.\n/);
+  await assert.rejects(snapshotStatus(path, silentLog), /snapshot file integrity check failed\. 1 errors found\.\n/);
+});
+
+test("every reader takes a gzipped snapshot for the snapshot, whatever its name, and leaves no copy", async () => {
+  const whole = await snapshotBytes();
+  const readAll = async (): Promise<unknown[]> => {
+    const scratch = join(root, "scratch");
+    const copy = await readCopy({ path, scratch }, machineWorld(silentLog));
+    assert.ok(readFileSync(copy.snapshotPath).equals(whole));
+    rmSync(scratch, { recursive: true, force: true });
+    return [
+      await snapshotStatus(path, silentLog),
+      await keysHashOf({ path, revision: 0, timeoutMs: 0, log: silentLog }),
+      await visitSnapshotRecords(path, () => {}, () => {}),
+    ];
+  };
+  writeFileSync(path, whole);
+  const expected = await readAll();
+  // Parallel compressors write several members.
+  assert.equal(await attempt(Buffer.concat([gzipSync(whole.subarray(0, 100)), gzipSync(whole.subarray(100))])), null);
+  assert.deepEqual(await readAll(), expected);
+  await restoreSnapshot(options(), silentLog);
+  assert.deepEqual(readdirSync(target), ["member"]);
+  rmSync(target, { recursive: true });
+});
+
+test("a gzip file that is truncated, is corrupt or holds an archive is refused as that, and so are other archives", async () => {
+  const packed = gzipSync(await snapshotBytes());
+  const tar = Buffer.from(`${"s.db".padEnd(257, "\0")}ustar`.padEnd(2048, "\0"));
+  const refusals: readonly (readonly [Buffer, RegExp])[] = [
+    [packed.subarray(0, -20), /is a truncated gzip file/],
+    [Buffer.from(packed).fill(0, packed.length - 8), /is a corrupt gzip file/],
+    [gzipSync(tar), /compressed with gzip, and what it holds is a tar archive/],
+    [gzipSync(packed), /what it holds is compressed with gzip/],
+    [tar, /snapshot\.db is a tar archive, not a plain snapshot: extract it with "tar -xf"/],
+  ];
+  for (const [bytes, message] of refusals) {
+    assert.equal(await attempt(bytes, { skipsHashCheck: true }), "Refused");
+    await assert.rejects(snapshotStatus(path, silentLog), message);
+    await assert.rejects(readCopy({ path, scratch: target }, machineWorld(silentLog)), message);
+    rmSync(target, { recursive: true, force: true });
+  }
 });

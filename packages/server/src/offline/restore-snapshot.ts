@@ -16,6 +16,7 @@
  *
  * restored-member.ts builds the files. unfinished-member.ts says how the directory gets its name, and what becomes of a restore that was killed.
  */
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Bootstrap, World } from "@quorate/member";
 import { idText, parseUrls } from "@quorate/membership";
@@ -28,12 +29,14 @@ import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { MachineRandom } from "../world/random.ts";
 import { RefusedError, withFile } from "./errors.ts";
+import { gunzipTo, isGzipped } from "./gzipped-snapshot.ts";
 import { buildMember } from "./restored-member.ts";
 import { SnapshotSource } from "./snapshot-source.ts";
 import { UnfinishedMember } from "./unfinished-member.ts";
 
 /** The flags of `etcdutl snapshot restore`. */
 export interface RestoreOptions {
+  /** The file may be compressed with gzip. */
   readonly snapshotPath: string;
   readonly name: string;
   readonly dataDirectory: string;
@@ -76,11 +79,15 @@ export async function restoreSnapshot(options: RestoreOptions, log: Log): Promis
   };
   try {
     log.info("restoring snapshot", fields);
-    checkDigest(options);
-    await buildMember(`${made.directory}/member`, made.walDirectory, options, bootstrap, {
+    const unpacked = join(made.directory, "unpacked.db");
+    const plain = isGzipped(snapshotPath) ? { ...options, snapshotPath: unpacked } : options;
+    if (plain !== options) await gunzipTo(snapshotPath, unpacked);
+    checkDigest(plain);
+    await buildMember(`${made.directory}/member`, made.walDirectory, plain, bootstrap, {
       ...world,
       storage: storageMachine(isSynced),
     });
+    rmSync(unpacked, { force: true });
     made.putInPlace();
   } catch (error) {
     made.discard();

@@ -9,14 +9,14 @@ import { SnapshotSource } from "./snapshot-source.ts";
  * Visits every record in the order of revisions, and returns the last revision and the compacted one, which is below 1 if there is
  * none. A deletion has its key and `modRevision` alone. The bytes of key and value are borrowed until `visit` returns. A digest is
  * checked first, if the file has one. From the call of `opened` on the file may be removed.
- * @throws FileError, DigestError, IntegrityError, SnapshotDamagedError
+ * Rejects with FileError, RefusedError, DigestError, IntegrityError or SnapshotDamagedError.
  */
-export function visitSnapshotRecords(
+export async function visitSnapshotRecords(
   path: string,
   visit: (record: KeyValue) => void,
   opened: () => void,
-): { readonly revision: number; readonly compactRevision: number } {
-  const source = new SnapshotSource(path);
+): Promise<{ readonly revision: number; readonly compactRevision: number }> {
+  const source = await SnapshotSource.open(path);
   let revision = 0;
   try {
     opened();

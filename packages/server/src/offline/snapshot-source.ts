@@ -4,8 +4,10 @@
  *
  *     │ database: pages of 4096 bytes and more │ 32 bytes │
  */
-import { createHash, type Hash } from "node:crypto";
-import { closeSync, fstatSync, openSync, readSync, statSync } from "node:fs";
+import { createHash, type Hash, randomBytes } from "node:crypto";
+import { closeSync, fstatSync, openSync, readSync, statSync, unlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { BboltDamagedError, type BboltSource } from "@quorate/bbolt";
 import {
   Backend,
@@ -17,7 +19,9 @@ import {
   statusOfSnapshot,
 } from "@quorate/mvcc";
 import { type Log, silentLog } from "@quorate/world";
-import { DigestError, IntegrityError, withFile } from "./errors.ts";
+import { DigestError, IntegrityError, RefusedError, withFile } from "./errors.ts";
+import { foreignFormatOf, HEAD_BYTES } from "./foreign-formats.ts";
+import { gunzipInto, isGzipped } from "./gzipped-snapshot.ts";
 import { withStoppedMember } from "./stopped-member.ts";
 
 const DIGEST_BYTES = 32;
@@ -29,10 +33,39 @@ export class SnapshotSource implements BboltSource {
   readonly path: string;
   readonly #descriptor: number;
 
-  /** @throws FileError */
-  constructor(path: string) {
+  /**
+   * Opens a snapshot that may be compressed with gzip. That is unpacked into a file in TMPDIR which has no name, so that the store's
+   * secrets are gone however the process ends. Rejects with FileError or RefusedError.
+   */
+  static async open(path: string): Promise<SnapshotSource> {
+    if (!isGzipped(path)) return new SnapshotSource(path);
+    const unpacked = join(tmpdir(), `quorate-${randomBytes(8).toString("hex")}.db`);
+    const descriptor = withFile("open", unpacked, () => openSync(unpacked, "wx+", 0o600));
+    try {
+      unlinkSync(unpacked);
+      await gunzipInto(path, descriptor, tmpdir());
+    } catch (error) {
+      closeSync(descriptor);
+      throw error;
+    }
+    return new SnapshotSource(path, descriptor);
+  }
+
+  /**
+   * Opens a plain snapshot, or takes over a `descriptor` of one.
+   * @throws FileError, or RefusedError for an archive or another known format.
+   */
+  constructor(path: string, descriptor: number = withFile("open", path, () => openSync(path, "r"))) {
     this.path = path;
-    this.#descriptor = withFile("open", path, () => openSync(path, "r"));
+    this.#descriptor = descriptor;
+    try {
+      const head = Buffer.alloc(Math.min(HEAD_BYTES, this.sizeBytes()));
+      const format = foreignFormatOf(head.subarray(0, this.read(head, head.length, 0)));
+      if (format !== null) throw new RefusedError(`${path} ${format}`);
+    } catch (error) {
+      this.close();
+      throw error;
+    }
   }
 
   sizeBytes(): number {
@@ -99,10 +132,10 @@ export class SnapshotSource implements BboltSource {
  * `quorate utl snapshot status`. The file is only read: a tool that inspects a backup must not change it.
  *
  * Checks and summarises a snapshot, or the database of a stopped etcd. Unlike etcdutl it also warns of a wrong digest.
- * @throws FileError, IntegrityError
+ * Rejects with FileError, RefusedError or IntegrityError.
  */
-export function snapshotStatus(path: string, log: Log): SnapshotStatus {
-  const source = new SnapshotSource(path);
+export async function snapshotStatus(path: string, log: Log): Promise<SnapshotStatus> {
+  const source = await SnapshotSource.open(path);
   try {
     source.warnOfDigest(log);
     return statusOfSnapshot(source);
@@ -147,7 +180,7 @@ export async function keysHashOf({ path, revision, timeoutMs, log }: KeysHashOpt
   if (isDirectory) {
     return withStoppedMember({ directory: path, timeoutMs, log }, (storage) => hashOf(storage, revision));
   }
-  const source = new SnapshotSource(path);
+  const source = await SnapshotSource.open(path);
   try {
     source.warnOfDigest(log);
     return hashOf(new BboltStorage(path, source), revision);

@@ -4,7 +4,7 @@
  *
  *   directory ─▶ copied into a scratch folder ─▶ every entry of its log is applied (whole-log.ts) ─▶ snapshot file
  */
-import { cpSync, existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { NoTokens } from "@quorate/auth";
 import { AppliedState, type World } from "@quorate/member";
@@ -15,6 +15,7 @@ import { backupOf } from "../backups/names.ts";
 import { sleep } from "../bootstrap/discovery-world.ts";
 import { type Config, memberOptionsOf } from "../config/config.ts";
 import { RefusedError } from "../offline/errors.ts";
+import { gunzipTo, isGzipped } from "../offline/gzipped-snapshot.ts";
 import { importEtcd } from "../offline/import-etcd.ts";
 import { SnapshotSource } from "../offline/snapshot-source.ts";
 import { configOfDirectory } from "../offline/unfinished-member.ts";
@@ -44,7 +45,7 @@ const PAUSE_MS = 500;
 export async function readCopy(place: CopyPlace, world: World): Promise<Copy> {
   const { path, scratch } = place;
   if (!existsSync(path)) throw new RefusedError("there is no such file or directory");
-  if (!statSync(path).isDirectory()) return readSnapshot(path, world);
+  if (!statSync(path).isDirectory()) return readSnapshot(path, await plainSnapshot(place), world);
   const walDirectory = place.walDirectory ?? `${path}/member/wal`;
   if (!existsSync(walDirectory)) {
     const isMembers = existsSync(`${path}/member`);
@@ -63,19 +64,27 @@ export async function readCopy(place: CopyPlace, world: World): Promise<Copy> {
   return { path, writtenMs, ...contents };
 }
 
-function readSnapshot(path: string, { clock, log }: World): Copy {
-  const source = new SnapshotSource(path);
+/** The path of the snapshot itself, or of its unpacked copy if it is compressed with gzip. */
+async function plainSnapshot({ path, scratch }: CopyPlace): Promise<string> {
+  if (!isGzipped(path)) return path;
+  mkdirSync(scratch, { recursive: true, mode: 0o700 });
+  await gunzipTo(path, `${scratch}/snapshot.db`);
+  return `${scratch}/snapshot.db`;
+}
+
+function readSnapshot(path: string, snapshotPath: string, { clock, log }: World): Copy {
+  const source = new SnapshotSource(snapshotPath);
   try {
     // The database file of an etcd has none.
     if (source.hasDigest) source.checkDigest();
-    else if (backupOf(basename(path)) !== null) {
+    else if (backupOf(basename(path, ".gz")) !== null) {
       throw new RefusedError(`the backup ${path} is not whole: it lacks its digest`);
     }
     const options = { ...configOfDirectory(path), clusterId: 0n, clock, log };
     const state = AppliedState.open(new BboltStorage(path, source), options);
     const { appliedTerm: term, appliedIndex: index } = state.backend;
     const known = { ...knownOf(state), lastEntry: { term, index } };
-    return { path, snapshotPath: path, roster: null, writtenMs: statSync(path).mtimeMs, ...known };
+    return { path, snapshotPath, roster: null, writtenMs: statSync(path).mtimeMs, ...known };
   } finally {
     source.close();
   }

@@ -80,7 +80,7 @@ export async function readBackups(
     };
     const { path, remove } = await fileOf(source, session.surroundings.environment, output);
     try {
-      const { revision, compactRevision } = visitSnapshotRecords(path, visit, remove);
+      const { revision, compactRevision } = await visitSnapshotRecords(path, visit, remove);
       const isTooNew = read.length === 0 && !isBefore(source, period) && compactRevision >= period.firstRevision;
       if (isTooNew && source.isNamed !== true) {
         lack = {
@@ -141,10 +141,10 @@ async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] 
   const from = values.text("from");
   if (from === "none") return "--from none was given";
   if (values.isSet("by")) return "backups do not tell who deleted a key, so --by leaves them out";
-  const named = backupOf(basename(from));
+  const named = backupOf(basename(from, ".gz"));
   const isUrl = /^\w+:\/\//.test(from);
   const stats = from === "" || isUrl ? undefined : statSync(from, { throwIfNoEntry: false });
-  const isPlace = isUrl ? !/^s3:\/\/[^/]+\/.*\.db$/.test(from) : stats?.isDirectory() === true;
+  const isPlace = isUrl ? !/^s3:\/\/[^/]+\/.*\.db(\.gz)?$/.test(from) : stats?.isDirectory() === true;
   const isName = stats === undefined && named?.name === from;
   if (from !== "" && !isPlace && !isName) {
     return [

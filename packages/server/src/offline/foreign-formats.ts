@@ -1,0 +1,102 @@
+/** Recognises by their first bytes the files that people take for snapshots: archives, encrypted files and failed downloads. */
+
+/** So many bytes from the start of a file are enough for all formats here. */
+export const HEAD_BYTES = 1024;
+
+/** bbolt's magic number, in the first meta page. */
+const DATABASE_MAGIC = "\xed\xda\x0c\xed";
+const DATABASE_MAGIC_OFFSET = 16;
+
+/** What a file is, and what to do about it. `fits` gets the file's first bytes as Latin-1. */
+interface Format {
+  readonly name: string;
+  readonly advice: string;
+  fits(head: string): boolean;
+}
+
+const beginning =
+  (...magics: readonly string[]) =>
+  (head: string): boolean =>
+    magics.some((magic) => head.startsWith(magic));
+
+const text =
+  (pattern: RegExp) =>
+  (head: string): boolean =>
+    pattern.test(head.replace(/^\xef\xbb\xbf/, "").trimStart());
+
+const isGzipHead = beginning("\x1f\x8b\x08");
+const unpack = (command: string): string => `unpack it with "${command}", and name the result`;
+const extract = (command: string): string => `extract it with "${command}", and name the snapshot or data directory in it`;
+const DOWNLOAD = "a download has probably failed and saved the server's answer, which says why";
+
+const FORMATS: readonly Format[] = [
+  { name: "a tar archive", advice: extract("tar -xf"), fits: (head) => head.startsWith("ustar", 257) },
+  { name: "a zip archive", advice: extract("unzip"), fits: beginning("PK\x03\x04", "PK\x05\x06", "PK\x07\x08") },
+  { name: "a 7z archive", advice: extract("7z x"), fits: beginning("7z\xbc\xaf\x27\x1c") },
+  { name: "compressed with gzip", advice: unpack("gunzip"), fits: isGzipHead },
+  // pzstd begins with a skippable frame.
+  { name: "compressed with zstd", advice: unpack("zstd -d"), fits: beginning("\x28\xb5\x2f\xfd", "\x50\x2a\x4d\x18") },
+  { name: "compressed with xz", advice: unpack("xz -d"), fits: beginning("\xfd7zXZ\x00") },
+  { name: "compressed with bzip2", advice: unpack("bzip2 -d"), fits: (head) => /^BZh[1-9]/.test(head) },
+  { name: "compressed with lz4", advice: unpack("lz4 -d"), fits: beginning("\x04\x22\x4d\x18") },
+  {
+    name: "encrypted with age",
+    advice: 'decrypt it with "age -d", and name the result',
+    fits: text(/^(age-encryption\.org\/|-----BEGIN AGE ENCRYPTED FILE)/),
+  },
+  { name: "encrypted with OpenPGP", advice: 'decrypt it with "gpg -d", and name the result', fits: isOpenPgp },
+  {
+    name: "encrypted with OpenSSL",
+    advice: 'decrypt it with "openssl enc -d" and its cipher, and name the result',
+    fits: beginning("Salted__", "U2FsdGVkX1"),
+  },
+  { name: "an HTML page", advice: DOWNLOAD, fits: text(/^<(!doctype html|html|head|body|title|h1|a href)/i) },
+  { name: "an XML document", advice: DOWNLOAD, fits: text(/^<(\?xml|[a-z][\w:-]*[\s>])/i) },
+  { name: "JSON", advice: `${DOWNLOAD}, or this is the output of another command`, fits: text(/^(\[\s*)?\{\s*"/) },
+  {
+    name: "a pointer of Git LFS",
+    advice: 'fetch the file with "git lfs pull"',
+    fits: beginning("version https://git-lfs."),
+  },
+  { name: "encoded as base64", advice: 'decode it with "base64 -d", and name the result', fits: isBase64 },
+];
+
+/** Whether a file that begins with `head` is compressed with gzip. */
+export function isGzip(head: Uint8Array): boolean {
+  return isGzipHead(latin1Of(head));
+}
+
+/**
+ * The rest of a sentence about a file that begins with `head`: "is a zip archive, not a snapshot: extract it ...". Null for a database,
+ * and for anything unknown, which may be a corrupt one. `head` is borrowed.
+ */
+export function foreignFormatOf(head: Uint8Array): string | null {
+  const latin1 = latin1Of(head);
+  const format = isDatabase(latin1) ? undefined : FORMATS.find(({ fits }) => fits(latin1));
+  return format === undefined ? null : `is ${format.name}, not a plain snapshot: ${format.advice}`;
+}
+
+function isDatabase(head: string): boolean {
+  return head.startsWith(DATABASE_MAGIC, DATABASE_MAGIC_OFFSET);
+}
+
+/** A message begins with a packet that holds the encrypted session key: its tag, its length, and a version (RFC 9580, 4.2, 5.1, 5.3). */
+function isOpenPgp(head: string): boolean {
+  if (head.trimStart().startsWith("-----BEGIN PGP MESSAGE")) return true;
+  const tag = head.charCodeAt(0);
+  if (![0x84, 0x85, 0x8c, 0xc1, 0xc3].includes(tag)) return false;
+  const hasLongLength = tag === 0x85 || (tag > 0xc0 && head.charCodeAt(1) >= 192);
+  const version = head.charCodeAt(hasLongLength ? 3 : 2);
+  return version >= 3 && version <= 6;
+}
+
+/** Any word is valid base64, so what it decodes to decides. */
+function isBase64(head: string): boolean {
+  if (!/^[\w+/=\s-]{32,}$/.test(head)) return false;
+  const decoded = Buffer.from(head, "base64").toString("latin1");
+  return isDatabase(decoded) || FORMATS.some(({ fits }) => fits(decoded));
+}
+
+function latin1Of(head: Uint8Array): string {
+  return Buffer.from(head.subarray(0, HEAD_BYTES)).toString("latin1");
+}

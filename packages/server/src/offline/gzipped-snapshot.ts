@@ -1,0 +1,71 @@
+/** Unpacks a snapshot that was compressed with gzip. A database is read in any order, so it has to be a file first. */
+import { closeSync, createReadStream, openSync, readSync, statSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { pipeline } from "node:stream";
+import { createGunzip } from "node:zlib";
+import { freeBytes } from "../storage/storage-disk.ts";
+import { RefusedError, withFile, withSystemErrors } from "./errors.ts";
+import { foreignFormatOf, HEAD_BYTES, isGzip } from "./foreign-formats.ts";
+
+const CHUNK_BYTES = 1024 * 1024;
+/** A member may run on the same disk. So a tenth of the free space stays free, or this much if that is less. */
+const RESERVE_BYTES_MAX = 256 * 1024 * 1024;
+
+/** Goes by the contents, not the name. False for what cannot be read, which its reader then reports. */
+export function isGzipped(path: string): boolean {
+  try {
+    // Bytes that are read from a pipe would be lost.
+    if (!statSync(path).isFile()) return false;
+    const descriptor = openSync(path, "r");
+    try {
+      const head = Buffer.alloc(HEAD_BYTES);
+      return isGzip(head.subarray(0, readSync(descriptor, head)));
+    } finally {
+      closeSync(descriptor);
+    }
+  } catch {
+    return false;
+  }
+}
+
+/** Unpacks `path` into the new file `to`, which only its owner may read and the caller removes. Rejects like {@link gunzipInto}. */
+export async function gunzipTo(path: string, to: string): Promise<void> {
+  const descriptor = withFile("open", to, () => openSync(to, "wx", 0o600));
+  try {
+    await gunzipInto(path, descriptor, dirname(to));
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+/**
+ * Unpacks `path` into an open file in `directory`. Rejects with RefusedError if the gzip stream is corrupt or truncated, holds another
+ * format such as tar, or would fill the disk.
+ */
+export async function gunzipInto(path: string, descriptor: number, directory: string): Promise<void> {
+  const free = freeBytes(directory);
+  const roomBytes = free - Math.min(free / 10, RESERVE_BYTES_MAX);
+  // The pipeline passes errors on to its last stream, whose reader gets them.
+  const chunks: AsyncIterable<Buffer> = pipeline(createReadStream(path), createGunzip({ chunkSize: CHUNK_BYTES }), () => {});
+  let head = Buffer.alloc(0);
+  let sizeBytes = 0;
+  const write = async (): Promise<void> => {
+    for await (const chunk of chunks) {
+      if (head.length < HEAD_BYTES) {
+        head = Buffer.concat([head, chunk.subarray(0, HEAD_BYTES)]);
+        const format = foreignFormatOf(head);
+        if (format !== null) throw new RefusedError(`${path} is compressed with gzip, and what it holds ${format}`);
+      }
+      sizeBytes += chunk.length;
+      if (sizeBytes > roomBytes) {
+        throw new RefusedError(`no space left in ${directory} to unpack ${path}: unpack it elsewhere with "gunzip"`);
+      }
+      writeFileSync(descriptor, chunk);
+    }
+  };
+  await withSystemErrors(write).catch((error: NodeJS.ErrnoException) => {
+    if (error.code?.startsWith("Z_") !== true) throw error;
+    const fault = error.code === "Z_BUF_ERROR" ? "truncated" : "corrupt";
+    throw new RefusedError(`${path} is a ${fault} gzip file (${error.message}): copy it again`, { cause: error });
+  });
+}
