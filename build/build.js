@@ -12,6 +12,7 @@
 import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
+import { gzipSync } from "node:zlib";
 import { clientFiles } from "@quorate/client/build";
 import { consoleFiles } from "@quorate/console/build";
 import { build } from "esbuild";
@@ -89,6 +90,29 @@ async function buildS3() {
   return { file, plugin, packages: packagesIn(metafile) };
 }
 
+/** The scripts that a running member starts. */
+const WORKERS = {
+  "storage-worker": join(ROOT, "packages/server/src/storage/storage-worker.ts"),
+  "backup-worker": join(ROOT, "packages/server/src/backups/backup-worker.ts"),
+  "password-worker": join(ROOT, "packages/server/src/auth/password-worker.ts"),
+};
+
+/** The workers with all that they import, for a member whose installation is gone (server/src/world/worker-scripts.ts). */
+async function buildWorkerArchive(s3) {
+  const { outputFiles } = await build({
+    ...USUAL_OPTIONS,
+    entryPoints: WORKERS,
+    splitting: true,
+    format: "esm",
+    external: EXTERNAL.filter((name) => name !== "bcryptjs"),
+    minifyIdentifiers: true,
+    plugins: [s3.plugin],
+  });
+  const texts = Object.fromEntries([...outputFiles, s3.file].map(({ path, text }) => [basename(path), text]));
+  const contents = gzipSync(JSON.stringify({ ...texts, "package.json": '{"type":"module"}' }));
+  return { path: join(DIST, "workers.json.gz"), contents };
+}
+
 /** In the other files these stand for what is apart. */
 const APART = {
   name: "apart",
@@ -124,9 +148,7 @@ async function compiled() {
       testing: join(ROOT, "packages/library/src/testing.ts"),
       "test-cluster-keeper": join(ROOT, "packages/local-cluster/src/keeper.ts"),
       "member-worker": join(ROOT, "packages/server/src/running/member-worker.ts"),
-      "storage-worker": join(ROOT, "packages/server/src/storage/storage-worker.ts"),
-      "backup-worker": join(ROOT, "packages/server/src/backups/backup-worker.ts"),
-      "password-worker": join(ROOT, "packages/server/src/auth/password-worker.ts"),
+      ...WORKERS,
     },
     splitting: true,
     format: "esm",
@@ -141,14 +163,18 @@ async function compiled() {
     format: "cjs",
     define: { "import.meta.filename": "__filename" },
   });
-  const compiledFiles = [...outputFiles, ctl, server, s3.file, ...forRequire].map((file) => [
-    relative(DIST, file.path),
-    file.contents,
-  ]);
+  const compiledFiles = [...outputFiles, ctl, server, s3.file, await buildWorkerArchive(s3), ...forRequire].map(
+    (file) => [relative(DIST, file.path), file.contents],
+  );
   const command = compiledFiles.find(([name]) => name === "quorate.js");
   command[1] = Buffer.concat([Buffer.from(HEAD), command[1]]);
   const page = [...(await consoleFiles())].map(([name, contents]) => [join("console", name), contents]);
-  const licences = notices(ROOT, [...s3.packages, "node_modules/preact", "node_modules/uplot"]);
+  const licences = notices(ROOT, [
+    ...s3.packages,
+    "node_modules/bcryptjs",
+    "node_modules/preact",
+    "node_modules/uplot",
+  ]);
   return new Map([...compiledFiles, ...page, ["THIRD-PARTY-NOTICES", licences]]);
 }
 

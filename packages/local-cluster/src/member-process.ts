@@ -10,6 +10,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
+import { nodeProgram } from "@quorate/server/node-program";
 
 /** How long {@link MemberProcess.stop} lets a member end in order. */
 export const STOP_LIMIT_MS = 15_000;
@@ -87,7 +88,8 @@ export class MemberProcess {
   /** It must not run. A program that cannot be started ends at once, with the reason. */
   launch({ program, args, directory, environment, hasOwnSession = false }: Launch): void {
     const { onLine, onEnd } = this.#options;
-    const child = spawn(program, args, { cwd: directory, env: environment, detached: hasOwnSession });
+    const found = program === process.execPath ? nodeProgram() : program;
+    const child = spawn(found ?? program, args, { cwd: directory, env: environment, detached: hasOwnSession });
     this.#child = child;
     this.#state = "running";
     this.#written = "";

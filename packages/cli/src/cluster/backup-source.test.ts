@@ -46,3 +46,14 @@ test("a whole place is refused with the command that lists it", async () => {
   const environment = { AWS_ACCESS_KEY_ID: "a", AWS_SECRET_ACCESS_KEY: "b", AWS_ENDPOINT_URL: "http://127.0.0.1:1" };
   await assert.rejects(find("s3://vault/a/", { environment }), /"quorate backup list s3:\/\/vault\/a" shows them/);
 });
+
+test("the path, --from and the variable are expanded or rejected as --backup-to is", async () => {
+  const environment = { HOME: folder };
+  const found = [
+    await find(`~/${NAME}`, { environment }),
+    await find(NAME, { from: " $HOME ", environment }),
+    await find(NAME, { environment: { ...environment, ETCD_BACKUP_TO: '"~"' } }),
+  ];
+  for (const { path } of found) assert.equal(path, join(folder, NAME));
+  await assert.rejects(find(NAME, { from: "backup@nas:/srv" }), /--from: this names another machine/);
+});

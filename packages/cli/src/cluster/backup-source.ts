@@ -1,7 +1,7 @@
 /** Finds the backup that `quorate cluster restore` was given: a path, an s3:// URL, or a name from `quorate backup list`. */
 import { existsSync, statSync } from "node:fs";
-import { basename, dirname, join } from "node:path";
-import { backupOf, isRecorded, notedPlace, openPlace, readLedger } from "@quorate/server/backups";
+import { basename, dirname, join, resolve } from "node:path";
+import { backupOf, isRecorded, notedPlace, openPlace, readLedger, readSource } from "@quorate/server/backups";
 import { seriesRemarks } from "../operating/backup/origin.ts";
 import { Refusal, say } from "./consent.ts";
 import { shellWord } from "./own-command.ts";
@@ -26,12 +26,15 @@ export interface FoundBackup {
 }
 
 /** Rejects with an Error for people. A path that does not exist is passed on, for whoever reads it to say so. */
-export async function findBackup(given: string, search: BackupSearch): Promise<FoundBackup> {
+export async function findBackup(typed: string, search: BackupSearch): Promise<FoundBackup> {
   const { from, dataDirectories, environment } = search;
+  // A name stays a name, and a path that needs no expanding is shown as it was typed.
+  const source = from !== undefined || typed === "" ? typed : sourceOf("the backup's path", typed, environment);
+  const given = source === resolve(typed) ? typed : source;
   const name = given.slice(given.lastIndexOf("/") + 1);
   if (from !== undefined) {
     if (name !== given) throw new Refusal("with --from, name the backup without a folder");
-    return fetched(from, name, search);
+    return fetched(sourceOf("--from", from, environment), name, search);
   }
   if (/^\w+:\/\//.test(given)) {
     if (!/^s3:\/\/[^/]+\/.*\.\w+$/.test(given)) {
@@ -44,10 +47,14 @@ export async function findBackup(given: string, search: BackupSearch): Promise<F
     await refusePlace(given);
     return { path: given, origin: given, timeMs: backupOf(name)?.timeMs ?? null };
   }
-  const places = new Set(
-    [environment.ETCD_BACKUP_TO || null, ...dataDirectories.map(notedPlace)].filter((place) => place !== null),
-  );
   const problems: string[] = [];
+  const places = new Set<string>();
+  try {
+    if (environment.ETCD_BACKUP_TO) places.add(sourceOf("ETCD_BACKUP_TO", environment.ETCD_BACKUP_TO, environment));
+  } catch (error) {
+    problems.push((error as Error).message);
+  }
+  for (const place of dataDirectories.map(notedPlace)) if (place !== null) places.add(place);
   for (const place of places) {
     try {
       return await fetched(place, name, search);
@@ -58,6 +65,14 @@ export async function findBackup(given: string, search: BackupSearch): Promise<F
   const why =
     problems.length === 0 ? `${name} is no file here, and no member here has --backup-to` : problems.join("; ");
   throw new Refusal(`${why}. --from names another place; a backup in another machine's folder has to be copied here`);
+}
+
+function sourceOf(what: string, typed: string, environment: NodeJS.ProcessEnv): string {
+  try {
+    return readSource(typed, environment);
+  } catch (error) {
+    throw new Refusal(`${what}: ${(error as Error).message}`, { cause: error });
+  }
 }
 
 async function fetched(text: string, name: string, search: BackupSearch): Promise<FoundBackup> {
@@ -79,7 +94,7 @@ async function fetched(text: string, name: string, search: BackupSearch): Promis
 /** A folder of backups would otherwise be refused as a data directory that lacks its member. */
 async function refusePlace(path: string): Promise<void> {
   if (path === "" || existsSync(join(path, "member"))) return;
-  const backups = await (await openPlace(path)).list().catch(() => []);
+  const backups = await (await openPlace(resolve(path))).list().catch(() => []);
   if (backups.length > 0) throw new Refusal(`${path} holds backups, of which one has to be named: ${choiceIn(path)}`);
 }
 

@@ -3,6 +3,7 @@
 import { flagAmong, PLACE_FLAGS } from "@quorate/local-cluster/flags";
 import { freePort, portProblem } from "@quorate/local-cluster/ports";
 import { limitDebugger } from "@quorate/server/exposure";
+import { newDirectoryProblem } from "@quorate/server/unexpanded";
 import { type LogFields, silentLog } from "@quorate/world";
 import { controlOf } from "./control.ts";
 import { LocalCluster } from "./local-cluster.ts";
@@ -96,6 +97,8 @@ export async function upCommand(args: readonly string[]): Promise<number> {
   if (server !== undefined && (observerCount ?? 0) > 0) {
     throw new UsageError("--observers follow members of Quorate, so they cannot go with --server");
   }
+  const problem = newDirectoryProblem("data-dir", textOf(values, "data-dir") ?? "");
+  if (problem !== null) throw new UsageError(problem);
   const directory = directoryOf(values);
   const command = ownCommand();
   let plan: ClusterPlan;

@@ -36,6 +36,7 @@ import {
 } from "@quorate/member";
 import { assert, type Log, type Random, type Timer, type Timers } from "@quorate/world";
 import { codeRangeLimit } from "../world/address-space.ts";
+import { workerScript } from "../world/worker-scripts.ts";
 
 interface PasswordsOptions {
   /** bcrypt's cost for new hashes, 4 to 31. */
@@ -334,11 +335,9 @@ export type StartPasswordThread = (owner: PasswordThreadOwner) => PasswordThread
  * with one answer. Tests and the simulator replace it by their own.
  */
 const startPasswordThread: StartPasswordThread = (owner) => {
-  // When this file has been compiled to JavaScript, so has the worker's.
-  const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
   // Node 20 has no compile cache.
   const cache = nodeModule.getCompileCacheDir?.();
-  const worker = new Worker(new URL(`./password-worker.${extension}`, import.meta.url), {
+  const worker = new Worker(workerScript("password-worker", import.meta.url), {
     name: "quorate-passwords",
     // A thread does not inherit a compile cache that was enabled by a call.
     env: cache === undefined ? process.env : { NODE_COMPILE_CACHE: dirname(cache), ...process.env },

@@ -3,6 +3,7 @@ import { Folder } from "./folder.ts";
 import { parsePlace } from "./names.ts";
 import type { Place } from "./place.ts";
 
+export { readSource } from "./destination-text.ts";
 export { readLedger, type StoredLedger } from "./ledger.ts";
 export { type Backup, backupOf, byTime } from "./names.ts";
 export { notedPlace } from "./note.ts";
@@ -10,7 +11,8 @@ export { isRecorded } from "./series.ts";
 export type { Place };
 
 /**
- * Opens a folder, or s3://BUCKET/PREFIX with the AWS_* variables of `environment`. Nothing is read yet. Rejects with an Error for people
+ * Opens a folder, or s3://BUCKET/PREFIX with the AWS_* variables of `environment`. `text` is taken literally: what people have typed
+ * goes through `readSource` first. Nothing is read yet. Rejects with an Error for people
  * if `text` names no place, or a variable is missing.
  */
 export async function openPlace(text: string, environment: NodeJS.ProcessEnv = process.env): Promise<Place> {

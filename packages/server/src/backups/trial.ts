@@ -48,11 +48,19 @@ export async function tryRestoring(snapshotPath: string, expected: ExpectedHash)
         bumpRevision: 0,
         segmentBytes: SEGMENT_BYTES,
         isSynced: false,
+        // On Node 20 a lock needs the package koffi, which an upgrade may have removed.
+        isPrivate: true,
       },
       silentLog,
     );
     const { hashRevision: revision } = expected;
-    const { hash, compactRevision } = await keysHashOf({ path: dataDirectory, revision, timeoutMs: 0, log: silentLog });
+    const { hash, compactRevision } = await keysHashOf({
+      path: dataDirectory,
+      revision,
+      timeoutMs: 0,
+      isPrivate: true,
+      log: silentLog,
+    });
     if (compactRevision > expected.compactRevision) return "overtaken";
     if (hash === expected.hash) return "same";
     throw new Error(`restored, it has the hash ${hash} at revision ${revision}, and the member has ${expected.hash}`);

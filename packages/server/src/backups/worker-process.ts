@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import type { BackupSeries } from "@quorate/health";
 import { formatDuration, type Timer, type Timers } from "@quorate/world";
 import { nodeProgram } from "../world/node-program.ts";
+import { workerScript } from "../world/worker-scripts.ts";
 import type { Backup } from "./names.ts";
 import type { ExpectedHash, Verdict } from "./trial.ts";
 
@@ -118,10 +119,11 @@ export class BackupWorkers {
 }
 
 function startWorker(): ChildProcess {
-  // Compiled code has the compiled worker beside it.
-  const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
-  const script = fileURLToPath(new URL(`./backup-worker.${extension}`, import.meta.url));
-  return spawn(nodeProgram(), [script], {
+  const program = nodeProgram();
+  if (program === null) {
+    throw new Error(`${process.execPath} has been removed, and there is no other Node on the PATH: restart the member`);
+  }
+  return spawn(program, [fileURLToPath(workerScript("backup-worker", import.meta.url))], {
     // It gets none of the member's outputs, whose readers would wait for a worker that hangs.
     stdio: ["ignore", "ignore", "ignore", "ipc"],
     // A program that embeds the member may be Electron, which would start a second time.

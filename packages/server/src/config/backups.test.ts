@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
 import { type Config, configOf } from "./config.ts";
+import { configFrom, parseEnvironment } from "./read-config.ts";
 
 function configWith(settings: Readonly<Record<string, string>>): Config {
   return configOf(new Map(Object.entries(settings)), false);
@@ -39,4 +43,26 @@ test("values that make no sense are refused by their flag's name", () => {
 
 test("an interval without a place is warned of", () => {
   assert.deepEqual(configWith({ "backup-every": "5m" }).notices, ["--backup-every has no effect without --backup-to"]);
+});
+
+test("a variable's quotes and blanks are dropped without a warning, and a remote path is refused", () => {
+  const { settings, doubtful } = parseEnvironment({ ETCD_BACKUP_TO: ' "s3://vault" ' }, new Map());
+  assert.deepEqual([configOf(settings, false).backups?.place, doubtful], ["s3://vault", []]);
+  assert.throws(() => configWith({ "backup-to": "backup@nas:/srv" }), /--backup-to: this names another machine/);
+});
+
+test("a data or WAL directory with an unexpanded name is not created, and one that exists stays in use", (t) => {
+  const root = mkdtempSync(join(tmpdir(), "quorate-"));
+  t.after(() => rmSync(root, { recursive: true }));
+  const started = (flag: string, path: string): Config =>
+    configFrom({ settings: new Map([[flag, path]]), file: null, fromVariables: new Set() });
+  const literal = join(root, "$HOME");
+  for (const flag of ["data-dir", "wal-dir"]) {
+    for (const path of ["~/quorate", literal]) assert.throws(() => started(flag, path), /expanded: write the path out/);
+  }
+  mkdirSync(literal);
+  const { dataDirectory, notices } = started("data-dir", literal);
+  assert.equal(dataDirectory, literal);
+  assert.equal(started("wal-dir", `${literal}/new/wal`).walDirectory, `${literal}/new/wal`);
+  assert.match(notices.join(), /^--data-dir has a variable .* names the directory/);
 });

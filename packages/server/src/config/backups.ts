@@ -1,6 +1,8 @@
 /** The flags about backups that members make by themselves: where to, how often, and which are kept. */
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
 import { parseDurationMs, SPAN_UNIT_MS } from "@quorate/world";
-import { parsePlace } from "../backups/names.ts";
+import { readDestination } from "../backups/destination-text.ts";
 import type { Keep } from "../backups/retention.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
 
@@ -24,15 +26,22 @@ export function backupsOf(values: SettingValues): BackupConfig | null {
   }
   if (to === null) return null;
   try {
-    return { place: parsePlace(to).text, everyMs, keep };
+    return { place: readDestination(to, process.env), everyMs, keep };
   } catch (error) {
     throw new ConfigError(`--backup-to: ${(error as Error).message}`, { cause: error });
   }
 }
 
-/** Warns of settings that promise backups which nobody makes. */
+/** Warns of settings that promise backups which nobody makes, and of backups that an earlier release has put elsewhere. */
 export function backupNotices(values: SettingValues): string[] {
-  if (values.textOrNull("backup-to") !== null) return [];
+  const to = values.textOrNull("backup-to");
+  if (to !== null) {
+    const [literal, place] = [resolve(to), backupsOf(values)!.place];
+    if (literal === place || !existsSync(literal)) return [];
+    return [
+      `--backup-to means ${place}; backups that an earlier release has made in ${JSON.stringify(literal)} stay there`,
+    ];
+  }
   return ["backup-every", "backup-keep"]
     .filter((name) => values.isSet(name))
     .map((name) => `--${name} has no effect without --backup-to`);

@@ -7,6 +7,7 @@ import { readConfigFile } from "./config-file.ts";
 import { environmentName, FLAG_BY_NAME, FLAGS, type Flag, IGNORED_FLAGS } from "./flags.ts";
 import { shownVariable } from "./secrets.ts";
 import { ConfigError, HelpRequested, type Settings, UsageError, valueProblem } from "./settings.ts";
+import { literalDirectoryNotice, newDirectoryProblem } from "./unexpanded.ts";
 
 /** The settings that were given, and where. Everything else has its default. */
 export interface FoundSettings {
@@ -66,7 +67,16 @@ export async function findSettings(given: Settings, log: StartLog): Promise<Foun
 
 /** Throws {@link ConfigError}. */
 export function configFrom({ settings, file }: FoundSettings): Config {
-  return configOf(settings, file !== null, defaultHost);
+  const config = configOf(settings, file !== null, defaultHost);
+  const notices = [...config.notices];
+  for (const flag of ["data-dir", "wal-dir"]) {
+    const path = settings.get(flag) ?? "";
+    const problem = newDirectoryProblem(flag, path);
+    if (problem !== null) throw new ConfigError(problem);
+    const notice = literalDirectoryNotice(flag, path);
+    if (notice !== null) notices.push(notice);
+  }
+  return { ...config, notices };
 }
 
 /**
@@ -182,10 +192,11 @@ export function parseEnvironment(
   return { settings, recognized, doubtful, unrecognized, shadowed };
 }
 
-/** Texts of which config.ts refuses all but certain words, numbers, durations or URLs. */
+/** Texts of which config.ts refuses all but certain words, numbers, durations or URLs, or drops the quotes itself. */
 const NEVER_QUOTED: ReadonlySet<string> = new Set([
   "auto-compaction-mode",
   "auto-compaction-retention",
+  "backup-to",
   "initial-cluster",
   "log-format",
   "log-level",

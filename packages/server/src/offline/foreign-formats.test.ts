@@ -31,7 +31,8 @@ const HEADS: readonly (readonly [string, string])[] = [
 ];
 
 test("archives, encrypted files and error pages are named by their first bytes", () => {
-  for (const [name, head] of HEADS) assert.match(formatOf(head) ?? "", new RegExp(`^is ${name}, not a plain snapshot: `));
+  for (const [name, head] of HEADS)
+    assert.match(formatOf(head) ?? "", new RegExp(`^is ${name}, not a plain snapshot: `));
 });
 
 test("a database is never taken for something else, and neither is an unknown file", () => {

@@ -26,7 +26,8 @@ const text =
 
 const isGzipHead = beginning("\x1f\x8b\x08");
 const unpack = (command: string): string => `unpack it with "${command}", and name the result`;
-const extract = (command: string): string => `extract it with "${command}", and name the snapshot or data directory in it`;
+const extract = (command: string): string =>
+  `extract it with "${command}", and name the snapshot or data directory in it`;
 const DOWNLOAD = "a download has probably failed and saved the server's answer, which says why";
 
 const FORMATS: readonly Format[] = [

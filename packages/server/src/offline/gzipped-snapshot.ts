@@ -46,7 +46,11 @@ export async function gunzipInto(path: string, descriptor: number, directory: st
   const free = freeBytes(directory);
   const roomBytes = free - Math.min(free / 10, RESERVE_BYTES_MAX);
   // The pipeline passes errors on to its last stream, whose reader gets them.
-  const chunks: AsyncIterable<Buffer> = pipeline(createReadStream(path), createGunzip({ chunkSize: CHUNK_BYTES }), () => {});
+  const chunks: AsyncIterable<Buffer> = pipeline(
+    createReadStream(path),
+    createGunzip({ chunkSize: CHUNK_BYTES }),
+    () => {},
+  );
   let head = Buffer.alloc(0);
   let sizeBytes = 0;
   const write = async (): Promise<void> => {

@@ -1,6 +1,15 @@
 /** A snapshot becomes a data directory as a whole, or nothing is left of the attempt. */
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -236,7 +245,11 @@ test("every reader takes a gzipped snapshot for the snapshot, whatever its name,
     return [
       await snapshotStatus(path, silentLog),
       await keysHashOf({ path, revision: 0, timeoutMs: 0, log: silentLog }),
-      await visitSnapshotRecords(path, () => {}, () => {}),
+      await visitSnapshotRecords(
+        path,
+        () => {},
+        () => {},
+      ),
     ];
   };
   writeFileSync(path, whole);

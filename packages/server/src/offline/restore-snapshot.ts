@@ -52,6 +52,8 @@ export interface RestoreOptions {
   readonly segmentBytes?: number;
   /** False for a directory that is only looked at and removed, so that nothing is forced to the disk. Default: true. */
   readonly isSynced?: boolean;
+  /** No other process knows of the directory, so it is not locked. Default: false. */
+  readonly isPrivate?: boolean;
 }
 
 /**
@@ -121,12 +123,16 @@ function checkDigest({ snapshotPath, skipsHashCheck }: RestoreOptions): void {
 }
 
 /** Makes empty directories beside the places where the member will go. */
-function prepare({ dataDirectory, walDirectory }: RestoreOptions, world: World): Promise<UnfinishedMember> {
+function prepare(
+  { dataDirectory, walDirectory, isPrivate = false }: RestoreOptions,
+  world: World,
+): Promise<UnfinishedMember> {
   return withFileAsync("mkdir", dataDirectory, () => {
     return UnfinishedMember.prepare({
       target: dataDirectory,
       walTarget: walDirectory,
       takesEmptyWal: false,
+      isPrivate,
       disk: world.disk,
       refuse: (place) => {
         return new RefusedError(

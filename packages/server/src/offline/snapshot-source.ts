@@ -165,6 +165,8 @@ interface KeysHashOptions {
   readonly revision: number;
   /** How long to wait for a member that uses the directory; 0: for ever. */
   readonly timeoutMs: number;
+  /** No other process knows of the directory, so it is not locked. Default: false. */
+  readonly isPrivate?: boolean;
   readonly log: Log;
 }
 
@@ -175,10 +177,11 @@ interface KeysHashOptions {
  * For a data directory this hashes its database, which has everything after a clean stop; after a crash the log may have more.
  * Rejects with FileError, SnapshotDamagedError, RefusedError, DirectoryLockError, CompactedError or FutureRevisionError.
  */
-export async function keysHashOf({ path, revision, timeoutMs, log }: KeysHashOptions): Promise<KeysHash> {
+export async function keysHashOf(options: KeysHashOptions): Promise<KeysHash> {
+  const { path, revision, log } = options;
   const isDirectory = withFile("stat", path, () => statSync(path).isDirectory());
   if (isDirectory) {
-    return withStoppedMember({ directory: path, timeoutMs, log }, (storage) => hashOf(storage, revision));
+    return withStoppedMember({ ...options, directory: path }, (storage) => hashOf(storage, revision));
   }
   const source = await SnapshotSource.open(path);
   try {

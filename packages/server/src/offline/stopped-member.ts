@@ -18,6 +18,8 @@ interface StoppedMemberOptions {
   readonly directory: string;
   /** How long to wait for a process that uses it; 0: for ever. */
   readonly timeoutMs: number;
+  /** No other process knows of the directory, so it is not locked. Default: false. */
+  readonly isPrivate?: boolean;
   readonly log: Log;
 }
 
@@ -26,7 +28,7 @@ interface StoppedMemberOptions {
  * tool could work on, with DirectoryLockError if it is still in use after the timeout, or with the error of `work`.
  */
 export async function withStoppedMember<Result>(
-  { directory, timeoutMs, log }: StoppedMemberOptions,
+  { directory, timeoutMs, isPrivate = false, log }: StoppedMemberOptions,
   work: (storage: Storage) => Result | Promise<Result>,
 ): Promise<Result> {
   const memberDirectory = resolve(directory, "member");
@@ -38,7 +40,9 @@ export async function withStoppedMember<Result>(
   if (databases === null || !databases.holdState()) {
     throw new RefusedError(`stat ${directory}/member/db: no such file or directory`);
   }
-  const lock = await retryWhileBusy(timeoutMs, isInUse, () => DirectoryLock.acquire(memberDirectory));
+  const lock = isPrivate
+    ? null
+    : await retryWhileBusy(timeoutMs, isInUse, () => DirectoryLock.acquire(memberDirectory));
   try {
     await databases.convert();
     const storages = databases.open();
@@ -51,7 +55,7 @@ export async function withStoppedMember<Result>(
       `${memberDirectory} has ${storages.length} databases: the member ended while it took up a snapshot; start it once`,
     );
   } finally {
-    lock.release();
+    lock?.release();
   }
 }
 

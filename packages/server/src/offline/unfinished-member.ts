@@ -17,6 +17,7 @@ import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import type { World } from "@quorate/member";
 import { type Disk, type Log, silentLog } from "@quorate/world";
 import { type Config, configOf } from "../config/config.ts";
+import { newDirectoryProblem } from "../config/unexpanded.ts";
 import { makeDurably } from "../opening/data-directory.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
@@ -35,6 +36,8 @@ interface UnfinishedMemberOptions {
   readonly walTarget: string | null;
   /** Whether the log's directory may exist if it is empty. */
   readonly takesEmptyWal: boolean;
+  /** No other process knows of the directory, so it is not locked. Default: false. */
+  readonly isPrivate?: boolean;
   readonly disk: Disk;
   /** Makes the error to throw if a directory is not free. */
   readonly refuse: (place: "data-dir" | "wal-dir", path: string) => Error;
@@ -58,13 +61,16 @@ export class UnfinishedMember {
   readonly #walMove: Move | null;
   readonly #move: Move;
   readonly #placed: string[] = [];
-  #locks: DirectoryLock[] = [];
+  #locks: Pick<DirectoryLock, "release">[] = [];
 
   /**
    * Removes what a killed process has left, and makes empty directories and those missing above them. Rejects with the error of
    * `refuse`, DirectoryLockError, or the system's error; nothing is left then.
    */
   static async prepare(options: UnfinishedMemberOptions): Promise<UnfinishedMember> {
+    const problem =
+      newDirectoryProblem("data-dir", options.target) ?? newDirectoryProblem("wal-dir", options.walTarget ?? "");
+    if (problem !== null) throw new RefusedError(problem);
     const made = new UnfinishedMember(options);
     made.#refuseOccupied();
     try {
@@ -159,7 +165,7 @@ export class UnfinishedMember {
     for (const site of this.#sites) {
       makeDurably(site, this.#world);
       try {
-        this.#locks.push(await DirectoryLock.acquire(site));
+        this.#locks.push(this.#options.isPrivate === true ? { release: () => {} } : await DirectoryLock.acquire(site));
       } catch (error) {
         removeIfEmpty(site);
         throw error;

@@ -24,6 +24,7 @@ import { sleep } from "../bootstrap/discovery-world.ts";
 import { lookFor, type Sighting } from "../bootstrap/survivors.ts";
 import { type Config, configOf } from "../config/config.ts";
 import type { Settings } from "../config/settings.ts";
+import { newDirectoryProblem } from "../config/unexpanded.ts";
 import { hasObserverNote } from "../observing/note.ts";
 import { RefusedError } from "../offline/errors.ts";
 import { buildMember } from "../offline/restored-member.ts";
@@ -77,7 +78,9 @@ export class Site {
   static async open(options: SiteOptions): Promise<Site> {
     const site = new Site(options);
     refuseForeign(site.config, site.#world.disk);
-    const { dataDirectory } = site.config;
+    const { dataDirectory, walDirectory } = site.config;
+    const problem = newDirectoryProblem("data-dir", dataDirectory) ?? newDirectoryProblem("wal-dir", walDirectory);
+    if (problem !== null) throw new RefusedError(problem);
     if (hasObserverNote(dataDirectory)) {
       throw new RefusedError(
         `${dataDirectory} is an observer's, which follows a new cluster by itself and begins none: run this on the machine of a member, ` +

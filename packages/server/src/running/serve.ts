@@ -20,6 +20,7 @@ import { limitExposure } from "../world/exposure.ts";
 import { workAlone } from "../world/main-thread.ts";
 import { collectForServing, releaseMemory } from "../world/memory.ts";
 import { ServiceManager } from "../world/service-manager.ts";
+import { removeUnpackedScripts } from "../world/worker-scripts.ts";
 import type { ServerHooks } from "./hooks.ts";
 import { endOnUncaught } from "./last-resort.ts";
 import type { LastingServer } from "./lasting-server.ts";
@@ -221,6 +222,7 @@ class Lifetime {
       this.#end(0);
       return;
     }
+    removeUnpackedScripts();
     process.removeAllListeners(signal);
     process.kill(process.pid, signal);
   }

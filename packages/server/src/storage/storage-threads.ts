@@ -19,6 +19,7 @@ import { type Disk, throwIfBroken } from "@quorate/world";
 import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../world/address-space.ts";
 import { MachineClock } from "../world/clock.ts";
 import { descriptorLimit, moreDatabaseFiles } from "../world/process-figures.ts";
+import { workerScript } from "../world/worker-scripts.ts";
 import { Fetches } from "./fetches.ts";
 import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData } from "./storage-worker.ts";
@@ -119,9 +120,7 @@ export function startThread(
   try {
     const freeBytes = freeAddressBytes();
     checkThreadSpace(freeBytes);
-    // Compiled code has the compiled worker beside it.
-    const extension = import.meta.url.endsWith(".ts") ? "ts" : "js";
-    thread = new Worker(new URL(`./storage-worker.${extension}`, import.meta.url), {
+    thread = new Worker(workerScript("storage-worker", import.meta.url), {
       name,
       workerData,
       env: environmentVariables(),

@@ -9,14 +9,13 @@ const PROBE_MS = 5000;
  *  - /proc/self/exe, by which Linux runs this very Node although it has no name any more. That fails if its libraries are gone too;
  *  - `node` on the PATH.
  *
- * Blocks for the start of a process if process.execPath is gone. Throws an Error for people if none starts.
+ * Blocks for the start of a process if process.execPath is gone. Null if none starts.
  */
-export function nodeProgram(): string {
+export function nodeProgram(): string | null {
   if (existsSync(process.execPath)) return process.execPath;
   const env = { ...process.env, ELECTRON_RUN_AS_NODE: "1" };
   const found = ["/proc/self/exe", "node"].find(
     (program) => spawnSync(program, ["--version"], { env, stdio: "ignore", timeout: PROBE_MS }).status === 0,
   );
-  if (found !== undefined) return found;
-  throw new Error(`${process.execPath} has been removed, and there is no other Node on the PATH: restart this process`);
+  return found ?? null;
 }

@@ -4,7 +4,7 @@ import { Printer, type Result, sizeText } from "../../commands/printer.ts";
 import { badArguments, type CtlGroup } from "../../ctl/command.ts";
 import { forScreen } from "../../ctl/terminal.ts";
 import { timeText } from "../times.ts";
-import { type HeldBackup, type Holdings, holdingsOfMembers, holdingsOfPlace } from "./holdings.ts";
+import { type HeldBackup, type Holdings, holdingsOfMembers, holdingsOfPlace, sourceOf } from "./holdings.ts";
 import { seriesRemarks } from "./origin.ts";
 
 const HOW = `Members make backups by themselves when they are started with
@@ -40,7 +40,9 @@ quorate backup list s3://backups/quorate -w json`,
           place === undefined
             ? (await session.connect()).printer
             : new Printer(session.values.text("write-out"), false, out);
-        const holdings = await (place === undefined ? holdingsOfMembers(session) : holdingsOfPlace(place, environment));
+        const holdings = await (place === undefined
+          ? holdingsOfMembers(session)
+          : holdingsOfPlace(sourceOf(place, environment), environment));
         for (const problem of holdings.problems) err(`${shown(problem)}\n`);
         if (holdings.places.length === 0) throw noPlace(holdings);
         printer.print(resultOf(holdings));

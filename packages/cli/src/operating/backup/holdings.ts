@@ -2,7 +2,7 @@
 import { BackupListRequest, BackupListResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
 import { type Method, methods } from "@quorate/client/cluster";
-import { type Backup, backupOf, byTime, openPlace } from "@quorate/server/backups";
+import { type Backup, backupOf, byTime, openPlace, readSource } from "@quorate/server/backups";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import type { Session } from "../../ctl/session.ts";
 import { inFlags } from "../../ctl/transport.ts";
@@ -47,7 +47,16 @@ const REFUSALS: Readonly<Record<string, string>> = {
   PERMISSION_DENIED: "it tells them only to a user with the role root",
 };
 
-/** Rejects with CommandError. */
+/** A destination or a backup in it, as it was typed, becomes an absolute path or an s3:// URL. Throws CommandError. */
+export function sourceOf(typed: string, environment: NodeJS.ProcessEnv): string {
+  try {
+    return readSource(typed, environment);
+  } catch (error) {
+    throw new CommandError(EXIT.badArguments, `cannot read backups from there: ${(error as Error).message}`);
+  }
+}
+
+/** `text`: from {@link sourceOf}. Rejects with CommandError. */
 export async function holdingsOfPlace(text: string, environment: NodeJS.ProcessEnv): Promise<Holdings> {
   const place = await openPlace(text, environment).catch((error: Error) => {
     throw new CommandError(EXIT.badArguments, error.message);

@@ -15,7 +15,7 @@ import { backupOf, openPlace } from "@quorate/server/backups";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { reasonOf } from "../../commands/go.ts";
 import type { Session } from "../../ctl/session.ts";
-import { type HeldBackup, holdingsOfMembers, holdingsOfPlace } from "../backup/holdings.ts";
+import { type HeldBackup, holdingsOfMembers, holdingsOfPlace, sourceOf } from "../backup/holdings.ts";
 import { ownAmong } from "../backup/origin.ts";
 import { counted, type Output } from "./output.ts";
 import type { Extent, KeyRange } from "./past.ts";
@@ -138,9 +138,10 @@ const FROM = "--from names a snapshot file, or a folder or s3:// with backups";
 /** The backups to read, or why there are none. */
 async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] | string> {
   const { values, surroundings } = session;
-  const from = values.text("from");
-  if (from === "none") return "--from none was given";
+  const typed = values.text("from");
+  if (typed === "none") return "--from none was given";
   if (values.isSet("by")) return "backups do not tell who deleted a key, so --by leaves them out";
+  const from = typed === "" || backupOf(typed) !== null ? typed : sourceOf(typed, surroundings.environment);
   const named = backupOf(basename(from, ".gz"));
   const isUrl = /^\w+:\/\//.test(from);
   const stats = from === "" || isUrl ? undefined : statSync(from, { throwIfNoEntry: false });
