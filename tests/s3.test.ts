@@ -212,6 +212,9 @@ test("MinIO locks a backup in parts that comes with a role from its STS and the 
   await using restoredStore = connect(member.endpoint, { timeout: "1m" });
   assert.ok(value.equals((await restoredStore.key("k8", bytes).get()).value!));
 
+  const saved = { ...minio.environment, AWS_ACCESS_KEY_ID: `\uFEFF${id}\n`, AWS_SECRET_ACCESS_KEY: `"${secret}"\r\n` };
+  const listed = await runQuorate(["backup", "list", "s3://vault/a"], { environment: saved });
+  assert.ok(listed.stdout.includes(String(name)), listed.stderr);
   const wrong = { ...minio.environment, AWS_SECRET_ACCESS_KEY: "wrong" };
   assert.match(
     (await runQuorate(["backup", "list", "s3://vault"], { environment: wrong })).stderr,

@@ -148,4 +148,8 @@ test("without credentials the error says where they were looked for", async (t) 
     /there are no credentials: .*\(AWS_EC2_METADATA_DISABLED is set\); \S+gone cannot be read \(ENOENT\)$/,
   );
   await assert.rejects(openPlace("s3://vault", { HOME, AWS_PROFILE: "typo" }), /AWS_PROFILE names is neither in/);
+  await assert.rejects(
+    openPlace("s3://vault", { ...KEYS, HOME, AWS_CONFIG_FILE: HOME }),
+    /AWS_CONFIG_FILE names .*EISDIR/,
+  );
 });

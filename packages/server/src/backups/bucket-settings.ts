@@ -53,7 +53,10 @@ export function readText(path: string): string {
   return bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf16le" : "utf8");
 }
 
-/** Reads both files again at each call, and makes the SDK's credential providers see the same, cleaned text. */
+/**
+ * Reads both files again at each call, and makes the SDK's credential providers see the same, cleaned text. Rejects if a variable names a
+ * file that exists and cannot be read.
+ */
 export async function readProfile(variables: Variables): Promise<Profile> {
   const problems: string[] = [];
   const [filepath, configFilepath] = (["AWS_SHARED_CREDENTIALS_FILE", "AWS_CONFIG_FILE"] as const).map((variable) => {
@@ -65,6 +68,9 @@ export async function readProfile(variables: Variables): Promise<Profile> {
       text = readText(path);
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
+      // Without the file's endpoint_url the backups would be sent to Amazon.
+      if (given !== usual && code !== "ENOENT")
+        throw new Error(`${variable} names a file that cannot be read (${code})`);
       if (given !== usual || code !== "ENOENT") problems.push(`${path} cannot be read (${code})`);
     }
     // Values are unquoted only if they are one word: a credential_process may begin and end with quoted words.
