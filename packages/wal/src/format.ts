@@ -213,6 +213,23 @@ export function classify(buffer: Buffer, at: number, salt: number, sequence: num
   return stampSequence < sequence && stampSequence > 0 ? UNWRITTEN : DAMAGED;
 }
 
+/** The salt with which the stamp of the sector at `buffer[at]` has the right check: {@link mix} backwards. Null if it has no stamp. */
+export function saltOfStamp(buffer: Buffer, at: number, sector: number): number | null {
+  const sequence = buffer.readUInt32LE(at + PAYLOAD_BYTES);
+  const startSector = buffer.readUInt32LE(at + PAYLOAD_BYTES + 4);
+  if (sequence === 0 || startSector > sector) return null;
+  const undo = (hash: number, shift: number, factor: number): number => {
+    // Newton's iteration gives the inverse of an odd number modulo 2^32.
+    let inverse = factor;
+    for (let i = 0; i < 4; i++) inverse = Math.imul(inverse, 2 - Math.imul(factor, inverse));
+    return Math.imul(hash ^ (hash >>> shift) ^ ((hash >>> shift) >>> shift), inverse);
+  };
+  let hash = undo(buffer.readUInt32LE(at + PAYLOAD_BYTES + 8), 15, 0x27d4_eb2f);
+  hash = undo(hash, 16, 0xc2b2_ae3d) ^ sector;
+  hash = undo(hash, 13, 0x85eb_ca77) ^ startSector;
+  return (undo(hash, 15, 0x9e37_79b1) ^ sequence) >>> 0;
+}
+
 /** The log's identity folded to 32 bits, as {@link mix} takes it. */
 export function saltOf(identity: bigint): number {
   return Number((identity ^ (identity >> 32n)) & 0xffff_ffffn);

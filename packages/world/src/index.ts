@@ -5,6 +5,7 @@
  */
 export { plainAddress } from "./address.ts";
 export { compareBytes, copyBytes, NO_BYTES } from "./bytes.ts";
+export { type Corruption, findFlippedBit, flipBit, flippedBitText, isLostBytesError, readOrZeroes } from "./corruption.ts";
 export { crowdOf, type HolderOf, Tally } from "./crowd.ts";
 export { formatDuration, MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs, SPAN_UNIT_MS } from "./duration.ts";
 export { assert, BrokenInvariant, Refusal, throwIfBroken } from "./errors.ts";

@@ -251,6 +251,31 @@ export interface RevisionRange {
   readonly last: number;
 }
 
+/** The place of a record in the order of all records. */
+export interface RecordPosition {
+  readonly main: number;
+  readonly sub: number;
+}
+
+/** The records at `from` and behind it, and before `until`. */
+export interface RecordRange {
+  readonly from: RecordPosition;
+  readonly until: RecordPosition;
+}
+
+export function comparePositions(one: RecordPosition, other: RecordPosition): number {
+  return one.main === other.main ? one.sub - other.sub : one.main - other.main;
+}
+
+export function isInRange(position: RecordPosition, { from, until }: RecordRange): boolean {
+  return comparePositions(from, position) <= 0 && comparePositions(position, until) < 0;
+}
+
+/** The revisions that have a record in the range. It may begin and end in the middle of a transaction. */
+export function revisionsOf({ from, until }: RecordRange): RevisionRange {
+  return { first: from.main, last: until.main - (until.sub === 0 ? 1 : 0) };
+}
+
 /** A file of the database does not hold what was written to it. It was not touched. */
 export class StorageDamagedError extends Error {
   readonly kind = "StorageDamaged";
@@ -259,6 +284,8 @@ export class StorageDamagedError extends Error {
   readonly detail: string;
   /** The revisions that cannot be read, or some of whose records cannot; null if the damage is not in records. */
   readonly revisions: RevisionRange | null;
+  /** Exactly which records cannot be read: those of whole blocks. Null if that is not known, as in an error from another thread. */
+  records: RecordRange | null = null;
   constructor(path: string, offset: number, detail: string, revisions: RevisionRange | null = null) {
     const hit = revisions === null ? "" : `, in revisions ${revisions.first} to ${revisions.last}`;
     super(`database ${path} is damaged at offset ${offset}${hit}: ${detail}`);

@@ -10,7 +10,7 @@
  */
 import { crc32 } from "node:zlib";
 import type { Writer } from "@quorate/protobuf";
-import { NO_BYTES } from "@quorate/world";
+import { findFlippedBit, flipBit, NO_BYTES } from "@quorate/world";
 import type { Compressor } from "./compression.ts";
 
 /** Part of the format: a catalog with a larger block is refused. */
@@ -24,7 +24,7 @@ export function isFull(storedBytes: number, recordCount: number): boolean {
   return storedBytes >= 4096 || (storedBytes >= 1024 && recordCount >= 4) || recordCount >= BLOCK_RECORDS_MAX;
 }
 
-const CHECKSUM_BYTES = 4;
+export const CHECKSUM_BYTES = 4;
 /** The CRC-32 of any bytes that are followed by their own. */
 const RESIDUE = 0x2144_df1c;
 
@@ -38,6 +38,15 @@ export function appendChecksum(writer: Writer, start: number, fileId: number, of
 /** Whether `bytes` end with the checksum that {@link appendChecksum} gave them at this place. */
 export function isIntact(bytes: Uint8Array, fileId: number, offset: number): boolean {
   return bytes.length >= CHECKSUM_BYTES && crc32(bytes, seedOf(fileId, offset)) === RESIDUE;
+}
+
+/** For bytes that are not intact: if one flipped bit explains that, flips it back and returns true. */
+export function correctFlippedBit(bytes: Buffer, fileId: number, offset: number): boolean {
+  const end = bytes.length - CHECKSUM_BYTES;
+  if (end < 0) return false;
+  const bit = findFlippedBit(crc32(bytes.subarray(0, end), seedOf(fileId, offset)) ^ bytes.readUInt32LE(end), end);
+  if (bit >= 0) flipBit(bytes, bit);
+  return bit >= 0;
 }
 
 function seedOf(fileId: number, offset: number): number {

@@ -23,9 +23,9 @@ export const MANIFEST = "manifest";
 /** A manifest that is being written. Where there is no other, the whole database is unfinished. */
 export const NEW_MANIFEST = "manifest.new";
 
-const HEAD_BYTES = 4096;
-const END_BYTES = 8 + 4;
-const LENGTH_BYTES = 4;
+export const HEAD_BYTES = 4096;
+export const END_BYTES: number = 8 + 4;
+export const LENGTH_BYTES = 4;
 const CHECKSUM_BYTES = 4;
 
 /** A catalog, and the part of the manifest that it was read from. */

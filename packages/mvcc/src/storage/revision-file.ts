@@ -8,7 +8,7 @@
  * Bytes beyond the ends that the manifest states belong to a commit that did not complete, and mean nothing.
  */
 import { MalformedMessage, type Reader, type Writer } from "@quorate/protobuf";
-import { RECORD_OVERHEAD_BYTES, StorageDamagedError } from "../backend/storage.ts";
+import { RECORD_OVERHEAD_BYTES, type RecordPosition, type RecordRange, revisionsOf, StorageDamagedError } from "../backend/storage.ts";
 import { BLOCK_RECORDS_MAX } from "./block.ts";
 import { DICTIONARY_BYTES_MAX } from "./compression.ts";
 
@@ -119,14 +119,19 @@ export class RevisionFile {
 
   /** The error for a block that cannot be read; without `block` for the whole file. */
   damage(directory: string, detail: string, block?: number): StorageDamagedError {
-    const next = block === undefined ? this.blockCount : block + 1;
-    // The next block may begin in the middle of a transaction.
-    const last = next === this.blockCount ? this.lastMain : this.#mains[next]! - (this.#subs[next] === 0 ? 1 : 0);
+    const records = this.rangeOf(block);
     const offset = block === undefined ? 0 : this.offsetOf(block);
-    return new StorageDamagedError(`${directory}/${this.name}`, offset, detail, {
-      first: this.#mains[block ?? 0]!,
-      last,
-    });
+    const error = new StorageDamagedError(`${directory}/${this.name}`, offset, detail, revisionsOf(records));
+    error.records = records;
+    return error;
+  }
+
+  /** The records of a block; without `block` those of the whole file. */
+  rangeOf(block?: number): RecordRange {
+    const next = block === undefined ? this.blockCount : block + 1;
+    const startOf = (each: number): RecordPosition => ({ main: this.#mains[each]!, sub: this.#subs[each]! });
+    const until = next === this.blockCount ? { main: this.lastMain, sub: this.lastSub + 1 } : startOf(next);
+    return { from: startOf(block ?? 0), until };
   }
 
   /** Counts a record of the block that {@link addBlock} will add. */

@@ -50,6 +50,11 @@ export class Tables {
     this.#tables.get(name)?.scan(visit);
   }
 
+  /** The tables that have or had rows. */
+  names(): string[] {
+    return [...this.#tables.keys()];
+  }
+
   /** All rows, as a first section. */
   toSection(): Uint8Array {
     const section = new SectionWriter();

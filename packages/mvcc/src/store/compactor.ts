@@ -176,7 +176,7 @@ export class Compactor {
 /**
  * Revisions of the compactions last scheduled and last finished, as storage has them; NEVER_COMPACTED if it has none.
  */
-export function storedCompactions(storage: Storage): { scheduled: number; finished: number } {
+export function storedCompactions(storage: Pick<Storage, "get">): { scheduled: number; finished: number } {
   const scheduled = storage.get("meta", SCHEDULED);
   const finished = storage.get("meta", FINISHED);
   return {

@@ -1,7 +1,7 @@
 /** The replicated key-value state. See store.ts. */
 export type { CompactionWaiter } from "./compactor.ts";
 export type { KvHash, TablesHashing } from "./hash.ts";
-export { RecordCorruptError } from "./key-value.ts";
+export { RecordCorruptError, RecordView } from "./key-value.ts";
 export type { KeyVersion, KeyVersions, RangeResult, RangeScan, VersionsInput } from "./range.ts";
 export type { ReadTxn } from "./read-txn.ts";
 export type { RecordList } from "./record-list.ts";

@@ -271,6 +271,13 @@ export function readCheckpoint(storage: Storage, reader: CheckpointReader): Chec
   return { index, lastMain, lastSub };
 }
 
+/** Reads a checkpoint without comparing it with any storage, for a salvage. Throws as {@link readCheckpoint} does. */
+export function readCheckpointAlone(reader: CheckpointReader): Checkpoint {
+  const read = orMismatch(reader);
+  const { lastMain, lastSub } = readHeader(read);
+  return { index: KeyIndex.load(read), lastMain, lastSub };
+}
+
 /** Makes read errors a mismatch: no disk error in a cache may keep a member from starting. */
 function orMismatch(read: CheckpointReader): CheckpointReader {
   return (length) => {

@@ -1,0 +1,70 @@
+/** Tells what an entry of the WAL reads and may write, without applying it. */
+import { DeleteRangeView, decodeTxnRequest, PutView, RaftOp, RaftRequestView } from "@quorate/api";
+import { isSingleKey, type PutInput, walkOps } from "@quorate/mvcc";
+import { type Entry, EntryType } from "@quorate/raft";
+
+/** As in a request: an empty `rangeEnd` stands for the key alone, and one zero byte for all keys from it on. */
+export interface KeyRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+/** All bytes are views of the entry's. */
+export interface EntryEffects {
+  /** RaftOp.None for a change of members, and for the empty entry that begins a term. */
+  readonly op: RaftOp;
+  /** "" if nobody was logged in. */
+  readonly user: string;
+  readonly authRevision: number;
+  /** The keys that decide what it writes. */
+  readonly conditions: readonly KeyRange[];
+  /** Those of all branches of a transaction. */
+  readonly puts: readonly Omit<PutInput, "prevKv">[];
+  readonly deletes: readonly KeyRange[];
+}
+
+const NO_END = new Uint8Array(0);
+
+export function effectsOf({ type, data }: Entry): EntryEffects {
+  const request = new RaftRequestView();
+  if (type === EntryType.Normal && data.length > 0) request.decode(data, 0, data.length);
+  const { op, start, end, authRevision } = request;
+  const conditions: KeyRange[] = [];
+  const puts: Omit<PutInput, "prevKv">[] = [];
+  const deletes: KeyRange[] = [];
+  if (op === RaftOp.Put) {
+    const put = new PutView();
+    put.decode(data, start, end);
+    const { lease, ignoreValue, ignoreLease } = put;
+    const [key, value] = [data.subarray(put.keyStart, put.keyEnd), data.subarray(put.valueStart, put.valueEnd)];
+    puts.push({ key, value, lease, ignoreValue, ignoreLease });
+  } else if (op === RaftOp.DeleteRange) {
+    const view = new DeleteRangeView();
+    view.decode(data, start, end);
+    deletes.push({ key: data.subarray(view.keyStart, view.keyEnd), rangeEnd: data.subarray(view.rangeEndStart, view.rangeEndEnd) });
+  } else if (op === RaftOp.Txn) {
+    walkOps(decodeTxnRequest(data, start, end).txn, {
+      compare: (compare) => conditions.push(compare) > 0,
+      put: (put) => puts.push(put) > 0,
+      deleteRange: (range) => deletes.push(range) > 0,
+    });
+  }
+  for (const { key, ignoreValue, ignoreLease } of puts) if (ignoreValue || ignoreLease) conditions.push({ key, rangeEnd: NO_END });
+  const user = Buffer.from(data.subarray(request.usernameStart, request.usernameEnd)).toString();
+  return { op, user, authRevision, conditions, puts, deletes };
+}
+
+export function covers({ key, rangeEnd }: KeyRange, other: Uint8Array): boolean {
+  const order = Buffer.compare(key, other);
+  if (isSingleKey(rangeEnd)) return order === 0;
+  return order <= 0 && (isOpenEnd(rangeEnd) || Buffer.compare(other, rangeEnd) < 0);
+}
+
+export function isOpenEnd(rangeEnd: Uint8Array): boolean {
+  return rangeEnd.length === 1 && rangeEnd[0] === 0;
+}
+
+/** Keys are latin1 text in a salvage, one character for each byte. */
+export function keyText(key: Uint8Array): string {
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
+}

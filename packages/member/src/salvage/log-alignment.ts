@@ -1,0 +1,52 @@
+/** Relates the entries of a WAL that may have gaps to the states of a database. */
+import { RaftOp } from "@quorate/api";
+import { type DatabaseState, RecordView, type StoredRecord } from "@quorate/mvcc";
+import type { Entry } from "@quorate/raft";
+import type { LogGap, LogReading } from "@quorate/wal";
+import { covers, effectsOf } from "./entry-effects.ts";
+
+/** The entries behind `index` that the WAL lacks: lost ones, and those that it has released. Ascending. */
+export function gapsBehind(log: LogReading, index: number): LogGap[] {
+  const gaps: LogGap[] = [];
+  const add = (firstIndex: number, lastIndex: number): void => {
+    const known = log.gaps.find((gap) => gap.firstIndex <= firstIndex && gap.lastIndex >= lastIndex);
+    gaps.push({ firstIndex, lastIndex, batchCountMax: Math.min(lastIndex - firstIndex + 1, known?.batchCountMax ?? Infinity) });
+  };
+  let next = index + 1;
+  for (const entry of log.entries) {
+    if (entry.index > next) add(next, entry.index - 1);
+    next = Math.max(next, entry.index + 1);
+  }
+  if (log.gaps.at(-1)?.lastIndex === Infinity) add(next, Infinity);
+  else if (log.lastIndex >= next) add(next, log.lastIndex);
+  return gaps;
+}
+
+/** The entries that follow `index` without a gap. */
+export function runBehind(log: LogReading, index: number): Entry[] {
+  const end = gapsBehind(log, index)[0]?.firstIndex ?? Infinity;
+  return log.entries.filter((entry) => entry.index > index && entry.index < end);
+}
+
+/** Whether the WAL shows that the state's last entry is of another history. */
+export function contradicts(log: LogReading, { appliedIndex, appliedTerm }: DatabaseState): boolean {
+  return log.entries.some(({ index, term }) => (index >= appliedIndex && term < appliedTerm) || (index <= appliedIndex && term > appliedTerm));
+}
+
+/** The entries that could have made these records, which are of one revision. Only the manifest tells for sure. */
+export function possibleAuthors(log: LogReading, records: readonly StoredRecord[]): Entry[] {
+  const changes = records.map(({ main, sub, isTombstone, bytes }) => {
+    const view = new RecordView();
+    view.parse(bytes, 0, bytes.length, main, sub);
+    return { isTombstone, key: view.copyKey(), value: view.copyValue(), lease: view.lease };
+  });
+  const isSame = (one: Uint8Array, other: Uint8Array): boolean => Buffer.compare(one, other) === 0;
+  return log.entries.filter((entry) => {
+    const { op, puts, deletes } = effectsOf(entry);
+    const couldMake = ({ isTombstone, key, value, lease }: (typeof changes)[number]): boolean =>
+      isTombstone
+        ? op === RaftOp.LeaseRevoke || deletes.some((range) => covers(range, key))
+        : puts.some((put) => isSame(put.key, key) && (put.ignoreValue || isSame(put.value, value)) && (put.ignoreLease || put.lease === lease));
+    return changes.length > 0 && changes.every(couldMake);
+  });
+}

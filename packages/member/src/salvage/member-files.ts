@@ -1,0 +1,60 @@
+/** Reads and verifies all files of a stopped member, and changes nothing: its database, its WAL and the checkpoint of its key index. */
+import { DatabaseFiles, readIndexCheckpoint } from "@quorate/mvcc";
+import { type LogReading, readLog } from "@quorate/wal";
+import type { Corruption, Disk } from "@quorate/world";
+import { databasesIn } from "../opening/database-set.ts";
+
+export interface MemberFiles {
+  readonly database: DatabaseFiles;
+  readonly log: LogReading;
+  readonly checkpoint: ReturnType<typeof readIndexCheckpoint>;
+  /** Of all three. */
+  readonly corruptions: readonly Corruption[];
+}
+
+export interface MemberPaths {
+  readonly memberDirectory: string;
+  /** Must exist. */
+  readonly walDirectory: string;
+}
+
+/** Throws StorageVersionError or WalVersionError for files of another release, and the disk's error for what is no loss of bytes. */
+export function readMemberFiles(disk: Disk, { memberDirectory, walDirectory }: MemberPaths): MemberFiles {
+  const database = readDatabaseFiles(disk, memberDirectory);
+  let log = readLog(disk, walDirectory);
+  const corruptions = [...database.corruptions, ...log.corruptions];
+  const checkpoint = readIndexCheckpoint(disk, `${memberDirectory}/index`, (each) => corruptions.push(each));
+  const report = (path: string, detail: string): void => {
+    const isExplained = corruptions.some(({ severity }) => severity === "unreadable");
+    if (!isExplained) corruptions.push({ path, offset: 0, detail, severity: "unreadable" });
+  };
+  const { appliedIndex } = database;
+  if (log.lastIndex < appliedIndex && !hasOlderDatabase(disk, memberDirectory)) {
+    report(walDirectory, `the WAL ends at entry ${log.lastIndex}, and the database has applied entry ${appliedIndex}`);
+    const gap = { firstIndex: log.lastIndex + 1, lastIndex: Infinity, batchCountMax: Infinity };
+    if (log.gaps.at(-1)?.lastIndex !== Infinity) log = { ...log, gaps: [...log.gaps, gap] };
+  }
+  const firstIndex = log.entries[0]?.index ?? log.lastIndex + 1;
+  const neededIndex = Math.min(appliedIndex, log.mark?.index ?? 0) + 1;
+  if (firstIndex > neededIndex) {
+    report(walDirectory, `the WAL begins at entry ${firstIndex}, and a start needs those from ${neededIndex} on`);
+  }
+  return { database, log, checkpoint, corruptions };
+}
+
+/** The newest database that was built to its end. There are two after a crash while a snapshot was being installed. */
+export function readDatabaseFiles(disk: Disk, memberDirectory: string): DatabaseFiles {
+  return new DatabaseFiles(disk, builtDatabases(disk, memberDirectory).at(-1) ?? `${memberDirectory}/db`);
+}
+
+function hasOlderDatabase(disk: Disk, memberDirectory: string): boolean {
+  return builtDatabases(disk, memberDirectory).length > 1;
+}
+
+function builtDatabases(disk: Disk, memberDirectory: string): string[] {
+  const isBuilt = (directory: string): boolean => {
+    const names = disk.readDirectory(directory);
+    return names.includes("manifest") || (!names.includes("manifest.new") && names.some((name) => name.endsWith(".rev")));
+  };
+  return databasesIn(disk, memberDirectory).filter(isBuilt);
+}

@@ -1,0 +1,120 @@
+/**
+ * A member takes random writes, is stopped or killed, and one of its files is corrupted. The salvage is compared with what the member
+ * held in memory. SALVAGE_SEEDS=100-200 runs other seeds.
+ */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SeededRandom } from "@quorate/world/simulated";
+import type { Loss } from "./salvage.ts";
+import { type Contents, SalvageScene } from "./testing/salvage-scene.ts";
+
+const [FIRST_SEED, LAST_SEED] = (process.env.SALVAGE_SEEDS ?? "1-12").split("-").map(Number) as [number, number];
+const ROUNDS = 12;
+
+function* scenes(): Generator<[seed: number, random: SeededRandom]> {
+  for (let seed = FIRST_SEED; seed <= LAST_SEED; seed++) yield [seed, new SeededRandom(seed)];
+}
+
+async function randomScene(seed: number, random: SeededRandom): Promise<SalvageScene> {
+  const scene = await SalvageScene.start(seed, { snapshotCount: seed % 3 === 0 ? 10_000 : 20 });
+  const stepCount = 150 + random.below(250);
+  const [backupAt, restartAt, authAt] = [0, 0, 0].map(() => random.below(stepCount * 2));
+  for (let step = 0; step < stepCount; step++) {
+    if (step === backupAt) scene.backUp();
+    if (step === restartAt) await scene.restart();
+    if (step === authAt) scene.enableAuth();
+    scene.randomStep(random, seed % 2 === 0);
+  }
+  scene.end(random.below(3) === 0 ? "stop" : "kill");
+  return scene;
+}
+
+/** A byte of a file, mostly one that is in use. */
+function randomPlace(scene: SalvageScene, random: SeededRandom): [path: string, position: number] {
+  const kind = [".rev", ".rev", "manifest", "manifest", ".wal", ".wal", ""][random.below(7)]!;
+  const paths = scene.paths().filter((path) => path.endsWith(kind));
+  const path = paths[random.below(paths.length)]!;
+  const bytes = scene.disk.contents(path);
+  const end = bytes.findLastIndex((byte) => byte !== 0) + 1;
+  const choice = random.below(8);
+  if (choice === 0 || end === 0) return [path, random.below(Math.max(1, bytes.length))];
+  for (;;) {
+    const position = end - 1 - random.below(choice < 3 ? Math.min(end, 1500) : end);
+    if (bytes[position] !== 0) return [path, position];
+  }
+}
+
+test("one flipped bit anywhere in any file loses nothing", async () => {
+  for (const [seed, random] of scenes()) {
+    const scene = await randomScene(seed, random);
+    assert.deepEqual(scene.read().corruptions, [], `seed ${seed}`);
+    for (let round = 0; round < ROUNDS; round++) {
+      const [path, position] = randomPlace(scene, random);
+      const bit = random.below(8);
+      const what = `seed ${seed}: bit ${bit} at ${position} of ${path}`;
+      scene.with(path, (bytes) => bytes.fill(bytes[position]! ^ (1 << bit), position, position + 1), () => {
+        const result = scene.salvageUnlessNewer();
+        if (result !== null) assert.deepEqual([result.loss, result.contents], [null, scene.expected], what);
+      });
+    }
+  }
+});
+
+const HARMS: Record<string, (bytes: Uint8Array, position: number, random: SeededRandom) => Uint8Array | null> = {
+  "random bytes": (bytes, position, random) => {
+    for (let at = position; at < position + 9; at++) bytes[at] = random.below(256);
+    return bytes;
+  },
+  "a sector of zeroes": (bytes, position) => bytes.fill(0, position & ~511, (position | 511) + 1),
+  "cut short": (bytes, position) => bytes.subarray(0, position),
+  removed: () => null,
+};
+
+test("after wider corruption every key is right or is covered by the report, and nobody gains access", async () => {
+  const outcomes = { complete: 0, named: 0, unnamed: 0, lockedDown: 0 };
+  for (const [seed, random] of scenes()) {
+    const scene = await randomScene(seed, random);
+    for (let round = 0; round < ROUNDS; round++) {
+      const [path, position] = randomPlace(scene, random);
+      const [name, harm] = Object.entries(HARMS)[random.below(4)]!;
+      // The WAL's end, once zeroed or removed, looks like a write that a crash has cut off.
+      if (name !== "random bytes" && scene.isInUnflushedEnd(path, name === "removed" ? Infinity : position)) continue;
+      const what = `seed ${seed}: ${name} at ${position} of ${path}`;
+      scene.with(path, (bytes) => harm(bytes, position, random), () => {
+        const result = scene.salvageUnlessNewer();
+        if (result === null) return;
+        const { loss, contents } = result;
+        if (loss === null) assert.deepEqual(contents, scene.expected, what);
+        else assertCovered(scene, loss, contents, what);
+        outcomes.complete += loss === null ? 1 : 0;
+        outcomes.named += loss?.keys.size ? 1 : 0;
+        outcomes.unnamed += loss?.unnamed.length ? 1 : 0;
+        outcomes.lockedDown += loss?.revokedRoles ? 1 : 0;
+      });
+    }
+  }
+  assert.ok(Object.values(outcomes).every((count) => count > 0), JSON.stringify(outcomes));
+});
+
+function assertCovered(scene: SalvageScene, loss: Loss, contents: Contents, what: string): void {
+  const { expected } = scene;
+  for (const key of new Set([...expected.keys.keys(), ...contents.keys.keys()])) {
+    const [right, found] = [expected.keys.get(key), contents.keys.get(key)];
+    if (found !== undefined) assert.ok(scene.wasSent(key, found.value), `${what}: ${key} has a value that nobody wrote`);
+    if (right?.value === found?.value && right?.lease === found?.lease) continue;
+    const changedAt = scene.changedAt.get(key) ?? 0;
+    const isInHole = loss.unnamed.some(
+      ({ first, last, mayHideChanges }) => first <= changedAt && changedAt <= last && (mayHideChanges || found === undefined),
+    );
+    const isNamed = loss.keys.has(key) || loss.uncertainKeys.includes(key) || loss.expiredKeys.includes(key);
+    const isInLostEntry = loss.entries.some(({ firstIndex }) => firstIndex <= scene.changedByEntry.get(key)!);
+    assert.ok(isNamed || isInHole || isInLostEntry, `${what}: ${key}, changed at ${changedAt}, is ${found?.value} for ${right?.value}`);
+  }
+  for (const { lease } of contents.keys.values()) assert.ok(lease === 0n || contents.leases.includes(lease), what);
+  if (!loss.areRowsLost) assert.deepEqual([contents.leases, contents.auth], [expected.leases, expected.auth], what);
+  if (loss.revokedRoles !== null) {
+    assert.deepEqual([contents.auth.isEnabled, contents.auth.grants], [true, ["root new: root"]], what);
+  } else if (expected.auth.isEnabled) {
+    assert.deepEqual(contents.auth, expected.auth, what);
+  }
+}

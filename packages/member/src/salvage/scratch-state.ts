@@ -1,0 +1,100 @@
+/** A state in a scratch directory, to which a salvage applies entries with the applier of a running member, synchronously. */
+import type { ErrorKind } from "@quorate/api";
+import {
+  DatabaseFiles,
+  type DatabaseState,
+  inOneThread,
+  RevisionStorage,
+  type StoredRecord,
+  type Tables,
+  writeRecords,
+} from "@quorate/mvcc";
+import type { Entry } from "@quorate/raft";
+import { assert, type Clock, type Disk, Pace, silentLog } from "@quorate/world";
+import { MemberCounters } from "../counters/member-counters.ts";
+import { AppliedState } from "../state/applied-state.ts";
+import { Applier } from "../state/applier.ts";
+
+export interface ScratchWorld {
+  readonly disk: Disk;
+  readonly clock: Clock;
+}
+
+/** The new cluster has other members, so no addition of a learner needs to be rejected. */
+const LEARNERS_MAX = Number.MAX_SAFE_INTEGER;
+/** No lease expires here. These only give the least TTL of a lease, which is a member's default. */
+const TIMES = { electionTicks: 10, heartbeatMs: 100, leaseCheckpointMs: null } as const;
+
+export class ScratchState {
+  readonly state: AppliedState;
+  readonly #disk: Disk;
+  readonly #directory: string;
+  readonly #storage: RevisionStorage;
+  readonly #applier: Applier;
+  readonly #pace = new Pace(0);
+  /** The storage's work that waits to be done. */
+  readonly #steps: (() => void)[] = [];
+  #error: ErrorKind | null = null;
+
+  /** `directory` must not exist. All methods throw the disk's or the storage's error. */
+  constructor({ disk, clock }: ScratchWorld, directory: string, records: Iterable<StoredRecord>, tables: Tables) {
+    writeRecords(disk, directory, records, tables);
+    this.#disk = disk;
+    this.#directory = directory;
+    const machine = inOneThread({ disk, schedule: (run) => this.#steps.push(run) });
+    this.#storage = new RevisionStorage({ machine, directory });
+    const state = AppliedState.open(this.#storage, { ...TIMES, clusterId: 0n, clock, log: silentLog });
+    state.auth.begin();
+    this.state = state;
+    this.#applier = new Applier(state, LEARNERS_MAX, 0, this.#pace, new MemberCounters(clock), {
+      entryApplied: (_high, _low, { error }) => {
+        this.#error = error;
+      },
+      applyConfChange: () => state.confState,
+      membershipChanged: nothing,
+      clusterVersionSet: nothing,
+      termBegan: nothing,
+      loggedIn: nothing,
+      credentialsDropped: nothing,
+      rightsChanged: nothing,
+    });
+  }
+
+  /** Returns the error that the entry's client would get; null if none. */
+  apply(entry: Entry): ErrorKind | null {
+    this.#error = null;
+    this.#pace.left = Number.MAX_SAFE_INTEGER;
+    const isApplied = this.#applier.apply(entry);
+    assert(isApplied, "without a limit an entry is applied at once");
+    return this.#error;
+  }
+
+  /** Closes the state, and returns it as its files have it. */
+  close(): DatabaseState {
+    this.#flush();
+    this.#run((done) => this.#storage.close(done));
+    return new DatabaseFiles(this.#disk, this.#directory).state;
+  }
+
+  /** Closes the state after writing it to a new file in bbolt's form. */
+  closeInto(snapshotPath: string): void {
+    this.#flush();
+    this.#run((done) => this.#storage.writeSnapshot(snapshotPath, done, { lifetime: "process" }));
+    this.#run((done) => this.#storage.close(done));
+  }
+
+  #flush(): void {
+    const { backend } = this.state;
+    backend.applied(backend.appliedIndex, backend.appliedTerm);
+    this.#run((done) => backend.flush(done));
+  }
+
+  #run(begin: (done: (error: Error | null) => void) => void): void {
+    const outcomes: (Error | null)[] = [];
+    begin((error) => outcomes.push(error));
+    while (outcomes.length === 0) this.#steps.shift()!();
+    if (outcomes[0] !== null) throw outcomes[0];
+  }
+}
+
+function nothing(): void {}

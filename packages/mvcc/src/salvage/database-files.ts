@@ -1,0 +1,282 @@
+/**
+ * Reads the directory of a database that may be corrupt (storage/directory.ts), and changes nothing in it.
+ *
+ *     manifest   commit │ commit │ commit │ unreadable │ commit │ commit
+ *                └── the catalog: {@link DatabaseFiles.state} ─┘  └── rows of the tables
+ *     records    those that the catalog names, less its holes     │  found without a catalog: {@link DatabaseFiles.foundRecords}
+ *
+ * Invariants:
+ *  - each record that is given has passed a checksum, so it is a true part of the history;
+ *  - each record that lives in the database and is not given lies in one of {@link DatabaseFiles.holes}. If the manifest has lost its
+ *    end, nothing tells whether the newest records are there.
+ */
+import { type Corruption, type Disk, NO_BYTES } from "@quorate/world";
+import { comparePositions, type RecordPosition, type RecordRange, StorageVersionError } from "../backend/storage.ts";
+import { Catalog } from "../storage/catalog.ts";
+import { DICTIONARY_BYTES_MAX } from "../storage/compression.ts";
+import { FORMAT, formatOf } from "../storage/directory.ts";
+import { isRevisionFileName, RevisionFile } from "../storage/revision-file.ts";
+import { Tables } from "../storage/tables.ts";
+import { storedCompactions } from "../store/compactor.ts";
+import { FIRST_REVISION } from "../store/state.ts";
+import { type Commit, readManifestCommits } from "./manifest-reading.ts";
+import { joined, type StoredRecord } from "./records.ts";
+import { type Report, RevisionFileReading } from "./revision-file-reading.ts";
+
+/** A database as it was at one commit. */
+export interface DatabaseState {
+  /** The last entry whose effects it has, and that entry's term; both 0 if there is none. */
+  readonly appliedIndex: number;
+  readonly appliedTerm: number;
+  readonly revision: number;
+  readonly tables: Tables;
+  /** Those that can be read, ascending. Each call reads the files again. */
+  records(): Iterable<StoredRecord>;
+}
+
+/** Records that cannot be read. */
+export interface Hole extends RecordRange {
+  /** How many live there; null if the manifest does not tell. */
+  readonly recordCount: number | null;
+  /** Keys as the corrupt bytes give them: some may be wrong, and some may be missing. */
+  readonly likelyKeys: readonly Uint8Array[];
+}
+
+interface FoundFile {
+  readonly id: number;
+  readonly blocks: readonly (readonly [offset: number, end: number])[];
+}
+
+/** What every release writes into `version`. Any other text is corrupt. */
+const ANY_FORMAT = /^quorate-storage [1-9]\d*$/;
+
+export class DatabaseFiles {
+  readonly directory: string;
+  readonly corruptions: Corruption[] = [];
+  /** Those that can be read, oldest first. */
+  readonly commits: readonly Commit[];
+  readonly isManifestComplete: boolean;
+  /** As of the last commit before the first that is lost. */
+  readonly state: DatabaseState;
+  /** Ascending. */
+  readonly holes: Hole[] = [];
+  /** The newest revision that the files are known to have had. */
+  readonly revision: number;
+  /** Records of {@link state} that can be read. */
+  recordCount = 0;
+  readonly #disk: Disk;
+  readonly #catalog: Catalog;
+  readonly #found: FoundFile[] = [];
+  /** {@link recordCount} when the last hole was added. */
+  #countAtLastHole = -1;
+
+  /** Reads all files once. Throws StorageVersionError for another release's format, and the disk's error for what is no loss of bytes. */
+  constructor(disk: Disk, directory: string) {
+    this.#disk = disk;
+    this.directory = directory;
+    this.#checkFormat();
+    const manifest = readManifestCommits(disk, directory);
+    this.corruptions.push(...manifest.corruptions);
+    this.commits = manifest.commits;
+    this.isManifestComplete = manifest.isComplete;
+    const applicable = this.commits.filter(({ isBehindGap }) => !isBehindGap);
+    this.#catalog = Catalog.of(applicable.map(({ edit }) => edit));
+    this.state = this.#stateOf(this.#catalog);
+    for (const each of this.#read(this.#catalog, (corruption) => this.corruptions.push(corruption))) {
+      if ("bytes" in each) this.recordCount++;
+      else this.#addHole(each);
+    }
+    this.revision = manifest.isComplete ? this.state.revision : this.#findRecords();
+  }
+
+  /** The last state that has no revision from `revision` on, if the manifest has it and all its records can still be read; else null. */
+  completeStateBefore(revision: number): DatabaseState | null {
+    const end = this.commits.findIndex(({ isBehindGap, files }) => isBehindGap || files.some(({ lastMain }) => lastMain >= revision));
+    const commits = end < 0 ? this.commits : this.commits.slice(0, end);
+    if (commits.length === 0) return null;
+    const catalog = Catalog.of(commits.map(({ edit }) => edit));
+    for (const each of this.#read(catalog, ignore)) if (!("bytes" in each)) return null;
+    return this.#stateOf(catalog);
+  }
+
+  /** The tables of `state`, which may be another database's, with the rows of the later commits here that can be read. */
+  tablesAfter(state: DatabaseState): Tables {
+    const tables = new Tables(state.tables.toSection());
+    let appliedIndex = 0;
+    for (const { section } of this.commits) {
+      appliedIndex = Math.max(appliedIndex, appliedOf(new Tables(section)).appliedIndex);
+      if (appliedIndex > state.appliedIndex) tables.apply(section);
+    }
+    return tables;
+  }
+
+  /** The last entry whose effects the files are known to have had. */
+  get appliedIndex(): number {
+    return appliedOf(this.tablesAfter(this.state)).appliedIndex;
+  }
+
+  /**
+   * Records in blocks that the catalog does not name; none if the manifest is complete. Ascending. Some may be of those that a
+   * compaction has dropped.
+   */
+  foundRecords(): Iterable<StoredRecord> {
+    return joined(this.#found.map((file) => readable(this.#readFound(file))));
+  }
+
+  #checkFormat(): void {
+    const format = formatOf(this.#disk, this.directory);
+    if (format === FORMAT) return;
+    if (format !== null && ANY_FORMAT.test(format)) throw new StorageVersionError(this.directory, format, FORMAT);
+    const detail = format === null ? "the file is missing" : "it states the format of no release";
+    this.corruptions.push({ path: `${this.directory}/version`, offset: 0, detail, severity: "recoverable" });
+  }
+
+  #stateOf(catalog: Catalog): DatabaseState {
+    const { tables } = catalog;
+    const { scheduled, finished } = storedCompactions(tables);
+    const revision = Math.max(FIRST_REVISION, catalog.files.at(-1)?.lastMain ?? 0, scheduled, finished);
+    return { ...appliedOf(tables), revision, tables, records: () => readable(this.#read(catalog, ignore)) };
+  }
+
+  #pathOf(id: number): string {
+    return `${this.directory}/${new RevisionFile(id).name}`;
+  }
+
+  #open(id: number, report: Report): RevisionFileReading {
+    const states = this.commits.flatMap(({ files }) => files.filter((file) => file.id === id));
+    return new RevisionFileReading(this.#disk, this.#pathOf(id), id, states, report);
+  }
+
+  *#read(catalog: Catalog, report: Report): Generator<StoredRecord | Hole> {
+    for (const file of catalog.files) {
+      const path = this.#pathOf(file.id);
+      const reading = this.#disk.exists(path) ? this.#open(file.id, report) : null;
+      // A commit that is lost may have removed the file.
+      if (reading === null && this.isManifestComplete) report({ path, offset: 0, detail: "the file is missing", severity: "unreadable" });
+      if (reading !== null && reading.sizeBytes < file.endOffset) {
+        const detail = `the file has ${reading.sizeBytes} of ${file.endOffset} bytes`;
+        report({ path, offset: reading.sizeBytes, detail, severity: "unreadable" });
+      }
+      try {
+        for (let block = 0; block < file.blockCount; block++) {
+          if (!file.isDead(block)) yield* readBlock(reading, file, block, report);
+        }
+      } finally {
+        reading?.close();
+      }
+    }
+  }
+
+  /** Bytes between blocks may have held records, so they are a hole. Those at the end of a file may also be torn by a crash. */
+  *#readFound({ id, blocks }: FoundFile): Generator<StoredRecord | Hole> {
+    const reading = this.#open(id, ignore);
+    const holeOf = (from: RecordPosition, until: RecordPosition): Hole => ({ from, until, ...UNKNOWN });
+    try {
+      let last: RecordPosition | null = null;
+      let lastEnd = blocks[0]?.[0] ?? 0;
+      for (const [offset, end] of blocks) {
+        const records = reading.blockAt(offset, end) ?? [];
+        if (last !== null && offset > lastEnd && records[0] !== undefined) yield holeOf(behind(last), records[0]);
+        for (const { main, sub, isTombstone, bytes } of records) {
+          last = { main, sub };
+          yield bytes === null ? holeOf(last, behind(last)) : { main, sub, isTombstone, bytes };
+        }
+        lastEnd = end;
+      }
+      if (last !== null && lastEnd < reading.sizeBytes) yield holeOf(behind(last), { main: last.main + 1, sub: 0 });
+    } finally {
+      reading.close();
+    }
+  }
+
+  /** Looks for the blocks that the catalog does not name, adds one hole over all that may be missing among them, and returns the revision. */
+  #findRecords(): number {
+    const names = this.#disk.exists(this.directory) ? this.#disk.readDirectory(this.directory) : [];
+    const ids = names.filter(isRevisionFileName).map((name) => Number.parseInt(name, 16));
+    for (const id of ids) {
+      const known = this.#catalog.files.find((file) => file.id === id);
+      const reading = this.#open(id, known === undefined ? (corruption) => this.corruptions.push(corruption) : ignore);
+      try {
+        this.#found.push({ id, blocks: reading.findBlocks(known?.endOffset ?? DICTIONARY_BYTES_MAX) });
+      } finally {
+        reading.close();
+      }
+    }
+    const start = { main: this.state.revision + 1, sub: 0 };
+    let missing: RecordRange | null = null;
+    const miss = (from: RecordPosition, until: RecordPosition): void => {
+      if (comparePositions(until, start) <= 0) return;
+      const positions = [from, until, ...(missing === null ? [] : [missing.from, missing.until])].sort(comparePositions);
+      missing = { from: comparePositions(positions[0]!, start) < 0 ? start : positions[0]!, until: positions.at(-1)! };
+    };
+    for (const file of this.#found) for (const each of this.#readFound(file)) if (!("bytes" in each)) miss(each.from, each.until);
+    let last: RecordPosition = { main: this.state.revision, sub: Number.POSITIVE_INFINITY };
+    for (const { main, sub } of this.foundRecords()) {
+      if (main < start.main) continue;
+      const follows = main === last.main ? sub === last.sub + 1 : main === last.main + 1 && sub === 0;
+      if (!follows) miss(last.main < start.main ? start : behind(last), { main, sub });
+      last = { main, sub };
+    }
+    const revision = this.commits.reduce((most, { files }) => Math.max(most, ...files.map(({ lastMain }) => lastMain)), last.main);
+    const end = { main: revision + 1, sub: 0 };
+    if (revision > last.main) miss(last.main < start.main ? start : behind(last), end);
+    // A file that was rewritten lacks what a compaction has dropped, and the last change of a transaction leaves no gap when it goes.
+    const { files, nextFileId } = this.#catalog;
+    const newIds = ids.filter((id) => id >= nextFileId);
+    const isAnyRemoved = files.some(({ id }) => !ids.includes(id)) || newIds.some((id, i) => id !== nextFileId + i);
+    if (isAnyRemoved) miss(start, end);
+    if (missing !== null) this.holes.push({ ...(missing as RecordRange), ...UNKNOWN });
+    return revision;
+  }
+
+  /** Joins neighbours, so that a missing file is one hole. */
+  #addHole(hole: Hole): void {
+    const last = this.holes.at(-1);
+    const follows = last !== undefined && this.#countAtLastHole === this.recordCount;
+    this.#countAtLastHole = this.recordCount;
+    if (!follows) return void this.holes.push({ ...hole, likelyKeys: [...hole.likelyKeys] });
+    (last.likelyKeys as Uint8Array[]).push(...hole.likelyKeys);
+    this.holes[this.holes.length - 1] = { ...last, until: hole.until, recordCount: last.recordCount! + hole.recordCount! };
+  }
+}
+
+const UNKNOWN: Omit<Hole, "from" | "until"> = { recordCount: null, likelyKeys: [] };
+
+/** `reading` is null if the file is missing. */
+function* readBlock(reading: RevisionFileReading | null, file: RevisionFile, block: number, report: Report): Generator<StoredRecord | Hole> {
+  const [offset, end] = [file.offsetOf(block), file.offsetOf(block + 1)];
+  const first = file.firstOrdinalOf(block);
+  const lives = (_: unknown, i: number): boolean => !file.isDropped(first + i);
+  const records = reading?.blockAt(offset, end) ?? null;
+  if (records !== null) {
+    for (const { main, sub, isTombstone, bytes, likelyKey } of records.filter(lives)) {
+      const from = { main, sub };
+      if (bytes !== null) yield { main, sub, isTombstone, bytes };
+      else yield { from, until: behind(from), recordCount: 1, likelyKeys: likelyKey === null ? [] : [likelyKey] };
+    }
+    return;
+  }
+  const isThere = reading !== null && end <= reading.sizeBytes;
+  if (isThere) report({ path: reading.path, offset, detail: "a block does not have its checksum", severity: "unreadable" });
+  const likelyKeys = isThere ? reading.likelyKeysAt(offset, end).filter(lives).filter((key) => key !== null) : [];
+  const recordCount = Array.from({ length: file.firstOrdinalOf(block + 1) - first }).filter(lives).length;
+  yield { ...file.rangeOf(block), recordCount, likelyKeys };
+}
+
+function* readable(all: Iterable<StoredRecord | Hole>): Generator<StoredRecord> {
+  for (const each of all) if ("bytes" in each) yield each;
+}
+
+function behind({ main, sub }: RecordPosition): RecordPosition {
+  return { main, sub: sub + 1 };
+}
+
+function appliedOf(tables: Tables): Pick<DatabaseState, "appliedIndex" | "appliedTerm"> {
+  const numberAt = (key: string): number => {
+    const value = Buffer.from(tables.get("meta", Buffer.from(key)) ?? NO_BYTES);
+    return value.length === 8 ? Number(value.readBigUInt64BE()) : 0;
+  };
+  return { appliedIndex: numberAt("consistent_index"), appliedTerm: numberAt("term") };
+}
+
+function ignore(): void {}

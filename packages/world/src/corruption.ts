@@ -1,0 +1,81 @@
+/**
+ * What the readers of corrupt files share (wal/src/log-reading.ts, mvcc/src/salvage): how they describe what they find, and the two
+ * ways in which they get past it. A running member uses none of this: it rejects whatever fails its checksum.
+ */
+import type { DiskFile } from "./outside.ts";
+
+/** A part of a file that is not as it was written. */
+export interface Corruption {
+  readonly path: string;
+  /** In bytes from the start of the file. */
+  readonly offset: number;
+  readonly detail: string;
+  /**
+   * "harmless": a member starts, and rebuilds this part. "recoverable": a member rejects the file, but its contents can be read.
+   * "unreadable": the contents of this part cannot be read.
+   */
+  readonly severity: "harmless" | "recoverable" | "unreadable";
+}
+
+/**
+ * The most bytes under one checksum in which a flipped bit is looked for. Corruption of many bits passes for that of one with the
+ * probability bits / 2^32: 1 in 130,000 for a block of 4 KiB, and 1 in 32 at this size.
+ */
+const CORRECTED_BYTES_MAX = 16 * 1024 * 1024;
+const CRC32_POLYNOMIAL = 0xedb8_8320;
+const PAGE_BYTES = 4096;
+
+/**
+ * Finds the one bit whose flip explains a wrong CRC-32. The checksum is linear, so each bit changes it by an amount that depends only
+ * on the bit's distance from the end, and these amounts differ for all messages below 512 MiB.
+ *
+ * @param difference the stored checksum XOR the computed one.
+ * @returns byte × 8 + bit, counted over the message and then its checksum in little-endian; -1 if no single bit explains it.
+ */
+export function findFlippedBit(difference: number, messageBytes: number): number {
+  const wanted = difference | 0;
+  if (wanted === 0 || messageBytes > CORRECTED_BYTES_MAX) return -1;
+  if ((wanted & (wanted - 1)) === 0 || wanted === 1 << 31) return messageBytes * 8 + 31 - Math.clz32(wanted);
+  let effect = 1;
+  for (let bit = messageBytes * 8 - 1; bit >= 0; bit--) {
+    effect = (effect >>> 1) ^ (effect & 1 ? CRC32_POLYNOMIAL : 0);
+    if ((effect | 0) === wanted) return bit;
+  }
+  return -1;
+}
+
+/** `bit` is byte × 8 + bit. */
+export function flipBit(bytes: Uint8Array, bit: number): void {
+  bytes[bit >>> 3]! ^= 1 << (bit & 7);
+}
+
+/** The {@link Corruption.detail} for a bit that {@link findFlippedBit} has found in `what`, with the odds that this is a mistake. */
+export function flippedBitText(what: string, messageBytes: number): string {
+  const odds = Math.floor(2 ** 32 / (messageBytes * 8 + 32));
+  return `one bit of ${what} is flipped, and the checksum tells which (1 in ${odds} wider corruptions would look the same)`;
+}
+
+/** Whether a disk or a file system says by this error that it has lost bytes. */
+export function isLostBytesError(error: unknown): boolean {
+  return ["EIO", "EBADMSG", "EUCLEAN"].includes((error as { code?: string } | null)?.code ?? "");
+}
+
+/** Reads `length` bytes into a new buffer. Bytes beyond the end of the file, and pages that the disk has lost, read as zeroes. */
+export function readOrZeroes(file: DiskFile, position: number, length: number): Buffer {
+  const bytes = Buffer.alloc(length);
+  const tryRead = (start: number, end: number): boolean => {
+    try {
+      file.read(bytes.subarray(start, end), end - start, position + start);
+      return true;
+    } catch (error) {
+      if (!isLostBytesError(error)) throw error;
+      bytes.fill(0, start, end);
+      return false;
+    }
+  };
+  if (length === 0 || tryRead(0, length)) return bytes;
+  for (let at = -(position % PAGE_BYTES); at < length; at += PAGE_BYTES) {
+    tryRead(Math.max(0, at), Math.min(length, at + PAGE_BYTES));
+  }
+  return bytes;
+}
