@@ -37,6 +37,7 @@ export { type DatabaseOffer, type Giver, isMendingUnfinished, Mending, mayStopTo
 export {
   createLog,
   DataDirectoryError,
+  decodeIdentity,
   isDatabaseDamage,
   type MemberParts,
   type OpeningSettings,

@@ -55,9 +55,14 @@ const SAMPLED_SECTORS = 256;
 
 /** Throws WalVersionError for a log of another release, and the disk's error for what is not a loss of bytes. */
 export function readLog(disk: Disk, directory: string): LogReading {
-  const sequences = disk.readDirectory(directory).map(segmentSequence).filter((sequence) => sequence > 0);
+  const sequences = disk
+    .readDirectory(directory)
+    .map(segmentSequence)
+    .filter((sequence) => sequence > 0);
   const pathOf = (sequence: number): string => `${directory}/${segmentName(sequence)}`;
-  const salt = commonSalt(sequences.map((sequence) => contentsOf(disk, pathOf(sequence), SAMPLED_SECTORS * SECTOR_BYTES)));
+  const salt = commonSalt(
+    sequences.map((sequence) => contentsOf(disk, pathOf(sequence), SAMPLED_SECTORS * SECTOR_BYTES)),
+  );
   const log = new LogCollector();
   let previous: Segment | null = null;
   for (const sequence of sequences) {
@@ -278,7 +283,8 @@ class LogCollector implements RecordVisitor {
   }
 
   onHead(head: Head): void {
-    if (this.head !== null && head.lastIndex !== this.#lastIndex && this.#loss === null) this.lose(Number.POSITIVE_INFINITY);
+    if (this.head !== null && head.lastIndex !== this.#lastIndex && this.#loss === null)
+      this.lose(Number.POSITIVE_INFINITY);
     this.head = head;
     this.metadata ??= head.metadata;
     this.#hardState = head.hardState;
@@ -311,7 +317,15 @@ class LogCollector implements RecordVisitor {
     const { corruptions, metadata } = this;
     const lastIndex = Math.max(this.#lastIndex, this.#hardState?.commit ?? 0, this.#mark?.index ?? 0);
     const gaps = open === null ? this.#gaps : [...this.#gaps, open];
-    return { corruptions, metadata, entries: this.#entries, hardState: this.#hardState, mark: this.#mark, lastIndex, gaps };
+    return {
+      corruptions,
+      metadata,
+      entries: this.#entries,
+      hardState: this.#hardState,
+      mark: this.#mark,
+      lastIndex,
+      gaps,
+    };
   }
 
   /** The log is known to end at `index` now, in `term`. */

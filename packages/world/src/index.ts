@@ -5,7 +5,14 @@
  */
 export { plainAddress } from "./address.ts";
 export { compareBytes, copyBytes, NO_BYTES } from "./bytes.ts";
-export { type Corruption, findFlippedBit, flipBit, flippedBitText, isLostBytesError, readOrZeroes } from "./corruption.ts";
+export {
+  type Corruption,
+  findFlippedBit,
+  flipBit,
+  flippedBitText,
+  isLostBytesError,
+  readOrZeroes,
+} from "./corruption.ts";
 export { crowdOf, type HolderOf, Tally } from "./crowd.ts";
 export { formatDuration, MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs, SPAN_UNIT_MS } from "./duration.ts";
 export { assert, BrokenInvariant, Refusal, throwIfBroken } from "./errors.ts";
@@ -15,5 +22,6 @@ export type { Clock, Disk, DiskFile, FieldsOf, Log, LogFields, LogLevel, Random,
 export { silentLog } from "./outside.ts";
 export { endlessPace, finish, Pace, type Paced, Slices } from "./pace.ts";
 export { NOT_ON_WINDOWS } from "./platform.ts";
+export { shellWord } from "./shell-word.ts";
 export { type Ascending, SortedTexts } from "./sorted-texts.ts";
 export { SpreadMap } from "./spread-map.ts";

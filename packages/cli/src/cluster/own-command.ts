@@ -4,7 +4,10 @@
  */
 import { existsSync, realpathSync } from "node:fs";
 import { delimiter, dirname, join, relative, resolve } from "node:path";
+import { shellWord } from "@quorate/world";
 import { type OptionValues, textOf } from "./usage.ts";
+
+export { shellWord };
 
 export interface Invocation {
   /** The program's main file. */
@@ -49,11 +52,6 @@ export function ownCommand(
   const path = relative(directory, file);
   const shown = path.startsWith("..") ? file : hasLauncher ? `./${path}` : path;
   return hasLauncher ? shellWord(shown) : `node ${shellWord(shown)}`;
-}
-
-/** Quoted as one word of a shell command, if it needs quotes. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
 /** Null if there is no such file. */

@@ -52,6 +52,8 @@ const RESCUE_HELP = `Usage:
   quorate cluster rescue [COPY...] [flags]
     Go on after most members are gone for good, with the newest of the data here and the COPYs: data directories of other
     members, and snapshots. Members that return later end, and keep their data.
+    Also salvages a corrupt data directory whose member is stopped: it keeps all that is intact, takes the rest from the WAL, the
+    COPYs and the member's backups where it can, and names what is lost.
 ${restOf(RECOVERY_OPTIONS)}`;
 
 const RESTORE_HELP = `Usage:

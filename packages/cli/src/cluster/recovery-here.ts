@@ -84,16 +84,19 @@ async function localCluster(given: string | undefined): Promise<Here["local"]> {
   return { directory, members: new Map(members), control: await controlOf(directory) };
 }
 
-/** Null, and a line that says why, if it cannot be read. */
-export function readOrTell(site: Site, path?: string): Promise<Copy | null> {
+/** Null if it cannot be read. `tell` then gets a line that says why; default: it is printed. */
+export function readOrTell(site: Site, path?: string, tell: (line: string) => void = say): Promise<Copy | null> {
   return site.read(path).catch((error: Error) => {
     const { dataDirectory, walDirectory } = site.config;
     if (path === undefined && !existsSync(walDirectory)) {
-      throw new Refusal(`${dataDirectory} has no log: if its member was started with --wal-dir, give that`, {
-        cause: error,
-      });
+      throw new Refusal(
+        `${dataDirectory} has no log: if its member was started with --wal-dir, give that. If the log is lost for good, create the empty directory ${walDirectory}, and run this command again`,
+        {
+          cause: error,
+        },
+      );
     }
-    say(`${path ?? dataDirectory} is left out, because it cannot be read: ${error.message}`);
+    tell(`${path ?? dataDirectory} is left out, because it cannot be read: ${error.message}`);
     return null;
   });
 }

@@ -44,11 +44,20 @@ export const MUTE: string =
   "stop it, and give a copy of its data directory. If it is a member of this release with certificates of your own, " +
   "--cacert, --cert and --key with those of a member let it tell";
 
-/** `seenIds`: the members whose logs are known, from a copy or because they run. */
-export function missingText({ members }: Roster, seenIds: readonly bigint[], best: Copy): string {
+/**
+ * `seenIds`: the members whose logs are known, from a copy or because they run. Null if all that matter are known, but not `isAllRead`:
+ * a salvage has then said what is missing.
+ */
+export function missingText(
+  { members }: Roster,
+  seenIds: readonly bigint[],
+  best: Copy,
+  isAllRead = true,
+): string | null {
   const voters = members.filter(({ isLearner }) => !isLearner);
   const unseen = voters.filter(({ id }) => !seenIds.includes(id));
   if (2 * unseen.length <= voters.length) {
+    if (!isAllRead) return null;
     return "Every majority includes a member whose data was read, so no acknowledged write is missing, unless a copy is an old one.";
   }
   return (

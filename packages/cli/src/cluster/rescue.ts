@@ -1,13 +1,14 @@
 /**
  * `quorate cluster rescue`: goes on with the best copy that is left, unless the cluster could go on as it is.
  *
- *   it has a leader? ─▶ read the copies ─▶ it has a successor, or could have a majority? ─▶ a member that runs has more? ─▶ refounding.ts
+ *   it has a leader? ─▶ read the copies, salvage corrupt ones ─▶ it has a successor, or could have a majority?
+ *     ─▶ a member that runs has more? ─▶ refounding.ts
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { arithmetic, hasMajority } from "@quorate/health";
 import type { Member } from "@quorate/membership";
-import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
+import type { Copy, Roster, SalvagedCopy, Sighting } from "@quorate/server/recovery";
 import { pause, Refusal, say } from "./consent.ts";
 import { directoryFlag, ownCommand } from "./own-command.ts";
 import { type Here, readOrTell } from "./recovery-here.ts";
@@ -27,13 +28,7 @@ export async function rescue(here: Here, paths: readonly string[]): Promise<void
     .map(({ dataDirectory }) => dataDirectory)
     .filter(existsSync);
   const otherPaths = [...new Set([...localPaths, ...paths])].filter((path) => resolve(path) !== ownPath);
-  const own = site.hasMember ? await readOrTell(site) : null;
-  const copies = own === null ? [] : [own];
-  for (const path of otherPaths) {
-    if (!existsSync(path)) throw new Refusal(`there is no ${path}`);
-    const copy = await readOrTell(site, path);
-    if (copy !== null) copies.push(copy);
-  }
+  const { own, copies, salvaged } = await readCopies(here, otherPaths);
   const reference = copies.find(({ roster }) => roster !== null) ?? copies[0];
   if (reference === undefined) {
     throw new Refusal(
@@ -51,11 +46,25 @@ export async function rescue(here: Here, paths: readonly string[]): Promise<void
       `another cluster has gone on without ${ownPath}; if that one is lost as well, "cluster restore" takes this data`,
     );
   }
-  if (old !== null && (await hasLeaderStill(here, old, own !== null && here.local === null && !site.isForgetful)))
-    return;
-  if (old !== null && here.local !== null) refuseIfStartable(here.local, old, copies);
+  const ownSalvage = salvaged.find((copy) => copy === own);
+  // A member with an intact log gets a database from any other that has a whole one.
+  const canStart = (running: readonly Sighting[]): boolean =>
+    own !== null &&
+    here.local === null &&
+    !site.isForgetful &&
+    (ownSalvage === undefined || (ownSalvage.isLogIntact && running.some(hasWholeDatabase)));
+  if (old !== null && (await hasLeaderStill(here, old, canStart))) return;
+  const intact = copies.filter((copy) => !salvaged.some((each) => each === copy));
+  if (old !== null && here.local !== null) refuseIfStartable(here.local, old, intact);
   const running = old === null ? [] : await site.look(old);
   refuseBetter(running, best);
+  const chosen = salvaged.find((copy) => copy === best);
+  const whole = chosen?.loss ? running.find(hasWholeDatabase) : undefined;
+  if (whole !== undefined) {
+    throw new Refusal(
+      `${memberName(whole.member)} at ${whole.url} runs, and has an intact copy: run this command on its machine`,
+    );
+  }
   const founding = foundingOf(here, { by: "rescue", copy: best, old }, running, copies);
   if (!here.isRunning && running.length === 0) {
     const caller = await site.callerAt(founding.own.peerUrls[0]!);
@@ -72,28 +81,97 @@ export async function rescue(here: Here, paths: readonly string[]): Promise<void
     ...copies.flatMap(({ roster }) => roster?.memberId ?? []),
     ...running.map(({ member }) => member.id),
   ];
-  if (old !== null) say(missingText(old, seenIds, best));
+  const missing =
+    old === null
+      ? null
+      : missingText(
+          old,
+          seenIds,
+          best,
+          salvaged.every(({ loss }) => loss === null),
+        );
+  if (missing !== null) say(missing);
   const newer = newerObserverText(running, best);
   if (newer !== null) say(newer);
   await carryOut(here, founding, async () => {
     // The operator may have thought about it for long.
-    if (old === null) return;
-    const now = await site.look(old);
-    if (hasMajority(seatsOf(old, now))) throw new Refusal("most members run again, so nothing was changed");
+    const now = old === null ? [] : await site.look(old);
+    if (old !== null && hasMajority(seatsOf(old, now)))
+      throw new Refusal("most members run again, so nothing was changed");
     refuseBetter(now, best);
+    // Before the new cluster is in place, so that no crash leaves one whose password nobody has seen.
+    if (chosen?.rootPassword) {
+      say(`The new password of root, which is shown only now:  ${chosen.rootPassword}`);
+      say(
+        `If the cluster had no authentication, turn it off once it serves:  ${ownCommand()} ctl --user root auth disable`,
+      );
+    }
   });
+}
+
+interface Copies {
+  /** That of the directory here; null if there is none. It need not be among `copies`. */
+  readonly own: Copy | null;
+  /** Those that the rescue may go on with. */
+  readonly copies: Copy[];
+  /** All that are made of corrupt directories. */
+  readonly salvaged: SalvagedCopy[];
+}
+
+/** A salvage that has lost something is used only if no other member's data is intact. Rejects with {@link Refusal}. */
+async function readCopies(here: Here, otherPaths: readonly string[]): Promise<Copies> {
+  const { site } = here;
+  const intact: Copy[] = [];
+  const unreadable = new Map<string | undefined, string>();
+  let own: Copy | null = null;
+  for (const path of [...(site.hasMember ? [undefined] : []), ...otherPaths]) {
+    if (path !== undefined && !existsSync(path)) throw new Refusal(`there is no ${path}`);
+    const copy = await readOrTell(site, path, (line) => unreadable.set(path, line));
+    if (copy !== null) intact.push(copy);
+    if (path === undefined) own = copy;
+  }
+  const salvaged: SalvagedCopy[] = [];
+  for (const [path, line] of unreadable) {
+    // Only here: completing a command in a shell loads this file.
+    const copy = await (await import("./salvaging.ts")).salvageOrTell(here, path, intact);
+    if (copy === null) say(line);
+    else salvaged.push(copy);
+    if (path === undefined) own = copy;
+  }
+  const complete = [...intact, ...salvaged.filter(({ loss }) => loss === null)];
+  const incomplete = salvaged.filter(({ loss, path, roster }) => {
+    // An earlier copy of the same member's directory is a backup, on which the salvage builds.
+    const better = complete.find((copy) => copy.roster !== null && copy.roster.memberId !== roster?.memberId);
+    if (loss !== null && better !== undefined) say(`${path} is left out, because ${better.path} has lost nothing.`);
+    return loss !== null && better === undefined;
+  });
+  return { own, copies: [...complete, ...incomplete], salvaged };
+}
+
+function hasWholeDatabase({ report }: Sighting): boolean {
+  return report?.lastEntry !== undefined && report.damage === undefined && report.isObserver !== true;
 }
 
 /**
  * Says so if the cluster works. Rejects with {@link Refusal} if it could: enough members run, or would with the one here, if that
  * `canStart`.
  */
-async function hasLeaderStill({ site }: Here, roster: Roster, canStart = false): Promise<boolean> {
+async function hasLeaderStill(
+  { site }: Here,
+  roster: Roster,
+  canStart: (running: readonly Sighting[]) => boolean = () => false,
+): Promise<boolean> {
   for (const endMs = performance.now() + LEADERLESS_WITHIN_MS; ; await pause(LOOK_EVERY_MS)) {
     const running = await site.look(roster);
     const seats = seatsOf(roster, running);
     const isLed = running.some(({ report }) => report !== null && report.leader !== null);
     if (isLed && hasMajority(seats) && running.some(({ report }) => report !== null && report.leader === report.id)) {
+      if (running.every(({ report }) => report?.damage !== undefined)) {
+        const stop = running.length === 1 ? "stop the member" : "stop the members";
+        throw new Refusal(
+          `the cluster runs, but has no intact database: to salvage the one here, ${stop} and run this command again`,
+        );
+      }
       say(`There is nothing to rescue: ${arithmetic(seats)}. "${ownCommand()} cluster replace" is for single members.`);
       return true;
     }
@@ -101,7 +179,7 @@ async function hasLeaderStill({ site }: Here, roster: Roster, canStart = false):
     if (hasMajority(seats))
       throw new Refusal(`${arithmetic(seats)}: "${ownCommand()} cluster status" tells what else is wrong`);
     const withOwn = seats.map((seat) => ({ ...seat, answers: seat.answers || seat.id === roster.memberId }));
-    if (canStart && hasMajority(withOwn))
+    if (canStart(running) && hasMajority(withOwn))
       throw new Refusal(`start the member here instead: with it ${arithmetic(withOwn)}`);
     return false;
   }

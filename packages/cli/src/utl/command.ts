@@ -27,6 +27,7 @@ import {
   snapshotRestore,
   snapshotStatus,
 } from "./files.ts";
+import { dump, verify } from "./inspect.ts";
 
 const PATH = "quorate utl";
 
@@ -52,6 +53,8 @@ const ROOT: CommandGroup = {
     { name: "snapshot", summary: "Manages etcd node snapshots", commands: [snapshotRestore, snapshotStatus] },
     hashkv,
     defrag,
+    verify,
+    dump,
     migrate,
     importEtcdCommand,
     exportEtcdCommand,

@@ -184,7 +184,9 @@ export const defrag: Command = {
       await defragmentDirectory({ directory, timeoutMs: timeoutOf(values), log });
     } catch (error) {
       if (typeof (error as { kind?: unknown }).kind !== "string") throw error;
-      const text = `Failed to defragment etcd data[${directory}] (${(error as Error).message})`;
+      // Advice ends with a command, to which a bracket must not cling.
+      const [reason, ...advice] = (error as Error).message.split(/(?=; if other members)/);
+      const text = `Failed to defragment etcd data[${directory}] (${reason})${advice.join("")}`;
       throw new CommandError(EXIT.error, text, { cause: error });
     }
   },
@@ -288,6 +290,6 @@ function print(done: string, { memberId, clusterId, revision, appliedIndex, last
 }
 
 /** How long a command waits for a member that uses the data directory, in milliseconds; 0: for ever. */
-function timeoutOf(values: FlagValues): number {
+export function timeoutOf(values: FlagValues): number {
   return Math.max(0, parseDurationMs(values.text("timeout")) ?? 0);
 }

@@ -20,8 +20,8 @@ export function aboutData(members: readonly ReportedMember[]): Finding[] {
 export function aboutDamage(members: readonly ReportedMember[]): Finding[] {
   const advice =
     "Reads of what is damaged fail there. It mends itself once another member of Quorate has a whole database and the majority can " +
-    'do without it; look at its disk. If the others are etcd, use "quorate cluster replace". If no member is whole, copy the keys ' +
-    "out now, before any restart, and restore a backup.";
+    'do without it; look at its disk. If the others are etcd, use "quorate cluster replace". If no member is whole, overwrite or ' +
+    'delete the corrupt keys and compact, or stop the member and salvage its directory with "quorate cluster rescue" on its machine.';
   return toldBy(members).flatMap(({ id: memberId, name, damage }) => {
     if (damage === undefined) return [];
     const title = `The database of ${name} is damaged${damage === "" ? "" : ` ${damage}`}.`;

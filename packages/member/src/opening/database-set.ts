@@ -7,6 +7,7 @@
  * A start opens all complete ones and lets the log choose (open-member.ts). Those that a crash has left unfinished are removed.
  */
 import {
+  ANY_FORMAT,
   Backend,
   formatOf,
   RevisionStorage,
@@ -26,8 +27,6 @@ export interface DatabaseSetOptions extends Omit<RevisionStorageOptions, "onDama
 
 const FIRST = "db";
 const NAME = /^db(\.[0-9a-f]{16})?$/;
-/** What every release, earlier or later, writes into `version`. */
-const ANY_FORMAT = /^quorate-storage \d+$/;
 
 /** Snapshots on their way out and in. Other files in their directory are somebody else's, and stay. */
 const OWN_SNAPSHOT = /^(outgoing-\d+\.db|tmp\d+-\d+|[0-9a-f]{16}\.snap\.db)$/;
@@ -128,6 +127,9 @@ export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "wat
     const format = formatOf(this.#disk, directory);
     if (format !== null && !ANY_FORMAT.test(format)) {
       throw new StorageDamagedError(`${directory}/version`, 0, `${JSON.stringify(format)} is the format of no release`);
+    }
+    if (format === null && this.#disk.exists(`${directory}/manifest`)) {
+      throw new StorageDamagedError(`${directory}/version`, 0, "the file is missing");
     }
     const storage = new RevisionStorage(this.#optionsOf(directory));
     this.#directories.set(storage, directory);

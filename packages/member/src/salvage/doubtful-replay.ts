@@ -53,7 +53,8 @@ export class DoubtfulReplay {
     const lacksLease = this.#areRowsLost && this.#provideLeases(effects);
     const isConditionInDoubt = conditions.length > 0 && (this.#hasDiverged || conditions.some(isDoubtful));
     // Under authentication a put with a lease needs the permission for the lease's other keys.
-    const isUncertain = isConditionInDoubt || lacksLease || (this.#areRowsLost && puts.some(({ lease }) => lease !== 0n));
+    const isUncertain =
+      isConditionInDoubt || lacksLease || (this.#areRowsLost && puts.some(({ lease }) => lease !== 0n));
     const mayShiftRevisions = deletes.some(isDoubtful) || (op === RaftOp.LeaseRevoke && this.#hasDoubts);
     if ((isUncertain && written.length > 0) || mayShiftRevisions) this.#hasDiverged = true;
     const error = this.#scratch.apply(entry);

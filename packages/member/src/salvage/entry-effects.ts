@@ -41,7 +41,10 @@ export function effectsOf({ type, data }: Entry): EntryEffects {
   } else if (op === RaftOp.DeleteRange) {
     const view = new DeleteRangeView();
     view.decode(data, start, end);
-    deletes.push({ key: data.subarray(view.keyStart, view.keyEnd), rangeEnd: data.subarray(view.rangeEndStart, view.rangeEndEnd) });
+    deletes.push({
+      key: data.subarray(view.keyStart, view.keyEnd),
+      rangeEnd: data.subarray(view.rangeEndStart, view.rangeEndEnd),
+    });
   } else if (op === RaftOp.Txn) {
     walkOps(decodeTxnRequest(data, start, end).txn, {
       compare: (compare) => conditions.push(compare) > 0,
@@ -49,7 +52,8 @@ export function effectsOf({ type, data }: Entry): EntryEffects {
       deleteRange: (range) => deletes.push(range) > 0,
     });
   }
-  for (const { key, ignoreValue, ignoreLease } of puts) if (ignoreValue || ignoreLease) conditions.push({ key, rangeEnd: NO_END });
+  for (const { key, ignoreValue, ignoreLease } of puts)
+    if (ignoreValue || ignoreLease) conditions.push({ key, rangeEnd: NO_END });
   const user = Buffer.from(data.subarray(request.usernameStart, request.usernameEnd)).toString();
   return { op, user, authRevision, conditions, puts, deletes };
 }

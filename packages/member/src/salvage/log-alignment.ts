@@ -10,7 +10,11 @@ export function gapsBehind(log: LogReading, index: number): LogGap[] {
   const gaps: LogGap[] = [];
   const add = (firstIndex: number, lastIndex: number): void => {
     const known = log.gaps.find((gap) => gap.firstIndex <= firstIndex && gap.lastIndex >= lastIndex);
-    gaps.push({ firstIndex, lastIndex, batchCountMax: Math.min(lastIndex - firstIndex + 1, known?.batchCountMax ?? Infinity) });
+    gaps.push({
+      firstIndex,
+      lastIndex,
+      batchCountMax: Math.min(lastIndex - firstIndex + 1, known?.batchCountMax ?? Infinity),
+    });
   };
   let next = index + 1;
   for (const entry of log.entries) {
@@ -30,7 +34,9 @@ export function runBehind(log: LogReading, index: number): Entry[] {
 
 /** Whether the WAL shows that the state's last entry is of another history. */
 export function contradicts(log: LogReading, { appliedIndex, appliedTerm }: DatabaseState): boolean {
-  return log.entries.some(({ index, term }) => (index >= appliedIndex && term < appliedTerm) || (index <= appliedIndex && term > appliedTerm));
+  return log.entries.some(
+    ({ index, term }) => (index >= appliedIndex && term < appliedTerm) || (index <= appliedIndex && term > appliedTerm),
+  );
 }
 
 /** The entries that could have made these records, which are of one revision. Only the manifest tells for sure. */
@@ -46,7 +52,12 @@ export function possibleAuthors(log: LogReading, records: readonly StoredRecord[
     const couldMake = ({ isTombstone, key, value, lease }: (typeof changes)[number]): boolean =>
       isTombstone
         ? op === RaftOp.LeaseRevoke || deletes.some((range) => covers(range, key))
-        : puts.some((put) => isSame(put.key, key) && (put.ignoreValue || isSame(put.value, value)) && (put.ignoreLease || put.lease === lease));
+        : puts.some(
+            (put) =>
+              isSame(put.key, key) &&
+              (put.ignoreValue || isSame(put.value, value)) &&
+              (put.ignoreLease || put.lease === lease),
+          );
     return changes.length > 0 && changes.every(couldMake);
   });
 }

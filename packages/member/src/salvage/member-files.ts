@@ -54,7 +54,9 @@ function hasOlderDatabase(disk: Disk, memberDirectory: string): boolean {
 function builtDatabases(disk: Disk, memberDirectory: string): string[] {
   const isBuilt = (directory: string): boolean => {
     const names = disk.readDirectory(directory);
-    return names.includes("manifest") || (!names.includes("manifest.new") && names.some((name) => name.endsWith(".rev")));
+    return (
+      names.includes("manifest") || (!names.includes("manifest.new") && names.some((name) => name.endsWith(".rev")))
+    );
   };
   return databasesIn(disk, memberDirectory).filter(isBuilt);
 }

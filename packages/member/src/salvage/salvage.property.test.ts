@@ -52,10 +52,14 @@ test("one flipped bit anywhere in any file loses nothing", async () => {
       const [path, position] = randomPlace(scene, random);
       const bit = random.below(8);
       const what = `seed ${seed}: bit ${bit} at ${position} of ${path}`;
-      scene.with(path, (bytes) => bytes.fill(bytes[position]! ^ (1 << bit), position, position + 1), () => {
-        const result = scene.salvageUnlessNewer();
-        if (result !== null) assert.deepEqual([result.loss, result.contents], [null, scene.expected], what);
-      });
+      scene.with(
+        path,
+        (bytes) => bytes.fill(bytes[position]! ^ (1 << bit), position, position + 1),
+        () => {
+          const result = scene.salvageUnlessNewer();
+          if (result !== null) assert.deepEqual([result.loss, result.contents], [null, scene.expected], what);
+        },
+      );
     }
   }
 });
@@ -80,35 +84,47 @@ test("after wider corruption every key is right or is covered by the report, and
       // The WAL's end, once zeroed or removed, looks like a write that a crash has cut off.
       if (name !== "random bytes" && scene.isInUnflushedEnd(path, name === "removed" ? Infinity : position)) continue;
       const what = `seed ${seed}: ${name} at ${position} of ${path}`;
-      scene.with(path, (bytes) => harm(bytes, position, random), () => {
-        const result = scene.salvageUnlessNewer();
-        if (result === null) return;
-        const { loss, contents } = result;
-        if (loss === null) assert.deepEqual(contents, scene.expected, what);
-        else assertCovered(scene, loss, contents, what);
-        outcomes.complete += loss === null ? 1 : 0;
-        outcomes.named += loss?.keys.size ? 1 : 0;
-        outcomes.unnamed += loss?.unnamed.length ? 1 : 0;
-        outcomes.lockedDown += loss?.revokedRoles ? 1 : 0;
-      });
+      scene.with(
+        path,
+        (bytes) => harm(bytes, position, random),
+        () => {
+          const result = scene.salvageUnlessNewer();
+          if (result === null) return;
+          const { loss, contents } = result;
+          if (loss === null) assert.deepEqual(contents, scene.expected, what);
+          else assertCovered(scene, loss, contents, what);
+          outcomes.complete += loss === null ? 1 : 0;
+          outcomes.named += loss?.keys.size ? 1 : 0;
+          outcomes.unnamed += loss?.unnamed.length ? 1 : 0;
+          outcomes.lockedDown += loss?.revokedRoles ? 1 : 0;
+        },
+      );
     }
   }
-  assert.ok(Object.values(outcomes).every((count) => count > 0), JSON.stringify(outcomes));
+  assert.ok(
+    Object.values(outcomes).every((count) => count > 0),
+    JSON.stringify(outcomes),
+  );
 });
 
 function assertCovered(scene: SalvageScene, loss: Loss, contents: Contents, what: string): void {
   const { expected } = scene;
   for (const key of new Set([...expected.keys.keys(), ...contents.keys.keys()])) {
     const [right, found] = [expected.keys.get(key), contents.keys.get(key)];
-    if (found !== undefined) assert.ok(scene.wasSent(key, found.value), `${what}: ${key} has a value that nobody wrote`);
+    if (found !== undefined)
+      assert.ok(scene.wasSent(key, found.value), `${what}: ${key} has a value that nobody wrote`);
     if (right?.value === found?.value && right?.lease === found?.lease) continue;
     const changedAt = scene.changedAt.get(key) ?? 0;
     const isInHole = loss.unnamed.some(
-      ({ first, last, mayHideChanges }) => first <= changedAt && changedAt <= last && (mayHideChanges || found === undefined),
+      ({ first, last, mayHideChanges }) =>
+        first <= changedAt && changedAt <= last && (mayHideChanges || found === undefined),
     );
     const isNamed = loss.keys.has(key) || loss.uncertainKeys.includes(key) || loss.expiredKeys.includes(key);
     const isInLostEntry = loss.entries.some(({ firstIndex }) => firstIndex <= scene.changedByEntry.get(key)!);
-    assert.ok(isNamed || isInHole || isInLostEntry, `${what}: ${key}, changed at ${changedAt}, is ${found?.value} for ${right?.value}`);
+    assert.ok(
+      isNamed || isInHole || isInLostEntry,
+      `${what}: ${key}, changed at ${changedAt}, is ${found?.value} for ${right?.value}`,
+    );
   }
   for (const { lease } of contents.keys.values()) assert.ok(lease === 0n || contents.leases.includes(lease), what);
   if (!loss.areRowsLost) assert.deepEqual([contents.leases, contents.auth], [expected.leases, expected.auth], what);

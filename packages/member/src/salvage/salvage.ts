@@ -120,8 +120,13 @@ class Salvager {
       gapsBehind(log, replayed.appliedIndex).length === 0;
     const loss = isComplete ? null : this.#merge(states);
     if (isComplete) this.#scratch(replayed).closeInto(this.#options.snapshotPath);
-    const ends = [database.state, ...states].map(({ appliedIndex, appliedTerm }) => ({ index: appliedIndex, term: appliedTerm }));
-    const { index, term } = [...ends, ...log.entries.slice(-1)].reduce((one, other) => (other.index > one.index ? other : one));
+    const ends = [database.state, ...states].map(({ appliedIndex, appliedTerm }) => ({
+      index: appliedIndex,
+      term: appliedTerm,
+    }));
+    const { index, term } = [...ends, ...log.entries.slice(-1)].reduce((one, other) =>
+      other.index > one.index ? other : one,
+    );
     const used = (isComplete ? [replayed] : backups).flatMap(({ backupPath }) => backupPath ?? []);
     return { loss, lastEntry: { index, term }, replayedCount: this.#replayedCount, usedBackups: used, rejectedBackups };
   }
@@ -146,7 +151,10 @@ class Salvager {
 
   #agrees(state: DatabaseState): boolean {
     const { database } = this.#files;
-    return differ(state.records(), database.state.records()) === null && differ(state.records(), database.foundRecords()) === null;
+    return (
+      differ(state.records(), database.state.records()) === null &&
+      differ(state.records(), database.foundRecords()) === null
+    );
   }
 
   /** The farthest that the WAL takes any complete state; null if there is no such state. */
@@ -177,7 +185,8 @@ class Salvager {
     const { database, log, checkpoint } = this.#files;
     const keys = mergeKeys(database, states, checkpoint);
     const base = states.reduce((one, other) => (other.appliedIndex > one.appliedIndex ? other : one), database.state);
-    const isAligned = database.isManifestComplete || (base.revision >= keys.revision && base.appliedIndex >= database.appliedIndex);
+    const isAligned =
+      database.isManifestComplete || (base.revision >= keys.revision && base.appliedIndex >= database.appliedIndex);
     const authors = isAligned ? [] : possibleAuthors(log, this.#lastRecords(keys));
     const flushedIndex = Math.max(base.appliedIndex, database.appliedIndex, isAligned ? 0 : (log.mark?.index ?? 0));
     // If several entries could have made the last revision, applying some again is better than leaving some out.
@@ -191,7 +200,8 @@ class Salvager {
     const replay = new DoubtfulReplay(scratch, keys);
     if (lacksRows || (!isAligned && authors.length !== 1)) replay.diverge({ areRowsLost: lacksRows });
     // A crash in the middle of a commit may have left a part of the last transaction.
-    for (const author of authors) if (author.index > flushedIndex && effectsOf(author).op !== RaftOp.Put) replay.doubt(author);
+    for (const author of authors)
+      if (author.index > flushedIndex && effectsOf(author).op !== RaftOp.Put) replay.doubt(author);
     let next = appliedIndex + 1;
     for (const entry of log.entries.filter(({ index }) => index > appliedIndex)) {
       if (entry.index > next) replay.diverge({ areRowsLost: true });
@@ -201,7 +211,8 @@ class Salvager {
     }
 
     const areRowsLost = rowGaps.length > 0;
-    const isAuthKnown = !areRowsLost || this.#isAuthKnown(scratch, rowGaps, authors, hasSameAuthRevision(stored, base.tables));
+    const isAuthKnown =
+      !areRowsLost || this.#isAuthKnown(scratch, rowGaps, authors, hasSameAuthRevision(stored, base.tables));
     const revokedRoles = isAuthKnown ? null : lockDown(scratch.state.auth, this.#options.newRootPasswordHash());
     const orphans = keysWithoutLease(scratch.state);
     const expiredKeys = areRowsLost ? [] : [...orphans.values()].flat();
@@ -213,20 +224,28 @@ class Salvager {
       keys: replay.losses,
       uncertainKeys: [...new Set([...replay.uncertainKeys, ...(isAuthKnown ? [] : replay.unauthorizedKeys)])].sort(),
       expiredKeys,
-      unnamed: keys.unnamed.map((each) => ({ ...each, likelyKeys: each.likelyKeys.filter((key) => !replay.settledKeys.has(key)) })),
+      unnamed: keys.unnamed.map((each) => ({
+        ...each,
+        likelyKeys: each.likelyKeys.filter((key) => !replay.settledKeys.has(key)),
+      })),
       entries: gapsBehind(log, appliedIndex),
       isManifestIncomplete: !database.isManifestComplete,
       areRowsLost,
-      recreatedLeases: [...replay.recreatedLeases.filter((id) => scratch.state.lessor.exists(id)), ...(areRowsLost ? orphans.keys() : [])],
+      recreatedLeases: [
+        ...replay.recreatedLeases.filter((id) => scratch.state.lessor.exists(id)),
+        ...(areRowsLost ? orphans.keys() : []),
+      ],
       revokedRoles,
     };
-    const count = loss.keys.size + loss.uncertainKeys.length + expiredKeys.length + loss.unnamed.length + loss.entries.length;
+    const count =
+      loss.keys.size + loss.uncertainKeys.length + expiredKeys.length + loss.unnamed.length + loss.entries.length;
     return count === 0 && !loss.isManifestIncomplete && !areRowsLost ? null : loss;
   }
 
   #lastRecords({ revision }: MergedKeys): Parameters<typeof possibleAuthors>[1] {
     const records = [];
-    for (const record of this.#files.database.foundRecords()) if (record.main === revision && record.bytes.length > 0) records.push(record);
+    for (const record of this.#files.database.foundRecords())
+      if (record.main === revision && record.bytes.length > 0) records.push(record);
     return records;
   }
 
@@ -240,16 +259,26 @@ class Salvager {
   }
 
   /** Whether the entries in the gaps cannot have taken access away from anybody. */
-  #isAuthKnown({ state: { auth } }: ScratchState, gaps: readonly LogGap[], authors: readonly Entry[], isRevisionCounted: boolean): boolean {
+  #isAuthKnown(
+    { state: { auth } }: ScratchState,
+    gaps: readonly LogGap[],
+    authors: readonly Entry[],
+    isRevisionCounted: boolean,
+  ): boolean {
     const isLater = ({ index }: Entry): boolean => index > gaps.at(-1)!.lastIndex;
     if (auth.isEnabled) {
       // Each change raises the auth revision, and each entry of a user states the revision at which it was proposed.
       const later = this.#files.log.entries.filter(isLater);
-      return isRevisionCounted && later.reduce((most, entry) => Math.max(most, effectsOf(entry).authRevision), 0) === auth.revision;
+      return (
+        isRevisionCounted &&
+        later.reduce((most, entry) => Math.max(most, effectsOf(entry).authRevision), 0) === auth.revision
+      );
     }
     // With authentication on, no write without a user makes a revision. But users that are lost could turn it on afterwards.
-    const isAnonymous = (entry: Entry): boolean => isLater(entry) && effectsOf(entry).user === "" && effectsOf(entry).op !== RaftOp.LeaseRevoke;
-    const enablesAt = this.#files.log.entries.findLast((entry) => effectsOf(entry).op === RaftOp.AuthEnable)?.index ?? 0;
+    const isAnonymous = (entry: Entry): boolean =>
+      isLater(entry) && effectsOf(entry).user === "" && effectsOf(entry).op !== RaftOp.LeaseRevoke;
+    const enablesAt =
+      this.#files.log.entries.findLast((entry) => effectsOf(entry).op === RaftOp.AuthEnable)?.index ?? 0;
     if (authors.length > 0 && authors.every(isAnonymous) && enablesAt < authors[0]!.index) return true;
     const batchCount = gaps.reduce((sum, { batchCountMax }) => sum + batchCountMax, 0);
     return batchCount < BATCHES_TO_ENABLE_AUTH && enablesAt === 0 && [...auth.users()].length === 0;
@@ -270,7 +299,8 @@ function flushedOf(base: DatabaseState, database: DatabaseFiles): number {
 
 /** If a commit behind a lost one has changed the auth revision, that number no longer shows what the other rows lack. */
 function hasSameAuthRevision(one: Tables, other: Tables): boolean {
-  const revisionIn = (tables: Tables): string => Buffer.from(tables.get("auth", Buffer.from("authRevision")) ?? []).toString("hex");
+  const revisionIn = (tables: Tables): string =>
+    Buffer.from(tables.get("auth", Buffer.from("authRevision")) ?? []).toString("hex");
   return revisionIn(one) === revisionIn(other);
 }
 

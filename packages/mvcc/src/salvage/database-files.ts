@@ -14,7 +14,7 @@ import { type Corruption, type Disk, NO_BYTES } from "@quorate/world";
 import { comparePositions, type RecordPosition, type RecordRange, StorageVersionError } from "../backend/storage.ts";
 import { Catalog } from "../storage/catalog.ts";
 import { DICTIONARY_BYTES_MAX } from "../storage/compression.ts";
-import { FORMAT, formatOf } from "../storage/directory.ts";
+import { ANY_FORMAT, FORMAT, formatOf } from "../storage/directory.ts";
 import { isRevisionFileName, RevisionFile } from "../storage/revision-file.ts";
 import { Tables } from "../storage/tables.ts";
 import { storedCompactions } from "../store/compactor.ts";
@@ -46,9 +46,6 @@ interface FoundFile {
   readonly id: number;
   readonly blocks: readonly (readonly [offset: number, end: number])[];
 }
-
-/** What every release writes into `version`. Any other text is corrupt. */
-const ANY_FORMAT = /^quorate-storage [1-9]\d*$/;
 
 export class DatabaseFiles {
   readonly directory: string;
@@ -91,7 +88,9 @@ export class DatabaseFiles {
 
   /** The last state that has no revision from `revision` on, if the manifest has it and all its records can still be read; else null. */
   completeStateBefore(revision: number): DatabaseState | null {
-    const end = this.commits.findIndex(({ isBehindGap, files }) => isBehindGap || files.some(({ lastMain }) => lastMain >= revision));
+    const end = this.commits.findIndex(
+      ({ isBehindGap, files }) => isBehindGap || files.some(({ lastMain }) => lastMain >= revision),
+    );
     const commits = end < 0 ? this.commits : this.commits.slice(0, end);
     if (commits.length === 0) return null;
     const catalog = Catalog.of(commits.map(({ edit }) => edit));
@@ -152,7 +151,8 @@ export class DatabaseFiles {
       const path = this.#pathOf(file.id);
       const reading = this.#disk.exists(path) ? this.#open(file.id, report) : null;
       // A commit that is lost may have removed the file.
-      if (reading === null && this.isManifestComplete) report({ path, offset: 0, detail: "the file is missing", severity: "unreadable" });
+      if (reading === null && this.isManifestComplete)
+        report({ path, offset: 0, detail: "the file is missing", severity: "unreadable" });
       if (reading !== null && reading.sizeBytes < file.endOffset) {
         const detail = `the file has ${reading.sizeBytes} of ${file.endOffset} bytes`;
         report({ path, offset: reading.sizeBytes, detail, severity: "unreadable" });
@@ -206,10 +206,13 @@ export class DatabaseFiles {
     let missing: RecordRange | null = null;
     const miss = (from: RecordPosition, until: RecordPosition): void => {
       if (comparePositions(until, start) <= 0) return;
-      const positions = [from, until, ...(missing === null ? [] : [missing.from, missing.until])].sort(comparePositions);
+      const positions = [from, until, ...(missing === null ? [] : [missing.from, missing.until])].sort(
+        comparePositions,
+      );
       missing = { from: comparePositions(positions[0]!, start) < 0 ? start : positions[0]!, until: positions.at(-1)! };
     };
-    for (const file of this.#found) for (const each of this.#readFound(file)) if (!("bytes" in each)) miss(each.from, each.until);
+    for (const file of this.#found)
+      for (const each of this.#readFound(file)) if (!("bytes" in each)) miss(each.from, each.until);
     let last: RecordPosition = { main: this.state.revision, sub: Number.POSITIVE_INFINITY };
     for (const { main, sub } of this.foundRecords()) {
       if (main < start.main) continue;
@@ -217,7 +220,10 @@ export class DatabaseFiles {
       if (!follows) miss(last.main < start.main ? start : behind(last), { main, sub });
       last = { main, sub };
     }
-    const revision = this.commits.reduce((most, { files }) => Math.max(most, ...files.map(({ lastMain }) => lastMain)), last.main);
+    const revision = this.commits.reduce(
+      (most, { files }) => Math.max(most, ...files.map(({ lastMain }) => lastMain)),
+      last.main,
+    );
     const end = { main: revision + 1, sub: 0 };
     if (revision > last.main) miss(last.main < start.main ? start : behind(last), end);
     // A file that was rewritten lacks what a compaction has dropped, and the last change of a transaction leaves no gap when it goes.
@@ -236,14 +242,23 @@ export class DatabaseFiles {
     this.#countAtLastHole = this.recordCount;
     if (!follows) return void this.holes.push({ ...hole, likelyKeys: [...hole.likelyKeys] });
     (last.likelyKeys as Uint8Array[]).push(...hole.likelyKeys);
-    this.holes[this.holes.length - 1] = { ...last, until: hole.until, recordCount: last.recordCount! + hole.recordCount! };
+    this.holes[this.holes.length - 1] = {
+      ...last,
+      until: hole.until,
+      recordCount: last.recordCount! + hole.recordCount!,
+    };
   }
 }
 
 const UNKNOWN: Omit<Hole, "from" | "until"> = { recordCount: null, likelyKeys: [] };
 
 /** `reading` is null if the file is missing. */
-function* readBlock(reading: RevisionFileReading | null, file: RevisionFile, block: number, report: Report): Generator<StoredRecord | Hole> {
+function* readBlock(
+  reading: RevisionFileReading | null,
+  file: RevisionFile,
+  block: number,
+  report: Report,
+): Generator<StoredRecord | Hole> {
   const [offset, end] = [file.offsetOf(block), file.offsetOf(block + 1)];
   const first = file.firstOrdinalOf(block);
   const lives = (_: unknown, i: number): boolean => !file.isDropped(first + i);
@@ -257,8 +272,14 @@ function* readBlock(reading: RevisionFileReading | null, file: RevisionFile, blo
     return;
   }
   const isThere = reading !== null && end <= reading.sizeBytes;
-  if (isThere) report({ path: reading.path, offset, detail: "a block does not have its checksum", severity: "unreadable" });
-  const likelyKeys = isThere ? reading.likelyKeysAt(offset, end).filter(lives).filter((key) => key !== null) : [];
+  if (isThere)
+    report({ path: reading.path, offset, detail: "a block does not have its checksum", severity: "unreadable" });
+  const likelyKeys = isThere
+    ? reading
+        .likelyKeysAt(offset, end)
+        .filter(lives)
+        .filter((key) => key !== null)
+    : [];
   const recordCount = Array.from({ length: file.firstOrdinalOf(block + 1) - first }).filter(lives).length;
   yield { ...file.rangeOf(block), recordCount, likelyKeys };
 }

@@ -12,7 +12,13 @@
  *  - a key that differs from what it was in the database is in `losses`, or one of `unnamed` says that it may.
  */
 import { type Corruption, type Disk, NO_BYTES, readOrZeroes } from "@quorate/world";
-import { comparePositions, isInRange, type RecordPosition, type RevisionRange, revisionsOf } from "../backend/storage.ts";
+import {
+  comparePositions,
+  isInRange,
+  type RecordPosition,
+  type RevisionRange,
+  revisionsOf,
+} from "../backend/storage.ts";
 import { KeyIndexCheckpointError } from "../key-index/checkpoint.ts";
 import { withFile } from "../storage/manifest.ts";
 import { storedCompactions } from "../store/compactor.ts";
@@ -61,7 +67,11 @@ interface KeyState {
 }
 
 /** Null if there is no checkpoint, or if it is corrupt, which `report` hears. */
-export function readIndexCheckpoint(disk: Disk, path: string, report: (corruption: Corruption) => void): Checkpoint | null {
+export function readIndexCheckpoint(
+  disk: Disk,
+  path: string,
+  report: (corruption: Corruption) => void,
+): Checkpoint | null {
   if (!disk.exists(path)) return null;
   const bytes = withFile(disk.open(path, "read"), (file) => readOrZeroes(file, 0, file.sizeBytes()));
   let at = 0;
@@ -78,7 +88,11 @@ export function readIndexCheckpoint(disk: Disk, path: string, report: (corruptio
 }
 
 /** `states` must be of the same history as `files`. Holds all keys in memory. */
-export function mergeKeys(files: DatabaseFiles, states: readonly DatabaseState[], index: Checkpoint | null): MergedKeys {
+export function mergeKeys(
+  files: DatabaseFiles,
+  states: readonly DatabaseState[],
+  index: Checkpoint | null,
+): MergedKeys {
   // A checkpoint that is ahead of a complete manifest is none of this database.
   const checkpoint = index !== null && (!files.isManifestComplete || index.lastMain <= files.revision) ? index : null;
   const listedRevision = Math.max(0, checkpoint?.lastMain ?? 0, ...states.map(({ revision }) => revision));
@@ -86,7 +100,8 @@ export function mergeKeys(files: DatabaseFiles, states: readonly DatabaseState[]
   const keys = new KeyStates();
   keys.addRecords(files.state.records(), { isCatalogued: true, isListed: false });
   keys.addRecords(files.foundRecords(), { isCatalogued: false, isListed: false });
-  for (const state of states) keys.addRecords(state.records(), { isCatalogued: false, isListed: state.revision === listedRevision });
+  for (const state of states)
+    keys.addRecords(state.records(), { isCatalogued: false, isListed: state.revision === listedRevision });
   if (checkpoint !== null) keys.addCheckpoint(checkpoint, checkpoint.lastMain === listedRevision);
 
   const { scheduled, finished } = storedCompactions(files.state.tables);
@@ -102,7 +117,8 @@ export function mergeKeys(files: DatabaseFiles, states: readonly DatabaseState[]
       losses.set(key, { kind: "value", revision: newest.main, olderRevision: state.value?.main ?? 0 });
     } else if (!state.isCatalogued && !isBeyondCatalog) {
       // A compaction removes a deleted key without a trace, and the hole cannot show whether this record was dropped.
-      if (scheduled > Math.max(newest.main, listedRevision)) losses.set(key, { kind: "deletion", revision: newest.main });
+      if (scheduled > Math.max(newest.main, listedRevision))
+        losses.set(key, { kind: "deletion", revision: newest.main });
     }
   }
 
@@ -113,7 +129,9 @@ export function mergeKeys(files: DatabaseFiles, states: readonly DatabaseState[]
     const likelyKeys = [...new Set(hole.likelyKeys.map(textOf))].filter(isLost);
     const recordCount = first > listedRevision ? hole.recordCount : null;
     // Up to a finished compaction each key has one record, so none is left that a lost one would have replaced.
-    return [{ first: Math.max(first, listedRevision + 1), last, recordCount, mayHideChanges: last > finished, likelyKeys }];
+    return [
+      { first: Math.max(first, listedRevision + 1), last, recordCount, mayHideChanges: last > finished, likelyKeys },
+    ];
   });
   const isDoubtful = (key: string): boolean => {
     const state = keys.all.get(key);
@@ -123,7 +141,11 @@ export function mergeKeys(files: DatabaseFiles, states: readonly DatabaseState[]
   };
   function* records(): Generator<StoredRecord> {
     let lastMain = 1;
-    for (const record of joined([files.state.records(), files.foundRecords(), ...states.map((state) => state.records())])) {
+    for (const record of joined([
+      files.state.records(),
+      files.foundRecords(),
+      ...states.map((state) => state.records()),
+    ])) {
       const value = record.bytes.length === 0 ? null : keys.all.get(keys.keyOf(record))!.value;
       if (value === null || comparePositions(value, record) !== 0) continue;
       lastMain = record.main;
@@ -148,7 +170,8 @@ class KeyStates {
       if (record.bytes.length === 0) continue;
       const position = { main: record.main, sub: record.sub };
       const state = this.#add(this.keyOf(record), position, record.isTombstone, origin);
-      if (!record.isTombstone && (state.value === null || comparePositions(state.value, position) < 0)) state.value = position;
+      if (!record.isTombstone && (state.value === null || comparePositions(state.value, position) < 0))
+        state.value = position;
     }
   }
 
@@ -168,7 +191,12 @@ class KeyStates {
     });
   }
 
-  #add(key: string, newest: RecordPosition, isTombstone: boolean, origin: Pick<KeyState, "isCatalogued" | "isListed">): KeyState {
+  #add(
+    key: string,
+    newest: RecordPosition,
+    isTombstone: boolean,
+    origin: Pick<KeyState, "isCatalogued" | "isListed">,
+  ): KeyState {
     let state = this.all.get(key);
     if (state === undefined) {
       state = { newest, isTombstone, isCatalogued: origin.isCatalogued, value: null, isListed: false };

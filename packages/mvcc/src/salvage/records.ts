@@ -36,7 +36,8 @@ function* pairs(
   try {
     let next = others.next();
     for (const record of one) {
-      for (; !next.done && comparePositions(next.value, record) < 0; next = others.next()) yield [undefined, next.value];
+      for (; !next.done && comparePositions(next.value, record) < 0; next = others.next())
+        yield [undefined, next.value];
       const isPaired = !next.done && comparePositions(next.value, record) === 0;
       yield [record, isPaired ? next.value : undefined];
       if (isPaired) next = others.next();
@@ -50,7 +51,8 @@ function* pairs(
 /** Makes a database in a directory that must not exist, with the tables that a snapshot has. Throws the disk's error. */
 export function writeRecords(disk: Disk, directory: string, records: Iterable<StoredRecord>, tables: Tables): void {
   const fill = fillFrom(disk, directory, (target) => {
-    for (const { main, sub, isTombstone, bytes } of records) target.addRecord(main, sub, isTombstone, bytes, 0, bytes.length);
+    for (const { main, sub, isTombstone, bytes } of records)
+      target.addRecord(main, sub, isTombstone, bytes, 0, bytes.length);
     for (const name of TABLES) tables.scan(name, (key, value) => target.addRow(name, key, value));
   });
   buildDirectory(disk, directory, fill);
@@ -59,6 +61,10 @@ export function writeRecords(disk: Disk, directory: string, records: Iterable<St
 /** Makes a database of a snapshot in bbolt's form, in a directory that must not exist. Throws SnapshotDamagedError or the disk's error. */
 export function copySnapshot(disk: Disk, path: string, directory: string): void {
   withFile(disk.open(path, "read"), (file) => {
-    buildDirectory(disk, directory, fillFrom(disk, directory, (target) => readDatabase(path, file, target)));
+    buildDirectory(
+      disk,
+      directory,
+      fillFrom(disk, directory, (target) => readDatabase(path, file, target)),
+    );
   });
 }

@@ -3,7 +3,15 @@
  * checksum, if need be after one bit is corrected. A compressed record also needs the part of the dictionary that it refers to.
  */
 import { crc32 } from "node:zlib";
-import { type Corruption, type Disk, type DiskFile, findFlippedBit, flipBit, flippedBitText, readOrZeroes } from "@quorate/world";
+import {
+  type Corruption,
+  type Disk,
+  type DiskFile,
+  findFlippedBit,
+  flipBit,
+  flippedBitText,
+  readOrZeroes,
+} from "@quorate/world";
 import { BLOCK_RECORDS_MAX, BlockCursor, CHECKSUM_BYTES, correctFlippedBit, isIntact } from "../storage/block.ts";
 import { DICTIONARY_BYTES_MAX, Expander } from "../storage/compression.ts";
 import { RecordCorruptError, RecordView } from "../store/key-value.ts";
@@ -49,7 +57,10 @@ export class RevisionFileReading {
     const verifiedBytes = this.#verify(dictionary, states);
     this.#asStored = new Expander(dictionary);
     if (verifiedBytes === (states.at(-1)?.dictionaryBytes ?? 0)) return;
-    this.#verified = [new Expander(dictionary.fill(0, verifiedBytes)), new Expander(dictionary.fill(0xff, verifiedBytes))];
+    this.#verified = [
+      new Expander(dictionary.fill(0, verifiedBytes)),
+      new Expander(dictionary.fill(0xff, verifiedBytes)),
+    ];
   }
 
   /** The records of the block `[offset, end)`; null if it cannot be read. */
@@ -137,7 +148,9 @@ export class RevisionFileReading {
   }
 
   #likelyKey(cursor: BlockCursor): Uint8Array | null {
-    const bytes = cursor.isCompressed ? expand(this.#asStored, cursor) : cursor.bytes.subarray(cursor.start, cursor.end);
+    const bytes = cursor.isCompressed
+      ? expand(this.#asStored, cursor)
+      : cursor.bytes.subarray(cursor.start, cursor.end);
     if (bytes === null) return null;
     const view = new RecordView();
     try {

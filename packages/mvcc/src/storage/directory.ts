@@ -22,6 +22,9 @@ import { isRevisionFileName, type RevisionFile } from "./revision-file.ts";
 
 export const FORMAT = "quorate-storage 2";
 
+/** What every release, earlier or later, writes into `version`. Any other text is corrupt. */
+export const ANY_FORMAT: RegExp = /^quorate-storage [1-9]\d*$/;
+
 const VERSION = "version";
 const NEW_VERSION = "version.new";
 /** The database of format 1. */

@@ -1,6 +1,6 @@
 /** The storage on disk: files of consecutive revisions, in compressed and checked blocks. Begin with revision-storage.ts. */
 export { fillFrom } from "./database-builder.ts";
-export { FORMAT, fillDirectory, formatOf, removeDirectory, writeFormat } from "./directory.ts";
+export { ANY_FORMAT, FORMAT, fillDirectory, formatOf, removeDirectory, writeFormat } from "./directory.ts";
 export type {
   Problem,
   StorageDisk,

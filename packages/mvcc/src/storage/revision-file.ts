@@ -8,7 +8,13 @@
  * Bytes beyond the ends that the manifest states belong to a commit that did not complete, and mean nothing.
  */
 import { MalformedMessage, type Reader, type Writer } from "@quorate/protobuf";
-import { RECORD_OVERHEAD_BYTES, type RecordPosition, type RecordRange, revisionsOf, StorageDamagedError } from "../backend/storage.ts";
+import {
+  RECORD_OVERHEAD_BYTES,
+  type RecordPosition,
+  type RecordRange,
+  revisionsOf,
+  StorageDamagedError,
+} from "../backend/storage.ts";
 import { BLOCK_RECORDS_MAX } from "./block.ts";
 import { DICTIONARY_BYTES_MAX } from "./compression.ts";
 

@@ -1,6 +1,9 @@
 /** What `quorate utl` says to the operator: its log, and the errors, whose message it prints in one line before it exits with 1. */
 import type { Log } from "@quorate/world";
 import { ZapLog } from "../log/zap-log.ts";
+import { isDamage } from "../opening/data-directory.ts";
+import { salvageAdvice } from "../recovery/salvage-advice.ts";
+import type { Place } from "../recovery/successors.ts";
 import { MachineClock } from "../world/clock.ts";
 
 /** The tool cannot do what it was asked to with these files. Nothing was changed or left behind. */
@@ -54,6 +57,16 @@ export async function withSystemErrors<Result>(action: () => Promise<Result>): P
   } catch (error) {
     if (!isOfSystem(error)) throw error;
     throw new RefusedError((error as Error).message, { cause: error });
+  }
+}
+
+/** Runs `action`, and rejects with a {@link RefusedError} that names the way out if it fails because the member's files are corrupt. */
+export async function withSalvageAdvice<Result>(place: Place, action: () => Promise<Result>): Promise<Result> {
+  try {
+    return await action();
+  } catch (error) {
+    if (!isDamage(error) && !isDamage((error as Error).cause)) throw error;
+    throw new RefusedError(`${(error as Error).message}; ${salvageAdvice(place)}`, { cause: error });
   }
 }
 

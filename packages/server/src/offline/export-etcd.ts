@@ -18,7 +18,7 @@ import { Wal } from "@quorate/wal";
 import { assert, type Disk, type Log } from "@quorate/world";
 import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";
 import { closeDatabase } from "./database-steps.ts";
-import { RefusedError, withSystemErrors } from "./errors.ts";
+import { RefusedError, withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import type { ExchangeSummary } from "./import-etcd.ts";
 import { isInUse, retryWhileBusy } from "./stopped-member.ts";
 import type { UnfinishedMember } from "./unfinished-member.ts";
@@ -43,7 +43,8 @@ export interface ExportOptions {
  * meet. Nothing is left behind then.
  */
 export function exportEtcd(options: ExportOptions): Promise<ExchangeSummary> {
-  return withSystemErrors(() => exportMember(options));
+  const place = configOfDirectory(options.from, options.fromWalDirectory);
+  return withSystemErrors(() => withSalvageAdvice(place, () => exportMember(options)));
 }
 
 async function exportMember(options: ExportOptions): Promise<ExchangeSummary> {

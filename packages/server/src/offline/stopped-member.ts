@@ -5,13 +5,16 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { compareVersions, parseVersion, VERSIONS, type Version } from "@quorate/membership";
 import type { Storage } from "@quorate/mvcc";
+import { Wal } from "@quorate/wal";
 import type { Log } from "@quorate/world";
 import { etcdObstacle } from "../opening/data-directory.ts";
 import { DatabaseDirectories } from "../opening/database-directories.ts";
+import { salvageAdvice } from "../recovery/salvage-advice.ts";
+import type { Place } from "../recovery/successors.ts";
 import { DirectoryLock, DirectoryLockError } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { closeDatabase, commitRows } from "./database-steps.ts";
-import { RefusedError } from "./errors.ts";
+import { RefusedError, withSalvageAdvice } from "./errors.ts";
 
 interface StoppedMemberOptions {
   /** The data directory. */
@@ -27,7 +30,18 @@ interface StoppedMemberOptions {
  * Runs `work` on the database while nobody else has it open. Rejects with RefusedError if the directory holds no database that a
  * tool could work on, with DirectoryLockError if it is still in use after the timeout, or with the error of `work`.
  */
-export async function withStoppedMember<Result>(
+export function withStoppedMember<Result>(
+  options: StoppedMemberOptions,
+  work: (storage: Storage) => Result | Promise<Result>,
+): Promise<Result> {
+  return withSalvageAdvice(placeOf(options), () => withDatabase(options, work));
+}
+
+function placeOf({ directory }: StoppedMemberOptions): Place {
+  return { dataDirectory: directory, walDirectory: `${directory}/member/wal` };
+}
+
+async function withDatabase<Result>(
   { directory, timeoutMs, isPrivate = false, log }: StoppedMemberOptions,
   work: (storage: Storage) => Result | Promise<Result>,
 ): Promise<Result> {
@@ -95,7 +109,8 @@ export function isInUse(error: unknown): boolean {
  */
 export async function defragmentDirectory(options: StoppedMemberOptions): Promise<void> {
   const { log } = options;
-  await withStoppedMember(options, (storage) => {
+  await withStoppedMember(options, async (storage) => {
+    await refuseCorrupt(placeOf(options));
     const path = `${options.directory}/member/db`;
     const beforeBytes = storage.sizeBytes();
     log.info("defragmenting", {
@@ -116,6 +131,20 @@ export async function defragmentDirectory(options: StoppedMemberOptions): Promis
       });
     });
   });
+}
+
+/** A defragmentation reads only the files that it rewrites, so its success would say nothing of the others. */
+async function refuseCorrupt(place: Place): Promise<void> {
+  const { readDatabaseFiles, readMemberFiles } = await import("@quorate/member/salvage");
+  const paths = { memberDirectory: `${place.dataDirectory}/member`, walDirectory: place.walDirectory };
+  const disk = new NodeDisk();
+  const hasLog = Wal.exists({ disk, directory: place.walDirectory });
+  const { corruptions } = hasLog ? readMemberFiles(disk, paths) : readDatabaseFiles(disk, paths.memberDirectory);
+  const found = corruptions.find(({ severity }) => severity !== "harmless");
+  if (found === undefined) return;
+  throw new RefusedError(
+    `${found.path} is corrupt at offset ${found.offset}: ${found.detail}; ${salvageAdvice(place)}`,
+  );
 }
 
 interface MigrateOptions extends StoppedMemberOptions {

@@ -40,6 +40,7 @@ import {
 import { Wal } from "@quorate/wal";
 import type { Disk, DiskFile, Log } from "@quorate/world";
 import type { Config } from "../config/config.ts";
+import { rescueCommandFor } from "../recovery/salvage-advice.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
 import { lockedFiles } from "../world/lock-table.ts";
@@ -90,7 +91,7 @@ export async function openDataDirectory(
     const hasLog = (): boolean => Wal.exists({ disk: world.disk, directory: config.walDirectory });
     if (!hasLog() && databases.holdState()) {
       throw new DataDirectoryError(
-        `${memberDirectory} has a database but ${config.walDirectory} has no log: refusing to start a new member over it`,
+        `${memberDirectory} has a database but ${config.walDirectory} has no log: refusing to start a new member over it; if the log is lost for good and no other member has the data, salvage the database: ${rescueCommandFor(config)}`,
       );
     }
     // Two members with data directories of their own could still share one log, by --wal-dir or by a copied symbolic link.

@@ -21,6 +21,7 @@ import { PeerClient } from "../peers/peer-client.ts";
 import { Credentials } from "../tls/credentials.ts";
 import { setAside } from "./directories.ts";
 import { type Roster, readRoster } from "./roster.ts";
+import { rescueCommandFor } from "./salvage-advice.ts";
 
 export type Trouble = "damaged" | "superseded" | "removed";
 
@@ -55,19 +56,20 @@ export async function comeBack(
 }
 
 /** What an operator can do for a member that {@link comeBack} has found no way for. */
-export function comebackAdvice({ name, authority, dataDirectory }: Config, trouble: Trouble): string {
+export function comebackAdvice(config: Config, trouble: Trouble): string {
+  const { name, authority, dataDirectory } = config;
   const wayIn =
     authority === null
       ? `run "quorate cluster ${trouble === "damaged" ? `replace ${name}" against them` : 'resize" with all addresses'}, and start this one as that says`
       : BY_INVITATION;
   if (trouble !== "damaged") return `to let it in again, ${wayIn}; its files are kept aside then`;
-  if (readRoster(dataDirectory)?.members.length === 1) {
-    return 'this member has no others to get its data from: go on with "quorate cluster restore" and a backup';
-  }
+  const salvage = `salvage what is intact, which names what is lost and asks first: ${rescueCommandFor(config)}`;
+  if (readRoster(dataDirectory)?.members.length === 1)
+    return `this member has no others to get its data from, so ${salvage}`;
   const ifWell = authority === null ? wayIn : `start this one again, or ${wayIn}`;
   return (
     `if most of the other members are well, ${ifWell}: it keeps the damaged files aside and gets its data from them. If not, ` +
-    'go on with "quorate cluster rescue" where the data is whole, or with "quorate cluster restore" and a backup'
+    `go on with "quorate cluster rescue" where the data is whole, or with "quorate cluster restore" and a backup, or ${salvage}`
   );
 }
 

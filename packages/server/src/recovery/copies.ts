@@ -20,6 +20,8 @@ import { importEtcd } from "../offline/import-etcd.ts";
 import { SnapshotSource } from "../offline/snapshot-source.ts";
 import { configOfDirectory } from "../offline/unfinished-member.ts";
 import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";
+import { holdDatabase } from "../opening/database-directories.ts";
+import { type Roster, rosterOf } from "./roster.ts";
 import { applyWholeLog, type CopyContents, knownOf } from "./whole-log.ts";
 
 export interface Copy extends CopyContents {
@@ -53,9 +55,9 @@ export async function readCopy(place: CopyPlace, world: World): Promise<Copy> {
       isMembers ? "it has no log in member/wal" : "it is no data directory: there is no member/ in it",
     );
   }
-  const segments = readdirSync(walDirectory).filter((name) => name.endsWith(".wal"));
-  const writtenMs = Math.max(0, ...segments.map((name) => statSync(join(walDirectory, name)).mtimeMs));
+  const writtenMs = lastWrittenMs(walDirectory);
   if (Wal.exists({ disk: world.disk, directory: walDirectory })) await copyAtRest(path, walDirectory, scratch, world);
+  else if (holdDatabase(`${path}/member`)) throw new RefusedError(`its log in ${walDirectory} has no files`);
   else await importEtcd({ from: path, fromWalDirectory: walDirectory, to: scratch, log: world.log });
   const contents = await applyAll(configOfDirectory(scratch), world).catch((error: Error) => {
     throwIfBroken(error);
@@ -72,7 +74,19 @@ async function plainSnapshot({ path, scratch }: CopyPlace): Promise<string> {
   return `${scratch}/snapshot.db`;
 }
 
-function readSnapshot(path: string, snapshotPath: string, { clock, log }: World): Copy {
+/** The date of a log's files, in milliseconds since 1970; 0 if it has none. */
+export function lastWrittenMs(walDirectory: string): number {
+  const segments = readdirSync(walDirectory).filter((name) => name.endsWith(".wal"));
+  return Math.max(0, ...segments.map((name) => statSync(join(walDirectory, name)).mtimeMs));
+}
+
+/** `owner`: the member whose data it is, which a snapshot does not say. With one the copy has a roster. */
+export function readSnapshot(
+  path: string,
+  snapshotPath: string,
+  { clock, log }: World,
+  owner: Pick<Roster, "clusterId" | "memberId"> | null = null,
+): Copy {
   const source = new SnapshotSource(snapshotPath);
   try {
     // The database file of an etcd has none.
@@ -80,11 +94,12 @@ function readSnapshot(path: string, snapshotPath: string, { clock, log }: World)
     else if (backupOf(basename(path, ".gz")) !== null) {
       throw new RefusedError(`the backup ${path} is not whole: it lacks its digest`);
     }
-    const options = { ...configOfDirectory(path), clusterId: 0n, clock, log };
+    const options = { ...configOfDirectory(path), clusterId: owner?.clusterId ?? 0n, clock, log };
     const state = AppliedState.open(new BboltStorage(path, source), options);
     const { appliedTerm: term, appliedIndex: index } = state.backend;
     const known = { ...knownOf(state), lastEntry: { term, index } };
-    return { path, snapshotPath, roster: null, writtenMs: statSync(path).mtimeMs, ...known };
+    const roster = owner && rosterOf({ id: owner.memberId, state });
+    return { path, snapshotPath, roster, writtenMs: statSync(path).mtimeMs, ...known };
   } finally {
     source.close();
   }

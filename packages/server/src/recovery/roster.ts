@@ -18,7 +18,13 @@ export interface Roster {
   readonly replaces: readonly string[];
 }
 
-export function rosterOf({ id, state }: Pick<MemberView, "id" | "state">): Roster {
+export function rosterOf({
+  id,
+  state,
+}: {
+  readonly id: bigint;
+  readonly state: Pick<MemberView["state"], "backend" | "membership">;
+}): Roster {
   const { membership } = state;
   const replaces = lineageOf(state)?.replaces ?? [];
   return { clusterId: membership.clusterId, memberId: id, members: membership.members(), replaces };

@@ -16,6 +16,7 @@ import { existsSync, lchownSync, readdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Bootstrap, World } from "@quorate/member";
 import { type Member, parseUrl } from "@quorate/membership";
+import { Wal } from "@quorate/wal";
 import { silentLog } from "@quorate/world";
 import { Authority, randomId } from "../authority/authority.ts";
 import { callerAt } from "../authority/callers.ts";
@@ -35,13 +36,16 @@ import { holdDatabase } from "../opening/database-directories.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
+import { NodeDisk } from "../world/disk.ts";
 import { clientOf } from "./comeback.ts";
 import { type Copy, readCopy } from "./copies.ts";
 import { buildFollower, markPath, offer, successorIn, withdraw } from "./directories.ts";
 import { type NewClusterOptions, newCluster, type OldMember } from "./new-cluster.ts";
 import { type Roster, readRoster } from "./roster.ts";
+import type { Loss, SalvagedCopy } from "./salvaged-copy.ts";
+import type { Place } from "./successors.ts";
 
-export type { Copy, Roster, Sighting };
+export type { Copy, Loss, Roster, SalvagedCopy, Sighting };
 export { readRoster };
 
 export interface SiteOptions {
@@ -110,7 +114,7 @@ export class Site {
   }
 
   get hasMember(): boolean {
-    return holdDatabase(`${this.config.dataDirectory}/member`);
+    return holdsMember(this.config);
   }
 
   /** A path on the data's own disk at which nothing is yet. Whatever is put there goes when the site is closed. */
@@ -128,6 +132,19 @@ export class Site {
       path === undefined ? { path: dataDirectory, walDirectory, scratch } : { path, scratch },
       this.#world,
     );
+  }
+
+  /**
+   * Salvages a data directory whose member does not run; default: the one here. `backupPaths` are snapshots that may have what it lacks.
+   * Resolves with null if it is no directory of Quorate, or if none of its files is corrupt. Rejects as `salvageCopy` throws.
+   */
+  async salvage(path: string | undefined, backupPaths: readonly string[]): Promise<SalvagedCopy | null> {
+    const place = path === undefined ? this.config : { dataDirectory: path, walDirectory: `${path}/member/wal` };
+    if (!existsSync(place.walDirectory) || !holdsMember(place)) return null;
+    const { filesOf, salvageCopy } = await import("./salvaged-copy.ts");
+    const files = filesOf(place);
+    if (files.corruptions.every(({ severity }) => severity === "harmless")) return null;
+    return salvageCopy(place, { scratch: this.freePath(), backupPaths, files }, this.#world);
   }
 
   /** The members that run, the one here included. */
@@ -269,6 +286,11 @@ export class Site {
       each.hasKey && (own?.exists !== true || own.fingerprint.equals(each.fingerprint));
     return [copy, ...others].map(({ path }) => new Authority(`${path}/authority`)).find(fits);
   }
+}
+
+/** A member whose database is lost altogether still has its log. */
+function holdsMember({ dataDirectory, walDirectory }: Place): boolean {
+  return holdDatabase(`${dataDirectory}/member`) || Wal.exists({ disk: new NodeDisk(), directory: walDirectory });
 }
 
 /** Whether a process uses the data directory. Rejects with the system's error. */

@@ -14,7 +14,10 @@ import { type MemberFiles, readMemberFiles } from "../member-files.ts";
 import { type Salvage, salvage } from "../salvage.ts";
 
 export interface Contents {
-  readonly keys: Map<string, { value: string; lease: bigint; modRevision: number; createRevision: number; version: number }>;
+  readonly keys: Map<
+    string,
+    { value: string; lease: bigint; modRevision: number; createRevision: number; version: number }
+  >;
   readonly leases: bigint[];
   /** `grants`: "user password: roles" of each user that has a role. */
   readonly auth: { readonly isEnabled: boolean; readonly grants: string[] };
@@ -56,9 +59,18 @@ export class SalvageScene {
   }
 
   /** Sends a request as root and settles. It may be rejected. */
-  call<Request extends object>(method: string, type: messages.MessageType<Request>, request: messages.Init<Request>): Uint8Array {
+  call<Request extends object>(
+    method: string,
+    type: messages.MessageType<Request>,
+    request: messages.Init<Request>,
+  ): Uint8Array {
     const path = `/etcdserverpb.${method}`;
-    const call = this.simulated.send(path, type, request, new FakeCall(path, this.#token === null ? {} : { token: this.#token }));
+    const call = this.simulated.send(
+      path,
+      type,
+      request,
+      new FakeCall(path, this.#token === null ? {} : { token: this.#token }),
+    );
     this.simulated.settle();
     this.#noteChanges();
     return call.messages[0] ?? NO_BYTES;
@@ -77,19 +89,28 @@ export class SalvageScene {
     const { revision } = this.simulated.member.state.store;
     const choice = random.below(100);
     if (choice < 45) this.put(key, value, choice < 8 ? lease : 0n);
-    else if (choice < 55) this.call("KV/DeleteRange", messages.DeleteRangeRequest, { key: bytesOf(key), rangeEnd: bytesOf(choice < 47 ? `${key}9` : "") });
+    else if (choice < 55)
+      this.call("KV/DeleteRange", messages.DeleteRangeRequest, {
+        key: bytesOf(key),
+        rangeEnd: bytesOf(choice < 47 ? `${key}9` : ""),
+      });
     else if (choice < 75) this.#txn([key, anyKey(), anyKey()], value, choice % 3 === 0);
     else if (choice < 80) this.call("Lease/LeaseGrant", messages.LeaseGrantRequest, { ID: lease, TTL: 100_000 });
     else if (choice < 82) this.call("Lease/LeaseRevoke", messages.LeaseRevokeRequest, { ID: lease });
-    else if (choice < 83) this.call("Auth/UserRevokeRole", messages.AuthUserRevokeRoleRequest, { name: "app", role: "reader" });
-    else if (choice < 86 && compacts) this.call("KV/Compact", messages.CompactionRequest, { revision: Math.max(1, revision - random.below(20)) });
+    else if (choice < 83)
+      this.call("Auth/UserRevokeRole", messages.AuthUserRevokeRoleRequest, { name: "app", role: "reader" });
+    else if (choice < 86 && compacts)
+      this.call("KV/Compact", messages.CompactionRequest, { revision: Math.max(1, revision - random.below(20)) });
     else if (choice < 87 && compacts) this.call("Maintenance/Defragment", messages.DefragmentRequest, {});
     else if (choice > 92) this.flush();
   }
 
   enableAuth(): void {
     this.call("Auth/RoleAdd", messages.AuthRoleAddRequest, { name: "reader" });
-    for (const [name, role] of [["root", "root"], ["app", "reader"]] as const) {
+    for (const [name, role] of [
+      ["root", "root"],
+      ["app", "reader"],
+    ] as const) {
       this.call("Auth/UserAdd", messages.AuthUserAddRequest, { name, password: "old" });
       this.call("Auth/UserGrantRole", messages.AuthUserGrantRoleRequest, { user: name, role });
     }
@@ -133,8 +154,12 @@ export class SalvageScene {
     if (!path.endsWith(".wal")) return false;
     const { walDirectory } = this.simulated.settings;
     const { lastIndex } = readLog(this.disk, walDirectory);
-    const cut = (bytes: Uint8Array): Uint8Array | null => (position === Infinity ? null : bytes.fill(0, position & ~511, (position | 511) + 1));
-    return lastIndex > this.#flushedIndex && this.with(path, cut, () => readLog(this.disk, walDirectory).lastIndex < lastIndex);
+    const cut = (bytes: Uint8Array): Uint8Array | null =>
+      position === Infinity ? null : bytes.fill(0, position & ~511, (position | 511) + 1);
+    return (
+      lastIndex > this.#flushedIndex &&
+      this.with(path, cut, () => readLog(this.disk, walDirectory).lastIndex < lastIndex)
+    );
   }
 
   /** Runs `work` while the file is as `harm` makes it; null removes it. */
@@ -149,7 +174,10 @@ export class SalvageScene {
   }
 
   read(): MemberFiles {
-    return readMemberFiles(this.disk, { memberDirectory: MEMBER_DIRECTORY, walDirectory: this.simulated.settings.walDirectory });
+    return readMemberFiles(this.disk, {
+      memberDirectory: MEMBER_DIRECTORY,
+      walDirectory: this.simulated.settings.walDirectory,
+    });
   }
 
   /** Throws if the salvage changes a file of the member. */
@@ -160,10 +188,20 @@ export class SalvageScene {
     const snapshotPath = `${SCRATCH}/snapshot.db`;
     const clock = this.simulated.world;
     disk.onCall = (call, path) =>
-      path.startsWith(MEMBER_DIRECTORY) && /write|truncate|rename|remove/i.test(call) ? new Error(`${call} ${path}`) : null;
+      path.startsWith(MEMBER_DIRECTORY) && /write|truncate|rename|remove/i.test(call)
+        ? new Error(`${call} ${path}`)
+        : null;
     try {
       const memberIds = [this.simulated.identity.memberId.toString(16)];
-      const options = { disk, clock, files: this.read(), backupPaths, memberIds, scratchDirectory: SCRATCH, snapshotPath };
+      const options = {
+        disk,
+        clock,
+        files: this.read(),
+        backupPaths,
+        memberIds,
+        scratchDirectory: SCRATCH,
+        snapshotPath,
+      };
       const result = salvage({ ...options, newRootPasswordHash: () => bytesOf("new") });
       const storage = new BboltStorage(snapshotPath, disk.open(snapshotPath, "read"));
       const state = AppliedState.open(storage, { ...this.simulated.settings, clusterId: 0n, clock, log: silentLog });
@@ -231,7 +269,13 @@ function contentsOf({ store, lessor, auth }: AppliedState): Contents {
       store.read(index.newest(slot), span);
       view.parse(span.buffer, span.start, span.end, 0, 0);
       const { lease, modRevision, createRevision, version } = view;
-      keys.set(`${Buffer.from(view.copyKey())}`, { value: `${Buffer.from(view.copyValue())}`, lease, modRevision, createRevision, version });
+      keys.set(`${Buffer.from(view.copyKey())}`, {
+        value: `${Buffer.from(view.copyValue())}`,
+        lease,
+        modRevision,
+        createRevision,
+        version,
+      });
       return true;
     },
   });

@@ -1,0 +1,121 @@
+/** Says for people what is corrupt in a data directory, and what its salvage lacks. Keys and names are quoted, so they stay text. */
+import type { Loss, SalvagedCopy } from "@quorate/server/recovery";
+import { type Corruption, quoted } from "@quorate/world";
+import { forScreen } from "../ctl/terminal.ts";
+
+/** A dying disk has thousands. `quorate utl verify` lists all. */
+const CORRUPTIONS_MAX = 20;
+
+export function corruptionText({ path, offset, detail }: Corruption): string {
+  return forScreen(Buffer.from(`${path} at offset ${offset}: ${detail}`));
+}
+
+export function revisionsText({ first, last }: { readonly first: number; readonly last: number }): string {
+  return first === last ? `revision ${first}` : `revisions ${first} to ${last}`;
+}
+
+/** `names`: how backups are called for people, by the paths that the copy has for them. */
+export function salvageLines(copy: SalvagedCopy, names: ReadonlyMap<string, string>): string[] {
+  const { path, corruptions, replayedCount, usedBackups, loss } = copy;
+  const more = corruptions.length - CORRUPTIONS_MAX;
+  const sources = [
+    "what is intact in its database",
+    ...(replayedCount > 0 ? [`${counted(replayedCount, "entry", "entries")} of its WAL`] : []),
+    ...usedBackups.map((each) => names.get(each) ?? each),
+  ];
+  return [
+    `${path} is corrupt:`,
+    ...corruptions.slice(0, CORRUPTIONS_MAX).map((each) => `  ${corruptionText(each)}`),
+    ...(more > 0 ? [`  and ${more} more`] : []),
+    `It is salvaged from ${sources.join(", and ")}. ${loss === null ? "No key, lease or user is lost." : "The salvage is incomplete:"}`,
+    ...(loss === null ? [] : lossLines(loss, copy.recreatedTtlSeconds)),
+  ];
+}
+
+export function lossLines(loss: Loss, recreatedTtlSeconds: number): string[] {
+  return [...keyLines(loss), ...unnamedLines(loss), ...tableLines(loss, recreatedTtlSeconds)].map(
+    (line) => `  ${line}`,
+  );
+}
+
+function keyLines({ keys, expiredKeys, uncertainKeys }: Loss): string[] {
+  const named = [...keys].sort(([one], [other]) => (one < other ? -1 : 1));
+  return [
+    ...named.map(([key, loss]) => {
+      if (loss.kind === "deletion")
+        return `${keyText(key)} has its value of revision ${loss.revision}, but may have been deleted since`;
+      const result =
+        loss.olderRevision === 0 ? "is lost" : `has gone back to its older value of revision ${loss.olderRevision}`;
+      return `${keyText(key)}, written at revision ${loss.revision}, ${result}`;
+    }),
+    ...expiredKeys.map((key) => `${keyText(key)} is left out: its last known value belongs to a lease that has ended`),
+    ...uncertainKeys.map(
+      (key) => `${keyText(key)} may be wrong: a write to it in the WAL depends on something that is lost`,
+    ),
+  ];
+}
+
+function unnamedLines({ unnamed, entries, isManifestIncomplete }: Loss): string[] {
+  const lines = unnamed.flatMap((each) => {
+    const { recordCount, mayHideChanges, likelyKeys, last } = each;
+    const what =
+      recordCount === null
+        ? `Changes in ${revisionsText(each)} may be lost`
+        : `${counted(recordCount, "change", "changes")} in ${revisionsText(each)} ${recordCount === 1 ? "is" : "are"} lost`;
+    const effect = mayHideChanges
+      ? `A key that was not written after revision ${last} may be missing, may have gone back to an older value, or may be back after its deletion.`
+      : "Those keys are missing, unless they were written again later.";
+    const hint =
+      likelyKeys.length === 0 ? [] : ["  The corrupt bytes suggest these keys, of which some may be wrong or missing:"];
+    return [
+      `${what}, and the names of their keys cannot be known. ${effect}`,
+      ...hint,
+      ...likelyKeys.map((key) => `    ${keyText(key)}`),
+    ];
+  });
+  for (const { firstIndex, lastIndex } of entries) {
+    const which =
+      lastIndex === Infinity
+        ? `Entries of the WAL from ${firstIndex} on, if there were any, are`
+        : firstIndex === lastIndex
+          ? `Entry ${firstIndex} of the WAL is`
+          : `Entries ${firstIndex} to ${lastIndex} of the WAL are`;
+    lines.push(
+      `${which} lost, and the names of their keys cannot be known. Any key may lack one of the last writes or deletions.`,
+    );
+  }
+  if (isManifestIncomplete) {
+    lines.push(
+      "Without the whole manifest, nothing shows whether the newest revision file is there, and dictionaries cannot be verified.",
+    );
+  }
+  return lines;
+}
+
+function tableLines({ areRowsLost, recreatedLeases, revokedRoles }: Loss, recreatedTtlSeconds: number): string[] {
+  if (!areRowsLost) return [];
+  const leases = recreatedLeases.map(
+    (id) =>
+      `Lease ${BigInt.asUintN(64, id).toString(16)} has keys and an unknown TTL: it gets one of ${recreatedTtlSeconds} s`,
+  );
+  const lines = [
+    "Changes of leases, users and roles may be lost: some may be missing, or be back after their removal.",
+    ...leases,
+  ];
+  if (revokedRoles === null) return lines;
+  return [
+    ...lines,
+    "It cannot be known who had access. So authentication is turned on, root gets a new password, and all other users lose their roles.",
+    ...[...revokedRoles].map(
+      ([user, roles]) => `  User ${quoted(user)} had the roles ${roles.map((role) => quoted(role)).join(", ")}`,
+    ),
+  ];
+}
+
+function keyText(key: string): string {
+  return quoted(Buffer.from(key, "latin1"));
+}
+
+function counted(count: number, one: string, many: string): string {
+  return `${count} ${count === 1 ? one : many}`;
+}

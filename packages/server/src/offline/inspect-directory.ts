@@ -1,0 +1,201 @@
+/**
+ * `quorate utl verify` and `dump`: read the files of a stopped member, corrupt or not. Nothing in the data directory is written, not even
+ * a lock, so they work on a volume that is mounted read-only.
+ */
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { RaftOp } from "@quorate/api";
+import { databasesIn } from "@quorate/member";
+import { effectsOf, type MemberFiles } from "@quorate/member/salvage";
+import { Backend, BboltStorage, noLeases, RecordSpan, RecordView, revisionsOf, Store, Tables } from "@quorate/mvcc";
+import { EntryType } from "@quorate/raft";
+import { type Corruption, NO_BYTES, silentLog } from "@quorate/world";
+import { salvageAdvice } from "../recovery/salvage-advice.ts";
+import { filesOf, type SalvagedCopy, salvageCopy } from "../recovery/salvaged-copy.ts";
+import type { Place } from "../recovery/successors.ts";
+import { DirectoryLockError } from "../world/directory-lock.ts";
+import { NodeDisk } from "../world/disk.ts";
+import { lockedFiles } from "../world/lock-table.ts";
+import { RefusedError, withSystemErrors } from "./errors.ts";
+import { SnapshotSource } from "./snapshot-source.ts";
+import { isInUse, retryWhileBusy } from "./stopped-member.ts";
+import { machineWorld } from "./unfinished-member.ts";
+
+/** One line of a dump. A bigint is an id. Bytes are borrowed until the row's visitor returns. */
+export type DumpRow = Readonly<Record<string, DumpValue | readonly DumpValue[]>>;
+type DumpValue = string | number | bigint | boolean | Uint8Array;
+
+const OP_NAMES: ReadonlyMap<number, string> = new Map(Object.entries(RaftOp).map(([name, op]) => [op, name]));
+
+export class InspectedDirectory {
+  readonly #place: Place;
+  readonly #files: MemberFiles;
+
+  /**
+   * Reads and verifies all files. `timeoutMs`: how long to wait for a member that runs; 0: for ever. Rejects with RefusedError,
+   * DirectoryLockError, or StorageVersionError or WalVersionError for the files of another release.
+   */
+  static open(place: Place, timeoutMs: number): Promise<InspectedDirectory> {
+    const { dataDirectory, walDirectory } = place;
+    const memberDirectory = `${dataDirectory}/member`;
+    return withSystemErrors(async () => {
+      if (databasesIn(new NodeDisk(), memberDirectory).length === 0) {
+        throw new RefusedError(`${dataDirectory} is no data directory of Quorate: there is no member/db in it`);
+      }
+      if (!existsSync(walDirectory)) {
+        throw new RefusedError(
+          `there is no ${walDirectory}: give the member's --wal-dir, or create that directory if the WAL is lost`,
+        );
+      }
+      await retryWhileBusy(timeoutMs, isInUse, async () => {
+        if (lockedFiles([`${memberDirectory}/lock`])?.length)
+          throw new DirectoryLockError(memberDirectory, "its member runs: stop it first");
+      });
+      return new InspectedDirectory(place);
+    });
+  }
+
+  private constructor(place: Place) {
+    this.#place = place;
+    this.#files = filesOf(place);
+  }
+
+  get corruptions(): readonly Corruption[] {
+    return this.#files.corruptions;
+  }
+
+  /** The revisions of which records cannot be read from the database, both ends included. */
+  get unreadableRevisions(): { readonly first: number; readonly last: number }[] {
+    return this.#files.database.holes.map(revisionsOf);
+  }
+
+  /** What was read and has passed. */
+  get totals(): {
+    readonly revision: number;
+    readonly records: number;
+    readonly commits: number;
+    readonly entries: number;
+  } {
+    const { database, log } = this.#files;
+    return {
+      revision: database.revision,
+      records: database.recordCount,
+      commits: database.commits.length,
+      entries: log.entries.length,
+    };
+  }
+
+  /** What to do about corruption that is not harmless. */
+  get advice(): string {
+    return salvageAdvice(this.#place);
+  }
+
+  /** The keys that a rescue would go on with, ascending. Works in the system's temporary directory. Returns what the salvage says of them. */
+  dumpKeys(visit: (row: DumpRow) => void): SalvagedCopy {
+    const directory = mkdtempSync(`${tmpdir()}/quorate-dump-`);
+    const remove = (): void => rmSync(directory, { recursive: true, force: true });
+    let source: SnapshotSource;
+    let copy: SalvagedCopy;
+    try {
+      copy = salvageCopy(
+        this.#place,
+        { scratch: `${directory}/work`, backupPaths: [], files: this.#files },
+        machineWorld(silentLog),
+      );
+      source = new SnapshotSource(copy.snapshotPath);
+    } finally {
+      // The open file stays readable, and nothing is left behind if the reader of the output ends the process.
+      remove();
+    }
+    try {
+      const backend = new Backend({ storage: new BboltStorage(copy.snapshotPath, source) });
+      const store = Store.open({
+        backend,
+        leases: noLeases,
+        log: silentLog,
+        restoreChunkRecords: Number.MAX_SAFE_INTEGER,
+      });
+      const { index } = store;
+      const span = new RecordSpan();
+      index.walk(NO_BYTES, null, {
+        visit: (slot) => {
+          if (!index.isLive(slot)) return true;
+          const node = index.newest(slot);
+          store.read(node, span);
+          visit(keyValueOf(span.buffer.subarray(span.start, span.end), index.main(node), index.sub(node)));
+          return true;
+        },
+      });
+      return copy;
+    } finally {
+      source.close();
+    }
+  }
+
+  /** Each record of the revision files that can be read: those that the manifest names, then those that were found without it. */
+  dumpRecords(visit: (row: DumpRow) => void): void {
+    const { database } = this.#files;
+    for (const records of [database.state.records(), database.foundRecords()]) {
+      for (const { main, sub, isTombstone, bytes } of records) {
+        if (bytes.length === 0) visit({ revision: main, sub, type: "RAISE" });
+        else if (isTombstone) visit({ revision: main, sub, type: "DELETE", key: keyValueOf(bytes, main, sub).key! });
+        else visit({ revision: main, sub, type: "PUT", ...keyValueOf(bytes, main, sub) });
+      }
+    }
+  }
+
+  /** Each commit that can be read. Rows of the tables are only named, because some hold hashes of passwords. */
+  dumpManifest(visit: (row: DumpRow) => void): void {
+    const nameOf = (id: number): string => `${id.toString(16).padStart(16, "0")}.rev`;
+    for (const { offset, edit, files, removedFileIds, section } of this.#files.database.commits) {
+      const tables = new Tables(section);
+      const applied = tables.get("meta", Buffer.from("consistent_index"));
+      visit({
+        offset,
+        size: edit.length,
+        ...(applied === undefined ? {} : { applied_index: Number(Buffer.from(applied).readBigUInt64BE()) }),
+        files: files.map(({ id }) => nameOf(id)),
+        last_revisions: files.map(({ lastMain }) => lastMain),
+        new_blocks: files.map(({ newBlockCount }) => newBlockCount),
+        removed_files: removedFileIds.map(nameOf),
+        tables: tables.names(),
+      });
+    }
+  }
+
+  /** Each entry that can be read. For a transaction the keys of both branches are given. */
+  dumpWal(visit: (row: DumpRow) => void): void {
+    for (const entry of this.#files.log.entries) {
+      const { op, user, puts, deletes } = effectsOf(entry);
+      const type =
+        entry.type !== EntryType.Normal ? "ConfChange" : entry.data.length === 0 ? "Empty" : OP_NAMES.get(op)!;
+      visit({
+        index: entry.index,
+        term: entry.term,
+        type,
+        size: entry.data.length,
+        ...(user === "" ? {} : { user }),
+        ...(puts.length === 0
+          ? {}
+          : { put_keys: puts.map(({ key }) => key), put_values: puts.map(({ value }) => value) }),
+        ...(deletes.length === 0
+          ? {}
+          : { delete_keys: deletes.map(({ key }) => key), delete_range_ends: deletes.map(({ rangeEnd }) => rangeEnd) }),
+      });
+    }
+  }
+}
+
+/** With the names that etcdctl's JSON has. */
+function keyValueOf(bytes: Uint8Array, main: number, sub: number): DumpRow {
+  const view = new RecordView();
+  view.parse(bytes, 0, bytes.length, main, sub);
+  return {
+    key: bytes.subarray(view.keyStart, view.keyEnd),
+    value: bytes.subarray(view.valueStart, view.valueEnd),
+    create_revision: view.createRevision,
+    mod_revision: view.modRevision,
+    version: view.version,
+    ...(view.lease === 0n ? {} : { lease: view.lease }),
+  };
+}

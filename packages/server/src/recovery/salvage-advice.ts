@@ -1,0 +1,17 @@
+/** The command that gets the data out of a corrupt data directory, for every message that has to name it. */
+import { shellWord } from "@quorate/world";
+import { hasLogElsewhere, type Place } from "./successors.ts";
+
+/** As it is typed in a shell. */
+export function rescueCommandFor(place: Place): string {
+  const wal = hasLogElsewhere(place) ? ` --wal-dir ${shellWord(place.walDirectory)}` : "";
+  return `quorate cluster rescue --data-dir ${shellWord(place.dataDirectory)}${wal}`;
+}
+
+/** For a tool that has found corruption, and does not know the rest of the cluster. It ends with the command. */
+export function salvageAdvice(place: Place): string {
+  return (
+    "if other members are healthy, start this one, which tells how it gets its data from them. Otherwise salvage the directory, and " +
+    `then start its member once: ${rescueCommandFor(place)}`
+  );
+}
