@@ -201,6 +201,13 @@ export class Lessor {
     this.#leases.get(id)?.keys.remove(key);
   }
 
+  /** The lease that the key is attached to; 0n if none. Looks at every lease. */
+  leaseOf(key: Uint8Array): bigint {
+    const text = Buffer.from(key).toString("latin1");
+    for (const lease of this.#leases.values()) if (lease.keys.atOrAfter(text) === text) return lease.id;
+    return 0n;
+  }
+
   get isPrimary(): boolean {
     return this.#isPrimary;
   }

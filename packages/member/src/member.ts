@@ -66,7 +66,7 @@ export interface MemberOwner {
   failed(error: Error): void;
   /** The database is damaged; the member goes on if it can (state/damage.ts). Must not call the member. Default: nothing. */
   damaged?(error: StorageDamagedError): void;
-  /** The leader's snapshot has replaced the damaged database. Must not call the member. Default: nothing. */
+  /** The leader's snapshot has replaced the damaged database, or a compaction has repaired it. Must not call the member. Default: nothing. */
   damageGone?(): void;
   /** The member knows a leader and has published its name: let clients in. */
   ready(): void;

@@ -73,15 +73,15 @@ test("no copy is taken while a member runs that has more, may have more, or foll
 
 test("something could be missing exactly if those that were not read are a majority", () => {
   const best = copy("own", 3, 60);
-  assert.match(missingText(roster(3), [1n], best), /^What b and c acknowledged .* after revision 60/);
-  assert.match(missingText(roster(5), [1n, 2n], best), /could be missing/);
+  assert.match(missingText(roster(3), [1n], best)!, /^What b and c acknowledged .* after revision 60/);
+  assert.match(missingText(roster(5), [1n, 2n], best)!, /could be missing/);
   for (const [count, seen] of [
     [3, [1n, 2n]],
     [2, [1n]],
     [4, [1n, 2n]],
     [5, [1n, 2n, 3n]],
   ] as const) {
-    assert.match(missingText(roster(count), seen, best), /no acknowledged write is missing/);
+    assert.match(missingText(roster(count), seen, best)!, /no acknowledged write is missing/);
   }
 });
 

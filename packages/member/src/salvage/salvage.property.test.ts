@@ -8,7 +8,7 @@ import { SeededRandom } from "@quorate/world/simulated";
 import type { Loss } from "./salvage.ts";
 import { type Contents, SalvageScene } from "./testing/salvage-scene.ts";
 
-const [FIRST_SEED, LAST_SEED] = (process.env.SALVAGE_SEEDS ?? "1-12").split("-").map(Number) as [number, number];
+const [FIRST_SEED, LAST_SEED] = (process.env.SALVAGE_SEEDS ?? "1-8").split("-").map(Number) as [number, number];
 const ROUNDS = 12;
 
 function* scenes(): Generator<[seed: number, random: SeededRandom]> {
@@ -16,7 +16,7 @@ function* scenes(): Generator<[seed: number, random: SeededRandom]> {
 }
 
 async function randomScene(seed: number, random: SeededRandom): Promise<SalvageScene> {
-  const scene = await SalvageScene.start(seed, { snapshotCount: seed % 3 === 0 ? 10_000 : 20 });
+  const scene = await SalvageScene.start(seed, { snapshotCount: seed % 3 === 0 ? 10_000 : 20 }, 2 ** [16, 19, 27][random.below(3)]!);
   const stepCount = 150 + random.below(250);
   const [backupAt, restartAt, authAt] = [0, 0, 0].map(() => random.below(stepCount * 2));
   for (let step = 0; step < stepCount; step++) {

@@ -22,8 +22,10 @@ export interface CompactionOptions {
   readonly hasRoom: () => boolean;
   /** A slice is done, and what it removed is to be flushed. */
   readonly stepped: () => void;
-  /** A slice has met damaged records. No compaction is carried out any more: each would have to read them. */
+  /** The compaction needs records that cannot be read. The next one that is accepted tries again. */
   readonly stuck: (error: StorageDamagedError) => void;
+  /** All compactions that were accepted are carried out. */
+  readonly finished: () => void;
 }
 
 /** Interval at which `hasRoom` is asked again. */
@@ -48,7 +50,8 @@ export class CompactionDriver {
 
   /** Call when there may be something to do: a compaction was accepted, or a reader let go of a revision. */
   run(): void {
-    if (this.#isRunning || this.#isStopped || this.#store.pendingCompactions === 0) return;
+    if (this.#isRunning || this.#isStopped || this.#store.pendingCompactions === 0 || this.#store.isCompactionStuck)
+      return;
     this.#isRunning = true;
     this.#lastWritten = this.#store.writtenRecords;
     this.#options.timers.after(0, this.#step);
@@ -73,7 +76,8 @@ export class CompactionDriver {
       hasMore = times.step(this.#store, Math.min(Math.max(wanted, batchLimit), batchLimit * LIMITS_MAX));
     } catch (error) {
       if (!(error instanceof StorageDamagedError)) throw error;
-      this.#isStopped = true;
+      this.#isRunning = false;
+      this.#options.stepped();
       this.#options.log.warn("compactions free no space as long as the database is damaged", { error });
       this.#options.stuck(error);
       return;
@@ -88,5 +92,6 @@ export class CompactionDriver {
     // A reader holds the compaction back; when it lets go, `run` is called again.
     if (this.#store.pendingCompactions > 0) return;
     this.#options.log.info("finished scheduled compaction", { "compact-revision": this.#store.compactRevision });
+    this.#options.finished();
   };
 }

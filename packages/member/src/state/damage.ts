@@ -4,7 +4,7 @@
  *
  *   a client's read, hash or snapshot   the call ends with DATA_LOSS (answers/answer.ts)
  *   a watcher                           all watch streams end, see {@link Damage.guard}
- *   a compaction                        none is carried out any more (compaction-driver.ts)
+ *   a compaction                        it drops the corrupt records if it keeps none of them, and is stuck otherwise (compactor.ts)
  *   an entry that is being applied      the member halts with {@link MemberHalted}, and writes nothing more into the database
  *
  * In each case the owner is told, and gets a whole database from another member if it can (opening/mending.ts).
@@ -53,7 +53,7 @@ export class Damage {
     this.#text ??= text;
   }
 
-  /** Another database has taken this one's place. Returns whether damage was known. */
+  /** Another database has taken this one's place, or this one is intact again. Returns whether damage was known. */
   forget(): boolean {
     const wasKnown = this.#text !== null;
     this.#text = null;

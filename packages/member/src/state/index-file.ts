@@ -107,6 +107,14 @@ export class IndexFileWriter {
     if (this.#unsaved >= dueRevisions) this.#save(slice);
   }
 
+  /** Begins to write the file, one slice a turn. One that is being written is given up, because it may be of an older revision. */
+  save(): void {
+    const wasWriting = this.#writing !== null;
+    this.abandon();
+    this.#save(this.#options.slice ?? SLICE);
+    if (wasWriting) this.#owner.released();
+  }
+
   /**
    * Call about twice a second. A member with time to spare keeps the file newer, which shortens its start after a crash, and that of an
    * observer which fetches it (bench/observers.ts, join).

@@ -34,6 +34,7 @@ import type { AppliedState } from "./applied-state.ts";
 import { Applier, type ApplierOwner } from "./applier.ts";
 import { CompactionDriver } from "./compaction-driver.ts";
 import { Damage } from "./damage.ts";
+import { DamageCheck } from "./damage-check.ts";
 import type { Databases } from "./databases.ts";
 import type { IndexFile } from "./index-file.ts";
 import { WriteBehind, type WriteBehindOptions } from "./write-behind.ts";
@@ -67,7 +68,7 @@ export interface StateMachineOwner extends ApplierOwner {
   failed(error: Error): void;
   /** See {@link Damage}. */
   damaged(error: StorageDamagedError): void;
-  /** A snapshot has taken the place of a database that was known to be damaged. */
+  /** A snapshot has taken the place of a database that was known to be damaged, or a compaction has dropped all corrupt records. */
   damageGone(): void;
 }
 
@@ -96,8 +97,10 @@ export class StateMachine {
   #applier: Applier;
   #writeBehind: WriteBehind;
   #compaction: CompactionDriver;
-  /** What keeps compactions of this state from being carried out; null if nothing does. */
+  /** What the last compaction that got stuck has met; null if none did. */
   #obstacle: StorageDamagedError | null = null;
+  /** Null unless a corrupt database is being read once more. */
+  #damageCheck: DamageCheck | null = null;
   /** Time of the flush after which the member last rested. */
   #restedSinceMs = -1;
   #isStopped = false;
@@ -114,7 +117,12 @@ export class StateMachine {
     this.#owner = owner;
     this.damage = new Damage(options.log, (error) => owner.damaged(error));
     parts.databases.watchDamage((storage, error) => {
-      if (storage === this.backend.storage) this.damage.found(error);
+      if (storage !== this.backend.storage) return;
+      // A check may have passed this place already.
+      this.#damageCheck?.cancel();
+      // With a checkpoint of the key index the next start need not read the corrupt records.
+      if (this.damage.text === null) options.timers.after(0, () => this.#writeBehind.saveIndex());
+      this.damage.found(error);
     });
     this.hub = new WatchHub({ ...options.watchLimits, source: this.damage.guard(state.store) });
     this.#state = state;
@@ -235,12 +243,22 @@ export class StateMachine {
 
   /** Calls back when every compaction accepted so far is carried out and flushed, or its store has been replaced. */
   whenCompacted(done: CompactedDone): void {
-    if (this.#obstacle !== null) return done(this.#obstacle);
+    if (this.store.isCompactionStuck) return done(this.#obstacle);
     this.#compactionWaits.add(done);
     this.store.whenCompacted({
       compacted: () => {
         if (this.#compactionWaits.delete(done)) this.whenFlushed(() => done(null));
       },
+    });
+  }
+
+  /** If the database is known to be corrupt, reads all of it, and forgets the corruption if it is gone. */
+  recheckDamage(): void {
+    if (this.damage.text === null || this.#isStopped || this.#isAbandoned) return;
+    this.#damageCheck?.cancel();
+    this.#damageCheck = new DamageCheck(this.backend.storage, this.#options.timers, () => {
+      this.#options.log.info("the database is intact again");
+      if (this.damage.forget()) this.#owner.damageGone();
     });
   }
 
@@ -273,6 +291,7 @@ export class StateMachine {
   /** Stops writing this state, because a snapshot is about to replace it or it cannot go on. {@link replace} or {@link drop} follows. */
   abandon(): void {
     this.#isAbandoned = true;
+    this.#damageCheck?.cancel();
     this.#writeBehind.abandon();
     this.#compaction.stop();
   }
@@ -308,6 +327,7 @@ export class StateMachine {
   /** Stops compactions. {@link close} follows. */
   stop(): void {
     this.#isStopped = true;
+    this.#damageCheck?.cancel();
     this.#compaction.stop();
   }
 
@@ -364,6 +384,11 @@ export class StateMachine {
         this.#obstacle = error;
         for (const done of this.#compactionWaits) done(error);
         this.#compactionWaits.clear();
+        // A start does not use a checkpoint from before the compacted revision.
+        this.#writeBehind.saveIndex();
+      },
+      finished: () => {
+        if (this.damage.text !== null) this.whenFlushed(() => this.recheckDamage());
       },
     });
   }

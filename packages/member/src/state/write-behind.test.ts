@@ -129,6 +129,7 @@ test("the more is written, the larger a compaction's slices and the shorter its 
     hasRoom: () => true,
     stepped: () => {},
     stuck: assert.ifError,
+    finished: () => {},
   }).run();
   for (const { written } of steps) {
     writtenRecords += written;
@@ -170,6 +171,7 @@ test("a compaction waits for storage to take what it has dropped, and then goes 
     hasRoom: () => writeBehind.takesDrops,
     stepped: () => writeBehind.applied(0),
     stuck: assert.ifError,
+    finished: () => {},
   });
   driver.run();
   for (let i = 0; i < 1000; i++) world.fireNext(world.nowMs + 1000);

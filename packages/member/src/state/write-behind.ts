@@ -153,6 +153,11 @@ export class WriteBehind {
     if (!this.#isClosing) this.#parts.indexFile.saveIfQuiet();
   }
 
+  /** Begins to write the checkpoint of the key index, however little has changed. */
+  saveIndex(): void {
+    if (!this.#isClosing) this.#parts.indexFile.save();
+  }
+
   /** Stops flushing and marking, because another state takes this one's place. Waiting callers go on waiting. */
   abandon(): void {
     this.#isAbandoned = true;

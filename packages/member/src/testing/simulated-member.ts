@@ -19,6 +19,8 @@ export interface SimulatedMemberOptions {
   readonly seed?: number;
   /** Default 2 MiB: an entry may take half of one. */
   readonly segmentBytes?: number;
+  /** The size at which the storage seals a file. Default 64 KiB. */
+  readonly fileBytes?: number;
   /** Replace {@link DEFAULT_SETTINGS}. */
   readonly settings?: Partial<MachineSettings>;
   /** The members of a new cluster: their peer URLs by name. Default: the machine's member alone. */

@@ -28,6 +28,7 @@ import {
   type Table,
   type TableChange,
   TableKeySizeError,
+  type UnreadableDrop,
 } from "./storage.ts";
 
 export interface BackendOptions {
@@ -62,6 +63,7 @@ export class Backend {
   /** Records dropped since the last flush began; the first #sealedDrops belong to whole entries. */
   #drops = new DropList();
   #sealedDrops = 0;
+  readonly #unreadableDrops: UnreadableDrop[] = [];
   #recordCount = 0;
   #writtenRecords = 0;
   #sealedRecordCount = 0;
@@ -122,7 +124,7 @@ export class Backend {
   }
 
   get #unflushedDrops(): number {
-    return this.#drops.length + this.#flushingDrops.length;
+    return this.#drops.length + this.#flushingDrops.length + this.#unreadableDrops.length;
   }
 
   /** Records added since the backend was made. */
@@ -199,6 +201,15 @@ export class Backend {
   drop(main: number, sub: number, isTombstone: boolean): void {
     assert(!this.#isScanning, "nothing is dropped during a scan");
     this.#drops.add(main, sub, isTombstone);
+  }
+
+  /**
+   * Removes the records that a StorageDamagedError has named, for a compaction that keeps none of them. Call it between entries. Scans
+   * that come to them fail until the next batch is durable.
+   */
+  dropUnreadable(drop: UnreadableDrop): void {
+    assert(!this.isHeld && !this.#isScanning, "unreadable records are dropped between entries");
+    this.#unreadableDrops.push(drop);
   }
 
   /**
@@ -293,8 +304,10 @@ export class Backend {
     const position = this.#sealedPosition;
     const changes = this.#sealedChanges;
     this.stamps.takeChanges((key, value) => changes.put("stamps", key, value));
+    const unreadableDrops = this.#unreadableDrops.splice(0);
+    const hasDrops = this.#sealedDrops > 0 || unreadableDrops.length > 0;
     // Without changes the batch is empty, and storage completes it without touching the disk.
-    if (this.#sealedRecordCount > 0 || this.#sealedDrops > 0 || changes.count > 0 || this.#isAppliedAhead()) {
+    if (this.#sealedRecordCount > 0 || hasDrops || changes.count > 0 || this.#isAppliedAhead()) {
       changes.put("meta", CONSISTENT_INDEX, bigEndian64(index));
       if (term > 0) changes.put("meta", TERM, bigEndian64(term));
     }
@@ -313,6 +326,7 @@ export class Backend {
       regions: this.#log.regionsBefore(position),
       recordCount: this.#flushingRecordCount,
       drops: this.#flushingDrops.toPairs(),
+      unreadableDrops,
       changes: changes.toArray(),
     };
     this.storage.commit(batch, (error) => {

@@ -90,6 +90,8 @@ export interface Storage {
     done: (error: Error | null, cut: DatabaseCut | null) => void,
     options?: SnapshotOptions,
   ): SnapshotTask;
+  /** Reads from the disk what scans take from memory: the dictionaries of files. Throws {@link StorageDamagedError}. */
+  verifyDictionaries?(): void;
   /** Releases what only commits need, when none are expected for a while. The next commit gets it back. */
   rest(): void;
   /**
@@ -136,8 +138,15 @@ export interface StorageBatch {
   readonly recordCount: number;
   /** Revisions to remove, as pairs (main, sub × 2 + 1 if a tombstone). Absent ones are ignored. */
   readonly drops: Float64Array;
+  /** Records to remove without reading them, each as a {@link StorageDamagedError} of this storage has named them. Default: none. */
+  readonly unreadableDrops?: readonly UnreadableDrop[];
   /** At most one change of each key. */
   readonly changes: readonly TableChange[];
+}
+
+export interface UnreadableDrop {
+  readonly path: string;
+  readonly records: RecordRange;
 }
 
 /** A run of frames: `shared[start, end)`, in shared memory so that a worker can read it in place. */

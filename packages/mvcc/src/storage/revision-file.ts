@@ -9,6 +9,7 @@
  */
 import { MalformedMessage, type Reader, type Writer } from "@quorate/protobuf";
 import {
+  isInRange,
   RECORD_OVERHEAD_BYTES,
   type RecordPosition,
   type RecordRange,
@@ -164,6 +165,24 @@ export class RevisionFile {
     this.droppedBytes += RECORD_OVERHEAD_BYTES + sizeBytes;
     this.#unnotedStart = Math.min(this.#unnotedStart, at);
     this.#unnotedEnd = Math.max(this.#unnotedEnd, at + 1);
+  }
+
+  /**
+   * Drops all records of the blocks that begin in the range. Their sizes cannot be read, so only their overhead counts as dropped
+   * until the file is rewritten.
+   */
+  dropBlocksIn(records: RecordRange): void {
+    let isAnyLeft = false;
+    for (let block = 0; block < this.blockCount; block++) {
+      if (!isInRange(this.rangeOf(block).from, records)) {
+        isAnyLeft ||= !this.isDead(block);
+        continue;
+      }
+      for (let ordinal = this.#ordinals[block]!; ordinal < this.#ordinals[block + 1]!; ordinal++) {
+        if (!this.isDropped(ordinal)) this.drop(ordinal, 0);
+      }
+    }
+    if (!isAnyLeft) this.droppedBytes = this.sizeBytes;
   }
 
   /** Writes what the manifest lacks, and takes it as noted. */

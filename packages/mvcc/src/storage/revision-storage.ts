@@ -194,6 +194,14 @@ export class RevisionStorage implements Storage {
     }
   }
 
+  verifyDictionaries(): void {
+    try {
+      for (const file of this.#catalog.files) if (file.liveBytes > 0) this.#reader.dictionaryOf(file);
+    } catch (error) {
+      throw this.#reported(error);
+    }
+  }
+
   sizeBytes(): number {
     return this.#sizeBytes;
   }

@@ -17,7 +17,7 @@
  */
 import type { DiskFile } from "@quorate/world";
 import { FRAME_HEADER_BYTES, FrameView } from "../backend/record-frame.ts";
-import { type StorageBatch, StorageDamagedError } from "../backend/storage.ts";
+import { isInRange, type StorageBatch, StorageDamagedError, type UnreadableDrop } from "../backend/storage.ts";
 import type { Catalog } from "./catalog.ts";
 import { Appender, sealedBytesOf } from "./file-writer.ts";
 import {
@@ -151,7 +151,7 @@ class WrittenDatabase {
     }
   }
 
-  #commit({ regions, drops, changes }: StorageBatch): Change {
+  #commit({ regions, drops, unreadableDrops = [], changes }: StorageBatch): Change {
     if (regions.length > 0) this.#resumeLastFile();
     this.#committedBytes = 0;
     for (const { shared, start, end } of regions) {
@@ -164,6 +164,7 @@ class WrittenDatabase {
       this.#committedBytes += end - start;
     }
     this.#appender.sync();
+    for (const drop of unreadableDrops) this.#dropUnreadable(drop);
     this.#drop(drops);
     return this.#note([], sectionOf(changes));
   }
@@ -187,6 +188,24 @@ class WrittenDatabase {
       const file = this.#reader.drop(drops[i]!, drops[i + 1]! >>> 1, (drops[i + 1]! & 1) === 1);
       if (file !== null && this.#rewrite?.sources.includes(file)) this.#rewrite.drops.push(drops[i]!, drops[i + 1]!);
     }
+  }
+
+  #dropUnreadable({ path, records }: UnreadableDrop): void {
+    const file = this.#catalog.files.find(({ name }) => path === `${this.#directory}/${name}`);
+    if (file === undefined) {
+      // A rewrite has copied the records before they were corrupted, into blocks that they share with others.
+      const drops: number[] = [];
+      this.#reader.scan(records.from.main, records.from.sub, {
+        visit: (main, sub, isTombstone) =>
+          isInRange({ main, sub }, records) && drops.push(main, sub * 2 + (isTombstone ? 1 : 0)) > 0,
+      });
+      return this.#drop(drops);
+    }
+    // A rewrite under way may have copied the records, and the file's dictionary may be what is corrupt.
+    if (this.#rewrite?.sources.includes(file)) this.#abandonRewrite();
+    if (this.#appender.file === file) this.#appender.close();
+    file.dropBlocksIn(records);
+    this.#damaged.delete(file);
   }
 
   /** Makes the changes of the catalog durable. `removed` were taken out of it. */

@@ -15,17 +15,20 @@
  *  - jobs run one at a time, in order, and none starts while a reader has pinned an older revision;
  *  - a compaction hash is taken only if the previous compaction was finished and this one runs from start to end
  *    without a restart. Otherwise it would cover fewer records than on other members, and equal members would look
- *    different.
+ *    different;
+ *  - a compaction that keeps a record which cannot be read is stuck, and drops nothing behind it: otherwise it could drop the
+ *    tombstone of a put that stays. The next compaction takes its place, and begins from the start.
  *
  * A step changes nothing that a reader may ask for. Steps belong to no entry: each seals its work by telling the
  * backend the applied index again, so they must come between entries.
  */
-import { assert } from "@quorate/world";
+import { assert, quoted } from "@quorate/world";
 import { HISTORY_KEY_BYTES, type Revision, readHistoryKey, writeHistoryKey } from "../backend/history-key.ts";
 import type { StampSweep } from "../backend/stamps.ts";
-import type { RecordVisitor, Storage } from "../backend/storage.ts";
+import { type RecordVisitor, type Storage, StorageDamagedError } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
 import type { KeptAt } from "../key-index/past-nodes.ts";
+import { NeededRecordSearch } from "./corrupt-records.ts";
 import { type CompactionHashes, KvHashing } from "./hash.ts";
 import { RecordView } from "./key-value.ts";
 import { CompactedError, FutureRevisionError } from "./requests.ts";
@@ -91,6 +94,18 @@ export class Compactor {
     this.#scheduled = revision;
     state.backend.put("meta", SCHEDULED, encodeRevision(revision));
     this.#jobs.push(new Job(revision, isPreviousFinished ? previous : null));
+    if (this.isStuck) this.#joinJobs();
+  }
+
+  /** The only job needs records that cannot be read, and has not changed the index. Nothing is done until the next is accepted. */
+  get isStuck(): boolean {
+    return this.#jobs[0]?.isStuck === true;
+  }
+
+  /** Puts one job at the newest revision in the place of all. */
+  #joinJobs(): void {
+    const job = new Job(this.#scheduled, null);
+    for (const { waiters } of this.#jobs.splice(0, Infinity, job)) job.waiters.push(...waiters);
   }
 
   /** Calls the waiter when all jobs queued now are carried out: at once if there are none. */
@@ -137,15 +152,24 @@ export class Compactor {
 
   /**
    * Works for about as long as `budget` records take. True if there is more to do now; false if the queue is empty or a
-   * pin holds it back, in which case the caller tries again after an unpin.
+   * pin holds it back, in which case the caller tries again after an unpin. Throws StorageDamagedError once when it gets stuck.
    */
   step(budget: number): boolean {
     const job = this.#jobs[0];
-    if (job === undefined || this.isHeld) return false;
+    if (job === undefined || job.isStuck || this.isHeld) return false;
     const { index, backend, counts } = this.#state;
     job.sweep ??= this.#sweepOf(job);
     if (job.cursor === 0) counts.recordSlices++;
-    if (!job.sweep.step(budget)) {
+    const isSweeping = job.sweep.step(budget);
+    const { obstacle } = job.sweep;
+    if (obstacle !== null) {
+      backend.applied(backend.appliedIndex, backend.appliedTerm);
+      job.isStuck = true;
+      if (this.#jobs.length === 1) throw obstacle;
+      this.#joinJobs();
+      return !this.isHeld;
+    }
+    if (!isSweeping) {
       counts.indexSlices++;
       job.cursor = index.compactSlice(job.revision, job.cursor, budget * NODES_PER_RECORD);
     }
@@ -193,6 +217,7 @@ class Job {
   sweep: RecordSweep | null = null;
   /** Position in the index; 0 before the first slice, -1 after the last. */
   cursor = 0;
+  isStuck = false;
 
   constructor(revision: number, previous: number | null) {
     this.revision = revision;
@@ -228,7 +253,12 @@ const BYTES_PER_RECORD = 4096;
  * nothing before this ends.
  */
 class RecordSweep implements RecordVisitor {
-  readonly hashing: KvHashing | null;
+  /** Null if no hash is taken, or records had to be left out of it. */
+  hashing: KvHashing | null;
+  /** Why the sweep cannot go on; null while it can. */
+  obstacle: StorageDamagedError | null = null;
+  /** The scan has come to records that cannot be read, and waits for the search. */
+  #corrupt: { readonly error: StorageDamagedError; readonly search: NeededRecordSearch } | null = null;
   readonly #state: StoreState;
   readonly #revision: number;
   readonly #kept: KeptAt;
@@ -252,20 +282,56 @@ class RecordSweep implements RecordVisitor {
   /** Goes through about `budget` records, or fewer large ones; false when there are no more. */
   step(budget: number): boolean {
     if (this.#isDone) return false;
+    if (this.#corrupt !== null) return this.#passCorrupt(this.#corrupt.error, this.#corrupt.search, budget);
     if (this.hashing?.prepare(budget)) return true;
     const { backend, counts } = this.#state;
     const kept = this.#kept;
     // `walked` counts from the beginning of the sweep, and only the nodes of this slice are to count.
     this.#left = budget + kept.walked / NODES_PER_RECORD;
-    backend.scanRecords(this.#nextMain, this.#nextSub, this);
+    this.#scan();
     const doomed = this.#doomed;
     for (let i = 0; i < doomed.length; i += 3) backend.drop(doomed[i]!, doomed[i + 1]!, doomed[i + 2] === 1);
     counts.compactedRecords += doomed.length / 3;
     doomed.length = 0;
     // If there is time left, the scan has come to the last record or past the revision.
-    this.#isDone = this.#hasTime();
+    this.#isDone = this.#hasTime() && this.#corrupt === null && this.obstacle === null;
     if (this.#isDone) this.#stamps.finish();
     return !this.#isDone;
+  }
+
+  #scan(): void {
+    try {
+      this.#state.backend.scanRecords(this.#nextMain, this.#nextSub, this);
+    } catch (error) {
+      if (!(error instanceof StorageDamagedError)) throw error;
+      const { records } = error;
+      if (records === null) this.obstacle = error;
+      else if (records.from.main <= this.#revision) {
+        this.#corrupt = { error, search: new NeededRecordSearch(this.#state, records, this.#revision, this.#kept) };
+      }
+    }
+  }
+
+  #passCorrupt(error: StorageDamagedError, search: NeededRecordSearch, budget: number): true {
+    if (search.step(budget * NODES_PER_RECORD)) return true;
+    const { backend, log } = this.#state;
+    const { range, keyCount, keys } = search;
+    if (search.isNeeded) {
+      const fields = { "key-count": keyCount, keys: keys.map((key) => quoted(key)).join(" "), error };
+      log.warn(
+        "a compaction needs corrupt records; overwrite or delete their keys, and compact at a later revision",
+        fields,
+      );
+      this.obstacle = error;
+      return true;
+    }
+    log.warn("a compaction drops corrupt records, none of which it needs", { error });
+    backend.dropUnreadable({ path: error.path, records: range });
+    this.hashing = null;
+    this.#corrupt = null;
+    this.#nextMain = range.until.main;
+    this.#nextSub = range.until.sub;
+    return true;
   }
 
   /** Called by the scan. */

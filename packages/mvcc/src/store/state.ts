@@ -124,6 +124,8 @@ export interface LeaseBook {
   attach(lease: bigint, key: Uint8Array): void;
   /** The inverse of an earlier attach. */
   detach(lease: bigint, key: Uint8Array): void;
+  /** The lease that the key is attached to; 0n if none. May be slow: it is asked only when the key's record cannot be read. */
+  leaseOf?(key: Uint8Array): bigint;
 }
 
 /** A book without leases, for tools that only look at data. */

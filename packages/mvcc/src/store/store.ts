@@ -364,6 +364,11 @@ export class Store {
     return this.#compactor.step(budget);
   }
 
+  /** The pending compaction needs records that cannot be read. The next one tries again. */
+  get isCompactionStuck(): boolean {
+    return this.#compactor.isStuck;
+  }
+
   /** Number of compactions that were accepted and are not finished. */
   get pendingCompactions(): number {
     return this.#compactor.jobCount;
@@ -413,11 +418,12 @@ export class Store {
    * result until it returns false, or cancel it. The checkpoint is of this moment, whatever is put meanwhile. It may be
    * used only once storage has everything applied until now, so put the file in place after the flush that follows.
    *
-   * Null if there can be no checkpoint now: while a compaction is pending, which comes first; when nothing was ever
+   * Null if there can be no checkpoint now: while a compaction is pending and not stuck, which comes first; when nothing was ever
    * written; or when restoring a snapshot has raised the revision, which a checkpoint cannot express.
    */
   startCheckpoint(write: CheckpointWriter): CheckpointTask | null {
-    if (this.#compactor.jobCount > 0 || !this.#state.bumps.isEmpty) return null;
+    const isCompacting = this.#compactor.jobCount > 0 && !this.#compactor.isStuck;
+    if (isCompacting || !this.#state.bumps.isEmpty) return null;
     const header = checkpointHeader(this.#state, this.#compactor.finishedRevision);
     return header === null ? null : new CheckpointTask(this.#state, this.#compactor, header, write);
   }

@@ -13,6 +13,7 @@
  * Hot: bench/store.ts. One object per store, reused; a put allocates nothing unless a lease is involved.
  */
 import { assert, type Pace, type Paced } from "@quorate/world";
+import { StorageDamagedError } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
 import { NodeList } from "../key-index/revision-nodes.ts";
 import { readingCost } from "./compare.ts";
@@ -335,7 +336,16 @@ export class WriteTxn {
     if (!index.hasLease(slot)) return 0n;
     const node = index.newest(slot);
     this.copied(index.sizeBytes(node));
-    return this.#state.view(node).lease;
+    try {
+      return this.#state.view(node).lease;
+    } catch (error) {
+      // A corrupt key can still be overwritten or deleted, which is how it is repaired.
+      const { leases } = this.#state;
+      if (!(error instanceof StorageDamagedError) || leases.leaseOf === undefined) throw error;
+      const key = new Uint8Array(index.keyLength(slot));
+      index.copyKey(slot, key, 0);
+      return leases.leaseOf(key);
+    }
   }
 
   /** A lease that does not exist has no keys attached: a restart found it missing and attached none. */

@@ -17,6 +17,7 @@ export function recallDamage(member: Member, config: Config, log: Log): void {
   if (!existsSync(path)) return;
   const text = readFileSync(path, "utf8");
   member.state.damage.recall(text);
+  member.state.recheckDamage();
   log.warn(`${text}; it serves the rest until it is repaired`);
   advise(config, log);
 }

@@ -288,9 +288,10 @@ export class Site {
   }
 }
 
-/** A member whose database is lost altogether still has its log. */
+/** A member whose database is lost altogether still has its log, and the note of whose database it was. */
 function holdsMember({ dataDirectory, walDirectory }: Place): boolean {
-  return holdDatabase(`${dataDirectory}/member`) || Wal.exists({ disk: new NodeDisk(), directory: walDirectory });
+  if (holdDatabase(`${dataDirectory}/member`)) return true;
+  return existsSync(`${dataDirectory}/member/owner`) && Wal.exists({ disk: new NodeDisk(), directory: walDirectory });
 }
 
 /** Whether a process uses the data directory. Rejects with the system's error. */

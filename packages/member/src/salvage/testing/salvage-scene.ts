@@ -44,9 +44,9 @@ export class SalvageScene {
     this.simulated = simulated;
   }
 
-  /** Segments and files are small, so that a few hundred writes release some and rewrite others. */
-  static async start(seed: number, settings: Partial<MachineSettings> = {}): Promise<SalvageScene> {
-    return new SalvageScene(await SimulatedMember.serving({ seed, segmentBytes: 32 * 1024, settings }));
+  /** Segments are small, so that a few hundred writes release some. With a small `fileBytes` they also rewrite files and the manifest. */
+  static async start(seed: number, settings: Partial<MachineSettings> = {}, fileBytes: number = 2 ** 27): Promise<SalvageScene> {
+    return new SalvageScene(await SimulatedMember.serving({ seed, segmentBytes: 32 * 1024, settings, fileBytes }));
   }
 
   get disk(): SimDisk {

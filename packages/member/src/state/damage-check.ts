@@ -1,0 +1,51 @@
+/** Reads a database that was found corrupt once more, in slices, to see whether a compaction has dropped all that was corrupt. */
+import { type RecordVisitor, type Storage, StorageDamagedError } from "@quorate/mvcc";
+import type { Timers } from "@quorate/world";
+
+/** Bytes of records that one turn reads: about a millisecond's work. */
+const SLICE_BYTES = 512 * 1024;
+const RECORD_BYTES = 256;
+
+export class DamageCheck implements RecordVisitor {
+  readonly #storage: Storage;
+  readonly #timers: Timers;
+  readonly #passed: () => void;
+  #nextMain = 0;
+  #nextSub = 0;
+  #leftBytes = 0;
+  #isCancelled = false;
+
+  /** Begins in the next turn. `passed` is called if everything could be read. Otherwise the storage reports what could not. */
+  constructor(storage: Storage, timers: Timers, passed: () => void) {
+    this.#storage = storage;
+    this.#timers = timers;
+    this.#passed = passed;
+    timers.after(0, () => this.#step());
+  }
+
+  cancel(): void {
+    this.#isCancelled = true;
+  }
+
+  /** Called by the scan. */
+  visit(main: number, sub: number, _isTombstone: boolean, _bytes: Uint8Array, start: number, end: number): boolean {
+    this.#nextMain = main;
+    this.#nextSub = sub + 1;
+    this.#leftBytes -= RECORD_BYTES + end - start;
+    return this.#leftBytes > 0;
+  }
+
+  #step(): void {
+    if (this.#isCancelled) return;
+    this.#leftBytes = SLICE_BYTES;
+    try {
+      this.#storage.scanRecords(this.#nextMain, this.#nextSub, this);
+      if (this.#leftBytes > 0) this.#storage.verifyDictionaries?.();
+    } catch (error) {
+      if (error instanceof StorageDamagedError) return;
+      throw error;
+    }
+    if (this.#leftBytes > 0) this.#passed();
+    else this.#timers.after(1, () => this.#step());
+  }
+}

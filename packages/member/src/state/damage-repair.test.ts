@@ -1,0 +1,123 @@
+/** A lone member repairs a corrupt block by itself once the block's keys are overwritten and compacted. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import * as messages from "@quorate/api/messages";
+import { StorageDamagedError } from "@quorate/mvcc";
+import { silentLog } from "@quorate/world";
+import { SalvageScene } from "../salvage/testing/salvage-scene.ts";
+
+const KEYS = Array.from({ length: 60 }, (_, i) => `key/${String(i).padStart(2, "0")}`);
+const FIRST_BLOCK = 128 * 1024;
+const oldValueOf = (key: string): string => `${"the same for all ".repeat(5)}${key}`;
+
+/** A running member with all keys in one transaction, the first few under a lease, whose oldest file is corrupt at `position`. */
+async function corrupted(position: number): Promise<{ scene: SalvageScene; corruptKeys: string[] }> {
+  const scene = await SalvageScene.start(1);
+  scene.call("Lease/LeaseGrant", messages.LeaseGrantRequest, { ID: 7n, TTL: 1000 });
+  const success = KEYS.map((key, i) => ({
+    requestPut: { key: Buffer.from(key), value: Buffer.from(oldValueOf(key)), lease: i < 3 ? 7n : 0n },
+  }));
+  scene.call("KV/Txn", messages.TxnRequest, { success });
+  scene.flush();
+  scene.put("last", "1");
+  await scene.restart();
+  const path = scene.paths().find((each) => each.endsWith(".rev"))!;
+  scene.disk.damage(path, position, Uint8Array.of(1, 2, 3, 4));
+  const { storage } = scene.simulated;
+  assert.throws(() => {
+    storage.verifyDictionaries!();
+    storage.scanRecords(0, 0, { visit: () => true });
+  });
+  scene.flush();
+  // No block has more.
+  const corruptKeys = KEYS.slice(0, 32);
+  return { scene, corruptKeys };
+}
+
+function compact(scene: SalvageScene): void {
+  scene.call("KV/Compact", messages.CompactionRequest, { revision: scene.simulated.member.state.store.revision });
+  scene.flush();
+}
+
+function valueAt(scene: SalvageScene, key: string): string | undefined {
+  const answer = scene.call("KV/Range", messages.RangeRequest, { key: Buffer.from(key) });
+  const [found] = messages.RangeResponse.decode(answer, 0, answer.length).kvs;
+  return found && Buffer.from(found.value).toString();
+}
+
+const damageOf = (scene: SalvageScene): string | null => scene.simulated.member.state.damage.text;
+
+test("a corrupt block is dropped once its keys are overwritten or deleted and compacted, also for a start after a kill", async () => {
+  const { scene, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
+  const [deleted, ...overwritten] = corruptKeys as [string, ...string[]];
+  scene.call("KV/DeleteRange", messages.DeleteRangeRequest, { key: Buffer.from(deleted) });
+  for (const key of overwritten) scene.put(key, "new");
+  assert.notEqual(damageOf(scene), null);
+  compact(scene);
+  assert.equal(damageOf(scene), null);
+  scene.put("later", "1");
+  compact(scene);
+  scene.end("kill");
+  assert.deepEqual(scene.read().corruptions, []);
+  scene.disk.remove("/data/member/index");
+  await scene.simulated.boot();
+  const expected = KEYS.map((key) =>
+    key === deleted ? undefined : overwritten.includes(key) ? "new" : oldValueOf(key),
+  );
+  assert.deepEqual([KEYS.map((key) => valueAt(scene, key)), damageOf(scene)], [expected, null]);
+});
+
+test("a compaction that needs a corrupt record names its key, leaves a member that starts, and the next one tries again", async () => {
+  const { scene, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
+  const kept = corruptKeys[4]!;
+  for (const key of corruptKeys) if (key !== kept) scene.put(key, "new");
+  compact(scene);
+  assert.notEqual(damageOf(scene), null);
+  scene.end("kill");
+  const named: unknown[] = [];
+  const log = {
+    ...silentLog,
+    warn: (_: string, fields?: unknown) => named.push((fields as { keys?: string }).keys ?? []),
+  };
+  const opening = scene.simulated.openOver({ clock: scene.simulated.world, timers: scene.simulated.world, log });
+  (await opening)!.start();
+  scene.flush();
+  assert.deepEqual(named.flat(), [`"${kept}"`]);
+  scene.put(kept, "new");
+  compact(scene);
+  assert.deepEqual(
+    [damageOf(scene), valueAt(scene, kept), valueAt(scene, KEYS[40]!)],
+    [null, "new", oldValueOf(KEYS[40]!)],
+  );
+});
+
+test("a compaction up to a revision before a corrupt block is carried out, and the corruption is not forgotten", async () => {
+  const scene = await SalvageScene.start(1);
+  for (const value of ["1", "2"]) scene.put("early", value);
+  scene.flush();
+  scene.put("late", "1");
+  scene.flush();
+  const path = scene.paths().find((each) => each.endsWith(".rev"))!;
+  scene.disk.damage(path, scene.disk.contents(path).length - 6, Uint8Array.of(1, 2, 3));
+  scene.call("KV/Compact", messages.CompactionRequest, { revision: 3 });
+  scene.flush();
+  assert.deepEqual(
+    [scene.simulated.member.state.store.pendingCompactions, damageOf(scene)],
+    [0, "this member's database is damaged at revision 4"],
+  );
+});
+
+test("a corrupt dictionary is not forgotten while its file has records", async () => {
+  const { scene } = await corrupted(0);
+  compact(scene);
+  assert.notEqual(damageOf(scene), null);
+});
+
+test("a key under a lease can be overwritten although its record cannot be read, and leaves its lease", async () => {
+  const { simulated } = (await corrupted(FIRST_BLOCK + 5)).scene;
+  simulated.storage.readRecord = () => {
+    throw new StorageDamagedError("simulated", 0, "corrupt");
+  };
+  simulated.call("/etcdserverpb.KV/Put", messages.PutRequest, { key: Buffer.from(KEYS[0]!) }, messages.PutResponse);
+  assert.deepEqual([simulated.failure, simulated.member.state.lessor.keyCount(7n)], [null, 2]);
+});
