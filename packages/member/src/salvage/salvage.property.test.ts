@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { inspect } from "node:util";
 import { SeededRandom } from "@quorate/world/simulated";
 import type { Loss } from "./salvage.ts";
 import { type Contents, SalvageScene } from "./testing/salvage-scene.ts";
@@ -114,16 +115,16 @@ function assertCovered(scene: SalvageScene, loss: Loss, contents: Contents, what
     if (found !== undefined)
       assert.ok(scene.wasSent(key, found.value), `${what}: ${key} has a value that nobody wrote`);
     if (right?.value === found?.value && right?.lease === found?.lease) continue;
-    const changedAt = scene.changedAt.get(key) ?? 0;
+    const changedAt = scene.changedAt.get(key) ?? [];
     const isInHole = loss.unnamed.some(
       ({ first, last, mayHideChanges }) =>
-        first <= changedAt && changedAt <= last && (mayHideChanges || found === undefined),
+        changedAt.some((at) => first <= at && at <= last) && (mayHideChanges || found === undefined),
     );
     const isNamed = loss.keys.has(key) || loss.uncertainKeys.includes(key) || loss.expiredKeys.includes(key);
     const isInLostEntry = loss.entries.some(({ firstIndex }) => firstIndex <= scene.changedByEntry.get(key)!);
     assert.ok(
       isNamed || isInHole || isInLostEntry,
-      `${what}: ${key}, changed at ${changedAt}, is ${found?.value} for ${right?.value}`,
+      `${what}: ${key}, changed at ${changedAt}, is of ${found?.modRevision}: ${inspect(loss)}`,
     );
   }
   for (const { lease } of contents.keys.values()) assert.ok(lease === 0n || contents.leases.includes(lease), what);

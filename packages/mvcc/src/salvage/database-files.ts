@@ -214,10 +214,11 @@ export class DatabaseFiles {
     for (const file of this.#found)
       for (const each of this.#readFound(file)) if (!("bytes" in each)) miss(each.from, each.until);
     let last: RecordPosition = { main: this.state.revision, sub: Number.POSITIVE_INFINITY };
-    for (const { main, sub } of this.foundRecords()) {
+    for (const { main, sub, bytes } of this.foundRecords()) {
       if (main < start.main) continue;
       const follows = main === last.main ? sub === last.sub + 1 : main === last.main + 1 && sub === 0;
-      if (!follows) miss(last.main < start.main ? start : behind(last), { main, sub });
+      // An empty record raises the revision, after a restore.
+      if (!follows && bytes.length > 0) miss(last.main < start.main ? start : behind(last), { main, sub });
       last = { main, sub };
     }
     const revision = this.commits.reduce(

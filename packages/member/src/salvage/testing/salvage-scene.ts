@@ -30,8 +30,9 @@ export class SalvageScene {
   readonly simulated: SimulatedMember;
   /** What the member held when it ended. */
   expected!: Contents;
-  /** The revision and the entry of each key's last put or deletion. */
-  readonly changedAt: Map<string, number> = new Map();
+  /** The revision of each key's last put or deletion. If that was its lease's end, also that of the put which attached the key. */
+  readonly changedAt: Map<string, number[]> = new Map();
+  /** The entry of that last change. */
   readonly changedByEntry: Map<string, number> = new Map();
   readonly backupPaths: string[] = [];
   readonly #sent = new Set<string>();
@@ -72,7 +73,7 @@ export class SalvageScene {
       new FakeCall(path, this.#token === null ? {} : { token: this.#token }),
     );
     this.simulated.settle();
-    this.#noteChanges();
+    this.#noteChanges(method === "Lease/LeaseRevoke");
     return call.messages[0] ?? NO_BYTES;
   }
 
@@ -238,14 +239,14 @@ export class SalvageScene {
     this.#token = messages.AuthenticateResponse.decode(answer, 0, answer.length).token;
   }
 
-  #noteChanges(): void {
+  #noteChanges(isRevocation = false): void {
     const { state } = this.simulated.member.state;
     if (state.store.revision === this.#lastRevision) return;
     this.#lastRevision = state.store.revision;
     const { keys } = contentsOf(state);
     for (const key of new Set([...keys.keys(), ...this.#last.keys()])) {
       if (keys.get(key)?.modRevision === this.#last.get(key)?.modRevision) continue;
-      this.changedAt.set(key, state.store.revision);
+      this.changedAt.set(key, [state.store.revision, ...(isRevocation ? this.changedAt.get(key)! : [])]);
       this.changedByEntry.set(key, state.backend.appliedIndex);
     }
     this.#last = keys;
