@@ -11,23 +11,31 @@ import { CHEAP_PASSWORDS, type CommandEnd, runQuorate, until } from "./harness/p
 
 const KEY_COUNT = 2000;
 const keyAt = (i: number): string => `key/${String(i).padStart(5, "0")}`;
-const valueAt = (i: number): string => `${"the same for all ".repeat(3)}${createHash("sha256").update(`${i}`).digest("hex")}`;
+const valueAt = (i: number): string =>
+  `${"the same for all ".repeat(3)}${createHash("sha256").update(`${i}`).digest("hex")}`;
 const dataOf = (member: ClusterMember): string => join(member.directory, "data");
-const ctl = (member: ClusterMember, ...args: string[]): Promise<CommandEnd> => runQuorate(["ctl", `--endpoints=${member.clientUrl}`, ...args]);
-const utl = (member: ClusterMember, ...args: string[]): Promise<CommandEnd> => runQuorate(["utl", ...args, "--data-dir", dataOf(member)]);
+const ctl = (member: ClusterMember, ...args: string[]): Promise<CommandEnd> =>
+  runQuorate(["ctl", `--endpoints=${member.clientUrl}`, ...args]);
+const utl = (member: ClusterMember, ...args: string[]): Promise<CommandEnd> =>
+  runQuorate(["utl", ...args, "--data-dir", dataOf(member)]);
 const rescue = (member: ClusterMember, ...args: string[]): Promise<CommandEnd> =>
   runQuorate(["cluster", "rescue", "--data-dir", dataOf(member), ...args]);
 
 async function putAll({ calls }: ClusterMember, pairs: readonly (readonly [string, string | Buffer])[]): Promise<void> {
   for (let at = 0; at < pairs.length; at += 100) {
-    const success = pairs.slice(at, at + 100).map(([key, value]) => ({ requestPut: { key: Buffer.from(key), value: Buffer.from(value) } }));
+    const success = pairs
+      .slice(at, at + 100)
+      .map(([key, value]) => ({ requestPut: { key: Buffer.from(key), value: Buffer.from(value) } }));
     await calls.unary("etcdserverpb.KV/Txn", TxnRequest, TxnResponse, { success });
   }
 }
 
 /** Resolves when the keys are in the database's files. */
 async function fill(member: ClusterMember): Promise<void> {
-  await putAll(member, Array.from({ length: KEY_COUNT }, (_, i) => [keyAt(i), valueAt(i)]));
+  await putAll(
+    member,
+    Array.from({ length: KEY_COUNT }, (_, i) => [keyAt(i), valueAt(i)]),
+  );
   assert.equal((await ctl(member, "compact", "--physical", "1")).code, 0);
 }
 
@@ -39,14 +47,20 @@ async function keyCountOf({ calls }: ClusterMember): Promise<number> {
 /** Changes the first block of the oldest revision file, or a file of this name. Returns its path. */
 function corrupt(member: ClusterMember, change: (bytes: Buffer) => void, name: string = ".rev"): string {
   const directory = join(dataOf(member), "member/db");
-  const path = join(directory, readdirSync(directory).sort().find((each) => each.endsWith(name))!);
+  const path = join(
+    directory,
+    readdirSync(directory)
+      .sort()
+      .find((each) => each.endsWith(name))!,
+  );
   const bytes = readFileSync(path);
   change(bytes);
   writeFileSync(path, bytes);
   return path;
 }
 
-const flipBit = (bytes: Buffer): number => bytes.writeUInt8(bytes[DICTIONARY_BYTES_MAX + 300]! ^ 4, DICTIONARY_BYTES_MAX + 300);
+const flipBit = (bytes: Buffer): number =>
+  bytes.writeUInt8(bytes[DICTIONARY_BYTES_MAX + 300]! ^ 4, DICTIONARY_BYTES_MAX + 300);
 const zeroBytes = (bytes: Buffer): Buffer => bytes.fill(0, DICTIONARY_BYTES_MAX + 300, DICTIONARY_BYTES_MAX + 320);
 
 /** The command with which a message ends, as arguments of `quorate`. */
@@ -98,7 +112,13 @@ test("after one flipped bit and kill -9 every tool names the rescue, which loses
     assert.match(manifest.stdout, /applied_index=\d+ files=\["0+1\.rev"\]/);
     assert.match(wal.stdout, /type="Put" .* put_keys=\["\\x1b\[2Jlast"\]/);
     const command = advised(verified.stderr);
-    const exported = await runQuorate(["utl", "export-etcd", dataOf(member), "--data-dir", join(member.directory, "etcd")]);
+    const exported = await runQuorate([
+      "utl",
+      "export-etcd",
+      dataOf(member),
+      "--data-dir",
+      join(member.directory, "etcd"),
+    ]);
     for (const end of [verified, keys, exported, await utl(member, "defrag")]) {
       assert.deepEqual([end.code, advised(end.stderr)], [1, command]);
     }
@@ -110,7 +130,11 @@ test("after one flipped bit and kill -9 every tool names the rescue, which loses
 
     assert.match((await runQuorate(command)).stderr, /no terminal to ask at/);
     // As after a crash of the first.
-    for (const _ of [1, 2]) assert.match((await runQuorate([...command, "--yes"])).stdout, /No key, lease or user is lost[^]*The data is ready/);
+    for (const _ of [1, 2])
+      assert.match(
+        (await runQuorate([...command, "--yes"])).stdout,
+        /No key, lease or user is lost.*The data is ready/s,
+      );
     await member.start();
     await member.untilHealthy();
     assert.deepEqual([await keyCountOf(member), await member.calls.get("\x1b[2Jlast")], [KEY_COUNT, "written"]);
@@ -134,11 +158,17 @@ test("a rescue names what neither the database nor the WAL has, and takes it fro
     cpSync(backups, `${backups}.away`, { recursive: true });
     rmSync(backups, { recursive: true });
     const { stdout } = await rescue(member, "--dry-run");
-    assert.match(stdout, /The salvage is incomplete:\n {2}\d+ changes in revision 2 are lost, and the names of their keys cannot be known/);
+    assert.match(
+      stdout,
+      /The salvage is incomplete:\n {2}\d+ changes in revision 2 are lost, and the names of their keys cannot be known/,
+    );
     assert.match(stdout, /suggest these keys.*\n +"key\/00000"/);
     assert.doesNotMatch(stdout, /no acknowledged write is missing/);
     cpSync(`${backups}.away`, backups, { recursive: true });
-    assert.match((await rescue(member, "--yes")).stdout, /salvaged from .*backups\/quorate-.*\.db\. No key, lease or user is lost/);
+    assert.match(
+      (await rescue(member, "--yes")).stdout,
+      /salvaged from .*backups\/quorate-.*\.db\. No key, lease or user is lost/,
+    );
     await member.start();
     await member.untilHealthy();
     assert.deepEqual([await keyCountOf(member), await member.calls.get("after the backup")], [KEY_COUNT, "1"]);
@@ -148,7 +178,8 @@ test("a store that has lost its manifest, and with it its users, opens only to t
   withCluster({ size: 1, flags: [CHEAP_PASSWORDS] }, async ({ members: [member] }) => {
     assert.ok(member !== undefined);
     await fill(member);
-    for (const words of ["user add root:old", "auth enable"]) assert.equal((await ctl(member, ...words.split(" "))).code, 0);
+    for (const words of ["user add root:old", "auth enable"])
+      assert.equal((await ctl(member, ...words.split(" "))).code, 0);
     const backup = join(member.directory, "backup.db");
     await ctl(member, "--user=root:old", "snapshot", "save", backup);
     await runQuorate(["cluster", "restore", backup, "--data-dir", dataOf(member), "--yes"]);
@@ -158,7 +189,9 @@ test("a store that has lost its manifest, and with it its users, opens only to t
     const password = /password of root, which is shown only now: +(\S+)/.exec(stdout)?.[1];
     assert.ok(password !== undefined, stdout + stderr);
     await member.start();
-    await until("root reads", async () => (await ctl(member, `--user=root:${password}`, "get", keyAt(7))).stdout.includes(valueAt(7)));
+    await until("root reads", async () =>
+      (await ctl(member, `--user=root:${password}`, "get", keyAt(7))).stdout.includes(valueAt(7)),
+    );
     await assert.rejects(member.calls.get(keyAt(7)), /user name is empty/);
     const disable = /ctl (--user root auth disable)/.exec(stdout)![1]!;
     assert.equal((await ctl(member, ...disable.split(" "), `--password=${password}`)).code, 0);
@@ -175,13 +208,21 @@ test("a member is healthy again once the keys that its log names are overwritten
     await member.untilHealthy();
     const gauge = async (): Promise<string | undefined> =>
       /^quorate_database_damaged (\d)$/m.exec(await (await fetch(`${member.clientUrl}/metrics`)).text())?.[1];
-    const compact = async (): Promise<CommandEnd> => ctl(member, "compact", "--physical", `${(await member.status()).header!.revision}`);
+    const compact = async (): Promise<CommandEnd> =>
+      ctl(member, "compact", "--physical", `${(await member.status()).header!.revision}`);
     assert.match((await compact()).stderr, /damaged at revision 2/);
     assert.equal(await gauge(), "1");
     assert.match((await rescue(member, "--yes")).stderr, /stop the member and run this command again/);
-    const line = await until("the keys are named", () => member.log.split("\n").find((each) => each.includes("needs corrupt records")));
-    const keys: string[] = JSON.parse(line).keys.split(" ").map((key: string) => JSON.parse(key));
-    await putAll(member, keys.map((key) => [key, "new"]));
+    const line = await until("the keys are named", () =>
+      member.log.split("\n").find((each) => each.includes("needs corrupt records")),
+    );
+    const keys: string[] = JSON.parse(line)
+      .keys.split(" ")
+      .map((key: string) => JSON.parse(key));
+    await putAll(
+      member,
+      keys.map((key) => [key, "new"]),
+    );
     assert.equal((await compact()).code, 0);
     await until("the gauge is 0", async () => (await gauge()) === "0");
     assert.doesNotMatch((await runQuorate(["cluster", "status", `--endpoints=${member.clientUrl}`])).stdout, /damaged/);
@@ -189,7 +230,10 @@ test("a member is healthy again once the keys that its log names are overwritten
     assert.equal((await utl(member, "verify")).code, 0);
     await member.start();
     await member.untilHealthy();
-    assert.deepEqual([await keyCountOf(member), await member.calls.get(keys[0]!), await gauge()], [KEY_COUNT, "new", "0"]);
+    assert.deepEqual(
+      [await keyCountOf(member), await member.calls.get(keys[0]!), await gauge()],
+      [KEY_COUNT, "new", "0"],
+    );
   }));
 
 test("of several members' directories an intact one is preferred to a salvage that lacks something", () =>

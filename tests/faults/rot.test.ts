@@ -245,7 +245,10 @@ describe("rot in a member that is alone", { timeout: 600_000 }, () => {
       assert.match(status.stdout, /The database of \S+ is damaged at revisions? 2\b/);
       assert.notEqual(status.code, 0);
       assert.match(await (await fetch(`${member.clientUrl}/metrics`)).text(), /^quorate_database_damaged 1$/m);
-      assert.match(logOf(member), /overwrite or delete the corrupt keys.*"command":"quorate cluster rescue --data-dir /);
+      assert.match(
+        logOf(member),
+        /overwrite or delete the corrupt keys.*"command":"quorate cluster rescue --data-dir /,
+      );
 
       const assertEnds = async (reason: RegExp): Promise<void> => {
         assert.equal((await member.ended()).code, 1);

@@ -28,6 +28,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "storage-crashes": "mvcc/src/storage/crash.test.ts",
   "storage-compression": "mvcc/src/storage/compression.test.ts",
   "storage-restarts": "mvcc/src/store/store.test.ts",
+  salvage: "member/src/salvage/readers.property.test.ts",
   "index-file": "member/src/state/index-file.test.ts",
   "owner-file": "member/src/opening/owner-file.test.ts",
   roster: "server/src/recovery/roster.test.ts",

@@ -84,8 +84,8 @@ async function localCluster(given: string | undefined): Promise<Here["local"]> {
   return { directory, members: new Map(members), control: await controlOf(directory) };
 }
 
-/** Null if it cannot be read. `tell` then gets a line that says why; default: it is printed. */
-export function readOrTell(site: Site, path?: string, tell: (line: string) => void = say): Promise<Copy | null> {
+/** Null, and a line that says why, if it cannot be read. */
+export function readOrTell(site: Site, path?: string): Promise<Copy | null> {
   return site.read(path).catch((error: Error) => {
     const { dataDirectory, walDirectory } = site.config;
     if (path === undefined && !existsSync(walDirectory)) {
@@ -96,7 +96,7 @@ export function readOrTell(site: Site, path?: string, tell: (line: string) => vo
         },
       );
     }
-    tell(`${path ?? dataDirectory} is left out, because it cannot be read: ${error.message}`);
+    say(`${path ?? dataDirectory} is left out, because it cannot be read: ${error.message}`);
     return null;
   });
 }

@@ -14,6 +14,7 @@ import { directoryFlag, ownCommand } from "./own-command.ts";
 import { type Here, readOrTell } from "./recovery-here.ts";
 import { copyText, memberName, missingText, newerObserverText, ranked, refuseBetter } from "./recovery-plan.ts";
 import { carryOut, foundingOf, refuseSecondSuccessor } from "./refounding.ts";
+import type { CorruptDirectory } from "./salvaging.ts";
 
 /** Members that have lost their majority know it after an election timeout. */
 const LEADERLESS_WITHIN_MS = 10_000;
@@ -32,7 +33,7 @@ export async function rescue(here: Here, paths: readonly string[]): Promise<void
   const reference = copies.find(({ roster }) => roster !== null) ?? copies[0];
   if (reference === undefined) {
     throw new Refusal(
-      "there is no data to go on with: name copies of members' data directories or snapshots, or give --data-dir",
+      `there is no data to go on with: name copies of members' data directories or snapshots${site.hasMember ? "" : ", or give --data-dir"}`,
     );
   }
   const order = ranked(copies, reference);
@@ -121,23 +122,24 @@ interface Copies {
 /** A salvage that has lost something is used only if no other member's data is intact. Rejects with {@link Refusal}. */
 async function readCopies(here: Here, otherPaths: readonly string[]): Promise<Copies> {
   const { site } = here;
+  // Only here: completing a command in a shell loads this file.
+  const { corruptDirectoryAt, salvageAndTell } = await import("./salvaging.ts");
   const intact: Copy[] = [];
-  const unreadable = new Map<string | undefined, string>();
-  let own: Copy | null = null;
+  const corrupt: CorruptDirectory[] = [];
   for (const path of [...(site.hasMember ? [undefined] : []), ...otherPaths]) {
     if (path !== undefined && !existsSync(path)) throw new Refusal(`there is no ${path}`);
-    const copy = await readOrTell(site, path, (line) => unreadable.set(path, line));
-    if (copy !== null) intact.push(copy);
-    if (path === undefined) own = copy;
+    const directory = await corruptDirectoryAt(here, path);
+    const copy = directory === null ? await readOrTell(site, path) : null;
+    if (directory !== null) corrupt.push(directory);
+    else if (copy !== null) intact.push(copy);
+    else if (path === undefined && here.isRunning) say("To salvage it, stop its member and run this command again.");
   }
   const salvaged: SalvagedCopy[] = [];
-  for (const [path, line] of unreadable) {
-    // Only here: completing a command in a shell loads this file.
-    const copy = await (await import("./salvaging.ts")).salvageOrTell(here, path, intact);
-    if (copy === null) say(line);
-    else salvaged.push(copy);
-    if (path === undefined) own = copy;
+  for (const directory of corrupt) {
+    const copy = await salvageAndTell(here, directory, intact);
+    if (copy !== null) salvaged.push(copy);
   }
+  const own = [...intact, ...salvaged].find(({ path }) => path === site.config.dataDirectory) ?? null;
   const complete = [...intact, ...salvaged.filter(({ loss }) => loss === null)];
   const incomplete = salvaged.filter(({ loss, path, roster }) => {
     // An earlier copy of the same member's directory is a backup, on which the salvage builds.

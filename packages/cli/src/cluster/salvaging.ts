@@ -1,6 +1,7 @@
 /** The part of `quorate cluster rescue` that salvages corrupt data directories, with the help of intact copies and of backups. */
 import { byTime, notedPlace, openPlace } from "@quorate/server/backups";
 import { type Copy, isRunningIn, readRoster, type SalvagedCopy } from "@quorate/server/recovery";
+import { throwIfBroken } from "@quorate/world";
 import { findBackup } from "./backup-source.ts";
 import { Refusal, say } from "./consent.ts";
 import type { Here } from "./recovery-here.ts";
@@ -9,28 +10,44 @@ import { salvageLines } from "./salvage-report.ts";
 /** A backup may be corrupt too, or of another cluster with the same id. */
 const BACKUPS_TRIED_MAX = 3;
 
+export interface CorruptDirectory {
+  readonly path: string;
+  readonly salvage: (backupPaths: readonly string[]) => SalvagedCopy;
+}
+
 /**
- * Salvages the directory at `path`, or else the one here, and says how it went. Resolves with null if it is not a corrupt directory of
- * Quorate, or cannot be salvaged. Rejects with {@link Refusal} if one of the snapshots among `intact` is of another history.
+ * Verifies the directory at `path`, or else the one here. Null if its member runs, or if nothing is found. Files that cannot be verified,
+ * such as those of another release, are left to the attempt to open them, which says what is wrong.
  */
-export async function salvageOrTell(
-  here: Here,
-  path: string | undefined,
-  intact: readonly Copy[],
-): Promise<SalvagedCopy | null> {
-  const { site } = here;
+export async function corruptDirectoryAt({ site }: Here, path?: string): Promise<CorruptDirectory | null> {
   const directory = path ?? site.config.dataDirectory;
-  if (await isRunningIn(directory)) {
-    say(`If ${directory} is corrupt, stop its member and run this command again to salvage it.`);
-    return null;
-  }
-  const names = new Map(intact.map((copy) => [copy.snapshotPath, copy.path]));
-  let copy = await site.salvage(path, [...names.keys()]).catch((error: Error) => {
-    if (error instanceof TypeError) throw error;
-    say(`${directory} cannot be salvaged: ${error.message}`);
+  if (await isRunningIn(directory).catch(() => false)) return null;
+  const salvage = await site.findCorruption(path).catch((error: Error) => {
+    throwIfBug(error);
     return null;
   });
-  if (copy === null) return null;
+  return salvage && { path: directory, salvage };
+}
+
+/**
+ * Salvages the directory, and says how it went. Null if that fails, for want of space for example. Rejects with {@link Refusal} if a
+ * snapshot among `intact` is of another history.
+ */
+export async function salvageAndTell(
+  here: Here,
+  corrupt: CorruptDirectory,
+  intact: readonly Copy[],
+): Promise<SalvagedCopy | null> {
+  const { path: directory } = corrupt;
+  const names = new Map(intact.map((copy) => [copy.snapshotPath, copy.path]));
+  let copy: SalvagedCopy;
+  try {
+    copy = corrupt.salvage([...names.keys()]);
+  } catch (error) {
+    throwIfBug(error);
+    say(`${directory} is left out, because it is corrupt and its salvage has failed: ${(error as Error).message}`);
+    return null;
+  }
   const { rejectedBackups } = copy;
   const stranger = intact.find(({ roster, snapshotPath }) => roster === null && rejectedBackups.includes(snapshotPath));
   if (stranger !== undefined) {
@@ -38,7 +55,7 @@ export async function salvageOrTell(
       `${stranger.path} is of another cluster than ${directory}, or from before a restore of it: leave it out, or take it by "cluster restore"`,
     );
   }
-  if (copy.loss !== null) copy = (await salvageWithBackup(here, path, names)) ?? copy;
+  if (copy.loss !== null) copy = (await salvageWithBackup(here, corrupt, names)) ?? copy;
   say(salvageLines(copy, names).join("\n"));
   if (copy.loss !== null && copy.usedBackups.length === 0) {
     say(
@@ -51,15 +68,14 @@ export async function salvageOrTell(
 /** With the newest backup that fits, from where the member has made its backups. Adds that to `names`. Null if there is none. */
 async function salvageWithBackup(
   { site }: Here,
-  path: string | undefined,
+  { path: directory, salvage }: CorruptDirectory,
   names: Map<string, string>,
 ): Promise<SalvagedCopy | null> {
-  const directory = path ?? site.config.dataDirectory;
   const from = notedPlace(directory) ?? (process.env.ETCD_BACKUP_TO || null);
   if (from === null) return null;
   const clusterId = readRoster(directory)?.clusterId.toString(16);
   const tell = (error: Error): null => {
-    if (error instanceof TypeError) throw error;
+    throwIfBug(error);
     say(`A backup in ${from} cannot be used: ${error.message}`);
     return null;
   };
@@ -72,9 +88,8 @@ async function salvageWithBackup(
     const copy = await findBackup(name, search)
       .then(async (found) => {
         const { snapshotPath } = await site.read(found.path);
-        const salvaged = await site.salvage(path, [...names.keys(), snapshotPath]);
-        if (salvaged?.rejectedBackups.includes(snapshotPath) !== false)
-          throw new Error(`${name} is of another history`);
+        const salvaged = salvage([...names.keys(), snapshotPath]);
+        if (salvaged.rejectedBackups.includes(snapshotPath)) throw new Error(`${name} is of another history`);
         names.set(snapshotPath, found.origin);
         return salvaged;
       })
@@ -82,4 +97,9 @@ async function salvageWithBackup(
     if (copy !== null) return copy;
   }
   return null;
+}
+
+function throwIfBug(error: unknown): void {
+  throwIfBroken(error);
+  if (error instanceof TypeError) throw error;
 }

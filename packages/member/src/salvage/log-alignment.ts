@@ -13,9 +13,9 @@ export function gapsBehind(log: LogReading, index: number): LogGap[] {
     gaps.push({
       firstIndex,
       lastIndex,
-      batchCountMax: 
-      // The first entry of a restored cluster stands for all that the backup had.
-      known === undefined || firstIndex === 1 ? Infinity : Math.min(lastIndex - firstIndex + 1, known.batchCountMax),
+      batchCountMax:
+        // The first entry of a restored cluster stands for all that the backup had.
+        known === undefined || firstIndex === 1 ? Infinity : Math.min(lastIndex - firstIndex + 1, known.batchCountMax),
     });
   };
   let next = index + 1;

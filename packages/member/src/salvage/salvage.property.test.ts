@@ -17,7 +17,11 @@ function* scenes(): Generator<[seed: number, random: SeededRandom]> {
 }
 
 async function randomScene(seed: number, random: SeededRandom): Promise<SalvageScene> {
-  const scene = await SalvageScene.start(seed, { snapshotCount: seed % 3 === 0 ? 10_000 : 20 }, 2 ** [16, 19, 27][random.below(3)]!);
+  const scene = await SalvageScene.start(
+    seed,
+    { snapshotCount: seed % 3 === 0 ? 10_000 : 20 },
+    2 ** [16, 19, 27][random.below(3)]!,
+  );
   const stepCount = 150 + random.below(250);
   const [backupAt, restartAt, authAt] = [0, 0, 0].map(() => random.below(stepCount * 2));
   for (let step = 0; step < stepCount; step++) {

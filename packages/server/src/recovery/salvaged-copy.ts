@@ -35,15 +35,11 @@ const BCRYPT_COST = 10;
 
 /**
  * `scratch` does not exist; it has the copy's snapshot afterwards, and is the caller's to remove. `backupPaths` are snapshots.
- * Throws StorageVersionError or WalVersionError for another release's files, and the system's error.
+ * Throws SnapshotDamagedError for a corrupt one, and the system's error.
  */
 export function salvageCopy(
   place: Place,
-  {
-    scratch,
-    backupPaths,
-    files = filesOf(place),
-  }: { scratch: string; backupPaths: readonly string[]; files?: MemberFiles },
+  { scratch, backupPaths, files }: { scratch: string; backupPaths: readonly string[]; files: MemberFiles },
   world: World,
 ): SalvagedCopy {
   const cached = readRoster(place.dataDirectory);
@@ -81,6 +77,7 @@ export function salvageCopy(
   };
 }
 
+/** Throws StorageVersionError or WalVersionError for another release's files, and the system's error. */
 export function filesOf({ dataDirectory, walDirectory }: Place): MemberFiles {
   return readMemberFiles(storageDisk(false).disk, { memberDirectory: `${dataDirectory}/member`, walDirectory });
 }

@@ -135,16 +135,17 @@ export class Site {
   }
 
   /**
-   * Salvages a data directory whose member does not run; default: the one here. `backupPaths` are snapshots that may have what it lacks.
-   * Resolves with null if it is no directory of Quorate, or if none of its files is corrupt. Rejects as `salvageCopy` throws.
+   * Verifies a data directory whose member does not run; default: the one here. Resolves with null if it is no directory of Quorate, or
+   * if no data in it is corrupt. Otherwise with a function that salvages it, with snapshots that may have what it lacks. They fail as
+   * `filesOf` and `salvageCopy` do.
    */
-  async salvage(path: string | undefined, backupPaths: readonly string[]): Promise<SalvagedCopy | null> {
+  async findCorruption(path?: string): Promise<((backupPaths: readonly string[]) => SalvagedCopy) | null> {
     const place = path === undefined ? this.config : { dataDirectory: path, walDirectory: `${path}/member/wal` };
     if (!existsSync(place.walDirectory) || !holdsMember(place)) return null;
     const { filesOf, salvageCopy } = await import("./salvaged-copy.ts");
     const files = filesOf(place);
     if (files.corruptions.every(({ severity }) => severity === "harmless")) return null;
-    return salvageCopy(place, { scratch: this.freePath(), backupPaths, files }, this.#world);
+    return (backupPaths) => salvageCopy(place, { scratch: this.freePath(), backupPaths, files }, this.#world);
   }
 
   /** The members that run, the one here included. */

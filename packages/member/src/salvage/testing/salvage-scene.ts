@@ -46,7 +46,11 @@ export class SalvageScene {
   }
 
   /** Segments are small, so that a few hundred writes release some. With a small `fileBytes` they also rewrite files and the manifest. */
-  static async start(seed: number, settings: Partial<MachineSettings> = {}, fileBytes: number = 2 ** 27): Promise<SalvageScene> {
+  static async start(
+    seed: number,
+    settings: Partial<MachineSettings> = {},
+    fileBytes: number = 2 ** 27,
+  ): Promise<SalvageScene> {
     return new SalvageScene(await SimulatedMember.serving({ seed, segmentBytes: 32 * 1024, settings, fileBytes }));
   }
 

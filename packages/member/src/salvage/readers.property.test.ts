@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import { StorageVersionError } from "@quorate/mvcc";
+import { WalVersionError } from "@quorate/wal";
+import { SeededRandom } from "@quorate/world/simulated";
+import { property } from "@quorate/world/testing";
+import type { MemberFiles } from "./member-files.ts";
+import { SalvageScene } from "./testing/salvage-scene.ts";
+
+function contentsOf({ database, log }: MemberFiles): string[] {
+  const records = [...database.state.records(), ...database.foundRecords()];
+  return [
+    ...records.map(({ main, sub, bytes }) => `${main}/${sub} ${Buffer.from(bytes).toString("latin1")}`),
+    ...log.entries.map(({ index, term, data }) => `${index} ${term} ${Buffer.from(data).toString("latin1")}`),
+  ];
+}
+
+property("whatever happens to a file, only records and entries that were written are read", async (round) => {
+  const scene = await SalvageScene.start(round.seed);
+  const random = new SeededRandom(round.seed);
+  for (let step = 0; step < 80; step++) scene.randomStep(random, false);
+  scene.end("stop");
+  const written = new Set(contentsOf(scene.read()));
+  for (const chance of round.cases(60)) {
+    const harm = (bytes: Uint8Array): Uint8Array =>
+      chance.oneIn(2) ? chance.mutated(bytes) : chance.overwritten(bytes);
+    scene.with(chance.pick(scene.paths()), harm, () => {
+      const files = round.attempt(() => scene.read(), StorageVersionError, WalVersionError);
+      if (files === undefined) return;
+      const read = contentsOf(files);
+      assert.deepEqual(
+        read.filter((each) => !written.has(each)),
+        [],
+      );
+      assert.ok(read.length >= written.size - 1 || files.corruptions.length > 0, "a loss is reported");
+    });
+  }
+});
