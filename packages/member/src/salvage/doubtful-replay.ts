@@ -9,7 +9,7 @@ import { RaftOp } from "@quorate/api";
 import { isSingleKey, type KeyLoss, type MergedKeys } from "@quorate/mvcc";
 import type { Entry } from "@quorate/raft";
 import { covers, type EntryEffects, effectsOf, isOpenEnd, type KeyRange, keyText } from "./entry-effects.ts";
-import { RECREATED_TTL_SECONDS } from "./lost-rows.ts";
+import { keysWithoutLease, RECREATED_TTL_SECONDS } from "./lost-rows.ts";
 import type { ScratchState } from "./scratch-state.ts";
 
 export class DoubtfulReplay {
@@ -21,8 +21,8 @@ export class DoubtfulReplay {
   readonly unauthorizedKeys: Set<string> = new Set();
   /** Keys that a plain put or delete has given a known value. */
   readonly settledKeys: Set<string> = new Set();
-  /** Leases that were granted here, because a put needs one and its grant may be lost. */
-  readonly recreatedLeases: bigint[] = [];
+  /** Leases that were granted here, because a key or a put needs one whose grant may be lost. */
+  readonly recreatedLeases: Set<bigint> = new Set();
   readonly #scratch: ScratchState;
   readonly #keys: MergedKeys;
   #hasDiverged = false;
@@ -37,7 +37,14 @@ export class DoubtfulReplay {
   /** From here on the state may differ from the member's in any key. With `areRowsLost` also in its leases and permissions. */
   diverge({ areRowsLost }: { readonly areRowsLost: boolean }): void {
     this.#hasDiverged = true;
-    this.#areRowsLost ||= areRowsLost;
+    if (!areRowsLost || this.#areRowsLost) return;
+    this.#areRowsLost = true;
+    // Now, so that a later entry that revokes one of these leases deletes its keys.
+    const { state } = this.#scratch;
+    for (const [lease, keys] of keysWithoutLease(state)) {
+      this.#recreate(lease);
+      for (const key of keys) state.lessor.attach(lease, Buffer.from(key, "latin1"));
+    }
   }
 
   /** The entry is not applied here, but the state may have only a part of what it did. */
@@ -82,9 +89,13 @@ export class DoubtfulReplay {
   #provideLeases({ puts }: EntryEffects): boolean {
     const { lessor } = this.#scratch.state;
     const missing = new Set(puts.map(({ lease }) => lease).filter((lease) => lease !== 0n && !lessor.exists(lease)));
-    for (const lease of missing) lessor.grant(lease, RECREATED_TTL_SECONDS);
-    this.recreatedLeases.push(...missing);
+    for (const lease of missing) this.#recreate(lease);
     return missing.size > 0;
+  }
+
+  #recreate(lease: bigint): void {
+    this.#scratch.state.lessor.grant(lease, RECREATED_TTL_SECONDS);
+    this.recreatedLeases.add(lease);
   }
 
   #writtenKeys({ puts, deletes }: EntryEffects): string[] {

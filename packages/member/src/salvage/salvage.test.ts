@@ -198,3 +198,20 @@ test("a page that the disk cannot read is a hole like any other", async () => {
   assert.equal(scene.read().database.holes.length, 1);
   assert.deepEqual(scene.salvage().contents, scene.expected);
 });
+
+test("a lease whose grant is lost still takes its keys along when the WAL revokes it", async () => {
+  const scene = await SalvageScene.start(1, { snapshotCount: 20 });
+  scene.call("Lease/LeaseGrant", messages.LeaseGrantRequest, { ID: 7n, TTL: 1000 });
+  scene.put("lock", "held", 7n);
+  pushOutOfWal(scene);
+  scene.call("Lease/LeaseRevoke", messages.LeaseRevokeRequest, { ID: 7n });
+  scene.end("kill");
+  assert.deepEqual(
+    scene.with(
+      MANIFEST,
+      () => null,
+      () => scene.salvage(),
+    ).contents,
+    scene.expected,
+  );
+});

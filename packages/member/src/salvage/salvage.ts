@@ -31,7 +31,7 @@ import type { LogGap } from "@quorate/wal";
 import { DoubtfulReplay } from "./doubtful-replay.ts";
 import { effectsOf } from "./entry-effects.ts";
 import { contradicts, gapsBehind, possibleAuthors, runBehind } from "./log-alignment.ts";
-import { keysWithoutLease, lockDown, RECREATED_TTL_SECONDS, type RevokedRoles } from "./lost-rows.ts";
+import { keysWithoutLease, lockDown, type RevokedRoles } from "./lost-rows.ts";
 import type { MemberFiles } from "./member-files.ts";
 import { ScratchState, type ScratchWorld } from "./scratch-state.ts";
 
@@ -75,7 +75,7 @@ export interface Loss {
   readonly isManifestIncomplete: boolean;
   /** Changes of leases, users, roles or members may be lost. */
   readonly areRowsLost: boolean;
-  /** Leases that keys are attached to and whose rows are lost. They were granted again with {@link RECREATED_TTL_SECONDS}. */
+  /** Leases that keys are attached to and whose rows are lost. They were granted again (lost-rows.ts). */
   readonly recreatedLeases: readonly bigint[];
   /** Null unless the state was locked down (lost-rows.ts). */
   readonly revokedRoles: RevokedRoles | null;
@@ -214,9 +214,8 @@ class Salvager {
     const isAuthKnown =
       !areRowsLost || this.#isAuthKnown(scratch, rowGaps, authors, hasSameAuthRevision(stored, base.tables));
     const revokedRoles = isAuthKnown ? null : lockDown(scratch.state.auth, this.#options.newRootPasswordHash());
-    const orphans = keysWithoutLease(scratch.state);
-    const expiredKeys = areRowsLost ? [] : [...orphans.values()].flat();
-    if (areRowsLost) for (const lease of orphans.keys()) scratch.state.lessor.grant(lease, RECREATED_TTL_SECONDS);
+    if (areRowsLost) replay.diverge({ areRowsLost });
+    const expiredKeys = [...keysWithoutLease(scratch.state).values()].flat();
     deleteKeys(scratch, expiredKeys);
     scratch.closeInto(this.#options.snapshotPath);
 
@@ -231,10 +230,7 @@ class Salvager {
       entries: gapsBehind(log, appliedIndex),
       isManifestIncomplete: !database.isManifestComplete,
       areRowsLost,
-      recreatedLeases: [
-        ...replay.recreatedLeases.filter((id) => scratch.state.lessor.exists(id)),
-        ...(areRowsLost ? orphans.keys() : []),
-      ],
+      recreatedLeases: [...replay.recreatedLeases].filter((id) => scratch.state.lessor.exists(id)),
       revokedRoles,
     };
     const count =
