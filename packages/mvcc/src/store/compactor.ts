@@ -104,7 +104,7 @@ export class Compactor {
 
   /** Puts one job at the newest revision in the place of all. */
   #joinJobs(): void {
-    const job = new Job(this.#scheduled, null);
+    const job = new Job(this.#state.compactRevision, null);
     for (const { waiters } of this.#jobs.splice(0, Infinity, job)) job.waiters.push(...waiters);
   }
 
@@ -160,21 +160,17 @@ export class Compactor {
     const { index, backend, counts } = this.#state;
     job.sweep ??= this.#sweepOf(job);
     if (job.cursor === 0) counts.recordSlices++;
-    const isSweeping = job.sweep.step(budget);
-    const { obstacle } = job.sweep;
-    if (obstacle !== null) {
-      backend.applied(backend.appliedIndex, backend.appliedTerm);
-      job.isStuck = true;
-      if (this.#jobs.length === 1) throw obstacle;
-      this.#joinJobs();
-      return !this.isHeld;
-    }
-    if (!isSweeping) {
+    if (!job.sweep.step(budget)) {
       counts.indexSlices++;
       job.cursor = index.compactSlice(job.revision, job.cursor, budget * NODES_PER_RECORD);
     }
     if (job.cursor === -1) this.#finish(job);
     backend.applied(backend.appliedIndex, backend.appliedTerm);
+    if (job.sweep.obstacle !== null) {
+      job.isStuck = true;
+      if (this.#jobs.length === 1) throw job.sweep.obstacle;
+      this.#joinJobs();
+    }
     if (job.cursor === -1) for (const waiter of job.waiters) waiter.compacted();
     return this.#jobs.length > 0 && !this.isHeld;
   }
