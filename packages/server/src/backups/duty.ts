@@ -73,10 +73,10 @@ export class BackupDuty {
   #restsUntilMs = 0;
   /** How often in a row this member was killed during a backup while memory was tight, and until when it pauses for that. */
   #kills = { count: 0, pauseUntilMs: 0 };
-  /** A member has died during a backup. Until then this one makes none if its own memory is tight. */
+  /** A member may have died of a backup. Until then this one makes none if its own memory is tight. */
   #cautiousUntilMs = 0;
-  /** The ids of the members that were making a backup when they were last asked. */
-  #workingIds: readonly string[] = [];
+  /** The ids of the members with --backup-to that answered the latest request. */
+  #answeringIds: readonly string[] = [];
   /** The first look into the place counts as work: the others have to wait for what it finds. */
   #workingSinceMs: number | null = null;
   #isStarted = false;
@@ -183,11 +183,6 @@ export class BackupDuty {
     const others = await this.#askOthers();
     this.#isAsking = false;
     for (const { backups } of others) if (backups.last !== undefined) this.#learn(backups.last);
-    this.#cautiousUntilMs = Math.max(
-      this.#cautiousUntilMs,
-      this.#nowMs() + cautionMs(this.#workingIds, others, config.everyMs),
-    );
-    this.#workingIds = others.filter(({ backups }) => backups.workingMs !== undefined).map(({ id }) => id);
     const id = idText(member.id);
     if (this.#stopping.signal.aborted || whoseTurn([...others, { id, backups: this.report() }]) !== id) return;
     await this.#work(() => this.#backUp());
@@ -214,7 +209,7 @@ export class BackupDuty {
    * tell nothing of backups, like those that do not answer.
    */
   async #askOthers(): Promise<Candidate[]> {
-    const { member, client } = this.#options;
+    const { config, member, client } = this.#options;
     const { membership } = member.state;
     const others = membership.members().filter(({ id }) => id !== member.id);
     const answers = await Promise.all(others.map((other) => client.report(other, membership.clusterId, ANSWER_MS)));
@@ -224,6 +219,9 @@ export class BackupDuty {
       return isUnderstood(backups) ? [{ id, backups }] : [];
     });
     this.#hasHeardAll = answers.every(({ kind }) => kind === "reported");
+    const pauseMs = cautionMs(this.#answeringIds, candidates, config.everyMs);
+    this.#cautiousUntilMs = Math.max(this.#cautiousUntilMs, this.#nowMs() + pauseMs);
+    this.#answeringIds = candidates.map(({ id }) => id);
     const news = candidates.filter(({ backups }) => this.#ledger.learn(backups.series));
     if (news.length > 0 && !this.#stopping.signal.aborted) {
       if (this.#seen !== null) this.#seen = { ...this.#seen, kept: this.#review(this.#seen.listed).kept };

@@ -57,7 +57,7 @@ test("pauses after failures double, up to a quarter of an hour or the interval",
   assert.equal(pauseMsAfter(3, 1000), 1000);
 });
 
-test("members with little memory wait for one that vanished during a backup, and while one pauses after a kill", () => {
+test("members with little memory wait for one that has fallen silent, and while one pauses after a kill", () => {
   const backups = { place: "/b", everyMs: 3_600_000, watchedMs: 0, isReady: true };
   assert.equal(cautionMs(["a"], [{ id: "a", backups }], 3_600_000), 0);
   assert.equal(cautionMs([], [], 3_600_000), 0);

@@ -40,11 +40,12 @@ function rankOf({ failure }: BackupsReport, lastAgeMs: number): number {
 }
 
 /**
- * How long a member with little memory should make no backup, because another may have died of one. `workingIds`: the members that were
- * making one at the last request. One that has fallen silent gets the time to restart and report a pause.
+ * How long a member with little memory should make no backup, because another may have died of one. `earlierIds`: the members that
+ * answered the request before. One that has fallen silent gets the time to restart and report a pause, even if it was not seen at work:
+ * it may have begun and died between two requests.
  */
-export function cautionMs(workingIds: readonly string[], others: readonly Candidate[], everyMs: number): number {
-  const hasVanished = workingIds.some((workingId) => others.every(({ id }) => id !== workingId));
+export function cautionMs(earlierIds: readonly string[], others: readonly Candidate[], everyMs: number): number {
+  const hasVanished = earlierIds.some((earlierId) => others.every(({ id }) => id !== earlierId));
   const pausesMs = others.map(({ backups }) => Math.min(Number(backups.killPauseMs) || 0, LONGEST_PAUSE_MS));
   return Math.max(hasVanished ? Math.min(everyMs, RESTART_MS) : 0, ...pausesMs);
 }
