@@ -3,8 +3,8 @@ import type { Loss, SalvagedCopy } from "@quorate/server/recovery";
 import { type Corruption, quoted } from "@quorate/world";
 import { forScreen } from "../ctl/terminal.ts";
 
-/** A dying disk has thousands. `quorate utl verify` lists all. */
-const CORRUPTIONS_MAX = 20;
+/** Corruptions, and ranges of revisions: a dying disk has thousands. `quorate utl verify` lists all. */
+const LISTED_MAX = 20;
 
 export function corruptionText({ path, offset, detail }: Corruption): string {
   return forScreen(Buffer.from(`${path} at offset ${offset}: ${detail}`));
@@ -17,7 +17,7 @@ export function revisionsText({ first, last }: { readonly first: number; readonl
 /** `names`: how backups are called for people, by the paths that the copy has for them. */
 export function salvageLines(copy: SalvagedCopy, names: ReadonlyMap<string, string>): string[] {
   const { path, corruptions, replayedCount, usedBackups, loss } = copy;
-  const more = corruptions.length - CORRUPTIONS_MAX;
+  const more = corruptions.length - LISTED_MAX;
   const sources = [
     "what is intact in its database",
     ...(replayedCount > 0 ? [`${counted(replayedCount, "entry", "entries")} of its WAL`] : []),
@@ -25,7 +25,7 @@ export function salvageLines(copy: SalvagedCopy, names: ReadonlyMap<string, stri
   ];
   return [
     `${path} is corrupt:`,
-    ...corruptions.slice(0, CORRUPTIONS_MAX).map((each) => `  ${corruptionText(each)}`),
+    ...corruptions.slice(0, LISTED_MAX).map((each) => `  ${corruptionText(each)}`),
     ...(more > 0 ? [`  and ${more} more`] : []),
     `It is salvaged from ${sources.join(", and ")}. ${loss === null ? "No key, lease or user is lost." : "The salvage is incomplete:"}`,
     ...(loss === null ? [] : lossLines(loss, copy.recreatedTtlSeconds)),
@@ -55,24 +55,36 @@ function keyLines({ keys, expiredKeys, uncertainKeys }: Loss): string[] {
   ];
 }
 
+/** One paragraph for all holes: a corrupt dictionary makes thousands. */
+function holeLines(unnamed: Loss["unnamed"]): string[] {
+  if (unnamed.length === 0) return [];
+  const ranges: { first: number; last: number }[] = [];
+  for (const { first, last } of unnamed) {
+    const previous = ranges.at(-1);
+    if (previous !== undefined && first <= previous.last + 1) previous.last = Math.max(previous.last, last);
+    else ranges.push({ first, last });
+  }
+  const all = { first: ranges[0]!.first, last: ranges.at(-1)!.last };
+  const where = ranges.length > LISTED_MAX ? `parts of ${revisionsText(all)}` : ranges.map(revisionsText).join(", ");
+  const count = unnamed.reduce((sum, { recordCount }) => sum + (recordCount ?? Number.NaN), 0);
+  const what = Number.isNaN(count)
+    ? `Changes in ${where} may be lost`
+    : `${counted(count, "change", "changes")} in ${where} ${count === 1 ? "is" : "are"} lost`;
+  const effect = unnamed.some(({ mayHideChanges }) => mayHideChanges)
+    ? `A key that was not written after revision ${all.last} may be missing, may have gone back to an older value, or may be back after its deletion.`
+    : "Those keys are missing, unless they were written again later.";
+  const likelyKeys = [...new Set(unnamed.flatMap((each) => each.likelyKeys))].sort();
+  return [
+    `${what}, and the ${count === 1 ? "name of its key" : "names of their keys"} cannot be known. ${effect}`,
+    ...(likelyKeys.length === 0
+      ? []
+      : ["  The corrupt bytes suggest these keys, of which some may be wrong or missing:"]),
+    ...likelyKeys.map((key) => `    ${keyText(key)}`),
+  ];
+}
+
 function unnamedLines({ unnamed, entries, isManifestIncomplete }: Loss): string[] {
-  const lines = unnamed.flatMap((each) => {
-    const { recordCount, mayHideChanges, likelyKeys, last } = each;
-    const what =
-      recordCount === null
-        ? `Changes in ${revisionsText(each)} may be lost`
-        : `${counted(recordCount, "change", "changes")} in ${revisionsText(each)} ${recordCount === 1 ? "is" : "are"} lost`;
-    const effect = mayHideChanges
-      ? `A key that was not written after revision ${last} may be missing, may have gone back to an older value, or may be back after its deletion.`
-      : "Those keys are missing, unless they were written again later.";
-    const hint =
-      likelyKeys.length === 0 ? [] : ["  The corrupt bytes suggest these keys, of which some may be wrong or missing:"];
-    return [
-      `${what}, and the names of their keys cannot be known. ${effect}`,
-      ...hint,
-      ...likelyKeys.map((key) => `    ${keyText(key)}`),
-    ];
-  });
+  const lines = holeLines(unnamed);
   for (const { firstIndex, lastIndex } of entries) {
     const which =
       lastIndex === Infinity
@@ -81,7 +93,7 @@ function unnamedLines({ unnamed, entries, isManifestIncomplete }: Loss): string[
           ? `Entry ${firstIndex} of the WAL is`
           : `Entries ${firstIndex} to ${lastIndex} of the WAL are`;
     lines.push(
-      `${which} lost, and the names of their keys cannot be known. Any key may lack one of the last writes or deletions.`,
+      `${which} lost, and nothing tells which keys were written there. Any key may be missing, have an older value, or be back after its deletion.`,
     );
   }
   if (isManifestIncomplete) {

@@ -185,7 +185,7 @@ export const defrag: Command = {
     } catch (error) {
       if (typeof (error as { kind?: unknown }).kind !== "string") throw error;
       // Advice ends with a command, to which a bracket must not cling.
-      const [reason, ...advice] = (error as Error).message.split(/(?=; if other members)/);
+      const [reason, ...advice] = (error as Error).message.split(/(?=; if (?:other|no) )/);
       const text = `Failed to defragment etcd data[${directory}] (${reason})${advice.join("")}`;
       throw new CommandError(EXIT.error, text, { cause: error });
     }

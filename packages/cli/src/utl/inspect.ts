@@ -96,8 +96,7 @@ function problemLines({ corruptions, unreadableRevisions }: InspectedDirectory):
 function failIfCorrupt({ corruptions, advice }: InspectedDirectory): void {
   if (corruptions.length === 0) return;
   const isHarmless = corruptions.every(({ severity }) => severity === "harmless");
-  const harmless =
-    "no data is affected: the member starts without these parts, and replaces them after its next writes";
+  const harmless = "no data is affected: the member starts without these parts, and replaces them when it runs";
   throw new CommandError(EXIT.error, `the data directory is corrupt; ${isHarmless ? harmless : advice}`);
 }
 

@@ -26,7 +26,7 @@ import { RequestIds } from "../turn/request-ids.ts";
 import { StoredLog } from "../turn/stored-log.ts";
 import { type Bootstrap, bootstrapEntries, bootstrapHardState, type LogIdentity } from "./bootstrap.ts";
 import { type FindSurvivors, ForcedMark, forceNewCluster } from "./forced-start.ts";
-import { OwnerFile } from "./owner-file.ts";
+import { isOwnedBy, OwnerFile } from "./owner-file.ts";
 
 /** The data directory cannot be used as it is. The message is one line that tells the operator why. */
 export class DataDirectoryError extends Error {
@@ -183,13 +183,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     // What a database has applied was durable in the log first; a log that ends earlier has lost entries.
     mustReach: index(least.flushedIndex),
     isUsable: (mark) => mark.index <= most.flushedIndex,
-    accept: (metadata) => {
-      const { memberId } = decodeIdentity(metadata);
-      if (owner === null || owner === memberId) return;
-      throw new DataDirectoryError(
-        `${settings.walDirectory} is the log of member ${idText(memberId)}, but ${memberDirectory} has the database of member ${idText(owner)}: give each member its own --wal-dir`,
-      );
-    },
+    accept: (metadata) => refuseOthersLog(owner, metadata, memberDirectory, settings.walDirectory),
   });
   const used = candidates.find((each) => (replay.snapshotMark?.index ?? 0) <= each.flushedIndex)!;
   held.wal = wal;
@@ -209,7 +203,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
       `${memberDirectory} is an observer's, which --force-new-cluster cannot make a member: force one that votes, or restore a snapshot`,
     );
   }
-  if (owner === null) ownerFile.write(memberId);
+  if (owner !== memberId) ownerFile.write(memberId);
   if (options.created === null) {
     log.info("restarting local member", {
       "local-member-id": idText(memberId),
@@ -301,6 +295,20 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     isInitialized: replay.lastIndex > 0,
     firstPeers,
   };
+}
+
+/** Throws {@link DataDirectoryError} if the log with this metadata is not that of the database's `owner`. */
+export function refuseOthersLog(
+  owner: bigint | null,
+  metadata: Uint8Array,
+  memberDirectory: string,
+  walDirectory: string,
+): void {
+  const { memberId } = decodeIdentity(metadata);
+  if (isOwnedBy(owner, memberId)) return;
+  throw new DataDirectoryError(
+    `${walDirectory} is the log of member ${idText(memberId)}, but ${memberDirectory} has the database of member ${idText(owner!)}: give each member its own --wal-dir`,
+  );
 }
 
 /** Defragments the database if that can free enough, while no client waits. A failure leaves the database as it was. */

@@ -74,3 +74,11 @@ export class OwnerFile {
     this.#disk.syncDirectory(this.#directory);
   }
 }
+
+/**
+ * Whether the file, which names `owner`, is that of this member. It has no checksum, so an id that differs in one digit counts as a
+ * corrupt copy of the member's: the ids of two members are that alike once in 10^17 times.
+ */
+export function isOwnedBy(owner: bigint | null, memberId: bigint): boolean {
+  return owner === null || (owner ^ memberId).toString(16).replaceAll("0", "").length <= 1;
+}

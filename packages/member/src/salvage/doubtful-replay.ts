@@ -12,6 +12,8 @@ import { covers, type EntryEffects, effectsOf, isOpenEnd, type KeyRange, keyText
 import { keysWithoutLease, RECREATED_TTL_SECONDS } from "./lost-rows.ts";
 import type { ScratchState } from "./scratch-state.ts";
 
+type Doubts = Pick<MergedKeys, "losses" | "unnamed" | "isDoubtful">;
+
 export class DoubtfulReplay {
   /** Those of the merged keys that no later entry has overwritten or deleted. */
   readonly losses: Map<string, KeyLoss>;
@@ -24,11 +26,11 @@ export class DoubtfulReplay {
   /** Leases that were granted here, because a key or a put needs one whose grant may be lost. */
   readonly recreatedLeases: Set<bigint> = new Set();
   readonly #scratch: ScratchState;
-  readonly #keys: MergedKeys;
+  readonly #keys: Doubts;
   #hasDiverged = false;
   #areRowsLost = false;
 
-  constructor(scratch: ScratchState, keys: MergedKeys) {
+  constructor(scratch: ScratchState, keys: Doubts) {
     this.#scratch = scratch;
     this.#keys = keys;
     this.losses = new Map(keys.losses);

@@ -1,8 +1,10 @@
 /** Reads and verifies all files of a stopped member, and changes nothing: its database, its WAL and the checkpoint of its key index. */
 import { DatabaseFiles, readIndexCheckpoint } from "@quorate/mvcc";
 import { type LogReading, readLog } from "@quorate/wal";
-import type { Corruption, Disk } from "@quorate/world";
+import { type Corruption, type Disk, silentLog } from "@quorate/world";
 import { databasesIn } from "../opening/database-set.ts";
+import { decodeIdentity, refuseOthersLog } from "../opening/open-member.ts";
+import { OwnerFile } from "../opening/owner-file.ts";
 
 export interface MemberFiles {
   readonly database: DatabaseFiles;
@@ -18,12 +20,23 @@ export interface MemberPaths {
   readonly walDirectory: string;
 }
 
-/** Throws StorageVersionError or WalVersionError for files of another release, and the disk's error for what is no loss of bytes. */
+/**
+ * Throws StorageVersionError or WalVersionError for files of another release, DataDirectoryError for another member's WAL, and the disk's
+ * error for what is no loss of bytes.
+ */
 export function readMemberFiles(disk: Disk, { memberDirectory, walDirectory }: MemberPaths): MemberFiles {
   const database = readDatabaseFiles(disk, memberDirectory);
   let log = readLog(disk, walDirectory);
   const corruptions = [...database.corruptions, ...log.corruptions];
   const checkpoint = readIndexCheckpoint(disk, `${memberDirectory}/index`, (each) => corruptions.push(each));
+  if (log.metadata !== null) {
+    const owner = new OwnerFile({ disk, directory: memberDirectory, log: silentLog }).read();
+    refuseOthersLog(owner, log.metadata, memberDirectory, walDirectory);
+    const path = `${memberDirectory}/owner`;
+    if (disk.exists(path) && owner !== decodeIdentity(log.metadata).memberId) {
+      corruptions.push({ path, offset: 0, detail: "it does not have the member's id", severity: "harmless" });
+    }
+  }
   const report = (path: string, detail: string): void => {
     const isExplained = corruptions.some(({ severity }) => severity === "unreadable");
     if (!isExplained) corruptions.push({ path, offset: 0, detail, severity: "unreadable" });

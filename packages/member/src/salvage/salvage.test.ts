@@ -50,6 +50,33 @@ test("a block that the WAL still has is taken from there, also when the WAL's be
   assert.deepEqual([loss, contents], [null, scene.expected]);
 });
 
+for (const isLast of [true, false]) {
+  test(`the WAL fills ${isLast ? "the last block" : "a block"} also when the manifest was rewritten, unless it has a write that was rejected`, async () => {
+    for (const isRejected of [false, true]) {
+      const scene = await SalvageScene.start(1, { snapshotCount: 20 });
+      pushOutOfWal(scene);
+      const path = scene.paths().findLast((each) => each.endsWith(".rev"))!;
+      const start = scene.disk.contents(path).length;
+      scene.put("filler", "newer");
+      if (isRejected) scene.put("rejected", "there is no such lease", 9n);
+      scene.put("new", "1");
+      scene.flush();
+      if (!isLast) scene.put("behind", "1");
+      scene.flush();
+      scene.call("Maintenance/Defragment", messages.DefragmentRequest, {});
+      scene.end("kill");
+      assert.equal(scene.read().database.commits.length, 1);
+      const { loss, contents } = scene.with(
+        path,
+        (bytes) => bytes.fill(0, start, start + 9),
+        () => scene.salvage(),
+      );
+      if (isRejected) assert.deepEqual([loss!.unnamed.length, contents.keys.has("rejected")], [1, false]);
+      else assert.deepEqual([loss, contents], [null, scene.expected]);
+    }
+  });
+}
+
 test("the checkpoint of the key index names the keys of a lost block, and keeps a deleted key away", async () => {
   const { scene, harmed } = await withTwoBlocks();
   pushOutOfWal(scene);
@@ -214,4 +241,27 @@ test("a lease whose grant is lost still takes its keys along when the WAL revoke
     ).contents,
     scene.expected,
   );
+});
+
+test("a flipped bit in the note of the database's owner keeps no member from starting, and another member's WAL is not used", async () => {
+  const { scene } = await withTwoBlocks();
+  scene.end("kill");
+  const path = "/data/member/owner";
+  assert.throws(
+    () =>
+      scene.with(
+        path,
+        (bytes) => bytes.fill(0x31, 0, 16),
+        () => scene.salvage(),
+      ),
+    /is the log of member/,
+  );
+  scene.disk.damage(path, 3, Uint8Array.of(scene.disk.contents(path)[3] === 0x32 ? 0x33 : 0x32));
+  assert.deepEqual(
+    scene.read().corruptions.map(({ severity }) => severity),
+    ["harmless"],
+  );
+  await scene.simulated.boot();
+  scene.end("stop");
+  assert.deepEqual(scene.read().corruptions, []);
 });

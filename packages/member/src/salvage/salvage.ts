@@ -4,8 +4,8 @@
  *
  *   1. A complete state, and the WAL from there on. The state is the database, the database at a commit before its first hole, a backup,
  *      or the empty one. If the WAL reaches from there to its end, nothing is lost.
- *   2. Otherwise each key gets its newest known value (mvcc/src/salvage/merged-keys.ts), the tables are brought to the same entry, and the
- *      rest of the WAL is applied to both (doubtful-replay.ts).
+ *   2. Otherwise each key gets its newest known value (hole-replay.ts, mvcc/src/salvage/merged-keys.ts), the tables are brought to the same
+ *      entry, and the rest of the WAL is applied to both (doubtful-replay.ts).
  *
  * As in every rescue, entries that the member did not know to be committed are applied too.
  *
@@ -23,6 +23,7 @@ import {
   type KeyLoss,
   type MergedKeys,
   mergeKeys,
+  revisionsOf,
   Tables,
   type UnnamedLoss,
 } from "@quorate/mvcc";
@@ -30,6 +31,7 @@ import type { Entry } from "@quorate/raft";
 import type { LogGap } from "@quorate/wal";
 import { DoubtfulReplay } from "./doubtful-replay.ts";
 import { effectsOf } from "./entry-effects.ts";
+import { fillHoles } from "./hole-replay.ts";
 import { contradicts, gapsBehind, possibleAuthors, runBehind } from "./log-alignment.ts";
 import { keysWithoutLease, lockDown, type RevokedRoles } from "./lost-rows.ts";
 import type { MemberFiles } from "./member-files.ts";
@@ -183,7 +185,10 @@ class Salvager {
   /** Writes the snapshot from what is left of the database. Returns null if that turns out to be everything. */
   #merge(states: readonly DatabaseState[]): Loss | null {
     const { database, log, checkpoint } = this.#files;
-    const keys = mergeKeys(database, states, checkpoint);
+    const isCovered = database.holes.every((hole) => states.some(({ revision }) => revision >= revisionsOf(hole).last));
+    const filled = isCovered ? null : fillHoles(this.#files, (state) => this.#scratch(state));
+    this.#replayedCount += filled?.replayedCount ?? 0;
+    const keys = mergeKeys(database, filled === null ? states : [...states, filled.state], checkpoint);
     const base = states.reduce((one, other) => (other.appliedIndex > one.appliedIndex ? other : one), database.state);
     const isAligned =
       database.isManifestComplete || (base.revision >= keys.revision && base.appliedIndex >= database.appliedIndex);

@@ -2,7 +2,7 @@
 import type { Log } from "@quorate/world";
 import { ZapLog } from "../log/zap-log.ts";
 import { isDamage } from "../opening/data-directory.ts";
-import { salvageAdvice } from "../recovery/salvage-advice.ts";
+import { formatAdvice, salvageAdvice } from "../recovery/salvage-advice.ts";
 import type { Place } from "../recovery/successors.ts";
 import { MachineClock } from "../world/clock.ts";
 
@@ -65,8 +65,10 @@ export async function withSalvageAdvice<Result>(place: Place, action: () => Prom
   try {
     return await action();
   } catch (error) {
-    if (!isDamage(error) && !isDamage((error as Error).cause)) throw error;
-    throw new RefusedError(`${(error as Error).message}; ${salvageAdvice(place)}`, { cause: error });
+    const advice =
+      isDamage(error) || isDamage((error as Error).cause) ? salvageAdvice(place) : formatAdvice(error, place);
+    if (advice === null) throw error;
+    throw new RefusedError(`${(error as Error).message}; ${advice}`, { cause: error });
   }
 }
 

@@ -16,7 +16,7 @@ import type { Place } from "../recovery/successors.ts";
 import { DirectoryLockError } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { lockedFiles } from "../world/lock-table.ts";
-import { RefusedError, withSystemErrors } from "./errors.ts";
+import { RefusedError, withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import { SnapshotSource } from "./snapshot-source.ts";
 import { isInUse, retryWhileBusy } from "./stopped-member.ts";
 import { machineWorld } from "./unfinished-member.ts";
@@ -33,7 +33,7 @@ export class InspectedDirectory {
 
   /**
    * Reads and verifies all files. `timeoutMs`: how long to wait for a member that runs; 0: for ever. Rejects with RefusedError,
-   * DirectoryLockError, or StorageVersionError or WalVersionError for the files of another release.
+   * DirectoryLockError, or DataDirectoryError for another member's WAL.
    */
   static open(place: Place, timeoutMs: number): Promise<InspectedDirectory> {
     const { dataDirectory, walDirectory } = place;
@@ -51,7 +51,7 @@ export class InspectedDirectory {
         if (lockedFiles([`${memberDirectory}/lock`])?.length)
           throw new DirectoryLockError(memberDirectory, "its member runs: stop it first");
       });
-      return new InspectedDirectory(place);
+      return withSalvageAdvice(place, async () => new InspectedDirectory(place));
     });
   }
 

@@ -91,7 +91,7 @@ export async function openDataDirectory(
     const hasLog = (): boolean => Wal.exists({ disk: world.disk, directory: config.walDirectory });
     if (!hasLog() && databases.holdState()) {
       throw new DataDirectoryError(
-        `${memberDirectory} has a database but ${config.walDirectory} has no log: refusing to start a new member over it; if the log is lost for good and no other member has the data, salvage the database: ${rescueCommandFor(config)}`,
+        `${memberDirectory} has a database but ${config.walDirectory} has no log: refusing to start a new member over it; if the log is lost for good and no other member has the data, create its directory if that is missing, and salvage the database: ${rescueCommandFor(config)}`,
       );
     }
     // Two members with data directories of their own could still share one log, by --wal-dir or by a copied symbolic link.

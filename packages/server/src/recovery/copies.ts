@@ -22,6 +22,7 @@ import { configOfDirectory } from "../offline/unfinished-member.ts";
 import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";
 import { holdDatabase } from "../opening/database-directories.ts";
 import { type Roster, rosterOf } from "./roster.ts";
+import { formatAdvice } from "./salvage-advice.ts";
 import { applyWholeLog, type CopyContents, knownOf } from "./whole-log.ts";
 
 export interface Copy extends CopyContents {
@@ -61,7 +62,10 @@ export async function readCopy(place: CopyPlace, world: World): Promise<Copy> {
   else await importEtcd({ from: path, fromWalDirectory: walDirectory, to: scratch, log: world.log });
   const contents = await applyAll(configOfDirectory(scratch), world).catch((error: Error) => {
     throwIfBroken(error);
-    throw new RefusedError(error.message.replaceAll(scratch, path), { cause: error });
+    const advice = formatAdvice(error, { dataDirectory: path, walDirectory });
+    throw new RefusedError(`${error.message.replaceAll(scratch, path)}${advice === null ? "" : `; ${advice}`}`, {
+      cause: error,
+    });
   });
   return { path, writtenMs, ...contents };
 }

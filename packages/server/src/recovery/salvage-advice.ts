@@ -15,3 +15,11 @@ export function salvageAdvice(place: Place): string {
     `then start its member once: ${rescueCommandFor(place)}`
   );
 }
+
+/** For an error that takes the files for another release's, which one flipped bit can make them look like; null for any other error. */
+export function formatAdvice(error: unknown, place: Place): string | null {
+  const { kind } = (error ?? {}) as { kind?: unknown };
+  if (kind === "WalVersion") return `if no later release has run here, the file is corrupt: ${rescueCommandFor(place)}`;
+  if (kind !== "StorageVersion") return null;
+  return `if no other release has run here, the file "version" there is corrupt: delete it, and run ${rescueCommandFor(place)}`;
+}

@@ -7,7 +7,7 @@ import type { ServiceUrl } from "@quorate/membership";
 import type { Config } from "../config/config.ts";
 import { ListenError } from "../http/listener.ts";
 import type { ZapLog } from "../log/zap-log.ts";
-import { rescueCommandFor } from "../recovery/salvage-advice.ts";
+import { formatAdvice } from "../recovery/salvage-advice.ts";
 import { holderOf } from "../world/port-holder.ts";
 
 export function logRefusal(error: unknown, config: Config, log: ZapLog): void {
@@ -25,12 +25,8 @@ export function explain(error: unknown, config: Config): string {
   if (error instanceof ListenError) return explainListen(error, config);
   const { message, advice, code, path } = error as NodeJS.ErrnoException & { advice?: string };
   if (advice !== undefined) return advice;
-  const { kind } = error as { kind?: string };
-  if (kind === "WalVersion")
-    return `${message}; if no later release has run here, the file is corrupt: ${rescueCommandFor(config)}`;
-  if (kind === "StorageVersion") {
-    return `${message}; if no other release has run here, the file "version" there is corrupt: delete it, and run ${rescueCommandFor(config)}`;
-  }
+  const ifCorrupt = formatAdvice(error, config);
+  if (ifCorrupt !== null) return `${message}; ${ifCorrupt}`;
   if (code !== undefined && path?.startsWith(config.dataDirectory) === true)
     return `the data directory cannot be used (--data-dir=${config.dataDirectory}): ${message}`;
   const flag = flagOfFileIn(message, config);
