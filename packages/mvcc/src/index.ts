@@ -7,12 +7,11 @@
  *     key-index/  which keys there are and at which revisions, in packed memory
  *     backend/    records and small tables: readable at once, durable a little later
  *     storage/    the same on a disk: files of consecutive revisions, in compressed and checked blocks
- *     salvage/    what can still be read of those files when they are corrupt
+ *     salvage/    what can still be read of those files when they are corrupt; imported as @quorate/mvcc/salvage
  *
  * It knows nothing of lease expiry, of authorisation, or of sockets.
  */
 export * from "./backend/index.ts";
-export * from "./salvage/index.ts";
 export * from "./space/index.ts";
 export * from "./storage/index.ts";
 export { storedCompactions } from "./store/compactor.ts";

@@ -14,7 +14,6 @@ export {
   WalVersionError,
 } from "./errors.ts";
 export { ENTRY_BYTES_MAX } from "./format.ts";
-export { type LogGap, type LogReading, readLog } from "./log-reading.ts";
 export type { SnapshotMark } from "./records.ts";
 export type { Replay } from "./replay.ts";
 export { type CreateOptions, type OpenOptions, type SaveDone, Wal } from "./wal.ts";

@@ -118,7 +118,7 @@ export class Mending {
       if (nowMs - toldMs >= TELL_EVERY_MS) {
         toldMs = nowMs;
         log.warn(
-          'no other member answers with a database that is recent enough; if none is left, "quorate cluster restore" makes a cluster of a backup',
+          'no other member answers with a database that is recent enough; if none is left, stop this one: "quorate cluster rescue" salvages its directory, and "quorate cluster restore" makes a cluster of a backup',
           { "remote-peer-urls": [...open].flatMap(({ peerUrls }) => peerUrls), "least-index": leastIndex },
         );
       }

@@ -6,7 +6,8 @@
  * that every later condition is in doubt.
  */
 import { RaftOp } from "@quorate/api";
-import { isSingleKey, type KeyLoss, type MergedKeys } from "@quorate/mvcc";
+import { isSingleKey } from "@quorate/mvcc";
+import type { KeyLoss, MergedKeys } from "@quorate/mvcc/salvage";
 import type { Entry } from "@quorate/raft";
 import { covers, type EntryEffects, effectsOf, isOpenEnd, type KeyRange, keyText } from "./entry-effects.ts";
 import { keysWithoutLease, RECREATED_TTL_SECONDS } from "./lost-rows.ts";

@@ -10,7 +10,8 @@
  * differently, and the result is not used.
  */
 import { RaftOp } from "@quorate/api";
-import { type DatabaseState, differ, revisionsOf, type StoredRecord, storedCompactions, Tables } from "@quorate/mvcc";
+import { revisionsOf, storedCompactions } from "@quorate/mvcc";
+import { type DatabaseState, differ, type StoredRecord, Tables } from "@quorate/mvcc/salvage";
 import { DoubtfulReplay } from "./doubtful-replay.ts";
 import { effectsOf } from "./entry-effects.ts";
 import { possibleAuthors, runBehind } from "./log-alignment.ts";

@@ -1,8 +1,9 @@
 /** Relates the entries of a WAL that may have gaps to the states of a database. */
 import { RaftOp } from "@quorate/api";
-import { type DatabaseState, RecordView, type StoredRecord } from "@quorate/mvcc";
+import { RecordView } from "@quorate/mvcc";
+import type { DatabaseState, StoredRecord } from "@quorate/mvcc/salvage";
 import type { Entry } from "@quorate/raft";
-import type { LogGap, LogReading } from "@quorate/wal";
+import type { LogGap, LogReading } from "@quorate/wal/log-reading";
 import { covers, effectsOf } from "./entry-effects.ts";
 
 /** The entries behind `index` that the WAL lacks: lost ones, and those that it has released. Ascending. */

@@ -15,6 +15,7 @@
  *  - a backup is used only if nothing in the member's files contradicts it.
  */
 import { RaftOp } from "@quorate/api";
+import { revisionsOf } from "@quorate/mvcc";
 import {
   copySnapshot,
   DatabaseFiles,
@@ -23,12 +24,11 @@ import {
   type KeyLoss,
   type MergedKeys,
   mergeKeys,
-  revisionsOf,
   Tables,
   type UnnamedLoss,
-} from "@quorate/mvcc";
+} from "@quorate/mvcc/salvage";
 import type { Entry } from "@quorate/raft";
-import type { LogGap } from "@quorate/wal";
+import type { LogGap } from "@quorate/wal/log-reading";
 import { DoubtfulReplay } from "./doubtful-replay.ts";
 import { effectsOf } from "./entry-effects.ts";
 import { fillHoles } from "./hole-replay.ts";

@@ -1,14 +1,7 @@
 /** A state in a scratch directory, to which a salvage applies entries with the applier of a running member, synchronously. */
 import type { ErrorKind } from "@quorate/api";
-import {
-  DatabaseFiles,
-  type DatabaseState,
-  inOneThread,
-  RevisionStorage,
-  type StoredRecord,
-  type Tables,
-  writeRecords,
-} from "@quorate/mvcc";
+import { inOneThread, RevisionStorage } from "@quorate/mvcc";
+import { DatabaseFiles, type DatabaseState, type StoredRecord, type Tables, writeRecords } from "@quorate/mvcc/salvage";
 import type { Entry } from "@quorate/raft";
 import { assert, type Clock, type Disk, Pace, silentLog } from "@quorate/world";
 import { MemberCounters } from "../counters/member-counters.ts";

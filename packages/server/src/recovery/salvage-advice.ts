@@ -1,6 +1,7 @@
 /** The command that gets the data out of a corrupt data directory, for every message that has to name it. */
 import { shellWord } from "@quorate/world";
-import { hasLogElsewhere, type Place } from "./successors.ts";
+import { NodeDisk } from "../world/disk.ts";
+import { hasLogElsewhere, type Place, successorIn } from "./successors.ts";
 
 /** As it is typed in a shell. */
 export function rescueCommandFor(place: Place): string {
@@ -8,8 +9,11 @@ export function rescueCommandFor(place: Place): string {
   return `quorate cluster rescue --data-dir ${shellWord(place.dataDirectory)}${wal}`;
 }
 
-/** For a tool that has found corruption, and does not know the rest of the cluster. It ends with the command. */
+/** For a tool that has found corruption, and does not know the rest of the cluster. It ends with the command, if one is needed. */
 export function salvageAdvice(place: Place): string {
+  if (successorIn(place.dataDirectory, new NodeDisk()) !== null) {
+    return "a rescue or a restore has prepared new data here: start the member once, and it puts the corrupt files aside";
+  }
   return (
     "if other members are healthy, start this one, which tells how it gets its data from them. Otherwise salvage the directory, and " +
     `then start its member once: ${rescueCommandFor(place)}`

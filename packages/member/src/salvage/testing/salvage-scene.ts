@@ -1,7 +1,8 @@
 /** A lone member on a simulated disk whose files a test corrupts and salvages, with a record of what the member held. */
 import * as messages from "@quorate/api/messages";
 import { BboltStorage, RecordSpan, RecordView, StorageVersionError } from "@quorate/mvcc";
-import { readLog, WalVersionError } from "@quorate/wal";
+import { WalVersionError } from "@quorate/wal";
+import { readLog } from "@quorate/wal/log-reading";
 import type { SimDisk } from "@quorate/wal/testing";
 import { NO_BYTES, silentLog } from "@quorate/world";
 import type { SeededRandom } from "@quorate/world/simulated";
