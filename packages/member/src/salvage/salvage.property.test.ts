@@ -30,7 +30,7 @@ async function randomScene(seed: number, random: SeededRandom): Promise<SalvageS
     if (step === authAt) scene.enableAuth();
     scene.randomStep(random, seed % 2 === 0);
   }
-  scene.end(random.below(3) === 0 ? "stop" : "kill");
+  scene.end(seed % 4 === 1 || random.below(4) === 0 ? "stop" : "kill");
   return scene;
 }
 

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import * as messages from "@quorate/api/messages";
 import { StorageDamagedError } from "@quorate/mvcc";
 import { silentLog } from "@quorate/world";
+import { SeededRandom } from "@quorate/world/simulated";
 import { SalvageScene } from "../salvage/testing/salvage-scene.ts";
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `key/${String(i).padStart(2, "0")}`);
@@ -120,4 +121,75 @@ test("a key under a lease can be overwritten although its record cannot be read,
   };
   simulated.call("/etcdserverpb.KV/Put", messages.PutRequest, { key: Buffer.from(KEYS[0]!) }, messages.PutResponse);
   assert.deepEqual([simulated.failure, simulated.member.state.lessor.keyCount(7n)], [null, 2]);
+});
+
+test("with random writes, compactions and kills around a flipped bit, no key is lost and no deleted key comes back", async () => {
+  const [firstSeed, lastSeed] = (process.env.SALVAGE_SEEDS ?? "1-10").split("-").map(Number) as [number, number];
+  let repairCount = 0;
+  for (let seed = firstSeed; seed <= lastSeed; seed++) {
+    const random = new SeededRandom(seed);
+    const scene = await SalvageScene.start(
+      seed,
+      { compactionBatchLimit: 1 + random.below(30) },
+      2 ** (16 + random.below(6)),
+    );
+    const { simulated } = scene;
+    const model = new Map<string, string>();
+    const send = <Request extends object>(
+      method: string,
+      type: messages.MessageType<Request>,
+      request: messages.Init<Request>,
+    ): void => {
+      simulated.send(`/etcdserverpb.KV/${method}`, type, request);
+      simulated.settle();
+    };
+    const write = (key: string): void => {
+      const value = random.below(4) === 0 ? null : `${oldValueOf(key)} ${random.below(1e9)}`;
+      if (value === null) send("DeleteRange", messages.DeleteRangeRequest, { key: Buffer.from(key) });
+      else send("Put", messages.PutRequest, { key: Buffer.from(key), value: Buffer.from(value) });
+      if (value === null) model.delete(key);
+      else model.set(key, value);
+    };
+    const compactBack = (count: number): void =>
+      send("Compact", messages.CompactionRequest, {
+        revision: Math.max(1, simulated.member.state.store.revision - count),
+      });
+    const steps = (count: number): void => {
+      for (let step = 0; step < count; step++) {
+        write(KEYS[random.below(KEYS.length)]!);
+        if (random.below(25) === 0) compactBack(random.below(30));
+        if (random.below(8) === 0) simulated.advance(random.below(2) === 0 ? 15 : 1100);
+      }
+    };
+    steps(120);
+    simulated.advance(1100);
+    const paths = scene.paths().filter((each) => each.endsWith(".rev"));
+    const path = paths[random.below(paths.length)]!;
+    const bytes = scene.disk.contents(path);
+    const position = FIRST_BLOCK + random.below(bytes.length - FIRST_BLOCK);
+    scene.disk.damage(path, position, Uint8Array.of(bytes[position]! ^ 1));
+    steps(random.below(200));
+    const wasFound = damageOf(scene) !== null;
+    if (seed % 2 === 0) {
+      for (const key of KEYS) write(key);
+      compactBack(0);
+      simulated.advance(10_000);
+      assert.deepEqual([damageOf(scene), simulated.member.state.store.pendingCompactions], [null, 0], `seed ${seed}`);
+      repairCount += wasFound ? 1 : 0;
+    }
+    assert.equal(simulated.failure, null, `seed ${seed}`);
+    simulated.kill();
+    // The salvage corrects the bit, so it also reads whatever the compactions have left in the corrupt block.
+    const salvaged = [...scene.salvage().contents.keys].map(([key, { value }]) => [key, value] as const);
+    assert.deepEqual(new Map(salvaged), model, `seed ${seed}`);
+    if (seed % 2 === 1) continue;
+    if (scene.disk.exists("/data/member/index")) scene.disk.remove("/data/member/index");
+    await simulated.boot();
+    assert.deepEqual(
+      KEYS.map((key) => valueAt(scene, key)),
+      KEYS.map((key) => model.get(key)),
+      `seed ${seed}`,
+    );
+  }
+  assert.ok(repairCount > 0);
 });
