@@ -6,7 +6,7 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { createHash } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
 import {
   chmodSync,
   closeSync,
@@ -475,10 +475,10 @@ describe("the process", () => {
       if (skip === false) execFileSync("umount", ["-l", mount]);
     });
 
-    it("ends the process with a reason, and loses nothing once there is room", { skip }, async () => {
+    it("raises the alarm, lets the member start again, and loses nothing", { skip }, async () => {
       const server = await start({ directory: mount });
       const acknowledged: string[] = [];
-      const value = "x".repeat(500_000);
+      const value = randomBytes(375_000).toString("base64");
       const calls = new Calls(server.ports.client);
       await fillExcept(mount, 24 * 1024 * 1024);
       for (let i = 0; ; i++) {
@@ -486,25 +486,28 @@ describe("the process", () => {
         try {
           await calls.put(`full/${i}`, value);
           acknowledged.push(`full/${i}`);
-        } catch {
+        } catch (error) {
+          assert.match(String(error), /database space exceeded/);
           break;
         }
       }
-      assert.equal((await server.ended()).code, 1, server.log.slice(-2000));
-      assert.match(server.log, /"level":"fatal".*no space left/i);
       calls.close();
+      await server.kill("SIGKILL");
 
-      const ports = server.ports;
-      const stillFull = await runQuorate(["serve", ...(await flags(mount))]);
-      assert.notEqual(stillFull.code, 0);
-
-      rmSync(join(mount, "ballast"));
-      const again = await start({ directory: mount, ports });
+      const again = await start({ directory: mount, ports: server.ports });
       const reader = new Calls(again.ports.client);
       for (const key of acknowledged) assert.equal((await reader.get(key))?.length, value.length, key);
-      await reader.put("after", "1");
+      rmSync(join(mount, "ballast"));
+      await until("the alarm has ended", () => reader.put("after", "1").then(Boolean, () => false));
       reader.close();
       await again.kill("SIGTERM");
+    });
+
+    it("that leaves no space for a WAL is named, with what to do", { skip }, async () => {
+      await fillExcept(mount, 2 * 1024 * 1024);
+      const { code, stderr } = await runQuorate(["serve", ...(await flags(join(mount, "new")))]);
+      assert.equal(code, 1);
+      assert.match(stderr, /cannot start: no space left.*Free 20 MB and 16 inodes for .*new/);
     });
   });
 });

@@ -25,6 +25,7 @@ import { aboutResources } from "./findings/resources.ts";
 import { aboutRevision } from "./findings/revision.ts";
 import { aboutShape } from "./findings/shape.ts";
 import { aboutSpace } from "./findings/space.ts";
+import { aboutVolumes } from "./findings/volumes.ts";
 import { type ClusterReport, isObserving, leaderOf, nameOf, type ReportedMember } from "./report.ts";
 
 /** "unknown": so many members answer but refuse to tell anything that nobody can say whether writes work. */
@@ -72,6 +73,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...aboutRoundTrips(members),
     ...aboutClocks(members),
     ...aboutSpace(report),
+    ...aboutVolumes(report),
     ...aboutResources(members),
     ...aboutClients(members),
     ...aboutCertificates(members, nowMs),

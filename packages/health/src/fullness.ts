@@ -38,3 +38,32 @@ export function fullnessOf(usage: SpaceUsage): Fullness {
     history: usage.compactsForSpace ? 0 : Math.max(0, usage.historyBytes / usage.historyLimitBytes),
   };
 }
+
+/** A file system on which a member has files. Sizes in bytes. */
+export interface VolumeReport {
+  /** "data": the data directory's, with the WAL unless that has a report of its own. */
+  readonly holds: "data" | "wal";
+  readonly totalBytes: number;
+  readonly freeBytes: number;
+  /** What the database takes on it, after compression, or is about to. */
+  readonly databaseBytes: number;
+  /** What can still be written before the member raises the alarm NOSPACE; negative beyond that point. */
+  readonly roomBytes: number;
+  /** How much has to be freed before that alarm ends; 0 if nothing. */
+  readonly missingBytes: number;
+  /** Present if it is not free bytes that run out, but inodes or the user's disk quota. */
+  readonly limitedBy?: "inodes" | "quota";
+}
+
+const LOW_ROOM_SHARE = 0.1;
+const LOW_ROOM_BYTES_MAX = 1024 ** 3;
+
+/** Whether something should be done about a volume. */
+export function isNearlyFull(volume: VolumeReport): boolean {
+  return wantedBytesOf(volume) > 0;
+}
+
+/** How much has to be freed on a volume until it is not nearly full any more. */
+export function wantedBytesOf({ totalBytes, roomBytes, missingBytes }: VolumeReport): number {
+  return Math.max(missingBytes, Math.min(totalBytes * LOW_ROOM_SHARE, LOW_ROOM_BYTES_MAX) - roomBytes);
+}

@@ -13,6 +13,7 @@ export {
   NEARLY_FULL,
   type SpaceReport,
   type SpaceUsage,
+  type VolumeReport,
 } from "./fullness.ts";
 export type { ObserverState, SeenObserver, UpstreamReport } from "./observer-reports.ts";
 export { forPeerPort, type Observer, observersOf, unlistedCount } from "./observers.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { BackupsReport } from "./backups.ts";
-import type { SpaceReport } from "./fullness.ts";
+import type { SpaceReport, VolumeReport } from "./fullness.ts";
 import type { ObserversReport, UpstreamReport } from "./observer-reports.ts";
 
 export interface ClusterReport {
@@ -65,6 +65,8 @@ export interface SelfReport {
   readonly quotaBytes: number;
   /** Absent at members that have one limit for the whole database. */
   readonly space?: SpaceReport;
+  /** The file systems of its data directory and its WAL, if they have a size. Earlier versions do not tell them. */
+  readonly volumes?: readonly VolumeReport[];
   readonly isDefragmenting: boolean;
   /** Present if it runs with --backup-to. */
   readonly backups?: BackupsReport;

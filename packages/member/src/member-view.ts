@@ -27,6 +27,7 @@ import type { Consensus } from "./turn/consensus.ts";
 import type { LogWriter } from "./turn/log-writer.ts";
 import type { PeerNetwork } from "./turn/peer-network.ts";
 import type { RequestIds } from "./turn/request-ids.ts";
+import type { Volumes } from "./volumes/volumes.ts";
 
 export interface MemberView {
   readonly id: bigint;
@@ -85,6 +86,8 @@ export interface MemberView {
   readonly proposals: Pick<Proposals, "count" | "propose" | "proposeChange">;
   /** Says whether the database has room for a write, and how full it is. */
   readonly space: Pick<Space, "admitsWrite" | "hasRoomAgain" | "usage">;
+  /** Knows the free space of the volumes, and defragments with the reserve if it has to. */
+  readonly volumes: Pick<Volumes, "defragment" | "reports">;
   /** Knows which prefix fills a database that is nearly full. */
   readonly heaviest: Pick<HeaviestPrefixes, "found">;
   /** Lets a caller wait until what is committed is applied here. */

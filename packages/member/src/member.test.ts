@@ -223,10 +223,11 @@ test("when a save of the log fails nothing is answered and the member asks to en
 });
 
 // covers: WA-08, WA-10
-test("when a flush fails the member asks to end, and the log still has everything", async () => {
+test("when the sync of a flush fails the member asks to end, and the log still has everything", async () => {
   const simulated = await SimulatedMember.serving();
   putNow(simulated, "a", "1");
-  simulated.disk.onCall = (call, path) => (path.endsWith(".rev") ? systemError("ENOSPC", call, path) : null);
+  simulated.disk.onCall = (call, path) =>
+    call === "sync" && path.endsWith(".rev") ? systemError("ENOSPC", call, path) : null;
   simulated.advance(200);
   assert.match(String(simulated.failure), /ENOSPC/);
   simulated.disk.onCall = null;

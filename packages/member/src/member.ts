@@ -10,6 +10,7 @@
  *   Leadership, Succession                    who has led and since when; who leads next
  *   SnapshotInstallation, OutgoingSnapshots   whole states from the leader and to followers
  *   Feeds, Upstream                           a member's side of the lines to observers; an observer's network
+ *   Volumes, SpaceGate                        the free space of this member, and of all voters while it leads
  *   Publisher                                 makes the member's name and client URLs known to the cluster
  *
  * Services use a member as a {@link MemberView}; only the process that runs it calls `start`, `prepareStop` and `stop`.
@@ -19,7 +20,7 @@
  *  - the log gives up only entries whose effects storage has durably, and only after a mark in the log has said so;
  *  - after a failed write of log or storage the owner ends the process; nothing is answered in between.
  */
-import { HeaderEncoder } from "@quorate/api";
+import { HeaderEncoder, RaftOp } from "@quorate/api";
 import { type Member as ClusterMember, idText, type Membership, tooOldComplaint } from "@quorate/membership";
 import { StorageDamagedError } from "@quorate/mvcc";
 import { type Entry, NO_NODE, type NodeId, Role } from "@quorate/raft";
@@ -35,6 +36,7 @@ import { LeaderCertainty } from "./leading/leader-certainty.ts";
 import { type AskVersions, LeaderDuties } from "./leading/leader-duties.ts";
 import { Leadership, Succession, type TimeoutReason } from "./leading/leadership.ts";
 import { RecentHistory } from "./leading/recent-history.ts";
+import { SpaceGate } from "./leading/space-gate.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { MemberView } from "./member-view.ts";
 import { Feeds } from "./observing/feeds.ts";
@@ -48,6 +50,7 @@ import { Space } from "./proposals/space.ts";
 import { ClientSnapshots } from "./snapshots/client-snapshots.ts";
 import { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import { SnapshotInstallation } from "./snapshots/snapshot-installation.ts";
+import { noSpaceRequest } from "./state/alarms.ts";
 import { MemberHalted } from "./state/damage.ts";
 import { HeaviestPrefixes } from "./state/heaviest-prefixes.ts";
 import { StateMachine, type StateMachineOwner } from "./state/state-machine.ts";
@@ -55,6 +58,7 @@ import { Consensus, type ConsensusOwner } from "./turn/consensus.ts";
 import { LogWriter } from "./turn/log-writer.ts";
 import type { PeerNetwork, PeerNetworkOwner } from "./turn/peer-network.ts";
 import type { RequestIds } from "./turn/request-ids.ts";
+import { Volumes } from "./volumes/volumes.ts";
 
 export interface MemberOwner {
   /** Sends the answers that were given since the last call. */
@@ -105,6 +109,7 @@ export class Member implements MemberView {
   readonly consensus: Consensus;
   readonly proposals: Proposals;
   readonly space: Space;
+  readonly volumes: Volumes;
   readonly heaviest: HeaviestPrefixes;
   readonly appliedWaits: AppliedWaits;
   readonly freshness: Freshness;
@@ -123,6 +128,7 @@ export class Member implements MemberView {
   readonly upstream: Upstream | null;
   readonly #owner: MemberOwner;
   readonly #firstPeers: readonly ClusterMember[];
+  readonly #gate: SpaceGate;
   readonly #duties: LeaderDuties;
   readonly #others: OtherMembers;
   readonly #succession: Succession;
@@ -177,6 +183,10 @@ export class Member implements MemberView {
       this.#stateOwner(),
     );
     this.state = state;
+    const volumes = new Volumes({ ...parts.places, wal, state, measured: () => this.#measured() }, options);
+    this.volumes = volumes;
+    const alarmOf = (id: bigint): Uint8Array => this.proposals.ownEntry(RaftOp.Alarm, noSpaceRequest(id));
+    this.#gate = new SpaceGate({ memberId, state, volumes, alarmOf }, options);
     const consensus = new Consensus(
       {
         raft: parts.raft,
@@ -276,7 +286,7 @@ export class Member implements MemberView {
     this.proposals = proposals;
     // An observer must not stop the cluster's writes by an alarm. The member that passes its writes on applies its own limits.
     const limits = parts.isObserver ? { ...options, quotaBytes: -1, historyLimitBytes: -1 } : options;
-    this.space = new Space({ memberId, state, proposals }, limits);
+    this.space = new Space({ memberId, state, proposals, volumes, gate: this.#gate }, limits);
     this.feeds = new Feeds(
       { memberId, state, logStorage, consensus, space: this.space, network: this.network },
       options,
@@ -340,6 +350,7 @@ export class Member implements MemberView {
   /** Starts the timers. A member that is alone stands for election at once. */
   start(): void {
     const { heartbeatMs, electionTicks, advanceFirstElection, downgradeCheckMs, tokens } = this.options;
+    this.volumes.start(this.logWriter.markedIndex);
     this.#others.begin(this.#firstPeers);
     this.#intervals.every(heartbeatMs, () => this.#tick());
     this.#intervals.every(SWEEP_MS, () => this.#sweep());
@@ -387,6 +398,7 @@ export class Member implements MemberView {
     if (this.#isStopping) return;
     this.#isStopping = true;
     this.#intervals.stop();
+    this.volumes.stop();
     this.#autoCompactor?.stop();
     this.#recentHistory?.stop();
     this.watchReplay.stop();
@@ -436,6 +448,9 @@ export class Member implements MemberView {
       get isStorageBehind(): boolean {
         return state.isStorageBehind;
       },
+      windowBytes: () => this.volumes.windowBytes,
+      logRoomBytes: () => this.volumes.walRoomBytes,
+      gate: () => this.#gate,
       logFailed: (error) => this.#owner.failed(error),
       saved: (tookMs) => {
         counters.logWriteSeconds.observe(tookMs / 1000);
@@ -448,6 +463,7 @@ export class Member implements MemberView {
         this.options.tokens.applied(this.consensus.appliedIndex);
         // There may have been no time to deliver all events of the entries that were applied.
         if (state.hub.turnEnded()) this.watchReplay.begin();
+        this.volumes.turnEnded();
         this.#recentHistory?.checkSpace();
         if (this.#isUnknown && this.consensus.appliedIndex > 0) {
           this.#isUnknown = false;
@@ -479,6 +495,13 @@ export class Member implements MemberView {
         this.consensus.resume();
         this.#owner.flush();
       },
+      windowBytes: () => this.volumes.windowBytes,
+      hasRoomForCaches: () => this.volumes.hasRoomAgain,
+      flushRejected: (error) => {
+        const isFreed = this.volumes.commitRejected(error);
+        this.consensus.resume();
+        return isFreed;
+      },
       failed: (error) => this.#owner.failed(error),
       damaged: (error) => this.#owner.damaged?.(error),
       damageGone: () => this.#owner.damageGone?.(),
@@ -494,6 +517,7 @@ export class Member implements MemberView {
     }
     this.leadership.changed(leader, role === Role.Leader);
     this.leaderWaits.leaderChanged();
+    this.#gate.leaderChanged();
     this.feeds.tellStanding();
     if (role === Role.Leader) return;
     this.certainty.deposed();
@@ -558,6 +582,11 @@ export class Member implements MemberView {
     this.#owner.ready();
   }
 
+  #measured(): void {
+    this.#gate.measured();
+    this.space.measured();
+  }
+
   #tick(): void {
     const { consensus } = this;
     this.certainty.tick();
@@ -585,7 +614,9 @@ export class Member implements MemberView {
     if (!isHeldUp && !this.#wasHeldUp) this.proposals.expire(nowMs);
     this.#wasHeldUp = isHeldUp;
     this.#duties.expireLeases();
+    // In this order, so that the leader has heard of the room by which an alarm ends.
     this.space.check();
+    this.volumes.measure();
     this.heaviest.check();
     this.#recentHistory?.checkSpace();
     this.options.traffic?.sweep(nowMs);

@@ -3,7 +3,7 @@
  * operator will look at it, or let this member get its data from its peers.
  */
 import { posix } from "node:path";
-import { throwIfBroken } from "@quorate/world";
+import { isNoSpace, throwIfBroken } from "@quorate/world";
 
 /** The files are damaged in a way that a crash does not explain. Nothing was changed on disk. */
 export class WalCorruptError extends Error {
@@ -119,9 +119,4 @@ export function diskError(
   return isNoSpace(cause)
     ? new WalNoSpaceError(operation, file, cause, neededBytes)
     : new WalIoError(operation, file, cause);
-}
-
-export function isNoSpace(error: unknown): boolean {
-  if (!(error instanceof Error) || !("code" in error)) return false;
-  return error.code === "ENOSPC" || error.code === "EDQUOT";
 }

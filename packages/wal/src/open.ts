@@ -7,8 +7,8 @@
  * says, so nothing can be missing in the middle.
  */
 import type { HardState, Index } from "@quorate/raft";
-import type { Disk, DiskFile, Log } from "@quorate/world";
-import { diskError, isNoSpace, WalMissingError, WalSnapshotMissingError, WalTooLargeError } from "./errors.ts";
+import { type Disk, type DiskFile, isNoSpace, type Log } from "@quorate/world";
+import { diskError, WalMissingError, WalSnapshotMissingError, WalTooLargeError } from "./errors.ts";
 import {
   BROKEN_SUFFIX,
   CREATING_SUFFIX,
@@ -330,7 +330,7 @@ class Opener {
       const kept = Buffer.allocUnsafeSlow(Math.min(sizeBytes, BROKEN_BYTES_MAX));
       file.read(kept, kept.length, offset);
       this.#keepBroken(`${path}.${torn.start.toString(16).padStart(6, "0")}${BROKEN_SUFFIX}`, kept);
-      inPieces(offset, offset + sizeBytes, (bytes, at) => file.write(bytes.fill(0), 0, bytes.length, at));
+      inPieces(offset, offset + sizeBytes, (bytes, at) => clear(file, bytes, at));
       file.sync();
     } catch (error) {
       throw diskError("repair", path, error);
@@ -346,6 +346,10 @@ class Opener {
       const names = this.#disk.readDirectory(this.#directory).filter((name) => name.endsWith(BROKEN_SUFFIX));
       for (let i = 0; i <= names.length - BROKEN_MAX; i++) this.#disk.remove(`${this.#directory}/${names[i]!}`);
       if (this.#disk.exists(path)) this.#disk.remove(path);
+      if (this.#disk.spaceOf(this.#directory).freeBytes < bytes.length + this.#options.segmentBytes) {
+        this.#log.warn("no space for a copy of the incomplete batch", { file: path });
+        return;
+      }
       const copy = this.#disk.open(path, "create");
       try {
         copy.write(bytes, 0, bytes.length, 0);
@@ -356,6 +360,7 @@ class Opener {
     } catch (error) {
       if (!isNoSpace(error)) throw error;
       this.#log.warn("no space for a copy of the incomplete batch", { file: path, error });
+      if (this.#disk.exists(path)) this.#disk.remove(path);
     }
   }
 
@@ -391,6 +396,25 @@ function inPieces(from: number, until: number, visit: (bytes: Buffer, at: number
   const buffer = Buffer.allocUnsafeSlow(Math.min(PIECE_BYTES, until - from));
   for (let at = from; at < until; at += buffer.length) {
     visit(buffer.subarray(0, Math.min(buffer.length, until - at)), at);
+  }
+}
+
+/**
+ * Zeroes `buffer.length` bytes of a file from `at` on, using the buffer. A batch that a full volume has cut short has holes. They read as
+ * zeroes and cannot be filled there, so on a full volume only the other sectors are written.
+ */
+function clear(file: DiskFile, buffer: Buffer, at: number): void {
+  const before = Buffer.alloc(buffer.length);
+  file.read(before, before.length, at);
+  buffer.fill(0);
+  try {
+    file.write(buffer, 0, buffer.length, at);
+  } catch (error) {
+    if (!isNoSpace(error)) throw error;
+    for (let start = 0; start < buffer.length; start += SECTOR_BYTES) {
+      const end = start + SECTOR_BYTES;
+      if (before.compare(buffer, start, end, start, end) !== 0) file.write(buffer, start, end, at + start);
+    }
   }
 }
 

@@ -19,10 +19,12 @@
  *   - One step is under way at a time, a slice or a sync of the directory. Such a sync may have to wait for whatever else
  *     is being written to the file system, so the event loop does not wait for it.
  *
+ * On a volume that is nearly full the log's owner says how many spares to keep ({@link SpareSegments.keep}).
+ *
  * If the disk is full, filling waits until the log has grown a little more. Any other error makes the log unusable.
  */
-import { assert, type Disk, type DiskFile, type Log } from "@quorate/world";
-import { diskError, isNoSpace, WalIoError, WalNoSpaceError } from "./errors.ts";
+import { assert, type Disk, type DiskFile, isNoSpace, type Log } from "@quorate/world";
+import { diskError, WalIoError, WalNoSpaceError } from "./errors.ts";
 import { PAGE_BYTES, segmentName } from "./format.ts";
 
 const SLICE_BYTES = 262_144;
@@ -35,6 +37,13 @@ const LARGE_SAVE_BYTES = SLICE_BYTES;
 const SPARES_MAX = 4;
 /** After a full disk, filling is tried again when another 1/16 of a segment has been written. */
 const RETRY_SHARE = 16;
+
+export interface SpareLimit {
+  /** More spares than this are removed. */
+  readonly count: number;
+  /** True: a spare is filled at once, so that the log can go on if another program fills the volume. False: none is filled. */
+  readonly prepares: boolean;
+}
 
 interface SpareSegment {
   readonly sequence: number;
@@ -71,6 +80,8 @@ export class SpareSegments {
   /** Filling waits until the current segment holds this many bytes. */
   #notBeforeBytes = 0;
   #isSaveLarge = false;
+  /** As given to {@link keep}. */
+  #limit: SpareLimit | null = null;
   /** The step under way. Its spare cannot be taken meanwhile; it has none if a file was removed. */
   #step: { readonly spare: SpareSegment | null } | null = null;
   #isClosed = false;
@@ -110,7 +121,18 @@ export class SpareSegments {
 
   /** True if another segment can be adopted or recycled. */
   get hasRoom(): boolean {
-    return this.#spares.length < SPARES_MAX;
+    return this.#spares.length < (this.#limit?.count ?? SPARES_MAX);
+  }
+
+  /** Bytes that the spares can take without the volume giving any. */
+  get filledBytes(): number {
+    return this.#spares.reduce((total, spare) => total + spare.filledBytes, 0);
+  }
+
+  /** Null is the default again. Throws the disk's error. */
+  keep(limit: SpareLimit | null): void {
+    this.#limit = limit;
+    this.#beginStep();
   }
 
   /**
@@ -181,6 +203,7 @@ export class SpareSegments {
   #beginStep(): void {
     if (this.#failure !== null) throw this.#failure;
     if (this.#step !== null || this.#isClosed) return;
+    if (this.#removeSurplus()) return;
     const released = this.#released.shift();
     if (released !== undefined) {
       try {
@@ -192,7 +215,7 @@ export class SpareSegments {
       }
       return;
     }
-    if (this.#usedBytes < this.#notBeforeBytes) return;
+    if (this.#usedBytes < this.#notBeforeBytes || this.#limit?.prepares === false) return;
     if (this.#spares.length > 0) {
       this.#fill();
       return;
@@ -203,6 +226,24 @@ export class SpareSegments {
       if (!(error instanceof WalNoSpaceError)) throw error;
       this.#putOff(error);
     }
+  }
+
+  /** Removes the newest spares beyond the count to keep. True if there were any; a step has begun then. */
+  #removeSurplus(): boolean {
+    let path: string | null = null;
+    while (this.#spares.length > (this.#limit?.count ?? SPARES_MAX)) {
+      const { file } = this.#spares.pop()!;
+      path = file.path;
+      try {
+        file.close();
+        this.#disk.remove(path);
+      } catch (error) {
+        this.#failure = diskError("remove", path, error);
+        throw this.#failure;
+      }
+    }
+    if (path !== null) this.#syncName(path, null);
+    return path !== null;
   }
 
   /** Makes a spare of the file, or removes it and returns null. Neither is durable yet. */
@@ -247,9 +288,10 @@ export class SpareSegments {
 
   /** Begins to write another slice of zeroes, if one is due. */
   #fill(): void {
-    if (this.#isSaveLarge) return;
+    const isEager = this.#limit !== null;
+    if (this.#isSaveLarge && !isEager) return;
     const spare = this.#spares.find(({ filledBytes }) => filledBytes < this.#segmentBytes);
-    if (spare === undefined || spare.filledBytes >= 2 * this.#usedBytes + SLICE_BYTES) return;
+    if (spare === undefined || (!isEager && spare.filledBytes >= 2 * this.#usedBytes + SLICE_BYTES)) return;
     this.#step = { spare };
     const sizeBytes = Math.min(this.#zeroes.length, this.#segmentBytes - spare.filledBytes);
     spare.file.writeDurably(this.#zeroes, 0, sizeBytes, spare.filledBytes, (error) => {

@@ -43,7 +43,7 @@ import type { ClosedSegment, OpenedLog } from "./open.ts";
 import { openLog } from "./open.ts";
 import type { SnapshotMark } from "./records.ts";
 import type { Replay } from "./replay.ts";
-import type { SpareSegments } from "./spare-segments.ts";
+import type { SpareLimit, SpareSegments } from "./spare-segments.ts";
 
 export interface CreateOptions {
   readonly disk: Disk;
@@ -97,6 +97,8 @@ export class Wal {
   #position: number;
   #chain: number;
   #previousEndSector = 0;
+  /** The blocks of the segment are allocated up to here. A segment that was opened counts as whole. */
+  #filledBytes: number = Number.POSITIVE_INFINITY;
 
   // The durable end of the log.
   #lastIndex: number;
@@ -175,6 +177,43 @@ export class Wal {
     return total;
   }
 
+  /** The size of a new segment. */
+  get segmentBytes(): number {
+    return this.#segmentBytes;
+  }
+
+  /** {@link sizeBytes} without the hole at the end of the current segment. */
+  get allocatedBytes(): number {
+    return this.sizeBytes - Math.max(0, this.#sectorCount * SECTOR_BYTES - this.#allocatedEnd);
+  }
+
+  /** Bytes that the log can still take without the volume giving any. */
+  get preparedBytes(): number {
+    return this.#allocatedEnd - this.#position * SECTOR_BYTES + this.#spares.filledBytes;
+  }
+
+  get #allocatedEnd(): number {
+    return Math.min(this.#sectorCount * SECTOR_BYTES, Math.max(this.#filledBytes, this.#position * SECTOR_BYTES));
+  }
+
+  /** Whether a mark at this index would let {@link release} free a segment. */
+  canRelease(index: number): boolean {
+    return this.#closed.length > 0 && this.#closed[0]!.lastIndex < index;
+  }
+
+  /**
+   * For a volume that is nearly full: limits the segments that are kept for later use. Null is the default, up to four that are
+   * prepared as the log grows. If the disk fails the log is unusable, and the next save throws.
+   */
+  keepSpares(limit: SpareLimit | null): void {
+    if (this.#isClosed || this.failure !== null) return;
+    try {
+      this.#spares.keep(limit);
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
   /** Rises with every finished write, which shows that a long save is making progress: a large entry takes many writes. */
   get writesDone(): number {
     return this.#writesDone;
@@ -248,9 +287,7 @@ export class Wal {
     if (this.failure !== null) throw this.failure;
     assert(this.#mark !== null && index <= this.#mark.index, "released entries are covered by a snapshot mark");
     try {
-      while (this.#closed.length > 0 && this.#closed[0]!.lastIndex < index) {
-        this.#spares.offer(this.#closed.shift()!);
-      }
+      while (this.canRelease(index)) this.#spares.offer(this.#closed.shift()!);
     } catch (error) {
       throw this.#fail(error);
     }
@@ -419,6 +456,7 @@ export class Wal {
     this.#file.close();
     this.#file = spare.file;
     this.#sequence = spare.sequence;
+    this.#filledBytes = spare.filledBytes;
     this.#sectorCount = sizeBytes / SECTOR_BYTES;
     this.#previousEndSector = this.#position;
     this.#position = 0;

@@ -39,3 +39,9 @@ export abstract class Refusal extends Error {
     Error.stackTraceLimit = stackTraceLimit;
   }
 }
+
+/** Whether the system has rejected a call because the volume is full, has no inodes left, or the user's disk quota is used up. */
+export function isNoSpace(error: unknown): boolean {
+  if (!(error instanceof Error) || !("code" in error)) return false;
+  return error.code === "ENOSPC" || error.code === "EDQUOT";
+}

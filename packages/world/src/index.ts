@@ -15,11 +15,23 @@ export {
 } from "./corruption.ts";
 export { crowdOf, type HolderOf, Tally } from "./crowd.ts";
 export { formatDuration, MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs, SPAN_UNIT_MS } from "./duration.ts";
-export { assert, BrokenInvariant, Refusal, throwIfBroken } from "./errors.ts";
+export { assert, BrokenInvariant, isNoSpace, Refusal, throwIfBroken } from "./errors.ts";
 export { escaped, keptText, quoted } from "./go-text.ts";
 export { Intervals } from "./intervals.ts";
-export type { Clock, Disk, DiskFile, FieldsOf, Log, LogFields, LogLevel, Random, Timer, Timers } from "./outside.ts";
-export { silentLog } from "./outside.ts";
+export type {
+  Clock,
+  Disk,
+  DiskFile,
+  FieldsOf,
+  Log,
+  LogFields,
+  LogLevel,
+  Random,
+  Timer,
+  Timers,
+  VolumeSpace,
+} from "./outside.ts";
+export { silentLog, UNLIMITED_VOLUME } from "./outside.ts";
 export { endlessPace, finish, Pace, type Paced, Slices } from "./pace.ts";
 export { NOT_ON_WINDOWS } from "./platform.ts";
 export { shellWord } from "./shell-word.ts";

@@ -54,7 +54,31 @@ export interface Disk {
   syncDirectoryInBackground(path: string, done: (error: Error | null) => void): void;
   /** "read" fails if absent; "create" fails if present; "write" opens an existing file for reading and writing. */
   open(path: string, mode: "read" | "write" | "create"): DiskFile;
+  /** Measures the volume that holds this directory. */
+  spaceOf(directory: string): VolumeSpace;
+  /** Like `spaceOf`, but the caller goes on meanwhile. A disk that takes no time for it calls `done` synchronously. */
+  spaceInBackground(directory: string, done: (error: Error | null, space: VolumeSpace | null) => void): void;
 }
+
+/** How much room a file system has. Figures are infinite where it has no limit or states none. */
+export interface VolumeSpace {
+  /** Equal for directories of the same file system. */
+  readonly device: number;
+  readonly totalBytes: number;
+  /** What any user may still write: the column "Available" of `df`. */
+  readonly freeBytes: number;
+  /** The most that this process can still write. For root it includes the blocks that the file system keeps back. */
+  readonly writableBytes: number;
+  readonly freeInodes: number;
+}
+
+export const UNLIMITED_VOLUME: VolumeSpace = {
+  device: 0,
+  totalBytes: Number.POSITIVE_INFINITY,
+  freeBytes: Number.POSITIVE_INFINITY,
+  writableBytes: Number.POSITIVE_INFINITY,
+  freeInodes: Number.POSITIVE_INFINITY,
+};
 
 export interface DiskFile {
   readonly path: string;

@@ -21,6 +21,8 @@ export interface SpaceUsageResponse {
   readonly isCompacting: boolean;
   /** So much is free that the alarm NOSPACE may end. */
   readonly hasRoom: boolean;
+  /** How much has to be freed on the member's volumes before that alarm may end; 0 if nothing. */
+  readonly volumeMissingBytes: number;
 }
 export const SpaceUsageResponse: MessageType<SpaceUsageResponse> = message("quorate.SpaceUsageResponse", {
   header: embedded(1, () => ResponseHeader),
@@ -32,6 +34,7 @@ export const SpaceUsageResponse: MessageType<SpaceUsageResponse> = message("quor
   compactRevision: int64(7, "compact_revision"),
   isCompacting: bool(8, "is_compacting"),
   hasRoom: bool(9, "has_room"),
+  volumeMissingBytes: int64(10, "volume_missing_bytes"),
 });
 
 export interface SpaceByPrefixRequest {

@@ -167,7 +167,8 @@ const KNOWN: Partial<Record<ErrorKind, Problem>> = {
   FutureRevision: { status: 400, error: "the store has not come to that revision yet", hint: WITHOUT_REVISION },
   NoSpace: {
     status: 507,
-    error: "the database has reached its quota (--quota-backend-bytes), or the limit of its history",
+    error:
+      "the database has reached its quota (--quota-backend-bytes), or the limit of its history, or a member's volume is full",
     hint: "quorate space shows what fills it, and quorate space free makes room",
   },
   RequestTooLarge: {

@@ -47,7 +47,8 @@ export type FindingKind =
   | "slow-disk"
   | "unreachable"
   | "unsynced"
-  | "version-skew";
+  | "version-skew"
+  | "volume-nearly-full";
 
 /** In commands, words in capitals are for the operator to fill in. Whoever shows a command adds what it takes to reach the cluster. */
 export interface Finding {

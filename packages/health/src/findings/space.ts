@@ -2,6 +2,7 @@
 import { type Fullness, fullnessOf, NEARLY_FULL, type SpaceReport } from "../fullness.ts";
 import type { Alarm, ClusterReport, SelfReport } from "../report.ts";
 import { asWord, type Finding, finding, type Told, toldBy } from "./finding.ts";
+import { fullestOf, volumeRemedy, volumeText } from "./volumes.ts";
 
 const DEFRAGMENT = "defrag --cluster";
 export const DISARM = "alarm disarm";
@@ -62,6 +63,18 @@ export function noSpaceRemedy(
   report: ClusterReport,
 ): Omit<Finding, "severity" | "kind" | "title"> {
   const refuses = "The whole cluster refuses writes but deletes";
+  const volume = told === null ? undefined : fullestOf(told);
+  if (told !== null && volume !== undefined && volume.missingBytes > 0) {
+    const remedy = volumeRemedy(told, volume);
+    return { ...remedy, advice: `${refuses}: ${volumeText(volume)}. ${remedy.advice}`, alarm };
+  }
+  const member = report.members.find(({ id }) => id === alarm.memberId);
+  if (member?.kind === "silent") {
+    const advice =
+      `${refuses}. That member does not answer, so it cannot end its alarm: its volume or its database was full. Make room and ` +
+      "start it; or disarm the alarm, and the others go on without it.";
+    return { advice, commands: [DISARM], alarm };
+  }
   if (told?.space === undefined) {
     const advice =
       `${refuses}: its database has reached the quota. Free the history, or a prefix with it. The commands of ctl do the first ` +

@@ -24,6 +24,7 @@ import type { Databases } from "../state/databases.ts";
 import { IndexFile, type IndexFileOptions } from "../state/index-file.ts";
 import { RequestIds } from "../turn/request-ids.ts";
 import { StoredLog } from "../turn/stored-log.ts";
+import type { VolumePlaces } from "../volumes/volumes.ts";
 import { type Bootstrap, bootstrapEntries, bootstrapHardState, type LogIdentity } from "./bootstrap.ts";
 import { type FindSurvivors, ForcedMark, forceNewCluster } from "./forced-start.ts";
 import { isOwnedBy, OwnerFile } from "./owner-file.ts";
@@ -69,6 +70,7 @@ export interface MemberParts {
   readonly wal: Wal;
   readonly state: AppliedState;
   readonly databases: Databases;
+  readonly places: VolumePlaces;
   readonly ids: RequestIds;
   readonly indexFile: IndexFile;
   /** Index of the newest snapshot mark in the log; 0: none. */
@@ -113,6 +115,8 @@ const INFLIGHT_MESSAGES_MAX = 512;
 const INFLIGHT_BYTES_MAX = 64 * 1024 * 1024;
 /** Raft refuses proposals while this many bytes of entries are not committed. */
 const UNCOMMITTED_BYTES_MAX = 256 * 1024 * 1024;
+const SMALL_VOLUME_BYTES = 1024 ** 3;
+const SMALL_SEGMENT_BYTES = 4 * 1024 * 1024;
 const IDENTITY_BYTES = 16;
 /** One of these bytes follows the ids in the log of a member that did not begin its cluster. */
 const KIND_BYTES = { join: 1, observer: 2 } as const;
@@ -125,7 +129,7 @@ export function createLog(bootstrap: Bootstrap, directory: string, world: World)
     metadata: encodeIdentity(bootstrap),
     random: world.random,
     log: world.log,
-    ...segmentSize(world),
+    ...segmentSizeIn(directory, world),
   }).close();
   const { memberId, clusterId } = bootstrap;
   world.log.info("starting local member", { "local-member-id": idText(memberId), "cluster-id": idText(clusterId) });
@@ -179,7 +183,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     disk,
     directory: settings.walDirectory,
     log,
-    ...segmentSize(world),
+    ...segmentSizeIn(settings.walDirectory, world),
     // What a database has applied was durable in the log first; a log that ends earlier has lost entries.
     mustReach: index(least.flushedIndex),
     isUsable: (mark) => mark.index <= most.flushedIndex,
@@ -287,6 +291,7 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     wal,
     state,
     databases,
+    places: { disk, memberDirectory, walDirectory: settings.walDirectory },
     ids: isObserver
       ? RequestIds.ofObserver(memberId, clock.wallMs(), random)
       : new RequestIds(memberId, clock.wallMs()),
@@ -370,6 +375,13 @@ export function decodeIdentity(metadata: Uint8Array): LogIdentity {
 
 function describe({ memberId, clusterId }: LogIdentity): string {
   return `member ${idText(memberId)} of cluster ${idText(clusterId)}`;
+}
+
+/** The usual segments would take too much of a small volume. */
+function segmentSizeIn(directory: string, world: World): { segmentBytes?: number } {
+  const { disk } = world;
+  if (world.segmentBytes !== undefined || !disk.exists(directory)) return segmentSize(world);
+  return disk.spaceOf(directory).totalBytes < SMALL_VOLUME_BYTES ? { segmentBytes: SMALL_SEGMENT_BYTES } : {};
 }
 
 export function segmentSize(world: World): { segmentBytes?: number } {

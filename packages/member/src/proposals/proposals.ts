@@ -128,6 +128,15 @@ export class Proposals {
     this.propose(op, bytes, 0, bytes.length, handler, null, null, leaderTerm);
   }
 
+  /** The data of an entry with an operation of the member itself, for a leader that appends it at a certain place. Nobody waits for it. */
+  ownEntry(op: RaftOp, bytes: Uint8Array): Uint8Array {
+    const { ids, state } = this.#parts;
+    const { auth } = state;
+    const username = auth.isEnabled ? auth.nameBytes(ROOT) : NO_BYTES;
+    const authRevision = auth.isEnabled ? auth.revision : 0;
+    return encodeRaftRequest(ids.high, ids.next(), username, authRevision, op, bytes, 0, bytes.length);
+  }
+
   /** Puts a change of the membership into the log. */
   proposeChange(change: MembershipChange, handler: ProposalHandler, call: ServerCall | null): void {
     const { ids, consensus } = this.#parts;

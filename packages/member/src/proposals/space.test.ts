@@ -152,7 +152,7 @@ test("an alarm that is still on its way when space is looked at ends when space 
   let raise: () => void = () => assert.fail("no alarm was proposed");
   const backend = { sizeInUseBytes: () => usedBytes, sizeBytes: () => QUOTA, storage: { tableBytes: () => usedBytes } };
   const store = { index: { liveBytes: 0, historyBytes: 0 } };
-  const alarms = { list: () => (isRaised ? [{ memberId: 1n, type: AlarmType.NOSPACE }] : []) };
+  const alarms = { isRaised: () => isRaised, originOf: () => (isRaised ? "member" : null) };
   const propose: Proposals["propose"] = (_op, _bytes, _start, _end, handler) => {
     raise = () => {
       isRaised = true;
@@ -165,9 +165,12 @@ test("an alarm that is still on its way when space is looked at ends when space 
       memberId: 1n,
       state: { backend, alarms, store } as unknown as StateMachine,
       proposals: { propose, proposeOwn, pendingBytes: 0 },
+      volumes: { hasRoomAgain: true, reports: [], roomBytes: Number.POSITIVE_INFINITY },
+      gate: { leastRoomBytes: Number.POSITIVE_INFINITY },
     },
     { quotaBytes: QUOTA, historyLimitBytes: 0, autoCompaction: null, autoDisarmNoSpace: true, log: silentLog },
   );
+  space.started();
   assert.equal(space.admitsWrite({} as ServerCall, 100), false);
   space.check();
   raise();
@@ -219,6 +222,65 @@ test("an alarm that was raised by hand, or is another member's, stays", async ()
   simulated.advance(60_000);
   assert.deepEqual(alarmsOf(simulated), ["own NOSPACE", "5 NOSPACE"]);
 });
+
+const RAISE = { action: AlarmAction.ACTIVATE, alarm: AlarmType.NOSPACE };
+
+test("an alarm that was raised by hand stays across restarts, whether the database or only the WAL has it", async () => {
+  for (const end of ["stop", "crash"] as const) {
+    const simulated = await SimulatedMember.serving({ settings: SETTINGS });
+    simulated.call(ALARM, AlarmRequest, { ...RAISE, memberID: simulated.member.id }, AlarmResponse);
+    for (let starts = 0; starts < 2; starts++) {
+      simulated[end]();
+      await simulated.boot();
+      simulated.advance(5000);
+      assert.deepEqual(alarmsOf(simulated), ["own NOSPACE"], end);
+    }
+  }
+});
+
+test("it also stays when the database fills up and is freed meanwhile", async () => {
+  const simulated = await SimulatedMember.serving({ settings: SETTINGS });
+  fill(simulated, simulated, 900);
+  simulated.call(ALARM, AlarmRequest, { ...RAISE, memberID: simulated.member.id }, AlarmResponse);
+  free(simulated, 12);
+  simulated.advance(5000);
+  assert.deepEqual(alarmsOf(simulated), ["own NOSPACE"]);
+});
+
+test("an alarm that an earlier release has left ends when there is room, as it would have there", async () => {
+  const simulated = await SimulatedMember.serving({ settings: SETTINGS });
+  simulated.member.state.labelAlarm(simulated.member.id, "unknown");
+  simulated.stop();
+  await simulated.boot();
+  assert.deepEqual(alarmsOf(simulated), ["own NOSPACE"]);
+  simulated.advance(2000);
+  assert.deepEqual(alarmsOf(simulated), []);
+});
+
+for (const [origin, stays] of [
+  ["operator", true],
+  ["unknown", true],
+  ["member", false],
+] as const) {
+  test(`an alarm of origin "${origin}" that a snapshot brings ${stays ? "stays" : "ends"}`, async () => {
+    const cluster = await SimulatedCluster.serving(3, { snapshotCount: 5, snapshotCatchupEntries: 2 });
+    const { leader } = cluster;
+    const [away, other] = cluster.followers as [ClusterMachine, ClusterMachine];
+    cluster.cutOff(away);
+    for (let i = 0; i < 30; i++) {
+      put(leader, cluster, "k", 10);
+      cluster.advance(200);
+    }
+    // "unknown" is the row that etcd and earlier releases write.
+    for (const { member } of [leader, other]) member.state.labelAlarm(away.id, origin);
+    cluster.advance(1000);
+    const before = away.storage;
+    cluster.reconnect(away);
+    cluster.advance(10_000);
+    assert.notEqual(away.storage, before, "it has got a snapshot");
+    assert.equal(away.member.state.alarms.originOf(away.id), stays ? "operator" : null);
+  });
+}
 
 // covers: QU-02
 test("the alarm outlives a restart, writes stay refused, and it ends when space is freed afterwards", async () => {

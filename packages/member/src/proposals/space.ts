@@ -13,9 +13,11 @@
  * A delete turns live bytes into history and is never refused, so the history may exceed its limit. But no other write is admitted
  * that would bring both together beyond the sum of the limits.
  *
+ * A voter whose volume has no room (volumes/volumes.ts) raises the same alarm, unless the leader has done that for it already.
+ *
  * Invariants:
- *  - a member ends only its own alarm by itself, and only if it has seen its database full or has started with the alarm. An alarm
- *    that an operator raised on a member with room stays until the operator ends it;
+ *  - a member ends only its own alarm by itself, and only if a member has raised it. One that an operator has raised stays until the
+ *    operator ends it (state/alarms.ts);
  *  - the limits for raising and for ending the alarm lie a tenth apart, so that it does not flap.
  */
 
@@ -25,15 +27,20 @@ import type { SpaceUsage } from "@quorate/health";
 import { type Entry, EntryType } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
 import { failWith } from "../answers/answer.ts";
+import type { SpaceGate } from "../leading/space-gate.ts";
 import type { MemberOptions } from "../member-options.ts";
+import { type AlarmOrigin, noSpaceRequest } from "../state/alarms.ts";
 import { needsSpace } from "../state/applier.ts";
 import type { StateMachine } from "../state/state-machine.ts";
+import type { Volumes } from "../volumes/volumes.ts";
 import type { Pending, ProposalHandler } from "./pending.ts";
 import type { Proposals } from "./proposals.ts";
 
 export interface SpaceParts {
   readonly memberId: bigint;
-  readonly state: Pick<StateMachine, "alarms" | "backend" | "store">;
+  readonly state: Pick<StateMachine, "alarms" | "backend" | "labelAlarm" | "membership" | "store">;
+  readonly volumes: Pick<Volumes, "hasRoomAgain" | "reports" | "roomBytes">;
+  readonly gate: Pick<SpaceGate, "leastRoomBytes">;
   readonly proposals: Pick<Proposals, "propose" | "proposeOwn" | "pendingBytes">;
 }
 
@@ -44,17 +51,31 @@ export type SpaceOptions = Pick<
 
 /** The alarm may end when at most this share of each limit is in use. */
 const DISARM_SHARE = 0.9;
+/**
+ * Under an alarm, writes still go into the log and are refused when they are applied: only the log shows whether the alarm has just
+ * ended. But clients that keep trying must not fill the WAL of a full member, so beyond this budget they are refused at once.
+ */
+const REFUSED_BYTES_MAX = 256 * 1024;
+const REFUSED_BYTES_PER_CHECK = 8 * 1024;
+/** A volume's lack of room does not make an automatic compaction take a history smaller than this. */
+const KEPT_HISTORY_BYTES = 8 * 1024 * 1024;
 
 export class Space {
   readonly #parts: SpaceParts;
   readonly #options: SpaceOptions;
   /** Infinity for none, as is the next. */
   readonly #quotaBytes: number;
-  readonly historyLimitBytes: number;
+  readonly #historyLimitBytes: number;
+  /** The history that the fullest voter's volume can hold. */
+  #historyOnVolumesBytes: number = Number.POSITIVE_INFINITY;
   readonly #compactsForSpace: boolean;
   /** Cost of the largest write that did not fit; 0 if the database was full without one; null while there seems to be room. */
   #missingBytes: number | null = null;
   #isDisarming = false;
+  /** The origin of this member's alarm at the last check; null if it had none. */
+  #origin: AlarmOrigin | null;
+  #isStarted = false;
+  #refusableBytes: number = REFUSED_BYTES_MAX;
   /** How many alarms this member has proposed that are not applied yet. */
   #raising = 0;
   /** Refuses the write that did not fit, once the alarm is raised. */
@@ -67,8 +88,16 @@ export class Space {
     this.#parts = parts;
     this.#options = options;
     this.#quotaBytes = limitOf(options.quotaBytes);
-    this.historyLimitBytes = limitOf(options.historyLimitBytes || options.quotaBytes);
+    this.#historyLimitBytes = limitOf(options.historyLimitBytes || options.quotaBytes);
     this.#compactsForSpace = options.autoCompaction?.mode === "recent";
+    // Earlier releases end any alarm with which they start, so one that they have left is taken for a member's.
+    const origin = parts.state.alarms.originOf(parts.memberId);
+    this.#origin = origin === "unknown" ? "member" : origin;
+  }
+
+  /** The size that an automatic compaction should keep the history below: its limit, or less if a volume cannot hold that. */
+  get historyLimitBytes(): number {
+    return Math.min(this.#historyLimitBytes, this.#historyOnVolumesBytes);
   }
 
   get usage(): SpaceUsage {
@@ -84,7 +113,7 @@ export class Space {
 
   /** So much is free that an alarm may end. */
   get hasRoomAgain(): boolean {
-    return this.#fits(0, DISARM_SHARE);
+    return this.#fits(0, DISARM_SHARE) && this.#parts.volumes.hasRoomAgain;
   }
 
   /**
@@ -92,11 +121,40 @@ export class Space {
    * asks.
    */
   admitsWrite(call: ServerCall, costBytes: number): boolean {
-    if (this.#fits(costBytes)) return true;
-    this.#missingBytes = Math.max(this.#missingBytes ?? 0, costBytes);
+    if (!this.#fits(costBytes)) this.#missingBytes = Math.max(this.#missingBytes ?? 0, costBytes);
+    else if (!this.#isVolumeFull()) return this.#mayBeTried(call, costBytes);
     if (this.#isRaised()) failWith(call, "NoSpace");
     else this.#raise(call);
     return false;
+  }
+
+  #mayBeTried(call: ServerCall, costBytes: number): boolean {
+    if (!this.#parts.state.alarms.isRaised(AlarmType.NOSPACE)) return true;
+    if (this.#refusableBytes <= 0) {
+      failWith(call, "NoSpace");
+      return false;
+    }
+    this.#refusableBytes -= costBytes;
+    return true;
+  }
+
+  /** Learners and observers must not stop the cluster. They stop taking entries instead (turn/log-writer.ts). */
+  #isVolumeFull(): boolean {
+    const { volumes, state, memberId } = this.#parts;
+    return volumes.roomBytes < 0 && state.membership.member(memberId)?.isLearner === false;
+  }
+
+  /** Call when the volumes have been measured. Raises the alarm if they have no room, whether or not anybody writes. */
+  measured(): void {
+    if (this.#isVolumeFull() && this.#raising === 0 && !this.#isRaised()) this.#raise(null);
+    if (!this.#compactsForSpace) return;
+    const { store, backend } = this.#parts.state;
+    const { storage } = backend;
+    // The history is counted before compression, and compacted records are about to give their space back.
+    const roomBytes =
+      this.#parts.gate.leastRoomBytes * Math.max(1, storage.sizeBytes() / Math.max(1, storage.diskBytes()));
+    const droppedBytes = Math.max(0, backend.sizeBytes() - this.#liveBytes() - store.index.historyBytes);
+    this.#historyOnVolumesBytes = Math.max(KEPT_HISTORY_BYTES, store.index.historyBytes + droppedBytes + roomBytes);
   }
 
   /**
@@ -115,42 +173,59 @@ export class Space {
   }
 
   #raise(call: ServerCall | null): void {
-    this.#options.log.warn("message exceeded backend quota; raising alarm", this.#figures());
-    const bytes = this.#alarm(AlarmAction.ACTIVATE);
+    const { log } = this.#options;
+    if (this.#isVolumeFull())
+      log.warn("the volume is nearly full; raising alarm", { volumes: this.#parts.volumes.reports });
+    else log.warn("message exceeded backend quota; raising alarm", this.#figures());
+    const bytes = noSpaceRequest(this.#parts.memberId);
     this.#raising++;
     this.#parts.proposals.propose(RaftOp.Alarm, bytes, 0, bytes.length, this.#raised, call, null);
   }
 
-  /** Call once everything from before the start is applied. An alarm that stands then may be this member's own, and may end by itself. */
+  /** Call once everything from before the start is applied. Until then the alarm that stands may be one that has long ended. */
   started(): void {
-    if (this.#isRaised()) this.#missingBytes = 0;
+    this.#isStarted = true;
   }
 
   /** Ends the alarm if enough space has been freed. Call about twice a second. */
   check(): void {
     const { autoDisarmNoSpace, log } = this.#options;
-    const hasLimit = Number.isFinite(this.#quotaBytes) || Number.isFinite(this.historyLimitBytes);
-    if (!autoDisarmNoSpace || !hasLimit || this.#isDisarming) return;
+    const refilledBytes = this.#parts.state.alarms.isRaised(AlarmType.NOSPACE)
+      ? this.#refusableBytes + REFUSED_BYTES_PER_CHECK
+      : REFUSED_BYTES_MAX;
+    this.#refusableBytes = Math.min(REFUSED_BYTES_MAX, refilledBytes);
+    this.#noteOrigin();
+    if (!autoDisarmNoSpace || !this.#isStarted || this.#isDisarming) return;
     if (!this.#isRaised()) {
       // While an alarm is on its way its cause is kept, even if space has been freed meanwhile.
       if (this.#raising === 0 && this.#fits(this.#missingBytes ?? 0)) this.#missingBytes = null;
       return;
     }
-    if (!this.hasRoomAgain) {
-      this.#missingBytes ??= 0;
-      return;
-    }
-    if (this.#missingBytes === null || !this.#fits(this.#missingBytes)) return;
+    if (this.#origin !== "member" || !this.hasRoomAgain || !this.#fits(this.#missingBytes ?? 0)) return;
     log.info("space was freed; disarming the alarm", this.#figures());
     this.#isDisarming = true;
     const ended = (): void => {
       this.#isDisarming = false;
     };
     // The next check proposes it again if it is lost.
-    this.#parts.proposals.proposeOwn(RaftOp.Alarm, this.#alarm(AlarmAction.DEACTIVATE), {
-      applied: ended,
-      failed: ended,
-    });
+    const { memberId: memberID, proposals } = this.#parts;
+    const bytes = AlarmRequest.encode({ action: AlarmAction.DEACTIVATE, memberID, alarm: AlarmType.NOSPACE });
+    proposals.proposeOwn(RaftOp.Alarm, bytes, { applied: ended, failed: ended });
+  }
+
+  /**
+   * A snapshot from etcd or an earlier release brings an alarm without its origin. Only this member raises its own alarm under such a
+   * leader, so it is an operator's unless this member knows better.
+   */
+  #noteOrigin(): void {
+    const { memberId, state } = this.#parts;
+    const stored = state.alarms.originOf(memberId);
+    if (stored !== "unknown") {
+      this.#origin = stored;
+      return;
+    }
+    this.#origin ??= this.#missingBytes !== null || !this.hasRoomAgain ? "member" : "operator";
+    state.labelAlarm(memberId, this.#origin);
   }
 
   #refuse(pending: Pending): void {
@@ -164,7 +239,7 @@ export class Space {
     const leftBytes = share * this.#quotaBytes - this.#liveBytes() - proposals.pendingBytes - costBytes;
     // Where a compaction is on its way, the history may borrow what the quota has left: after a large delete it needs time to act.
     const borrowedBytes = this.#compactsForSpace ? leftBytes : 0;
-    return leftBytes > 0 && state.store.index.historyBytes < share * this.historyLimitBytes + borrowedBytes;
+    return leftBytes > 0 && state.store.index.historyBytes < share * this.#historyLimitBytes + borrowedBytes;
   }
 
   #liveBytes(): number {
@@ -187,11 +262,7 @@ export class Space {
 
   #isRaised(): boolean {
     const { memberId, state } = this.#parts;
-    return state.alarms.list(AlarmType.NOSPACE).some((each) => each.memberId === memberId);
-  }
-
-  #alarm(action: number): Uint8Array {
-    return AlarmRequest.encode({ action, memberID: this.#parts.memberId, alarm: AlarmType.NOSPACE });
+    return state.alarms.originOf(memberId) !== null;
   }
 }
 

@@ -1,10 +1,15 @@
 /**
  * The alarms raised in the cluster, a replicated set of (member, type). They are kept in the table `alarm` in etcd's form: the
- * key is the encoded AlarmMember {memberID=1, alarm=2}, the value is empty. Raising an alarm again changes nothing.
+ * key is the encoded AlarmMember {memberID=1, alarm=2}. Raising an alarm again changes nothing but its origin.
+ *
+ * A NOSPACE alarm that a member has raised ends by itself, and one that an operator has raised does not. So members mark their own
+ * requests by a field that etcd's AlarmRequest does not have, and the row's value keeps the origin across restarts and snapshots. etcd
+ * and earlier releases skip that field, ignore the value, and leave it empty themselves.
  *
  * While any member has a NOSPACE alarm, puts and grants of leases are refused; CORRUPT refuses every write.
  */
-import { AlarmType } from "@quorate/api";
+import { AlarmAction, AlarmType } from "@quorate/api";
+import { AlarmRequest } from "@quorate/api/messages";
 import { Reader, Writer } from "@quorate/protobuf";
 import { NO_BYTES } from "@quorate/world";
 
@@ -14,16 +19,45 @@ export interface AlarmMember {
   readonly alarm: number;
 }
 
+/** Who has raised a NOSPACE alarm. "unknown": its row was written by etcd or an earlier release. */
+export type AlarmOrigin = "member" | "operator" | "unknown";
+
 export interface AlarmTable {
   put(key: Uint8Array, value: Uint8Array | null): void;
 }
 
 const MEMBER_ID = 0x08;
 const ALARM = 0x10;
+/** The tag of the field 1000, a varint. */
+const BY_MEMBER = 1000 << 3;
+
+/** The request by which a member, and not an operator, raises the NOSPACE alarm of this member. */
+export function noSpaceRequest(memberId: bigint): Uint8Array {
+  const request = AlarmRequest.encode({ action: AlarmAction.ACTIVATE, memberID: memberId, alarm: AlarmType.NOSPACE });
+  const writer = new Writer(32);
+  writer.raw(request, 0, request.length);
+  writer.varint(BY_MEMBER);
+  writer.varint(1);
+  return writer.copy();
+}
+
+/** The origin of the well-formed AlarmRequest in `bytes[start, end)`. */
+export function originOfRequest(bytes: Uint8Array, start: number, end: number): AlarmOrigin {
+  const reader = new Reader();
+  reader.reset(bytes, start, end);
+  while (reader.position < reader.end) {
+    const tag = reader.tag();
+    if (tag === BY_MEMBER) return "member";
+    reader.skip(tag);
+  }
+  return "operator";
+}
 
 export class Alarms {
   readonly #table: AlarmTable;
   #raised: AlarmMember[] = [];
+  /** Of the NOSPACE alarms, by member. */
+  readonly #origins = new Map<bigint, AlarmOrigin>();
 
   constructor(table: AlarmTable) {
     this.#table = table;
@@ -32,7 +66,14 @@ export class Alarms {
   /** Replaces all alarms with those in the table. */
   load(scan: (visit: (key: Uint8Array, value: Uint8Array) => void) => void): void {
     this.#raised = [];
-    scan((key) => this.#raised.push(decode(key)));
+    this.#origins.clear();
+    scan((key, value) => {
+      const alarm = decode(key);
+      const text = Buffer.from(value).toString();
+      this.#raised.push(alarm);
+      if (alarm.alarm !== AlarmType.NOSPACE) return;
+      this.#origins.set(alarm.memberId, text === "member" || text === "operator" ? text : "unknown");
+    });
   }
 
   /** All alarms of a type; AlarmType.NONE stands for every type. */
@@ -45,11 +86,21 @@ export class Alarms {
     return false;
   }
 
-  /** Raises an alarm and returns it, also if it was raised already. */
-  activate(alarm: AlarmMember): AlarmMember {
+  /** Who has raised the NOSPACE alarm of this member; null if it has none. */
+  originOf(memberId: bigint): AlarmOrigin | null {
+    return this.#origins.get(memberId) ?? null;
+  }
+
+  /** Raises an alarm and returns it, also if it was raised already. An alarm that an operator has raised stays the operator's. */
+  activate(alarm: AlarmMember, origin: AlarmOrigin = "unknown"): AlarmMember {
     if (!this.#raised.some((each) => same(each, alarm))) {
       this.#raised.push(alarm);
       this.#table.put(encode(alarm), NO_BYTES);
+    }
+    const before = this.originOf(alarm.memberId);
+    if (alarm.alarm === AlarmType.NOSPACE && before !== "operator" && before !== origin) {
+      this.#origins.set(alarm.memberId, origin);
+      if (origin !== "unknown") this.#table.put(encode(alarm), Buffer.from(origin));
     }
     return alarm;
   }
@@ -59,6 +110,7 @@ export class Alarms {
     const at = this.#raised.findIndex((each) => same(each, alarm));
     if (at < 0) return null;
     this.#raised.splice(at, 1);
+    if (alarm.alarm === AlarmType.NOSPACE) this.#origins.delete(alarm.memberId);
     this.#table.put(encode(alarm), null);
     return alarm;
   }

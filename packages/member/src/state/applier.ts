@@ -49,6 +49,7 @@ import {
 import { type ConfChange, type ConfState, decodeConfChange, type Entry, EntryType, NO_NODE } from "@quorate/raft";
 import { assert, type Pace, type Paced } from "@quorate/world";
 import type { MemberCounters } from "../counters/member-counters.ts";
+import { originOfRequest } from "./alarms.ts";
 import { type AppliedState, CONF_STATE_KEY, confStateJson } from "./applied-state.ts";
 import { AuthApplier, type AuthApplierOwner } from "./auth-applier.ts";
 import { refusalOfDelete, refusalOfLease, refusalOfPut, refusalOfTxn } from "./key-permissions.ts";
@@ -375,7 +376,8 @@ export class Applier {
         this.#outcome.alarms = alarms.list(alarm);
         return;
       case AlarmAction.ACTIVATE:
-        if (alarm !== AlarmType.NONE) this.#outcome.alarms = [alarms.activate({ memberId: memberID, alarm })];
+        if (alarm === AlarmType.NONE) return;
+        this.#outcome.alarms = [alarms.activate({ memberId: memberID, alarm }, originOfRequest(buffer, start, end))];
         return;
       case AlarmAction.DEACTIVATE: {
         const cleared = alarms.deactivate({ memberId: memberID, alarm });

@@ -17,10 +17,11 @@
  *  - the hub stays when the state is replaced, and with it all watchers.
  */
 
+import { AlarmType } from "@quorate/api";
 import type { AuthStore } from "@quorate/auth";
 import type { Lessor } from "@quorate/lease";
 import type { Membership } from "@quorate/membership";
-import { type Backend, type StorageDamagedError, type Store, WatchHub } from "@quorate/mvcc";
+import { type Backend, type StorageDamagedError, type StorageFullError, type Store, WatchHub } from "@quorate/mvcc";
 import type { ConfState, Entry, HardState, SnapshotMetadata } from "@quorate/raft";
 import { index } from "@quorate/raft";
 import type { Wal } from "@quorate/wal";
@@ -29,7 +30,7 @@ import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { LogWriter } from "../turn/log-writer.ts";
 import type { StoredLog } from "../turn/stored-log.ts";
-import type { Alarms } from "./alarms.ts";
+import type { AlarmOrigin, Alarms } from "./alarms.ts";
 import type { AppliedState } from "./applied-state.ts";
 import { Applier, type ApplierOwner } from "./applier.ts";
 import { CompactionDriver } from "./compaction-driver.ts";
@@ -64,6 +65,12 @@ export interface StateMachineOwner extends ApplierOwner {
   isFollowerAway(): boolean;
   /** A flush has ended, and those who waited for it were called. */
   flushed(): void;
+  /** Bytes of entries that may enter the WAL at a time; finite if a volume has little room. */
+  windowBytes(): number;
+  /** False while the volume has no space to spare for the checkpoint of the key index. */
+  hasRoomForCaches(): boolean;
+  /** The volume had no space for a flush. Returns true if some was freed. */
+  flushRejected(error: StorageFullError): boolean;
   /** Storage or log could not be written; the process must end. */
   failed(error: Error): void;
   /** See {@link Damage}. */
@@ -181,6 +188,11 @@ export class StateMachine {
     return this.#writeBehind.isBehind;
   }
 
+  /** The volume had no space for the last flush, so the applied state waits in memory. */
+  get isStorageFull(): boolean {
+    return this.#writeBehind.isFull;
+  }
+
   /** The monotonic time at which the flush under way began; null if there is none. */
   get flushingSinceMs(): number | null {
     return this.backend.isFlushing ? this.#writeBehind.lastFlushMs : null;
@@ -233,6 +245,15 @@ export class StateMachine {
     if (downgradeTarget !== null) {
       log.info("The server is ready to downgrade", { "target-version": downgradeTarget });
     }
+    this.#writeBehind.applied(0);
+  }
+
+  /** Stores the origin of a NOSPACE alarm whose row states none. Does nothing while an entry is applied in part. */
+  labelAlarm(memberId: bigint, origin: AlarmOrigin): void {
+    if (this.#isAbandoned || this.#isStopped || this.#applier.isUnderWay) return;
+    const { alarms, backend } = this.#state;
+    alarms.activate({ memberId, alarm: AlarmType.NOSPACE }, origin);
+    backend.applied(backend.appliedIndex, backend.appliedTerm);
     this.#writeBehind.applied(0);
   }
 
@@ -354,6 +375,9 @@ export class StateMachine {
       hardStateForMark: () => this.#owner.hardStateForMark(),
       neededIndex: () => this.#owner.neededIndex(),
       isFollowerAway: () => this.#owner.isFollowerAway(),
+      windowBytes: () => this.#owner.windowBytes(),
+      hasRoomForCaches: () => this.#owner.hasRoomForCaches(),
+      rejected: (error) => this.#owner.flushRejected(error),
       flushed: (tookMs, metadata) => {
         logStorage.flushed(metadata);
         counters.flushSeconds.observe(tookMs / 1000);

@@ -11,10 +11,12 @@
  *  - a mark names an index up to which storage is durable, with the configuration in force there: the segments before it are gone
  *    afterwards, and a start relies on storage alone;
  *  - one flush is under way at a time. A caller that comes meanwhile waits for the next one, which begins after it came;
- *  - after a failed flush the owner ends the process, and waiting callers are told nothing.
+ *  - after a failed flush the owner ends the process, and waiting callers are told nothing;
+ *  - a flush that the volume has no space for has not failed. The state stays in memory and in the log, waiting callers go on waiting,
+ *    and entries are still taken: only a compaction or a delete can make the next flush smaller.
  */
 
-import type { Backend } from "@quorate/mvcc";
+import { type Backend, StorageFullError } from "@quorate/mvcc";
 import {
   type ConfState,
   type HardState,
@@ -52,6 +54,11 @@ export interface WriteBehindOwner {
   neededIndex(): number;
   /** This member leads, and has not heard from some other lately. */
   isFollowerAway(): boolean;
+  /** Bytes of entries that may enter the log at a time. If that is finite, the log is flushed and released as early as possible. */
+  windowBytes(): number;
+  hasRoomForCaches(): boolean;
+  /** The volume had no space for a flush. Returns true if some was freed, so that the next one should begin at once. */
+  rejected(error: StorageFullError): boolean;
   /** A flush has ended: storage is durable up to `mark.index`. */
   flushed(tookMs: number, mark: SnapshotMetadata): void;
   /** A mark in the log is durable. `encodeMs` is the time to encode it, `tookMs` the time until it was durable. */
@@ -69,6 +76,10 @@ const FLUSH_BYTES = 16 * 1024 * 1024;
 const BEHIND_BYTES = 64 * 1024 * 1024;
 const BEHIND_CHANGES = 24_000;
 const BEHIND_DROPS = 48_000;
+/** The limit while the volume is full. It is above what a member can have gathered by then, so that a compaction gets in. */
+const FULL_BEHIND_BYTES = 512 * 1024 * 1024;
+/** On a volume with little room the log takes nothing more while so many windows of entries are not flushed. */
+const BEHIND_WINDOWS = 2;
 /**
  * Entry bytes after which the log gets a mark, whatever their count: the log's size on disk and what a start has to read again
  * must not grow with the size of values. It is below {@link FLUSH_BYTES}, so that under load every flush releases a segment.
@@ -97,8 +108,14 @@ export class WriteBehind {
   #startedMs = 0;
   /** Bytes of the entries applied since the last mark. */
   #unmarkedBytes = 0;
+  /** Bytes of the entries that were applied since the last flush began, and of those in the flush under way. */
+  #gatheredBytes = 0;
+  #flushingBytes = 0;
+  #isFull = false;
   #isClosing = false;
   #isAbandoned = false;
+  /** Set while closing waits for a flush, which may be rejected. */
+  #goOnClosing: (() => void) | null = null;
 
   constructor(parts: WriteBehindParts, options: WriteBehindOptions, owner: WriteBehindOwner) {
     this.#parts = parts;
@@ -112,26 +129,36 @@ export class WriteBehind {
     return this.#startedMs;
   }
 
+  /** The volume had no space for the last flush. */
+  get isFull(): boolean {
+    return this.#isFull;
+  }
+
   /** Storage is too far behind the applied state. */
   get isBehind(): boolean {
     const { unflushedBytes, largeEntryBytes, unflushedChanges } = this.#parts.backend;
+    if (this.#isFull) return unflushedBytes > FULL_BEHIND_BYTES;
+    if (this.#gatheredBytes + this.#flushingBytes > BEHIND_WINDOWS * this.#owner.windowBytes()) return true;
     return unflushedBytes - largeEntryBytes > BEHIND_BYTES || unflushedChanges > BEHIND_CHANGES;
   }
 
   /** True if the next flush has room for what a slice of a compaction removes. */
   get takesDrops(): boolean {
-    return this.#parts.backend.gatheredDrops <= BEHIND_DROPS;
+    return this.#isFull || this.#parts.backend.gatheredDrops <= BEHIND_DROPS;
   }
 
   /** Call when entries with this many bytes were applied, or the state has changed otherwise. Flushes at once if much has gathered. */
   applied(entryBytes: number): void {
     const { backend } = this.#parts;
     this.#unmarkedBytes += entryBytes;
-    if (backend.unflushedCount >= this.#options.flushOperations || backend.unflushedBytes >= FLUSH_BYTES) {
-      this.#flush();
-    } else {
-      this.#flushLater();
-    }
+    this.#gatheredBytes += entryBytes;
+    const isMuch = backend.unflushedCount >= this.#options.flushOperations || backend.unflushedBytes >= FLUSH_BYTES;
+    if (!this.#isFull && (isMuch || this.#hasWindow())) this.#flush();
+    else this.#flushLater();
+  }
+
+  #hasWindow(): boolean {
+    return this.#gatheredBytes >= this.#owner.windowBytes();
   }
 
   #flushLater(): void {
@@ -150,7 +177,11 @@ export class WriteBehind {
 
   /** Call about twice a second. */
   useSpareTime(): void {
-    if (!this.#isClosing) this.#parts.indexFile.saveIfQuiet();
+    if (this.#isClosing) return;
+    if (this.#owner.hasRoomForCaches()) this.#parts.indexFile.saveIfQuiet();
+    if (this.#mayReleaseEarly()) this.#cutLog();
+    // The window may have become smaller than what has gathered.
+    if (!this.#isFull && this.#hasWindow()) this.#flush();
   }
 
   /** Begins to write the checkpoint of the key index, however little has changed. */
@@ -186,21 +217,37 @@ export class WriteBehind {
     const startedMs = this.#options.clock.monotonicMs();
     this.#startedMs = startedMs;
     const confState = this.#owner.confState();
+    this.#flushingBytes = this.#gatheredBytes;
+    this.#gatheredBytes = 0;
     backend.flush((error) => {
       if (this.#isAbandoned) return;
+      if (error instanceof StorageFullError) return this.#rejected(error);
       if (error !== null) {
         this.#owner.failed(error);
         return;
       }
+      this.#isFull = false;
+      this.#flushingBytes = 0;
       this.#flushedConfState = confState;
       for (const done of this.#flushing.splice(0)) done();
       this.#cutLog();
-      if (this.#waiters.length > 0) this.#flush();
+      if (this.#waiters.length > 0 || (this.#hasWindow() && !this.#isClosing)) this.#flush();
       // The timer may have fired while the disk worked. The next flush can't wait for the next entry, which may never come: a
       // follower may need a snapshot, and consensus may be waiting for room.
       else if (backend.appliedIndex > backend.flushedIndex || backend.unflushedCount > 0) this.#flushLater();
       this.#owner.flushed(this.#options.clock.monotonicMs() - startedMs, this.#flushedMetadata());
     });
+  }
+
+  #rejected(error: StorageFullError): void {
+    this.#isFull = true;
+    this.#gatheredBytes += this.#flushingBytes;
+    this.#flushingBytes = 0;
+    this.#waiters.unshift(...this.#flushing.splice(0));
+    if (this.#isClosing) return this.#goOnClosing?.();
+    if (this.#owner.rejected(error)) this.#flush();
+    else this.#flushLater();
+    if (this.#mayReleaseEarly()) this.#cutLog();
   }
 
   #flushedMetadata(): SnapshotMetadata {
@@ -211,23 +258,32 @@ export class WriteBehind {
   #flushLast(done: (error: Error | null) => void): void {
     const { backend, logWriter } = this.#parts;
     if (backend.isFlushing) {
-      this.#waiters.push(() => this.#flushLast(done));
+      const goOn = (): void => {
+        if (this.#goOnClosing !== goOn) return;
+        this.#goOnClosing = null;
+        this.#flushLast(done);
+      };
+      this.#goOnClosing = goOn;
+      this.#waiters.push(goOn);
       return;
     }
     const confState = this.#owner.confState();
     backend.flush((error) => {
+      // The log has everything that the database lacks.
+      if (error instanceof StorageFullError) return this.#parts.logWriter.whenIdle(() => this.#closeParts(done, false));
       if (error !== null) {
         done(error);
         return;
       }
       this.#flushedConfState = confState;
-      logWriter.mark(this.#mark(), this.#owner.hardStateForMark(), () => this.#closeParts(done));
+      logWriter.mark(this.#mark(), this.#owner.hardStateForMark(), () => this.#closeParts(done, true));
     });
   }
 
-  #closeParts(done: (error: Error | null) => void): void {
+  #closeParts(done: (error: Error | null) => void, isFlushed: boolean): void {
     const { indexFile, wal, backend } = this.#parts;
-    indexFile.saveNow();
+    if (isFlushed && this.#owner.hasRoomForCaches()) indexFile.saveNow();
+    else indexFile.abandon();
     wal.close();
     backend.storage.close(done);
   }
@@ -237,7 +293,7 @@ export class WriteBehind {
     this.#forgetEntries();
     const isDue =
       backend.flushedIndex - logWriter.markedIndex >= this.#options.snapshotCount || this.#unmarkedBytes >= MARK_BYTES;
-    if (this.#isClosing || !isDue) return;
+    if (this.#isClosing || !(isDue || this.#mayReleaseEarly())) return;
     this.#unmarkedBytes = 0;
     const { clock } = this.#options;
     const startedMs = clock.monotonicMs();
@@ -246,7 +302,14 @@ export class WriteBehind {
     logWriter.mark(mark, this.#owner.hardStateForMark(), () => {
       this.#owner.marked(encodeMs, clock.monotonicMs() - startedMs);
     });
-    indexFile.saveIfDue();
+    if (this.#owner.hasRoomForCaches()) indexFile.saveIfDue();
+  }
+
+  /** On a volume with little room: a mark would free a segment. */
+  #mayReleaseEarly(): boolean {
+    const { backend, logWriter, wal } = this.#parts;
+    if (!Number.isFinite(this.#owner.windowBytes()) || backend.flushedIndex <= logWriter.markedIndex) return false;
+    return wal.canRelease(backend.flushedIndex);
   }
 
   /**

@@ -58,6 +58,9 @@ export class SimulatedCluster {
   readonly #settings: Partial<MachineSettings>;
   readonly #memberOptions: Partial<MemberOptions>;
 
+  /** As in SimulatedMachineOptions. */
+  #sizes: { readonly fileBytes?: number } = {};
+
   private constructor(settings: Partial<MachineSettings>, memberOptions: Partial<MemberOptions>) {
     this.#settings = settings;
     this.#memberOptions = memberOptions;
@@ -68,8 +71,10 @@ export class SimulatedCluster {
     count: number,
     settings: Partial<MachineSettings> = {},
     memberOptions: Partial<MemberOptions> = {},
+    sizes: { readonly fileBytes?: number } = {},
   ): Promise<SimulatedCluster> {
     const cluster = new SimulatedCluster(settings, memberOptions);
+    cluster.#sizes = sizes;
     const names = Array.from({ length: count }, (_, i) => `m${i + 1}`);
     const urls = Object.fromEntries(names.map((name) => [name, peerUrlOf(name)]));
     for (const name of names) await cluster.#boot(name, identityOf(name, urls));
@@ -181,6 +186,7 @@ export class SimulatedCluster {
     const machine = new ClusterMachine({
       random: new SeededRandom(this.machines.length + 1),
       settings: { name, ...this.#settings, ...settings },
+      ...this.#sizes,
     });
     machine.connectedSinceMs = this.world.nowMs;
     let isOpen = false;

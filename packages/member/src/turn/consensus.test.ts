@@ -56,6 +56,14 @@ class Bench implements ConsensusOwner, DurableLog {
   readonly events: string[] = [];
   readonly sent: Message[] = [];
   isStorageBehind = false;
+  readonly windowBytes = (): number => Number.POSITIVE_INFINITY;
+  readonly logRoomBytes = (): number => Number.POSITIVE_INFINITY;
+  readonly gate: ConsensusOwner["gate"] = () => ({
+    isActive: false,
+    entryBefore: () => null,
+    heard: () => {},
+    tell: () => {},
+  });
   onApply: (entry: Entry) => void = () => {};
   failure: Error | null = null;
   readonly installs: (() => void)[] = [];

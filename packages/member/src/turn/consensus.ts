@@ -22,7 +22,8 @@
  *  - a failed write of the log is reported once to the owner, which ends the process: what the disk holds is unknown then;
  *  - while storage is too far behind the applied entries, nothing new goes into the log, neither from clients nor from the
  *    leader. Proposals wait, so that memory is bounded and no client is refused because the disk is slow. Votes are
- *    still saved.
+ *    still saved;
+ *  - a leader whose volume has little room appends one window of entries, and the next when that is applied.
  *
  * Everything here is synchronous but the log's answers. What the entries mean is not known here.
  */
@@ -30,7 +31,8 @@ import {
   type ConfChange,
   type ConfState,
   EntriesForgotten,
-  type Entry,
+  Entry,
+  EntryType,
   type HardState,
   index,
   isLocalThread,
@@ -53,7 +55,7 @@ import {
 } from "@quorate/raft";
 import { assert, type Clock, type Log, type Timers } from "@quorate/world";
 import type { MemberCounters } from "../counters/member-counters.ts";
-import { type DurableLog, LogAppends, type LogAppendsOwner } from "./log-writer.ts";
+import { type DurableLog, entryBytesOf, LogAppends, type LogAppendsOwner } from "./log-writer.ts";
 import { CommitNews } from "./peer-network.ts";
 import { ReadRounds, type ReadWaiter } from "./read-rounds.ts";
 import type { RequestIds } from "./request-ids.ts";
@@ -101,12 +103,27 @@ export interface ConsensusOwner {
   installSnapshot(snapshot: Snapshot, hardState: HardState, done: () => void): void;
   /** Storage is too far behind the applied entries. Once it has caught up, the owner calls {@link Consensus.resume}. */
   readonly isStorageBehind: boolean;
+  /** Bytes of entries that may enter the log at a time; infinite unless a volume has little room. */
+  windowBytes(): number;
+  /** Bytes that the log's volume can still take. */
+  logRoomBytes(): number;
+  /** While `isActive`, it sees each entry that this member appends as the leader. */
+  gate(): EntryGate;
   /** The log could not be written; the process must end. */
   logFailed(error: Error): void;
   /** This turn's work is done: its answers can be sent. */
   turnEnded(): void;
   /** A durable write of the log has ended. */
   saved(tookMs: number): void;
+}
+
+export interface EntryGate {
+  readonly isActive: boolean;
+  /** The data of an entry to append before the one that would get this index; null for none. */
+  entryBefore(index: number, sizeBytes: number): Uint8Array | null;
+  /** Gets each answer to a heartbeat that arrives, and each that leaves, which it may change. */
+  heard(answer: Message): void;
+  tell(answer: Message): void;
 }
 
 export interface ConsensusOptions {
@@ -154,6 +171,11 @@ export class Consensus {
   #forwardedBytes = 0;
   /** Configuration changes that wait until a leader is known, one for each call of an operator that is still open. */
   #confChanges: { readonly change: ConfChange; readonly isWanted: () => boolean }[] = [];
+  /** Bytes appended in the leader's present window. Once it is full, proposals wait until the entry `#windowEnd` is applied. */
+  #windowUsedBytes = 0;
+  #windowEnd = 0;
+  /** This member's proposals and forwarded ones take turns at being the first in a window. */
+  #areOwnFirst = false;
   #isTurnScheduled = false;
   #isInTurn = false;
   #isStopped = false;
@@ -201,7 +223,10 @@ export class Consensus {
     const owner = this.#owner;
     return {
       isLeader: () => this.#role === Role.Leader,
+      appliedIndex: () => this.#appliedIndex,
       isStorageBehind: () => owner.isStorageBehind,
+      windowBytes: () => owner.windowBytes(),
+      roomBytes: () => owner.logRoomBytes(),
       installSnapshot: (snapshot, hardState, done) => owner.installSnapshot(snapshot, hardState, done),
       installed: ({ metadata }) => {
         this.#passOver();
@@ -355,6 +380,11 @@ export class Consensus {
     if (this.#isStopped) return;
     this.#commitNews.received(message);
     if (message.type === MessageType.Heartbeat) this.#checkMemory(message);
+    if (message.type === MessageType.HeartbeatResp && this.leadsInRaft) this.#owner.gate().heard(message);
+    if (message.type === MessageType.Prop && this.#exceedsWindow(message)) {
+      this.#holdInParts(message);
+      return;
+    }
     if (message.type === MessageType.Prop && this.mustWait) {
       this.#hold(message);
       return;
@@ -374,7 +404,8 @@ export class Consensus {
     message.entries = entries;
     // A follower adds the term when it forwards them.
     if (this.leadsInRaft) message.term = term;
-    if (this.leadsInRaft && this.mustWait) this.#hold(message);
+    if (this.#exceedsWindow(message)) this.#holdInParts(message);
+    else if (this.leadsInRaft && this.mustWait) this.#hold(message);
     else this.#stepHeld(message);
     this.#schedule();
   }
@@ -394,6 +425,21 @@ export class Consensus {
     if (term > this.#raft.term) throw new EntriesForgotten();
     // Entries of earlier terms are committed by the next append, which is compared with the log.
     if (this.#storage.term(commit) !== term) heartbeat.commit = this.#raft.committed;
+  }
+
+  #exceedsWindow(message: Message): boolean {
+    const windowBytes = this.#owner.windowBytes();
+    return Number.isFinite(windowBytes) && this.leadsInRaft && entryBytesOf(message) > windowBytes;
+  }
+
+  #holdInParts({ to, from, term, entries }: Message): void {
+    for (const entry of entries) {
+      const part = new Message(MessageType.Prop, to, from);
+      part.term = term;
+      part.entries = [entry];
+      this.#hold(part);
+    }
+    this.resume();
   }
 
   #hold(message: Message): void {
@@ -418,12 +464,49 @@ export class Consensus {
   }
 
   #stepPeer(message: Message): void {
+    const raft = this.#raft;
+    const isAppended =
+      message.type === MessageType.Prop && this.leadsInRaft && (message.term === 0 || message.term === raft.term);
+    if (isAppended && this.#owner.gate().isActive) {
+      const entryOf = (data: Uint8Array): Entry => new Entry(EntryType.Normal, 0 as Term, index(0), data);
+      message.entries = this.#gated(message.entries, ({ data }) => data.length, entryOf);
+    }
     try {
-      this.#raft.step(message);
+      raft.step(message);
+      if (isAppended) this.#fillWindow(entryBytesOf(message));
     } catch (error) {
       if (!(error instanceof UnknownPeer || error instanceof LocalMessageFromPeer)) throw error;
       this.#log.debug("dropped a message from a peer", { from: message.from.toString(16), error });
     }
+  }
+
+  /** The entries that the leader is about to append, with those that the gate puts among them. */
+  #gated<Item>(items: readonly Item[], sizeOf: (item: Item) => number, itemOf: (data: Uint8Array) => Item): Item[] {
+    const gate = this.#owner.gate();
+    const firstIndex = this.#raft.lastIndex + 1;
+    const gated: Item[] = [];
+    for (const item of items) {
+      const before = gate.entryBefore(firstIndex + gated.length, sizeOf(item));
+      if (before !== null) gated.push(itemOf(before));
+      gated.push(item);
+    }
+    return gated;
+  }
+
+  /** Call when the leader has appended entries of this size. */
+  #fillWindow(sizeBytes: number): void {
+    const windowBytes = this.#owner.windowBytes();
+    if (windowBytes === Number.POSITIVE_INFINITY) return;
+    this.#windowUsedBytes += sizeBytes;
+    if (this.#windowUsedBytes >= windowBytes) this.#windowEnd = this.#raft.lastIndex;
+  }
+
+  #openWindow(): void {
+    this.#windowUsedBytes = 0;
+    this.#windowEnd = 0;
+    this.#areOwnFirst = !this.#areOwnFirst;
+    if (this.#areOwnFirst && this.leadsInRaft) this.#proposeAll();
+    this.resume();
   }
 
   /** True if raft has taken up the snapshot at this index and is about to hand it to the owner. */
@@ -525,8 +608,13 @@ export class Consensus {
   /** Call when storage has caught up a little: proposals that were held back go on, unless it is still too far behind. */
   resume(): void {
     if (this.#isStopped || this.mustWait) return;
-    this.#forwardedBytes = 0;
-    for (const message of this.#forwarded.splice(0)) this.#stepHeld(message);
+    let count = 0;
+    for (; count < this.#forwarded.length && !this.mustWait; count++) {
+      const message = this.#forwarded[count]!;
+      this.#forwardedBytes -= messageSizeBytes(message);
+      this.#stepHeld(message);
+    }
+    this.#forwarded.splice(0, count);
     this.#schedule();
   }
 
@@ -565,6 +653,7 @@ export class Consensus {
     if (this.#isStopped || this.#isInTurn) return;
     this.#isInTurn = true;
     do {
+      if (this.#isWindowOver) this.#openWindow();
       if (this.#leader !== NO_NODE) {
         this.#proposeAll();
         this.#reads.begin();
@@ -579,12 +668,17 @@ export class Consensus {
 
   /** New proposals must wait: entries committed before them are applied only slowly, and a long backlog has clients refused. */
   get mustWait(): boolean {
-    return this.#isHeldUp || this.#owner.isStorageBehind;
+    return this.#isHeldUp || this.#windowEnd > 0 || this.#owner.isStorageBehind;
+  }
+
+  get #isWindowOver(): boolean {
+    return this.#windowEnd > 0 && (this.#appliedIndex >= this.#windowEnd || !this.leadsInRaft);
   }
 
   /** The turn has more to do: an answer given while applying may have led to a new request at once. */
   #hasNews(): boolean {
     if (this.#isStopped) return false;
+    if (this.#isWindowOver) return true;
     const mayPropose = this.#proposals.length > 0 && !this.mustWait;
     const mayAsk = this.#reads.mayBegin || this.#proofs.mayBegin;
     const isWaiting = mayPropose || this.#confChanges.length > 0 || mayAsk;
@@ -597,8 +691,7 @@ export class Consensus {
       if (!isTaken(() => this.#raft.proposeConfChange(change))) this.#owner.changeDropped(change);
     }
     if (this.#proposals.length === 0 || this.mustWait) return;
-    const proposals = this.#proposals;
-    this.#proposals = [];
+    const proposals = this.#takeProposals();
     const { term } = this.#raft;
     const datas: Uint8Array[] = [];
     for (let i = 0; i < proposals.length; i++) {
@@ -607,15 +700,47 @@ export class Consensus {
       proposal.proposedTerm = term;
       datas.push(proposal.data);
     }
-    if (datas.length === 0 || isTaken(() => this.#raft.proposeBatch(datas))) return;
+    if (datas.length === 0 || this.#proposeBatch(datas)) return;
     if (this.#raft.lead === NO_NODE) {
       // The leader was lost in this very turn. The proposals wait for the next leader.
       for (const proposal of proposals) proposal.proposedTerm = 0;
-      this.#proposals = proposals;
+      this.#proposals = proposals.concat(this.#proposals);
       return;
     }
     this.#log.warn(`raft dropped ${datas.length} proposals`);
     this.#owner.proposalsDropped(proposals.filter(({ proposedTerm }) => proposedTerm === term));
+  }
+
+  /** Takes all waiting proposals; on a leader whose volume has little room, those that fill its window. */
+  #takeProposals(): Proposal[] {
+    const proposals = this.#proposals;
+    let leftBytes = this.#owner.windowBytes() - this.#windowUsedBytes;
+    if (leftBytes === Number.POSITIVE_INFINITY || !this.leadsInRaft) {
+      this.#proposals = [];
+      return proposals;
+    }
+    let count = 0;
+    do leftBytes -= proposals[count++]!.data.length;
+    while (leftBytes > 0 && count < proposals.length);
+    return proposals.splice(0, count);
+  }
+
+  /** False if raft refused them. */
+  #proposeBatch(datas: Uint8Array[]): boolean {
+    const isLeader = this.leadsInRaft;
+    const batch =
+      isLeader && this.#owner.gate().isActive
+        ? this.#gated(
+            datas,
+            (data) => data.length,
+            (data) => data,
+          )
+        : datas;
+    if (!isTaken(() => this.#raft.proposeBatch(batch))) return false;
+    if (isLeader && Number.isFinite(this.#owner.windowBytes())) {
+      this.#fillWindow(batch.reduce((sum, { length }) => sum + length, 0));
+    }
+    return true;
   }
 
   /** Asks raft itself, which may have stepped down in this turn before the rest of the member was told. */
@@ -664,6 +789,7 @@ export class Consensus {
   /** Sends to another member with the next flush, or later if the message only tells the commit index (peer-network.ts). */
   #send(message: Message): void {
     if (this.#commitNews.holds(message)) return;
+    if (message.type === MessageType.HeartbeatResp) this.#owner.gate().tell(message);
     this.#owner.send(message);
     this.#hasSent = true;
   }

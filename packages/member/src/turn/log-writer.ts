@@ -9,7 +9,7 @@ import {
   type HardState,
   index,
   type MemoryLogStorage,
-  type Message,
+  Message,
   MessageType,
   type Snapshot,
 } from "@quorate/raft";
@@ -25,8 +25,13 @@ export interface DurableLog {
 
 export interface LogAppendsOwner {
   isLeader(): boolean;
+  appliedIndex(): number;
   /** Storage is too far behind the applied entries to take more of them into the log. */
   isStorageBehind(): boolean;
+  /** Bytes of entries that one write should have at most; infinite unless a volume has little room. */
+  windowBytes(): number;
+  /** Bytes that the log's volume can still take. */
+  roomBytes(): number;
   /** Replaces the applied state by the snapshot's and begins the log anew behind it. Calls back when both are durable. */
   installSnapshot(snapshot: Snapshot, hardState: HardState, done: () => void): void;
   /** The snapshot is installed, and the log in memory begins behind it as well. */
@@ -37,6 +42,9 @@ export interface LogAppendsOwner {
   saved(tookMs: number): void;
   failed(error: Error): void;
 }
+
+/** On the disk an entry takes more than its data: headers, stamps and padding. */
+const ROOM_PER_BYTE = 1.5;
 
 interface LogAppendsOptions {
   readonly storage: MemoryLogStorage;
@@ -127,12 +135,13 @@ export class LogAppends {
   /** Begins a write with everything raft asked for since the last one, unless a write is under way. */
   pump(): void {
     while (this.#saving === null && this.#waiting.length > 0) {
+      this.#splitNext();
       if (this.#mustHold()) {
         this.#tellPreVotes();
         return;
       }
       const messages = this.#take();
-      const hardState = lastHardState(messages) ?? this.#hardState;
+      const hardState = this.#hardStateOf(messages);
       const changesVote = this.#changesVote(hardState);
       const snapshot = messages[0]!.snapshot;
       this.#hardState = hardState;
@@ -148,15 +157,69 @@ export class LogAppends {
     }
   }
 
+  /** Raft asks for all entries of a turn in one message. If the next has more than a window, the first of them become one of their own. */
+  #splitNext(): void {
+    let leftBytes = this.#batchBytes();
+    if (leftBytes === Number.POSITIVE_INFINITY) return;
+    const at = this.#waiting.findIndex((each) => each.entries.length > 0);
+    const whole = this.#waiting[at];
+    if (whole === undefined || whole.snapshot !== null) return;
+    const { entries } = whole;
+    const count = entries.findIndex(({ data }, i) => {
+      leftBytes -= data.length;
+      return i > 0 && leftBytes < 0;
+    });
+    if (count < 0) return;
+    const last = entries[count - 1]!;
+    const first = new Message(whole.type, whole.to, whole.from);
+    first.entries = entries.slice(0, count);
+    first.term = whole.term;
+    first.vote = whole.vote;
+    first.commit = index(Math.min(whole.commit, last.index));
+    // The leader hears of these entries when all are durable. Raft hears at once, or they would not be applied and released.
+    const ofAll = whole.responses.find(({ type }) => type === MessageType.StorageAppendResp);
+    if (ofAll !== undefined) {
+      const stable = new Message(ofAll.type, ofAll.to, ofAll.from);
+      stable.term = ofAll.term;
+      stable.index = last.index;
+      stable.logTerm = last.term;
+      first.responses = [stable];
+    }
+    whole.entries = entries.slice(count);
+    this.#waiting.splice(at, 0, first);
+  }
+
+  /** Bytes of entries that the next write should have at most. */
+  #batchBytes(): number {
+    return Math.min(this.#owner.windowBytes(), this.#owner.roomBytes() / ROOM_PER_BYTE);
+  }
+
   /**
-   * A follower holds the leader's entries back while storage is behind. Unsaved entries are not acknowledged, so the leader soon
-   * stops sending more. A leader holds its own entries back before they are proposed. A new term or vote is never held.
+   * A follower holds the leader's entries back while storage is behind or its volume is full. Unsaved entries are not
+   * acknowledged, so the leader soon stops sending more. A leader holds its own entries back before they are proposed. A new term or vote is never held.
    */
   #mustHold(): boolean {
-    if (this.#owner.isLeader() || !this.#owner.isStorageBehind()) return false;
+    if (this.#owner.isLeader() || !(this.#owner.isStorageBehind() || this.#lacksRoom())) return false;
     if (this.#waiting.every((each) => each.entries.length === 0)) return false;
     const changesVote = this.#changesVote(lastHardState(this.#waiting) ?? this.#hardState);
     return !changesVote && this.#waiting[0]!.snapshot === null;
+  }
+
+  /**
+   * Messages that stay behind may have committed entries which are applied by now, and a mark in the log may say so. The commit index
+   * in the log never goes back, so it is at least the applied index.
+   */
+  #hardStateOf(messages: readonly Message[]): HardState {
+    const hardState = lastHardState(messages) ?? this.#hardState;
+    const appliedIndex = this.#owner.appliedIndex();
+    return hardState.commit < appliedIndex ? { ...hardState, commit: index(appliedIndex) } : hardState;
+  }
+
+  #lacksRoom(): boolean {
+    const roomBytes = this.#owner.roomBytes();
+    if (roomBytes === Number.POSITIVE_INFINITY) return false;
+    const next = this.#waiting.find((each) => each.entries.length > 0);
+    return next !== undefined && ROOM_PER_BYTE * entryBytesOf(next) > roomBytes;
   }
 
   /** Pre-votes promise nothing that must be durable, and without them no leader could be elected while storage is behind. */
@@ -174,10 +237,14 @@ export class LogAppends {
     return term !== this.#hardState.term || vote !== this.#hardState.vote;
   }
 
-  /** Takes the waiting messages up to the next snapshot, or that snapshot alone. */
+  /** Takes the waiting messages up to the next snapshot, or that snapshot alone; of more than a window, the first ones. */
   #take(): readonly Message[] {
     const waiting = this.#waiting;
-    const at = waiting.findIndex((each) => each.snapshot !== null);
+    let leftBytes = this.#batchBytes();
+    const at = waiting.findIndex((each) => {
+      if (leftBytes !== Number.POSITIVE_INFINITY) leftBytes -= entryBytesOf(each);
+      return each.snapshot !== null || leftBytes < 0;
+    });
     if (at < 0) {
       this.#waiting = [];
       return waiting;
@@ -229,6 +296,12 @@ export class LogAppends {
     if (type !== MessageType.StorageAppendResp || response.snapshot !== null) return false;
     return term === said.term && index === said.index && logTerm === said.logTerm;
   }
+}
+
+export function entryBytesOf({ entries }: Message): number {
+  let total = 0;
+  for (const { data } of entries) total += data.length;
+  return total;
 }
 
 function isPreVote({ type }: Message): boolean {

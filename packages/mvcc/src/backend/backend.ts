@@ -13,7 +13,8 @@
  *  - a record leaves memory only when storage has it, so every record is readable at every moment;
  *  - a dropped record is hidden from scans at once, whether storage still has it or not;
  *  - after a failed flush nothing is flushed again: the system may take pages that it failed to write for clean, so
- *    another sync could succeed without them. Reading and applying go on until the member ends.
+ *    another sync could succeed without them. Reading and applying go on until the member ends. A flush that found the volume
+ *    full has not failed in this sense: its batch is sealed again, and is part of the next one.
  */
 import { assert, copyBytes } from "@quorate/world";
 import { DropList } from "./drop-list.ts";
@@ -24,6 +25,7 @@ import {
   type RecordVisitor,
   type Storage,
   type StorageBatch,
+  StorageFullError,
   TABLE_KEY_BYTES_MAX,
   type Table,
   type TableChange,
@@ -284,7 +286,8 @@ export class Backend {
 
   /**
    * Starts one durable commit of everything up to the last `applied`. One at a time. `done` is never called
-   * synchronously; after an error the process should end, and every later flush reports the same error.
+   * synchronously; after an error the process should end, and every later flush reports the same error. After a
+   * {@link StorageFullError} everything is as before the call.
    */
   flush(done: (error: Error | null) => void): void {
     assert(!this.#isFlushing, "one flush at a time");
@@ -331,6 +334,12 @@ export class Backend {
     };
     this.storage.commit(batch, (error) => {
       this.#isFlushing = false;
+      if (error instanceof StorageFullError) {
+        this.#unreadableDrops.unshift(...unreadableDrops);
+        this.#takeBack(changes);
+        done(error);
+        return;
+      }
       if (error !== null) {
         // The batch stays counted and readable: it is still in memory alone, and will never be flushed.
         this.#hasFailed = true;
@@ -340,13 +349,30 @@ export class Backend {
       this.#log.flushedTo(position);
       this.#flushedIndex = index;
       this.#flushedTerm = term;
-      this.#flushingDrops = new DropList();
-      this.#flushingChangeCount = 0;
-      this.#flushingChangeBytes = 0;
-      this.#flushingRecordCount = 0;
-      this.#flushingLargeBytes = 0;
+      this.#forgetBatch();
       done(null);
     });
+  }
+
+  /** Puts the batch in flight, whose table changes these are, in front of what was sealed since. */
+  #takeBack(changes: TableChanges): void {
+    changes.absorb(this.#sealedChanges);
+    this.#sealedChanges = changes;
+    this.#sealedDrops += this.#flushingDrops.length;
+    this.#flushingDrops.append(this.#drops);
+    this.#drops = this.#flushingDrops;
+    this.#recordCount += this.#flushingRecordCount;
+    this.#sealedRecordCount += this.#flushingRecordCount;
+    this.#sealedLargeBytes += this.#flushingLargeBytes;
+    this.#forgetBatch();
+  }
+
+  #forgetBatch(): void {
+    this.#flushingDrops = new DropList();
+    this.#flushingChangeCount = 0;
+    this.#flushingChangeBytes = 0;
+    this.#flushingRecordCount = 0;
+    this.#flushingLargeBytes = 0;
   }
 
   #isAppliedAhead(): boolean {

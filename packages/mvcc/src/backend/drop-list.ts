@@ -38,6 +38,11 @@ export class DropList {
     return this.#pairs.slice(0, this.#length * 2);
   }
 
+  /** Adds all entries of a list that was made later. */
+  append(later: DropList): void {
+    for (let i = 0; i < later.#length; i++) this.#addPair(later.#pairs[i * 2]!, later.#pairs[i * 2 + 1]!);
+  }
+
   /** Moves the first `count` entries to a new list; the others stay. */
   takeFirst(count: number): DropList {
     const taken = new DropList();

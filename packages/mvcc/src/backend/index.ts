@@ -27,6 +27,7 @@ export {
   type StorageBatch,
   StorageDamagedError,
   StorageFailedError,
+  StorageFullError,
   StorageVersionError,
   TABLES,
   type Table,

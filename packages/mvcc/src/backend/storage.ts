@@ -7,7 +7,8 @@
  *  - reads see whole batches only: before `done` the state before (or, at the implementation's choice, already the new
  *    one), from `done(null)` on the new one;
  *  - after `done(error)` of a commit nothing is ever committed again. A failed sync is not retried: the operating
- *    system reports it once and then takes the lost pages for clean. Reads go on;
+ *    system reports it once and then takes the lost pages for clean. Reads go on. The one exception is
+ *    {@link StorageFullError}, with which no sync has failed and nothing has changed;
  *  - a read returns the bytes that were committed, or throws {@link StorageDamagedError}.
  */
 import { NO_BYTES } from "@quorate/world";
@@ -58,8 +59,8 @@ export interface Storage {
   scanRecords(main: number, sub: number, visitor: RecordVisitor): void;
   /**
    * Makes the batch durable, as a whole or not at all. One at a time. The batch and everything it refers to are
-   * borrowed until `done`, which is never called synchronously. An empty batch costs nothing. After a failure every
-   * commit reports it again.
+   * borrowed until `done`, which is never called synchronously. An empty batch costs nothing. After a failure other
+   * than {@link StorageFullError} every commit reports it again.
    */
   commit(batch: StorageBatch, done: (error: Error | null) => void): void;
   /**
@@ -198,6 +199,18 @@ export class StorageFailedError extends Error {
   constructor(operation: string, detail: string, code = "") {
     super(`storage failed to ${operation}: ${detail}`);
     this.name = "StorageFailedError";
+    this.code = code;
+  }
+}
+
+/** The volume had no space for a commit. The database is as it was before, and the same changes may be committed later. */
+export class StorageFullError extends Error {
+  readonly kind = "StorageFull";
+  /** "ENOSPC" or "EDQUOT". */
+  readonly code: string;
+  constructor(detail: string, code: string) {
+    super(`storage has no space for a commit: ${detail}`);
+    this.name = "StorageFullError";
     this.code = code;
   }
 }

@@ -55,9 +55,20 @@ export function openDirectory(disk: Disk, directory: string): ManifestContents {
   }
   const contents = recoverManifest(disk, directory);
   for (const file of contents.catalog.files) checkLength(disk, directory, file);
-  const used = new Set(contents.catalog.files.map((file) => file.name));
-  removeFiles(disk, directory, (name) => name === NEW_MANIFEST || (isRevisionFileName(name) && !used.has(name)));
+  removeUncommitted(disk, directory, contents.catalog);
   return contents;
+}
+
+/** Gives back the space of everything that was written for a commit or a rewrite which the manifest, read as `catalog`, does not have. */
+export function removeUncommitted(disk: Disk, directory: string, { files }: Catalog): void {
+  const used = new Set(files.map((file) => file.name));
+  removeFiles(disk, directory, (name) => name === NEW_MANIFEST || (isRevisionFileName(name) && !used.has(name)));
+  // Commits append to the last file only.
+  const last = files.at(-1);
+  if (last === undefined) return;
+  const path = `${directory}/${last.name}`;
+  if (withFile(disk.open(path, "read"), (file) => file.sizeBytes()) <= last.endOffset) return;
+  withFile(disk.open(path, "write"), (file) => file.truncate(last.endOffset));
 }
 
 /** The format that a directory states; null if it states none. */

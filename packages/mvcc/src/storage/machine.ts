@@ -2,7 +2,7 @@
  * What a storage needs of its machine, and what it tells its threads. The server runs writer and tasks in threads
  * (server/src/storage); the simulator runs the same code in its only one (one-thread.ts). Everything here can be sent as a message.
  */
-import { type Clock, type Disk, throwIfBroken } from "@quorate/world";
+import { type Clock, type Disk, isNoSpace, throwIfBroken } from "@quorate/world";
 import {
   type DatabaseCut,
   type RevisionRange,
@@ -67,7 +67,7 @@ export interface WriterReport {
   /** A step of tidying has something to do. */
   readonly isUntidy: boolean;
   readonly isDefragmenting: boolean;
-  /** Why this step gave up, and a defragmentation with it. The database is as it was. */
+  /** Why this request gave up: a commit for lack of space, or a step of tidying and a defragmentation with it. The database is as it was. */
   readonly obstacle: Problem | null;
 }
 
@@ -80,8 +80,8 @@ export type Task =
       readonly lifetime: SnapshotLifetime;
       readonly directory: string;
       readonly manifestBytes: number;
-      /** Bytes to leave free on the snapshot's disk. */
-      readonly reserveBytes: number;
+      /** Bytes to leave free on the snapshot's disk; null: what suits its size. */
+      readonly reserveBytes: number | null;
     }
   | {
       readonly kind: "read";
@@ -120,7 +120,7 @@ export function problemOf(error: unknown): Problem {
 
 /**
  * Throws an Error with the code "ENOSPC" unless `neededBytes` can be written with `reserveBytes` left free. Work that can wait gives up
- * early: a full disk ends the member when its log or a commit meets it.
+ * early, because the log and commits need the space more.
  * @param purpose what is to be written, for the message: "a snapshot".
  */
 export function checkSpace(
@@ -133,6 +133,27 @@ export function checkSpace(
   const need = `${purpose} needs ${mebibytes(neededBytes)} and leaves ${mebibytes(reserveBytes)} free`;
   const message = `no space left in ${directory}: ${need}, ${mebibytes(free)} are free`;
   throw Object.assign(new Error(message), { code: "ENOSPC" });
+}
+
+/** A write that the volume had no space for. No sync has failed, and the manifest does not have the edit that was under way. */
+export class OutOfSpace extends Error {
+  readonly code: string;
+
+  constructor(message: string, code = "ENOSPC") {
+    super(message);
+    this.code = code;
+  }
+}
+
+/** Runs `write`, and throws {@link OutOfSpace} if creating or writing a file lacks space. A sync that fails stays the error that it is. */
+export function unlessFull<Result>(write: () => Result): Result {
+  try {
+    return write();
+  } catch (error) {
+    if (!isNoSpace(error)) throw error;
+    const { message, code, syscall } = error as Error & { code: string; syscall?: string };
+    throw syscall === "write" || syscall === "open" ? new OutOfSpace(message, code) : error;
+  }
 }
 
 function mebibytes(bytes: number): string {

@@ -18,6 +18,7 @@ import type { Disk, DiskFile } from "@quorate/world";
 import { StorageDamagedError } from "../backend/storage.ts";
 import { appendChecksum, isIntact } from "./block.ts";
 import { Catalog } from "./catalog.ts";
+import { unlessFull } from "./machine.ts";
 
 export const MANIFEST = "manifest";
 /** A manifest that is being written. Where there is no other, the whole database is unfinished. */
@@ -67,9 +68,9 @@ export function readManifest(disk: Disk, directory: string, sizeBytes: number): 
   });
 }
 
-/** Appends an edit to the manifest that ends at `end`, durably; returns the new end. */
+/** Appends an edit to the manifest that ends at `end`, durably; returns the new end. After OutOfSpace a torn edit may lie behind `end`. */
 export function appendEdit(file: DiskFile, end: number, edit: Uint8Array): number {
-  const newEnd = writeEdit(file, end, edit);
+  const newEnd = unlessFull(() => writeEdit(file, end, edit));
   file.sync();
   confirm(file, newEnd);
   return newEnd;

@@ -169,13 +169,15 @@ test("a record that is not greater than the last one fails its commit as a whole
   assert.equal(storages.open().get("meta", Buffer.from("a")), undefined);
 });
 
-test("a full disk fails the commit; reads go on, and with room again nothing is lost", async () => {
+test("a full disk rejects the commit; reads go on, and with room again nothing is lost", async () => {
   // covers: WA-10 WA-08
   const storages = new SimulatedStorages(1);
   let storage = storages.open();
   await fill(storage, 2, 100);
   storages.disk.capacityBytes = 400_000;
-  await assert.rejects(fill(storage, 100, 1000), { kind: "StorageFailed", code: "ENOSPC" });
+  const { usedBytes } = storages.disk;
+  await assert.rejects(fill(storage, 100, 1000), { kind: "StorageFull", code: "ENOSPC" });
+  assert.equal(storages.disk.usedBytes, usedBytes, "what it wrote is removed");
   assert.deepEqual(mainsIn(storage), mains(2, 100));
   await close(storage);
   storage = storages.open();
@@ -183,6 +185,52 @@ test("a full disk fails the commit; reads go on, and with room again nothing is 
   storages.disk.capacityBytes = Number.POSITIVE_INFINITY;
   await fill(storage, 100, 1000);
   assert.deepEqual(mainsIn(storage), mains(2, 1000));
+});
+
+test("whichever write of a commit lacks space, the same storage commits it later, and a crash in between loses nothing", async () => {
+  for (let failAt = 0, isHit = true; isHit; failAt++) {
+    for (const crashes of [false, true]) {
+      const storages = new SimulatedStorages(failAt + 1);
+      let storage = storages.open();
+      await fill(storage, 2, 40);
+      await storages.idle();
+      let calls = 0;
+      let isSynced = false;
+      isHit = false;
+      storages.disk.onCall = (call, path) => {
+        // Noting the confirmed end comes after the commit, and takes no space.
+        isSynced ||= call === "sync" && path.endsWith("manifest");
+        if (isSynced || !(call === "write" || (call === "open" && !storages.disk.exists(path)))) return null;
+        if (calls++ !== failAt) return null;
+        isHit = true;
+        return systemError(failAt % 2 === 0 ? "ENOSPC" : "EDQUOT", call, path);
+      };
+      const error = await fill(storage, 40, 100).catch((thrown: Error) => thrown);
+      if (!isHit) break;
+      assert.equal(error?.name, "StorageFullError");
+      if (crashes) {
+        storages.end("power");
+        storage = storages.open();
+      }
+      assert.deepEqual(mainsIn(storage), mains(2, 40));
+      await fill(storage, 40, 70);
+      storages.end("power");
+      assert.deepEqual(mainsIn(storages.open()), mains(2, 70));
+    }
+    assert.ok(isHit || failAt > 5, "the commit has many writes");
+  }
+});
+
+test("a sync that lacks space is never tried again", async () => {
+  for (const name of [".rev", "manifest", DIRECTORY]) {
+    const storages = new SimulatedStorages(1);
+    const storage = storages.open();
+    storages.disk.onCall = (call, path) =>
+      call.startsWith("sync") && path.endsWith(name) ? systemError("ENOSPC", call, path) : null;
+    await assert.rejects(fill(storage, 2, 10), StorageFailedError);
+    storages.disk.onCall = null;
+    await assert.rejects(fill(storage, 2, 10), StorageFailedError);
+  }
 });
 
 test("rewriting and snapshots give up for want of room, leave nothing, and the storage goes on", async () => {

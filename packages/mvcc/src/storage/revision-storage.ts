@@ -14,7 +14,7 @@
  *  - the catalog here names only bytes that are durable and never change, so reads need no lock;
  *  - the writer has one request at a time. It is started by the first, so that neither a start nor an idle member pays for a thread;
  *  - snapshots and defragmentations run one after the other, in the order in which they were asked for;
- *  - when a request fails, every later commit fails. Reads and snapshots go on.
+ *  - when a request fails, every later commit fails. Reads and snapshots go on. A commit without space is rejected, and fails nothing.
  */
 import { assert, type Log, silentLog } from "@quorate/world";
 import {
@@ -30,6 +30,7 @@ import {
   type StorageBatch,
   StorageDamagedError,
   StorageFailedError,
+  StorageFullError,
   type Table,
 } from "../backend/storage.ts";
 import type { Catalog } from "./catalog.ts";
@@ -55,7 +56,7 @@ export interface RevisionStorageOptions {
   readonly cacheBytes?: number;
   /** The size of its records, expanded, at which a file of a large database is sealed. Default 128 MiB. */
   readonly fileBytes?: number;
-  /** Disk that snapshots leave free for commits and the log. Default 256 MiB. */
+  /** Disk that snapshots leave free for commits and the log. Default 256 MiB, and an eighth of a volume below 2 GiB. */
   readonly reserveBytes?: number;
   /** Hears why space does not come back, and that the manifest was made anew. Default: silent. */
   readonly log?: Log;
@@ -64,7 +65,6 @@ export interface RevisionStorageOptions {
 }
 
 const DEFAULT_CACHE_BYTES = 16 * 1024 * 1024;
-const DEFAULT_RESERVE_BYTES = 256 * 1024 * 1024;
 /** The size of an empty database of etcd's. */
 const EMPTY_BYTES = 20_480;
 /** A disk on which the manifest rots again and again is not trusted any longer. */
@@ -274,11 +274,12 @@ export class RevisionStorage implements Storage {
   }
 
   #beginCommit(batch: StorageBatch): void {
-    const end = (): void => {
+    const end = (report: WriterReport | null = null): void => {
       const { done } = this.#commit!;
+      const obstacle = report?.obstacle ?? null;
       this.#commit = null;
       this.#isTidyingsTurn = true;
-      done(this.#failure);
+      done(obstacle === null ? this.#failure : new StorageFullError(obstacle.detail, obstacle.code));
     };
     const isEmpty = batch.recordCount === 0 && batch.drops.length === 0 && batch.changes.length === 0;
     if (isEmpty || this.#failure !== null) this.#without(end);
@@ -302,7 +303,7 @@ export class RevisionStorage implements Storage {
   }
 
   #beginSnapshot(snapshot: Snapshot): void {
-    const { machine, directory, reserveBytes = DEFAULT_RESERVE_BYTES } = this.#options;
+    const { machine, directory, reserveBytes = null } = this.#options;
     const { path } = snapshot;
     const { form = "bbolt", lifetime = "durable" } = snapshot.options;
     const manifestBytes = this.#manifestBytes;
@@ -337,7 +338,7 @@ export class RevisionStorage implements Storage {
     this.#isBusy = true;
     this.#writer.ask(request, (answer) => {
       if (answer.kind === "failed" && this.#noticesRottenManifest(answer.problem)) return this.#resume(() => {});
-      if (answer.kind === "done") this.#follow(answer);
+      if (answer.kind === "done") this.#follow(answer, request);
       else {
         const operation = request.kind === "commit" ? "commit" : "give space back";
         this.#failure = new StorageFailedError(operation, answer.problem.detail, answer.problem.code);
@@ -367,7 +368,7 @@ export class RevisionStorage implements Storage {
     this.#goOn();
   }
 
-  #follow({ edit, section, manifestBytes, isUntidy, obstacle }: WriterReport): void {
+  #follow({ edit, section, manifestBytes, isUntidy, obstacle }: WriterReport, { kind }: WriterRequest): void {
     for (const file of edit === null ? [] : this.#catalog.apply(edit)) {
       this.#reader.release(file);
       this.#isShortageTold = false;
@@ -376,7 +377,7 @@ export class RevisionStorage implements Storage {
     this.#manifestBytes = manifestBytes;
     this.#isUntidy = isUntidy;
     this.#measure();
-    if (obstacle === null) return;
+    if (obstacle === null || kind === "commit") return;
     this.#report(obstacle);
     if (obstacle.damage !== undefined || this.#isShortageTold) return;
     this.#isShortageTold = true;

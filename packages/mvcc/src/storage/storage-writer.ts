@@ -13,24 +13,37 @@
  *  - a file is deleted only in a later request than the one that gave it up, so the reader has closed it by then. It is the last close
  *    that frees a file's space, and that takes too long for the event loop;
  *  - after an error the catalog here may be ahead of the manifest, so the writer is not asked again. Only a step of tidying may give
- *    up and go on, for want of room or because what it reads is damaged, while it has changed nothing.
+ *    up and go on, for want of room or because what it reads is damaged, while it has changed nothing;
+ *  - a full volume is no such error if it shows in a write, and not in a sync. The writer then removes what the request has written and
+ *    reads its catalog from the manifest again, as after a crash, so a later commit writes every byte of its batch.
  */
 import type { DiskFile } from "@quorate/world";
+import { DropList } from "../backend/drop-list.ts";
 import { FRAME_HEADER_BYTES, FrameView } from "../backend/record-frame.ts";
 import { isInRange, type StorageBatch, StorageDamagedError, type UnreadableDrop } from "../backend/storage.ts";
 import type { Catalog } from "./catalog.ts";
+import { removeUncommitted } from "./directory.ts";
 import { Appender, sealedBytesOf } from "./file-writer.ts";
 import {
   checkSpace,
+  OutOfSpace,
   type Problem,
   problemOf,
   type StorageDisk,
+  unlessFull,
   type WriterAnswer,
   type WriterReport,
   type WriterRequest,
   type WriterSetup,
 } from "./machine.ts";
-import { appendEdit, MANIFEST, putNewManifestInPlace, readManifest, writeNewManifest } from "./manifest.ts";
+import {
+  appendEdit,
+  MANIFEST,
+  NEW_MANIFEST,
+  putNewManifestInPlace,
+  readManifest,
+  writeNewManifest,
+} from "./manifest.ts";
 import { RecordReader } from "./record-reader.ts";
 import type { RevisionFile } from "./revision-file.ts";
 import { emptiestOf, isWasteful, neededBytesOf, Rewrite, withNeighbours } from "./rewrite.ts";
@@ -41,6 +54,10 @@ const STEP_SHARE = 1 / 64;
 const MANIFEST_GROWTH_SHARE = 1 / 512;
 /** Left free for commits and the log meanwhile. It is small, because on a disk that is filling up nothing else gives space back. */
 const RESERVE_SHARE = 1 / 32;
+/** A commit of more than this, 1 MiB, leaves as much free for the log, and looks at the free space each time it has written half of it. */
+const SMALL_COMMIT_SHARE = 1 / 128;
+/** A commit that did not fit is tried again when it has shrunk or space was freed, and at every so-manyth request: quotas do not show. */
+const BLIND_RETRY_REQUESTS = 30;
 /** Errors after which the same may succeed later. */
 const SHORTAGES: readonly string[] = ["ENOSPC", "EDQUOT", "EFBIG", "EMFILE", "ENFILE"];
 
@@ -49,6 +66,8 @@ export class StorageWriter {
   readonly #machine: StorageDisk;
   readonly #setup: WriterSetup;
   #database: WrittenDatabase | null = null;
+  /** The last commit, if it did not fit. */
+  #rejected: Rejection | null = null;
 
   constructor(machine: StorageDisk, setup: WriterSetup) {
     this.#machine = machine;
@@ -59,10 +78,41 @@ export class StorageWriter {
   answer(request: WriterRequest): WriterAnswer {
     try {
       this.#database ??= new WrittenDatabase(this.#machine, this.#setup);
-      return this.#database.answer(request);
+      return this.#answer(this.#database, request);
     } catch (error) {
       return { kind: "failed", problem: problemOf(error) };
     }
+  }
+
+  #answer(database: WrittenDatabase, request: WriterRequest): WriterReport {
+    const rejected = this.#rejected;
+    if (request.kind === "commit" && rejected !== null && this.#isHopeless(request.batch, rejected)) {
+      return database.report({ obstacle: rejected.problem });
+    }
+    try {
+      if (request.kind === "commit") this.#rejected = null;
+      return database.answer(request);
+    } catch (error) {
+      if (!(error instanceof OutOfSpace)) throw error;
+      const problem = problemOf(error);
+      this.#database = null;
+      this.#database = database.rollBack(request.kind === "commit");
+      if (request.kind === "commit") {
+        this.#rejected = { problem, sizeBytes: keptBytesOf(request.batch), freeBytes: this.#freeBytes(), count: 0 };
+      }
+      return this.#database.report({ obstacle: problem });
+    }
+  }
+
+  /** Trying a large batch writes until the volume is nearly full, which is not worth doing every second. */
+  #isHopeless(batch: StorageBatch, rejected: Rejection): boolean {
+    const smallBytes = this.#setup.fileBytes * SMALL_COMMIT_SHARE;
+    if (rejected.sizeBytes <= smallBytes || ++rejected.count >= BLIND_RETRY_REQUESTS) return false;
+    return this.#freeBytes() <= rejected.freeBytes && keptBytesOf(batch) >= rejected.sizeBytes;
+  }
+
+  #freeBytes(): number {
+    return this.#machine.disk.spaceOf(this.#setup.directory).writableBytes;
   }
 
   /** Never throws: everything committed is durable already, and the next start removes what is left over. */
@@ -73,6 +123,15 @@ export class StorageWriter {
       problemOf(error);
     }
   }
+}
+
+interface Rejection {
+  readonly problem: Problem;
+  /** The size of the batch's records, and what the volume had free. */
+  readonly sizeBytes: number;
+  readonly freeBytes: number;
+  /** Commits that were rejected since without being tried. */
+  count: number;
 }
 
 type Change = Partial<Pick<WriterReport, "edit" | "section" | "obstacle">>;
@@ -123,6 +182,23 @@ class WrittenDatabase {
     if (request.kind === "defragment") this.#defragmentedId = this.#catalog.nextFileId;
     this.#isShort = false;
     const change = request.kind === "commit" ? this.#commit(request.batch) : this.#tidy();
+    return this.report(change);
+  }
+
+  /** Closes this after {@link OutOfSpace}, and opens the database as its manifest has it. Tidying goes on unless it was what failed. */
+  rollBack(isCommit: boolean): WrittenDatabase {
+    // The torn edit goes first, and durably: it names files that are removed below.
+    this.#manifest.truncate(this.#manifestBytes);
+    this.close();
+    const setup = { directory: this.#directory, manifestBytes: this.#manifestBytes, fileBytes: this.#fileBytes };
+    const database = new WrittenDatabase(this.#machine, setup);
+    removeUncommitted(this.#machine.disk, this.#directory, database.#catalog);
+    if (isCommit) database.#defragmentedId = this.#defragmentedId;
+    else database.#isShort = true;
+    return database;
+  }
+
+  report(change: Change): WriterReport {
     const isDefragmenting = this.#defragmentedId > 0;
     const isUntidy = this.#obsolete.length > 0 || isDefragmenting || (!this.#isShort && this.#hasWork());
     const manifestBytes = this.#manifestBytes;
@@ -151,22 +227,30 @@ class WrittenDatabase {
     }
   }
 
-  #commit({ regions, drops, unreadableDrops = [], changes }: StorageBatch): Change {
-    if (regions.length > 0) this.#resumeLastFile();
+  #commit(batch: StorageBatch): Change {
+    unlessFull(() => this.#append(batch));
+    for (const drop of batch.unreadableDrops ?? []) this.#dropUnreadable(drop);
+    this.#drop(batch.drops);
+    return this.#note([], sectionOf(batch.changes));
+  }
+
+  #append(batch: StorageBatch): void {
+    if (batch.regions.length > 0) this.#resumeLastFile();
+    const smallBytes = this.#fileBytes * SMALL_COMMIT_SHARE;
+    let checkAtBytes = smallBytes;
     this.#committedBytes = 0;
-    for (const { shared, start, end } of regions) {
-      const frames = new FrameView(shared);
-      for (let at = start; at < end; at = frames.next(at)) {
-        const from = at + FRAME_HEADER_BYTES;
-        const until = from + frames.sizeBytes(at);
-        this.#appender.add(frames.main(at), frames.sub(at), frames.isTombstone(at), frames.bytes, from, until);
+    forKeptRecords(batch, (frames, at) => {
+      const from = at + FRAME_HEADER_BYTES;
+      const sizeBytes = frames.sizeBytes(at);
+      this.#committedBytes += FRAME_HEADER_BYTES + sizeBytes;
+      if (this.#committedBytes > checkAtBytes) {
+        const spareBytes = this.#machine.disk.spaceOf(this.#directory).writableBytes - smallBytes - sizeBytes;
+        if (spareBytes < 0) throw new OutOfSpace(`no space left in ${this.#directory}`);
+        checkAtBytes = this.#committedBytes + Math.max(smallBytes, spareBytes) / 2;
       }
-      this.#committedBytes += end - start;
-    }
+      this.#appender.add(frames.main(at), frames.sub(at), frames.isTombstone(at), frames.bytes, from, from + sizeBytes);
+    });
     this.#appender.sync();
-    for (const drop of unreadableDrops) this.#dropUnreadable(drop);
-    this.#drop(drops);
-    return this.#note([], sectionOf(changes));
   }
 
   /** Without this, each start and each rest would leave a small file. */
@@ -295,6 +379,7 @@ class WrittenDatabase {
     if (problem.damage === undefined) this.#isShort = true;
     else this.#damaged.add(this.#rewrite!.source!);
     this.#abandonRewrite();
+    this.#delete({ name: NEW_MANIFEST });
     this.#defragmentedId = 0;
     return problem;
   }
@@ -335,13 +420,49 @@ class WrittenDatabase {
 
   #checkSpace(purpose: string, neededBytes: number): void {
     const reserveBytes = Math.min(neededBytes, this.#fileBytes * RESERVE_SHARE);
-    checkSpace(this.#machine, this.#directory, { purpose, neededBytes, reserveBytes });
+    // Root may use what the file system keeps back: this work gives more than it takes.
+    const { disk, freeBytes } = this.#machine;
+    const space = disk.spaceOf(this.#directory);
+    const keptBackBytes = space.writableBytes > space.freeBytes ? space.writableBytes - space.freeBytes : 0;
+    const machine = { disk, freeBytes: (directory: string) => freeBytes(directory) + keptBackBytes };
+    checkSpace(machine, this.#directory, { purpose, neededBytes, reserveBytes });
   }
 
-  #delete(file: RevisionFile): void {
+  #delete(file: Pick<RevisionFile, "name">): void {
     const path = `${this.#directory}/${file.name}`;
     if (this.#machine.disk.exists(path)) this.#machine.disk.remove(path);
   }
+}
+
+/**
+ * Visits the records of a batch, except those that it drops itself. Leaving those out is what lets a compaction shrink a batch that the
+ * volume has no space for.
+ */
+function forKeptRecords({ regions, drops }: StorageBatch, visit: (frames: FrameView, at: number) => void): void {
+  let dropped: DropList | null = null;
+  for (const { shared, start, end } of regions) {
+    const frames = new FrameView(shared);
+    dropped ??= dropsFrom(frames.main(start), drops);
+    for (let at = start; at < end; at = frames.next(at)) {
+      if (!dropped.has(frames.main(at), frames.sub(at), frames.isTombstone(at))) visit(frames, at);
+    }
+  }
+}
+
+function dropsFrom(main: number, drops: ArrayLike<number>): DropList {
+  const list = new DropList();
+  for (let i = 0; i < drops.length; i += 2) {
+    if (drops[i]! >= main) list.add(drops[i]!, drops[i + 1]! >>> 1, (drops[i + 1]! & 1) === 1);
+  }
+  return list;
+}
+
+function keptBytesOf(batch: StorageBatch): number {
+  let total = 0;
+  forKeptRecords(batch, (frames, at) => {
+    total += frames.sizeBytes(at);
+  });
+  return total;
 }
 
 function isDead(file: RevisionFile): boolean {

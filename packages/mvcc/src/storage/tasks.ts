@@ -26,8 +26,10 @@ type TaskOf<Kind extends Task["kind"]> = Extract<Task, { kind: Kind }>;
 
 /** Bytes between two looks at the free space, and between two syncs of a durable snapshot, which keep the disk's queue short. */
 const STRETCH_BYTES = 8 * 1024 * 1024;
-/** Bytes to leave free while a database is built. */
+/** Bytes to leave free while a snapshot is written, and while a database is built. Volumes below 2 GiB leave less, in proportion. */
+const SNAPSHOT_RESERVE_BYTES = 256 * 1024 * 1024;
 const BUILDING_RESERVE_BYTES = 32 * 1024 * 1024;
+const LARGE_VOLUME_BYTES = 2 * 1024 ** 3;
 
 /** Asks `isCancelled` about each millisecond. Throws only broken invariants. */
 export function runTask(machine: StorageDisk, task: Task, isCancelled: () => boolean): TaskOutcome {
@@ -64,7 +66,8 @@ function writeInto(
   checkCancelled: () => void,
 ): DatabaseCut {
   const { disk } = machine;
-  const { directory, form, lifetime, reserveBytes } = task;
+  const { directory, form, lifetime } = task;
+  const reserveBytes = task.reserveBytes ?? SNAPSHOT_RESERVE_BYTES * shareOf(machine, parentOf(task.path));
   const { catalog } = readManifest(disk, directory, task.manifestBytes);
   const checkRoom = (neededBytes: number): void =>
     checkSpace(machine, parentOf(task.path), { purpose: "a snapshot", neededBytes, reserveBytes });
@@ -94,7 +97,8 @@ function writeInto(
 function readSnapshot(machine: StorageDisk, task: TaskOf<"read">, checkCancelled: () => void): void {
   const { disk } = machine;
   const { path, directory, fileBytes } = task;
-  const room = { purpose: "the database", neededBytes: STRETCH_BYTES, reserveBytes: BUILDING_RESERVE_BYTES };
+  const reserveBytes = BUILDING_RESERVE_BYTES * shareOf(machine, parentOf(directory));
+  const room = { purpose: "the database", neededBytes: STRETCH_BYTES, reserveBytes };
   const check = inStretches(checkCancelled, () => checkSpace(machine, directory, room));
   withFile(disk.open(path, "read"), (file) => {
     if (isPacked(file)) return buildDirectory(disk, directory, unpackFiles(disk, directory, file, check));
@@ -110,6 +114,11 @@ function readSnapshot(machine: StorageDisk, task: TaskOf<"read">, checkCancelled
     const fill = fillFrom(disk, directory, (target) => readDatabase(path, source, target), fileBytes);
     buildDirectory(disk, directory, fill);
   });
+}
+
+/** The share of a reserve that the volume of this directory keeps. */
+function shareOf({ disk }: StorageDisk, directory: string): number {
+  return Math.min(1, disk.spaceOf(directory).totalBytes / LARGE_VOLUME_BYTES);
 }
 
 /** A check that calls `always` each time, and `sometimes` after each stretch. */

@@ -294,7 +294,8 @@ export class TablesHashing implements RecordVisitor {
     this.#storage.scan(table, (key, value) => {
       if (table === "meta" && LEFT_OUT.includes(Buffer.from(key).toString())) return;
       this.#hash = crc32c(key, this.#hash);
-      this.#hash = crc32c(value, this.#hash);
+      // An alarm's value is Quorate's note of who raised it, which other members of the cluster may lack.
+      if (table !== "alarm") this.#hash = crc32c(value, this.#hash);
     });
   }
 }

@@ -6,6 +6,20 @@ import type { MetricsRegistry } from "./exposition.ts";
 
 type Row = readonly [kind: "counter" | "gauge", name: string, help: string, read: () => number];
 
+const VOLUME_METRICS = [
+  [
+    "quorate_volume_size_bytes",
+    "totalBytes",
+    "The size of the volume of the data directory, and of the WAL if it has its own.",
+  ],
+  ["quorate_volume_free_bytes", "freeBytes", "The free space of the volume."],
+  [
+    "quorate_volume_room_bytes",
+    "roomBytes",
+    "What can still be written to the volume before the alarm NOSPACE; negative beyond that.",
+  ],
+] as const;
+
 export function watchStore(registry: MetricsRegistry, member: ServedMember): void {
   for (const row of [...storeRows(member), ...watchRows(member), ...leaseRows(member)]) registry.sampled(...row);
   watchReads(registry, member);
@@ -221,7 +235,7 @@ function rangeSeries({
 }
 
 /** The parts of a member that this file uses. */
-type ServedMember = Pick<MemberView, "counters" | "logWriter" | "options" | "space" | "state" | "upstream">;
+type ServedMember = Pick<MemberView, "counters" | "logWriter" | "options" | "space" | "state" | "upstream" | "volumes">;
 
 /** Metrics about the disk: the log, the database, and snapshots. */
 export function watchDatabase(registry: MetricsRegistry, member: ServedMember): void {
@@ -289,6 +303,11 @@ export function watchDatabase(registry: MetricsRegistry, member: ServedMember): 
   registry.sampled("gauge", "quorate_disk_bytes", "What the files of the database take on the disk.", () =>
     member.state.backend.storage.diskBytes(),
   );
+  for (const [name, figure, help] of VOLUME_METRICS) {
+    registry.sampledFamily("gauge", name, help, () =>
+      member.volumes.reports.map((volume) => [{ volume: volume.holds }, volume[figure]]),
+    );
+  }
   registry.sampled(
     "gauge",
     "quorate_unflushed_bytes",

@@ -9,6 +9,7 @@
  *     db/                    applied state (mvcc/src/storage); or db.<index>, made from a snapshot that the leader sent at that index
  *     snap/                  snapshot files being received or sent; nothing in it outlives the process
  *     index                  checkpoint of the key index, a cache
+ *     reserve                space held back on a volume that is nearly full (member/src/volumes); has no contents
  *     owner                  the id of the member whose database this is
  *     forced                 the last start had --force-new-cluster, which works once
  *     roster.json            who the members are, a cache (recovery/roster.ts)

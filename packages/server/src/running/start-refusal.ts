@@ -4,6 +4,7 @@
  */
 import { networkInterfaces } from "node:os";
 import type { ServiceUrl } from "@quorate/membership";
+import { isNoSpace } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import { ListenError } from "../http/listener.ts";
 import type { ZapLog } from "../log/zap-log.ts";
@@ -27,10 +28,25 @@ export function explain(error: unknown, config: Config): string {
   if (advice !== undefined) return advice;
   const ifCorrupt = formatAdvice(error, config);
   if (ifCorrupt !== null) return `${message}; ${ifCorrupt}`;
+  if (lacksSpace(error)) return `${message}. ${spaceAdvice(config)}`;
   if (code !== undefined && path?.startsWith(config.dataDirectory) === true)
     return `the data directory cannot be used (--data-dir=${config.dataDirectory}): ${message}`;
   const flag = flagOfFileIn(message, config);
   return flag === null ? message : `${message} (--${flag})`;
+}
+
+/** Whether the error or one of its causes is a full volume or a used-up disk quota. */
+function lacksSpace(error: unknown): boolean {
+  return error instanceof Error && (isNoSpace(error) || lacksSpace(error.cause));
+}
+
+function spaceAdvice({ dataDirectory, walDirectory }: Config): string {
+  const places = walDirectory.startsWith(`${dataDirectory}/`) ? dataDirectory : `${dataDirectory} and ${walDirectory}`;
+  return (
+    `Nothing that was acknowledged is lost. Free 20 MB and 16 inodes for ${places} (see df, df -i and quota): enlarge the volume, ` +
+    "delete files of other programs, or move the directory to a larger volume; delete nothing inside it. Then start again, and run " +
+    '"quorate cluster status"'
+  );
 }
 
 function explainListen({ url, code, message }: ListenError, config: Config): string {

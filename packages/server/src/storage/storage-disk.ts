@@ -1,8 +1,9 @@
 /** The machine's disk as a storage and its threads use it. */
-import { constants, fchmodSync, fchownSync, openSync, statfsSync, statSync } from "node:fs";
+import { constants, fchmodSync, fchownSync, openSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import type { StorageDisk } from "@quorate/mvcc/storage-thread";
 import { NodeDisk, type OpenFile } from "../world/disk.ts";
+import { volumeSpace } from "../world/volume-space.ts";
 
 /** With `isSynced` false nothing is forced to the disk: it survives the end of the process, but not that of the machine. */
 export function storageDisk(isSynced: boolean, openFile: OpenFile = openSync): StorageDisk {
@@ -13,10 +14,9 @@ export function storageDisk(isSynced: boolean, openFile: OpenFile = openSync): S
   return { disk, freeBytes };
 }
 
-/** Bytes that the file system lets any user still write. One without a size (ramfs) reports that nothing is free, and has no limit. */
+/** Bytes that the file system lets any user still write; infinite if it has no limit. */
 export function freeBytes(directory: string): number {
-  const { blocks, bavail, bsize } = statfsSync(directory);
-  return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize;
+  return volumeSpace(directory).freeBytes;
 }
 
 /**

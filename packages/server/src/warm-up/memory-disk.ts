@@ -3,7 +3,7 @@
  * next turn, as a real disk would.
  */
 import { Buffer } from "node:buffer";
-import type { Disk, DiskFile, Timers } from "@quorate/world";
+import { type Disk, type DiskFile, type Timers, UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/world";
 
 export class MemoryDisk implements Disk {
   readonly #files = new Map<string, Content>();
@@ -25,6 +25,14 @@ export class MemoryDisk implements Disk {
 
   exists(path: string): boolean {
     return this.#directories.has(path) || this.#files.has(path);
+  }
+
+  spaceOf(): VolumeSpace {
+    return UNLIMITED_VOLUME;
+  }
+
+  spaceInBackground(_directory: string, done: (error: null, space: VolumeSpace) => void): void {
+    done(null, UNLIMITED_VOLUME);
   }
 
   rename(from: string, to: string): void {

@@ -1,11 +1,13 @@
 /**
  * The machine's disk, through `node:fs`. The process makes one and hands it to every room that keeps files.
  *
- * Errors of the system are thrown as they are. Most calls block the event loop, and are meant for starts and rare work. The calls
+ * Errors of the system are thrown as they are, but see {@link withQuotaCode}. Most calls block the event loop, and are meant for starts and rare work. The calls
  * on hot paths, `writeDurably` and `syncDirectoryInBackground`, work in a thread of libuv's pool.
  */
 import fs, { openSync } from "node:fs";
-import { type Disk, type DiskFile, NO_BYTES } from "@quorate/world";
+import { constants } from "node:os";
+import { type Disk, type DiskFile, NO_BYTES, type VolumeSpace } from "@quorate/world";
+import { volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
 
 /**
  * How `writeDurably` gets bytes to the disk. "dsync" is one write to a descriptor opened with O_DSYNC, so one hop through
@@ -88,8 +90,26 @@ export class NodeDisk implements Disk {
   open(path: string, mode: "read" | "write" | "create"): DiskFile {
     const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
     const flags = mode === "read" ? O_RDONLY : mode === "write" ? O_RDWR : O_RDWR | O_CREAT | O_EXCL;
-    return new NodeDiskFile(path, this.#openFile(path, flags, 0o600), this.#method, this.#openFile);
+    try {
+      return new NodeDiskFile(path, this.#openFile(path, flags, 0o600), this.#method, this.#openFile);
+    } catch (error) {
+      throw withQuotaCode(error as Error);
+    }
   }
+
+  spaceOf(directory: string): VolumeSpace {
+    return volumeSpace(directory);
+  }
+
+  spaceInBackground(directory: string, done: (error: Error | null, space: VolumeSpace | null) => void): void {
+    volumeSpaceInBackground(directory, done);
+  }
+}
+
+/** Node has no name for EDQUOT, and calls it an unknown error. Gives such an error its code and the system's words. */
+export function withQuotaCode(error: NodeJS.ErrnoException): Error {
+  if (error.errno !== -constants.errno.EDQUOT) return error;
+  return Object.assign(error, { code: "EDQUOT", message: `EDQUOT: disk quota exceeded, ${error.syscall}` });
 }
 
 class NodeDiskFile implements DiskFile {
@@ -133,8 +153,12 @@ class NodeDiskFile implements DiskFile {
   }
 
   write(from: Uint8Array, start: number, end: number, position: number): void {
-    for (let at = start; at < end; ) {
-      at += fs.writeSync(this.#descriptor, from, at, end - at, position + at - start);
+    try {
+      for (let at = start; at < end; ) {
+        at += fs.writeSync(this.#descriptor, from, at, end - at, position + at - start);
+      }
+    } catch (error) {
+      throw withQuotaCode(error as Error);
     }
   }
 
@@ -197,7 +221,7 @@ class NodeDiskFile implements DiskFile {
     const done = this.#done!;
     this.#done = null;
     this.#from = NO_BYTES;
-    done(error);
+    done(error === null ? null : withQuotaCode(error));
   }
 }
 

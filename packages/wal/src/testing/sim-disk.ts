@@ -18,7 +18,7 @@
  * `defer`, when it calls `runPending`.
  */
 import { posix } from "node:path";
-import type { Disk, DiskFile, Random } from "@quorate/world";
+import { type Disk, type DiskFile, type Random, UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/world";
 import { SparseBytes } from "./sparse-bytes.ts";
 
 export const SECTOR_BYTES = 512;
@@ -77,6 +77,8 @@ export class SimDisk implements Disk {
   onCall: ((call: SimDiskCall, path: string) => Error | null) | null = null;
   /** The most bytes of all files together, holes included; a call that would grow a file beyond it fails with ENOSPC. */
   capacityBytes: number = Number.POSITIVE_INFINITY;
+  /** A directory that is a volume of its own. Its files count against this capacity, and not against {@link capacityBytes}. */
+  mount: { readonly directory: string; capacityBytes: number } | null = null;
 
   readonly #random: Random;
   readonly #defer: (run: () => void) => void;
@@ -110,13 +112,32 @@ export class SimDisk implements Disk {
 
   /** How much the files may still grow. */
   get freeBytes(): number {
-    return Number.isFinite(this.capacityBytes) ? Math.max(0, this.capacityBytes - this.usedBytes) : this.capacityBytes;
+    return this.spaceOf("/").freeBytes;
   }
 
   /** The size of all files together, holes included. */
   get usedBytes(): number {
+    return this.#usedBytesOf(0);
+  }
+
+  spaceOf(directory: string): VolumeSpace {
+    const device = this.#deviceOf(directory);
+    const totalBytes = device === 0 ? this.capacityBytes : this.mount!.capacityBytes;
+    const freeBytes = Number.isFinite(totalBytes) ? Math.max(0, totalBytes - this.#usedBytesOf(device)) : totalBytes;
+    return { ...UNLIMITED_VOLUME, device, totalBytes, freeBytes, writableBytes: freeBytes };
+  }
+
+  spaceInBackground(directory: string, done: (error: null, space: VolumeSpace) => void): void {
+    done(null, this.spaceOf(directory));
+  }
+
+  #deviceOf(path: string): number {
+    return this.mount !== null && `${path}/`.startsWith(`${this.mount.directory}/`) ? 1 : 0;
+  }
+
+  #usedBytesOf(device: number): number {
     let total = 0;
-    for (const inode of this.#files().values()) total += inode.sizeBytes;
+    for (const [path, { sizeBytes }] of this.#files()) if (this.#deviceOf(path) === device) total += sizeBytes;
     return total;
   }
 
@@ -311,7 +332,7 @@ export class SimDisk implements Disk {
       },
       truncate: (sizeBytes) => {
         check("truncate", true);
-        if (sizeBytes - inode.sizeBytes > this.freeBytes) {
+        if (sizeBytes - inode.sizeBytes > this.spaceOf(path).freeBytes) {
           throw systemError("ENOSPC", "ftruncate", path);
         }
         for (let sector = Math.floor(sizeBytes / SECTOR_BYTES); sector * SECTOR_BYTES < inode.sizeBytes; sector++) {
@@ -329,7 +350,7 @@ export class SimDisk implements Disk {
   #write(inode: Inode, from: Uint8Array, start: number, end: number, position: number, path: string): void {
     const last = position + end - start;
     if (last > inode.sizeBytes) {
-      if (last - inode.sizeBytes > this.freeBytes) throw systemError("ENOSPC", "write", path);
+      if (last - inode.sizeBytes > this.spaceOf(path).freeBytes) throw systemError("ENOSPC", "write", path);
       inode.sizeBytes = last;
     }
     inode.memory.write(from, start, end, position);

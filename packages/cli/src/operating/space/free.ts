@@ -16,10 +16,15 @@ import { sizeText } from "../../commands/printer.ts";
 import { textOf } from "../../ctl/command.ts";
 import { at } from "../../ctl/commands/endpoint.ts";
 import type { Connection, Session } from "../../ctl/session.ts";
-import { ask, longWork, type Voter, votersOf, weigh } from "./members.ts";
+import { ask, longWork, type Told, type Voter, votersOf, weigh } from "./members.ts";
 import { keysText, nameText, reportText, tableText, voterJson, voterText } from "./report.ts";
 
 const POLL_MS = 100;
+/** A member whose volume lacks space is waited for until its database has not shrunk for so long; less if nothing is left to give back. */
+const SHRINKING_MS = 15_000;
+const MEASURING_MS = 2500;
+/** For so long after an alarm has ended, a member may not have heard of it, or may still count with the room that it had before. */
+const SETTLING_MS = 2000;
 const GO_ON = '"quorate space free --history" goes on without deleting keys';
 
 /** `prefix` is not empty; null frees the history alone. `sinceMs`: from when the tables measure growth. */
@@ -47,6 +52,13 @@ export async function free(session: Session, prefix: Uint8Array | null, sinceMs:
   if (writesWork) return say("Writes work.");
   const left = await weigh(session, NO_BYTES, sinceMs);
   if (left !== null) say(`\n${reportText(left, sinceMs)}`);
+  const cramped = voters.find(({ told }) => (told?.usage?.volumeMissingBytes ?? 0) > 0);
+  if (cramped !== undefined) {
+    const needs = `${sizeText(cramped.told!.usage!.volumeMissingBytes)} more have to be free on the volume of ${nameText(Buffer.from(cramped.name))}`;
+    const remedy =
+      'Enlarge it, delete files of other programs there, or free a prefix; "quorate cluster status" says which helps';
+    throw new CommandError(EXIT.error, `writes are still refused: ${needs}. ${remedy}`);
+  }
   const advice = "Free another prefix, or start the members with a larger --quota-backend-bytes";
   throw new CommandError(EXIT.error, `writes are still refused: a tenth of the quota has to be free. ${advice}`);
 }
@@ -98,7 +110,9 @@ async function giveBack(
   say: (text: string) => void,
 ): Promise<{ voters: Voter[]; writesWork: boolean }> {
   const connection = await session.connect();
-  await compact(session, connection, revision);
+  // A physical compaction waits for a commit, which a full volume may have no space for. The voters are waited for below.
+  const isCramped = (await votersOf(session)).some(({ told }) => (told?.usage?.volumeMissingBytes ?? 0) > 0);
+  await compact(session, connection, revision, !isCramped);
   say(`Compacted at revision ${revision}.`);
   const voters: Voter[] = [];
   // One after the other: a member of etcd's serves nobody while it is defragmented.
@@ -111,14 +125,18 @@ async function giveBack(
   // A member that is still full raises its alarm again at the next write.
   for (const { memberID, alarm } of raised)
     await connection.call(methods.alarm, { action: AlarmAction.DEACTIVATE, memberID, alarm });
-  let writesWork = await takesWrites(connection);
-  for (const { endpoint } of answering) writesWork &&= await at(session, endpoint, takesWrites);
-  return { voters, writesWork };
+  const untilMs = performance.now() + SETTLING_MS;
+  for (;;) {
+    let writesWork = await takesWrites(connection);
+    for (const { endpoint } of answering) writesWork &&= await at(session, endpoint, takesWrites);
+    if (writesWork || performance.now() > untilMs) return { voters, writesWork };
+    await pause(POLL_MS);
+  }
 }
 
-/** Resolves when the member that is asked has removed the records, also if the compaction was somebody else's. */
-async function compact(session: Session, member: Connection, revision: number): Promise<void> {
-  await member.call(methods.compact, { revision, physical: true }, longWork(session)).catch((error: unknown) => {
+/** If `physical`, resolves when the member that is asked has removed the records, also if the compaction was somebody else's. */
+async function compact(session: Session, member: Connection, revision: number, physical: boolean): Promise<void> {
+  await member.call(methods.compact, { revision, physical }, longWork(session)).catch((error: unknown) => {
     if (!(error instanceof CompactedError)) throw error;
   });
 }
@@ -130,7 +148,7 @@ async function shrunk(session: Session, voter: Voter, revision: number, say: (te
   const { endpoint } = told;
   if (told.usage === null) {
     await at(session, endpoint, async (member) => {
-      await compact(session, member, revision);
+      await compact(session, member, revision, true);
       await member.call(methods.defragment, {}, longWork(session));
     });
     say(`Defragmented ${nameText(Buffer.from(voter.name))}.`);
@@ -145,7 +163,22 @@ async function shrunk(session: Session, voter: Voter, revision: number, say: (te
     await pause(POLL_MS);
     told = await ask(session, endpoint);
   }
-  return { ...voter, told };
+  return { ...voter, told: await withVolumeFreed(session, told, untilMs) };
+}
+
+/** Asks a member until its volume has room again, or it gives no more space back. */
+async function withVolumeFreed(session: Session, first: Told | null, untilMs: number): Promise<Told | null> {
+  let told = first;
+  let changedMs = performance.now();
+  while (told?.usage && told.usage.volumeMissingBytes > 0) {
+    const { dbSize, dbSizeInUse } = told.status;
+    const patienceMs = dbSize > 1.01 * dbSizeInUse ? SHRINKING_MS : MEASURING_MS;
+    if (performance.now() > Math.min(untilMs, changedMs + patienceMs)) break;
+    await pause(POLL_MS);
+    told = await ask(session, told.endpoint);
+    if (told !== null && told.status.dbSize < dbSize) changedMs = performance.now();
+  }
+  return told;
 }
 
 const PROBED_KEY = Buffer.from("health");

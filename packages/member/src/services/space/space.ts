@@ -13,7 +13,7 @@ import { runWalk } from "../../answers/space-walks.ts";
 import { afterRead, answer, headerOf, unary } from "../../front/unary.ts";
 import type { MemberView } from "../../member-view.ts";
 
-type Parts = Pick<MemberView, "consensus" | "id" | "longReads" | "requestTurns" | "space" | "state">;
+type Parts = Pick<MemberView, "consensus" | "id" | "longReads" | "requestTurns" | "space" | "state" | "volumes">;
 
 const REFUSALS = { tooMuch: "TooManyRequests", stopped: "Stopped", replaced: "LeaderChanged" } as const;
 
@@ -30,12 +30,13 @@ export function spaceMethods(member: Parts): [string, Method][] {
   ];
 }
 
-function usageOf({ space, state: { store } }: Parts): Init<SpaceUsageResponse> {
+function usageOf({ space, volumes, state: { store } }: Parts): Init<SpaceUsageResponse> {
   return {
     ...space.usage,
     compactRevision: Math.max(0, store.compactRevision),
     isCompacting: store.pendingCompactions > 0,
     hasRoom: space.hasRoomAgain,
+    volumeMissingBytes: Math.ceil(Math.max(0, ...volumes.reports.map(({ missingBytes }) => missingBytes))),
   };
 }
 

@@ -141,7 +141,7 @@ function defragment(member: MemberView, call: ServerCall, health: Health): void 
   const startedMs = options.clock.monotonicMs();
   counters.defragmentationCount++;
   if (options.stopsServingOnDefrag) health.pause("defrag is active");
-  member.state.backend.storage.defragment((error) => {
+  member.volumes.defragment((error) => {
     counters.defragmentationCount--;
     health.pause(null);
     if (error === null) counters.defragmentSeconds.observe((options.clock.monotonicMs() - startedMs) / 1000);

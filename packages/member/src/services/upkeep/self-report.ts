@@ -36,6 +36,7 @@ export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}):
     databaseBytesInUse: state.backend.sizeInUseBytes(),
     quotaBytes: member.upstream === null ? options.quotaBytes : 0,
     space: { ...member.space.usage, forRoot: member.heaviest.found },
+    volumes: member.volumes.reports,
     isDefragmenting: counters.defragmentationCount > 0,
     ...(damage === undefined ? {} : { damage }),
     certificates: [],

@@ -1,0 +1,118 @@
+/**
+ * The file `reserve` in the directory of a member, which holds space that other programs cannot take. It has no meaning, and anybody may delete it. It is
+ * given up a piece at a time, because a program that fills the volume takes whatever the member does not use at once.
+ *
+ * No failure here is more than a line in the log: the member only has less of a reserve.
+ */
+import { type Disk, type DiskFile, isNoSpace, type Log, throwIfBroken } from "@quorate/world";
+
+const SLICE_BYTES = 256 * 1024;
+const PIECE_SHARE = 1 / 4;
+
+export class ReserveFile {
+  readonly #disk: Disk;
+  readonly #path: string;
+  readonly #log: Log;
+  #sizeBytes = 0;
+  #wantedBytes = 0;
+  /** Open while a slice is being written. */
+  #growing: DiskFile | null = null;
+  #hasWarned = false;
+
+  constructor(disk: Disk, path: string, log: Log) {
+    this.#disk = disk;
+    this.#path = path;
+    this.#log = log;
+    this.look();
+  }
+
+  get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
+  /** Reads the size from the disk again: an operator may have deleted the file. */
+  look(): void {
+    if (this.#growing !== null) return;
+    this.#sizeBytes = 0;
+    if (!this.#disk.exists(this.#path)) return;
+    this.#withFile((file) => {
+      this.#sizeBytes = file.sizeBytes();
+    });
+  }
+
+  /** Grows to this size in the background, unless a later call says otherwise. 0 only stops the growth. */
+  growTo(sizeBytes: number): void {
+    this.#wantedBytes = sizeBytes;
+    if (this.#growing !== null || sizeBytes <= this.#sizeBytes) return;
+    this.look();
+    this.#attempt(() => {
+      this.#growing = this.#disk.open(this.#path, this.#disk.exists(this.#path) ? "write" : "create");
+      this.#writeSlice(this.#growing, incompressible(Math.min(SLICE_BYTES, sizeBytes)));
+    });
+  }
+
+  /** Frees a quarter of the file, and at least `leastBytes`. False if there is nothing to give. */
+  giveUpPiece(leastBytes: number): boolean {
+    this.look();
+    const before = this.#sizeBytes;
+    this.shrinkTo(Math.max(0, before - Math.ceil(Math.max(before * PIECE_SHARE, leastBytes))));
+    return this.#sizeBytes < before;
+  }
+
+  shrinkTo(sizeBytes: number): void {
+    this.#wantedBytes = 0;
+    if (this.#growing !== null || sizeBytes >= this.#sizeBytes) return;
+    if (sizeBytes > 0) this.#withFile((file) => file.truncate(sizeBytes));
+    else this.#attempt(() => this.#disk.remove(this.#path));
+    this.look();
+  }
+
+  #writeSlice(file: DiskFile, slice: Uint8Array): void {
+    const length = Math.min(slice.length, this.#wantedBytes - this.#sizeBytes);
+    file.writeDurably(slice, 0, length, this.#sizeBytes, (error) => {
+      if (error === null) this.#sizeBytes += length;
+      else this.#warn(error);
+      if (error === null && this.#sizeBytes < this.#wantedBytes) return this.#writeSlice(file, slice);
+      this.#growing = null;
+      this.#attempt(() => file.close());
+    });
+  }
+
+  #withFile(use: (file: DiskFile) => void): void {
+    this.#attempt(() => {
+      const file = this.#disk.open(this.#path, "write");
+      try {
+        use(file);
+      } finally {
+        file.close();
+      }
+    });
+  }
+
+  #attempt(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      throwIfBroken(error);
+      this.#warn(error);
+    }
+  }
+
+  #warn(error: unknown): void {
+    if (this.#hasWarned || isNoSpace(error)) return;
+    this.#hasWarned = true;
+    this.#log.warn("cannot keep a reserve of space in a file", { path: this.#path, error });
+  }
+}
+
+/** Zeroes would take no space on a file system that compresses. */
+function incompressible(sizeBytes: number): Uint8Array {
+  const words = new Int32Array(Math.ceil(sizeBytes / 4));
+  for (let i = 0, state = 1; i < words.length; i++) {
+    state ^= state << 13;
+    state ^= state >>> 17;
+    state ^= state << 5;
+    words[i] = state;
+  }
+  return new Uint8Array(words.buffer);
+}

@@ -1,0 +1,323 @@
+/** Whole members on simulated volumes that fill up: the alarm comes in time, and the space comes back. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { createCipheriv } from "node:crypto";
+import { test } from "node:test";
+import { AlarmAction, AlarmType } from "@quorate/api";
+import {
+  AlarmRequest,
+  CompactionRequest,
+  DeleteRangeRequest,
+  PutRequest,
+  RangeRequest,
+  RangeResponse,
+} from "@quorate/api/messages";
+import { MessageType } from "@quorate/raft";
+import { systemError } from "@quorate/wal/testing";
+import type { FakeCall } from "../testing/fake-call.ts";
+import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
+import { MEMBER_DIRECTORY, type SimulatedMachine } from "../testing/simulated-machine.ts";
+import { SimulatedMember } from "../testing/simulated-member.ts";
+
+const MIB = 1024 * 1024;
+const VOLUME_BYTES = 24 * MIB;
+const SEGMENT_BYTES = MIB / 2;
+const VALUE_BYTES = 100_000;
+const KEY_COUNT = 5;
+const NO_SPACE = "etcdserver: mvcc: database space exceeded";
+const RESERVE = `${MEMBER_DIRECTORY}/reserve`;
+const WAL = `${MEMBER_DIRECTORY}/wal`;
+
+interface Driver {
+  settle(): void;
+  advance(ms: number): void;
+}
+
+/** Writes values that do not compress, and remembers the acknowledged ones. */
+class Writer {
+  readonly acknowledged = new Map<string, Buffer>();
+  count = 0;
+  readonly #noise = createCipheriv("aes-128-ctr", Buffer.alloc(16), Buffer.alloc(16));
+  readonly #driver: Driver;
+  readonly #keyCount: number;
+
+  constructor(driver: Driver, keyCount: number = KEY_COUNT) {
+    this.#driver = driver;
+    this.#keyCount = keyCount;
+  }
+
+  /** Sends `count` puts in one turn. Returns how many were refused. */
+  burst(machine: SimulatedMachine, count = 1): number {
+    const sent: [string, Buffer, FakeCall][] = [];
+    for (let i = 0; i < count; i++) {
+      const key = `k${this.count++ % this.#keyCount}`;
+      const value = this.#noise.update(Buffer.alloc(VALUE_BYTES));
+      sent.push([key, value, machine.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from(key), value })]);
+    }
+    this.#driver.settle();
+    for (let i = 0; i < 40 && sent.some(([, , call]) => call.status === null); i++) this.#driver.advance(100);
+    let refused = 0;
+    for (const [key, value, { status }] of sent) {
+      if (status?.message === "") this.acknowledged.set(key, value);
+      else {
+        assert.equal(status?.message, NO_SPACE);
+        refused++;
+      }
+    }
+    return refused;
+  }
+
+  untilRefused(machine: SimulatedMachine, count = 1): void {
+    const limit = this.count + 1000;
+    while (this.burst(machine, count) === 0) assert.ok(this.count < limit, "a write is refused at last");
+  }
+
+  verify(machine: SimulatedMachine): void {
+    for (const [key, value] of this.acknowledged) {
+      const call = machine.send("/etcdserverpb.KV/Range", RangeRequest, { key: Buffer.from(key), serializable: true });
+      this.#driver.settle();
+      const bytes = Buffer.concat(call.messages);
+      assert.ok(value.equals(RangeResponse.decode(bytes, 0, bytes.length).kvs[0]!.value), key);
+    }
+  }
+}
+
+function alarmsOf({ member }: SimulatedMachine): bigint[] {
+  return member.state.alarms.list(AlarmType.NOSPACE).map(({ memberId }) => memberId);
+}
+
+function compact(machine: SimulatedMachine, driver: Driver): void {
+  machine.send("/etcdserverpb.KV/Compact", CompactionRequest, { revision: machine.member.state.store.revision });
+  driver.advance(4000);
+}
+
+async function alone(settings: Partial<SimulatedMachine["settings"]> = {}): Promise<SimulatedMember> {
+  const simulated = new SimulatedMember({ segmentBytes: SEGMENT_BYTES, fileBytes: 16 * MIB, settings });
+  simulated.disk.capacityBytes = VOLUME_BYTES;
+  await simulated.boot();
+  return simulated;
+}
+
+/** Another program takes all that is free. */
+function fillUp({ disk }: SimulatedMachine): void {
+  disk.capacityBytes = disk.usedBytes;
+}
+
+test("on a roomy volume there is no reserve file, and no window", async () => {
+  const simulated = await SimulatedMember.serving();
+  simulated.disk.capacityBytes = 2048 * MIB;
+  new Writer(simulated).burst(simulated);
+  simulated.advance(2000);
+  assert.equal(simulated.disk.exists(RESERVE), false);
+  assert.equal(simulated.member.volumes.windowBytes, Number.POSITIVE_INFINITY);
+});
+
+for (const burst of [1, 400]) {
+  test(`history written ${burst} puts at a time raises the alarm before the volume is full, and a compaction ends it`, async () => {
+    const simulated = await alone();
+    const writer = new Writer(simulated);
+    for (let round = 0; round < 2; round++) {
+      writer.untilRefused(simulated, burst);
+      simulated.advance(5000);
+      assert.deepEqual(alarmsOf(simulated), [simulated.member.id], "and it does not flap");
+      assert.ok(simulated.storage.diskBytes() > 0.55 * VOLUME_BYTES, "most of the volume is used");
+      assert.equal(simulated.member.state.isStorageFull, false);
+      simulated.crash();
+      await simulated.boot();
+      assert.equal(writer.burst(simulated), 1);
+      compact(simulated, simulated);
+      assert.deepEqual([alarmsOf(simulated), simulated.failure], [[], null]);
+      assert.ok(simulated.disk.usedBytes < 0.25 * VOLUME_BYTES);
+      writer.verify(simulated);
+    }
+  });
+}
+
+test("deleting every third key of a volume full of live keys gives their space back, although another program took the rest", async () => {
+  const simulated = await alone();
+  const writer = new Writer(simulated, 1000);
+  writer.untilRefused(simulated);
+  simulated.advance(1000);
+  const diskBytes = simulated.storage.diskBytes();
+  fillUp(simulated);
+  for (let i = 0; i < writer.count; i += 3) {
+    simulated.send("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, { key: Buffer.from(`k${i}`) });
+    writer.acknowledged.delete(`k${i}`);
+  }
+  simulated.advance(1000);
+  compact(simulated, simulated);
+  assert.ok(simulated.storage.diskBytes() < 0.7 * diskBytes);
+  assert.deepEqual([alarmsOf(simulated), simulated.failure], [[], null]);
+  writer.verify(simulated);
+});
+
+test("when another program fills the volume the member goes on, raises the alarm unasked, and ends it when there is room", async () => {
+  const simulated = await alone();
+  const writer = new Writer(simulated);
+  simulated.advance(1000);
+  writer.burst(simulated, 3);
+  for (let i = 0; i < 20; i++) {
+    fillUp(simulated);
+    simulated.advance(100);
+  }
+  assert.deepEqual([alarmsOf(simulated), simulated.failure], [[simulated.member.id], null]);
+  assert.equal(simulated.stop(), null);
+  fillUp(simulated);
+  await simulated.boot();
+  writer.verify(simulated);
+  simulated.disk.capacityBytes = VOLUME_BYTES;
+  simulated.advance(2000);
+  assert.equal(writer.burst(simulated), 0);
+  assert.ok(simulated.disk.contents(RESERVE).length >= 2 * SEGMENT_BYTES, "the reserve is made again");
+});
+
+test("a full directory without a reserve, whose WAL has more than fits into the database, starts and is compacted", async () => {
+  const simulated = new SimulatedMember({ segmentBytes: SEGMENT_BYTES, fileBytes: 16 * MIB });
+  await simulated.boot();
+  const writer = new Writer(simulated);
+  writer.burst(simulated, 10);
+  simulated.advance(200);
+  // The database is not written any more.
+  new Writer({ settle: () => simulated.saveLog(), advance: () => {} }).burst(simulated, 60);
+  const last = new Writer({ settle: () => simulated.saveLog(), advance: () => {} });
+  last.burst(simulated, KEY_COUNT);
+  simulated.kill();
+  simulated.disk.capacityBytes = simulated.disk.usedBytes + 2 * SEGMENT_BYTES;
+  for (const end of ["crash", "stop"] as const) {
+    await simulated.boot();
+    simulated.advance(3000);
+    assert.deepEqual([simulated.member.state.isStorageFull, alarmsOf(simulated).length], [true, 1]);
+    assert.equal(simulated[end]() ?? null, null);
+  }
+  await simulated.boot();
+  compact(simulated, simulated);
+  assert.deepEqual([alarmsOf(simulated), simulated.failure], [[], null]);
+  simulated.crash();
+  await simulated.boot();
+  for (const [key, value] of last.acknowledged) writer.acknowledged.set(key, value);
+  writer.verify(simulated);
+});
+
+test("a disk quota, which no measurement shows, raises the alarm too, and a compaction ends it", async () => {
+  const simulated = await alone();
+  const { disk } = simulated;
+  disk.capacityBytes = 4096 * MIB;
+  simulated.advance(1000);
+  disk.onCall = (call, path) =>
+    call === "write" && path.endsWith(".rev") && disk.usedBytes > VOLUME_BYTES
+      ? systemError("EDQUOT", call, path)
+      : null;
+  const writer = new Writer({ settle: () => simulated.advance(100), advance: (ms) => simulated.advance(ms) });
+  // The first time, trimming the WAL makes room again.
+  for (let i = 0; i < 2; i++) {
+    writer.untilRefused(simulated, 5);
+    simulated.advance(5000);
+  }
+  assert.deepEqual([alarmsOf(simulated).length, simulated.member.volumes.reports[0]!.limitedBy], [1, "quota"]);
+  compact(simulated, simulated);
+  assert.deepEqual([alarmsOf(simulated), simulated.failure], [[], null]);
+  writer.verify(simulated);
+});
+
+test("a WAL on a small volume of its own stays within it under any load, and raises the alarm when another program fills it", async () => {
+  const simulated = new SimulatedMember({ segmentBytes: SEGMENT_BYTES, fileBytes: 16 * MIB });
+  const mount = { directory: WAL, capacityBytes: 5 * SEGMENT_BYTES };
+  simulated.disk.mount = mount;
+  await simulated.boot();
+  const writer = new Writer(simulated);
+  assert.equal(writer.burst(simulated, 200), 0);
+  mount.capacityBytes -= simulated.disk.spaceOf(WAL).freeBytes;
+  simulated.advance(1000);
+  assert.deepEqual([alarmsOf(simulated).length, writer.burst(simulated, 200), simulated.failure], [1, 200, null]);
+  mount.capacityBytes = 5 * SEGMENT_BYTES;
+  simulated.advance(2000);
+  assert.equal(writer.burst(simulated), 0);
+  writer.verify(simulated);
+});
+
+test("a member that compacts by itself does so before its volume is full", async () => {
+  const simulated = await alone({ autoCompaction: { mode: "recent", retentionMs: 86_400_000 } });
+  const writer = new Writer(simulated);
+  for (let i = 0; i < 100; i++) {
+    assert.equal(writer.burst(simulated, 5), 0);
+    simulated.advance(200);
+  }
+  assert.ok(simulated.member.state.store.index.historyBytes > 2 * MIB, "and keeps some history");
+});
+
+async function withSmallFollower(): Promise<{
+  cluster: SimulatedCluster;
+  small: ClusterMachine;
+  other: ClusterMachine;
+}> {
+  const cluster = await SimulatedCluster.serving(3, {}, {}, { fileBytes: 64 * MIB });
+  const [small, other] = cluster.followers as [ClusterMachine, ClusterMachine];
+  small.disk.capacityBytes = 28 * MIB;
+  cluster.advance(1000);
+  return { cluster, small, other };
+}
+
+for (const through of ["the leader", "the other follower"] as const) {
+  test(`the leader raises the alarm of a follower that lags, for a burst through ${through} that is larger than its volume`, async () => {
+    const { cluster, small, other } = await withSmallFollower();
+    const writer = new Writer(cluster);
+    cluster.isLost = ({ type, to }) => type === MessageType.App && to === small.id;
+    const refused = writer.burst(through === "the leader" ? cluster.leader : other, 300);
+    assert.ok(refused > 0 && refused < 200, `${refused} were refused`);
+    assert.deepEqual(alarmsOf(cluster.leader), [small.id]);
+    cluster.isLost = () => false;
+    cluster.advance(3000);
+    assert.deepEqual(
+      [small.member.consensus.appliedIndex, small.failure],
+      [cluster.leader.member.consensus.appliedIndex, null],
+    );
+    compact(cluster.leader, cluster);
+    assert.equal(writer.burst(other), 0);
+    cluster.advance(500);
+    writer.verify(small);
+  });
+}
+
+test("clients that keep trying under the alarm do not fill the WAL", async () => {
+  const { cluster, small } = await withSmallFollower();
+  fillUp(small);
+  cluster.advance(1000);
+  const { writtenBytes } = small.parts.wal;
+  const writer = new Writer(cluster);
+  for (let i = 0; i < 20; i++) {
+    assert.equal(writer.burst(cluster.leader, 10), 10);
+    cluster.advance(100);
+  }
+  assert.ok(small.parts.wal.writtenBytes - writtenBytes < MIB / 2);
+});
+
+test("once the full member is down and its alarm disarmed, the others go on; it comes back without ending", async () => {
+  const { cluster, small } = await withSmallFollower();
+  fillUp(small);
+  cluster.advance(1000);
+  cluster.cutOff(small);
+  cluster.advance(2000);
+  const disarm = { action: AlarmAction.DEACTIVATE, memberID: small.id, alarm: AlarmType.NOSPACE };
+  cluster.leader.send("/etcdserverpb.Maintenance/Alarm", AlarmRequest, disarm);
+  cluster.settle();
+  const writer = new Writer(cluster);
+  assert.equal(writer.burst(cluster.leader, 100), 0);
+  cluster.reconnect(small);
+  cluster.advance(5000);
+  assert.deepEqual([alarmsOf(cluster.leader), small.failure], [[small.id], null]);
+  small.disk.capacityBytes = Number.POSITIVE_INFINITY;
+  cluster.advance(10_000);
+  assert.deepEqual(alarmsOf(cluster.leader), []);
+  writer.verify(small);
+});
+
+test("an observer whose volume is full raises no alarm", async () => {
+  const cluster = await SimulatedCluster.serving(1);
+  const observer = await cluster.observe("o1");
+  cluster.advance(3000);
+  fillUp(observer);
+  cluster.advance(2000);
+  assert.equal(new Writer(cluster).burst(cluster.leader, 50), 0);
+  cluster.advance(2000);
+  assert.deepEqual([alarmsOf(cluster.leader), observer.failure], [[], null]);
+});

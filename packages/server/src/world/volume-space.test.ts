@@ -1,0 +1,43 @@
+import assert from "node:assert/strict";
+import { constants, tmpdir } from "node:os";
+import { test } from "node:test";
+import { promisify } from "node:util";
+import { isNoSpace, UNLIMITED_VOLUME } from "@quorate/world";
+import { withQuotaCode } from "./disk.ts";
+import { fragmentBytesOf, spaceOfCounts, unitOf, volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
+
+/** As virtiofs reports: it counts blocks of 4 KiB. */
+const COUNTS = { bsize: 1_048_576, blocks: 1000, bfree: 150, bavail: 100, files: 50, ffree: 20 };
+
+test("blocks are counted in frsize, which is asked for only where Node lacks it and bsize may be a transfer size", () => {
+  const unasked = (): never => assert.fail("nobody is asked");
+  assert.equal(unitOf({ ...COUNTS, frsize: 4096 }, unasked), 4096);
+  assert.equal(unitOf({ ...COUNTS, bsize: 1024 }, unasked), 1024);
+  assert.deepEqual([unitOf(COUNTS, () => 4096), unitOf(COUNTS, () => null)], [4096, 1_048_576]);
+});
+
+test("only root may write what the file system keeps back, and zero blocks or inodes mean no limit", () => {
+  const expected = { device: 0, totalBytes: 10_000, freeBytes: 1000, writableBytes: 1000, freeInodes: 20 };
+  assert.deepEqual(spaceOfCounts(COUNTS, 10, false), expected);
+  assert.deepEqual(spaceOfCounts(COUNTS, 10, true), { ...expected, writableBytes: 1500 });
+  assert.deepEqual(spaceOfCounts({ ...COUNTS, blocks: 0, bavail: 0 }, 10, false), UNLIMITED_VOLUME);
+  assert.equal(spaceOfCounts({ ...COUNTS, files: 0, ffree: 0 }, 10, false).freeInodes, Number.POSITIVE_INFINITY);
+});
+
+test("both ways of measuring see the same volume, and a directory that is gone is an error", async () => {
+  const { device, totalBytes } = (await promisify(volumeSpaceInBackground)(tmpdir()))!;
+  assert.deepEqual([device, totalBytes], [volumeSpace(tmpdir()).device, volumeSpace(tmpdir()).totalBytes]);
+  await assert.rejects(promisify(volumeSpaceInBackground)("/no/such/directory"), { code: "ENOENT" });
+});
+
+test("the program stat tells the unit of a real volume", { skip: process.platform !== "linux" && "Linux only" }, () => {
+  const { device, totalBytes } = volumeSpace(tmpdir());
+  const unitBytes = fragmentBytesOf(tmpdir(), device)!;
+  assert.ok(unitBytes >= 512 && totalBytes % unitBytes === 0, `${unitBytes}`);
+});
+
+test("a used-up disk quota, for which Node has no name, counts as a lack of space", () => {
+  const errno = -constants.errno.EDQUOT;
+  const error = Object.assign(new Error("UNKNOWN: unknown error, write"), { errno, code: "UNKNOWN", syscall: "write" });
+  assert.deepEqual([isNoSpace(withQuotaCode(error)), error.message], [true, "EDQUOT: disk quota exceeded, write"]);
+});
