@@ -3,11 +3,10 @@
  * for each write, and a wrong clock. Also holds the rules and the dashboard in packaging/monitoring to what members serve.
  */
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, before, describe, it, test } from "node:test";
+import { after, before, describe, it } from "node:test";
 import { parse } from "yaml";
 import {
   alternativeNames,
@@ -26,8 +25,8 @@ import {
   ServerProcess,
   until,
 } from "./harness/processes.ts";
-import { pathOf, without } from "./harness/programs.ts";
 import { Calls } from "./harness/rpc.ts";
+import { HEALTHY } from "./monitoring/series.ts";
 
 const HOUR_MS = 3_600_000;
 const MONITORING = join(import.meta.dirname, "../packaging/monitoring");
@@ -188,14 +187,18 @@ describe("three members", () => {
     t.after(() => backingUp.dispose());
     const observer = await ServerProcess.quorate({ name: "o1", cluster: [backingUp], flags: ["--observer"] });
     t.after(() => observer.dispose());
-    const served = new Set(`${await metrics()}${await metrics(backingUp)}${await metrics(observer)}`.match(/^\w+/gm));
+    const text = `${await metrics()}${await metrics(backingUp)}${await metrics(observer)}`;
+    const served = new Set(text.match(/^\w+/gm));
     assert.deepEqual(
       [...named].filter((name) => !served.has(name)),
       [],
     );
+    // The rules' own tests prove nothing unless their input has the labels of a real member. Ids and bucket limits may differ.
+    const shapeOf = (series: string): string => series.replaceAll(/\b(To|le)="[^"]*"/g, "$1");
+    const shapes = new Set(text.match(/^\w+(\{.*\})?/gm)!.map(shapeOf));
+    assert.deepEqual(
+      Object.keys(HEALTHY).filter((series) => series !== "up" && !shapes.has(shapeOf(series))),
+      [],
+    );
   });
-});
-
-test("promtool takes the alert rules", { skip: without("promtool") }, () => {
-  execFileSync(pathOf("promtool"), ["check", "rules", "--lint-fatal", join(MONITORING, "alerts.yml")]);
 });

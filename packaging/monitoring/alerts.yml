@@ -1,35 +1,59 @@
-# Alert rules for Prometheus. The members of one job count as one cluster. Most limits are those of `quorate cluster status`, which says
-# more about each. etcd's own rules can stay beside these, if observers have a job without "etcd" in its name: those rules count every
-# target of such a job as a member.
+# Alert rules for Prometheus. Targets with the same labels `cluster`, `namespace` and `job` count as one cluster; only `job` has to exist.
+# Most limits are those of `quorate cluster status`, which says more about each. etcd's own rules can stay beside these, if observers have
+# a job without "etcd" in its name: those rules count every target of such a job as a member.
 groups:
   - name: quorate-cluster
     rules:
-      # `up` has every job, so this keeps the targets that were members within the last day.
+      # The other critical rules need a member that answers. This one remembers a cluster for a day, and after that for as long as
+      # its targets fail.
+      - alert: QuorateClusterUnreachable
+        expr: >-
+          group by (cluster, namespace, job) (
+            last_over_time(quorate_is_observer[1d]) == 0
+            or (ALERTS{alertname="QuorateClusterUnreachable", alertstate="firing"} and on (cluster, namespace, job) up == 0)
+          )
+          unless on (cluster, namespace, job) quorate_is_observer == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No member of {{ $labels.job }} answers, or its targets have vanished."
+          description: "Check that the members run, and that Prometheus finds them: quorate cluster status"
+      - alert: QuorateMetricsAbsent
+        expr: absent_over_time(quorate_is_observer[1d])
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus has no metrics of any Quorate member from the last day.
+          description: "Check that the members run, and that Prometheus finds them: quorate cluster status"
+      # `up` has every job, so this keeps the targets that were members within the last day. A pod returns at another address.
       - alert: QuorateMemberDown
         expr: >-
-          up == 0 and on (job, instance) last_over_time(quorate_election_timeout_seconds[1d])
-          unless on (job, instance) last_over_time(quorate_is_observer[1d]) == 1
+          (up == 0 and on (cluster, namespace, job, instance) last_over_time(quorate_is_observer[1d]) == 0)
+          or (up{pod!=""} == 0 and on (cluster, namespace, job, pod) last_over_time(quorate_is_observer[1d]) == 0)
         for: 3m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not answer."
           description: "Start it, or replace it: quorate cluster status"
       - alert: QuorateNoLeader
-        expr: etcd_server_has_leader == 0 unless on (job, instance) quorate_is_observer == 1
+        expr: etcd_server_has_leader == 0 unless on (cluster, namespace, job, instance) quorate_is_observer == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} knows no leader, and takes no writes."
           description: quorate cluster status
       - alert: QuorateLeaderChanges
-        expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m]) unless on (job, instance) quorate_is_observer == 1) > 4
+        expr: >-
+          max by (cluster, namespace, job) (
+            increase(etcd_server_leader_changes_seen_total[15m]) unless on (cluster, namespace, job, instance) quorate_is_observer == 1
+          ) > 4
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The leader of {{ $labels.job }} changes again and again."
           description: "Look for a slow disk or network: quorate cluster status"
       - alert: QuorateClusterDown
-        expr: max by (job) (quorate_findings{severity="down"}) > 0
+        expr: max by (cluster, namespace, job) (quorate_findings{severity="down"}) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -37,7 +61,7 @@ groups:
           description: quorate cluster status
       # Catches what has no rule of its own, such as a member that is behind or cut off.
       - alert: QuorateClusterDegraded
-        expr: max by (job) (quorate_findings{severity="degraded"}) > 0
+        expr: max by (cluster, namespace, job) (quorate_findings{severity="degraded"}) > 0
         for: 30m
         labels: { severity: warning }
         annotations:
@@ -46,14 +70,14 @@ groups:
       - alert: QuorateRoundTripsLong
         expr: >-
           histogram_quantile(0.5, rate(etcd_network_peer_round_trip_time_seconds_bucket[5m]))
-          > on (job, instance) group_left quorate_election_timeout_seconds / 4
+          > on (cluster, namespace, job, instance) group_left quorate_election_timeout_seconds / 4
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "Round trips from {{ $labels.instance }} to {{ $labels.To }} are too long for the election timeout."
           description: "The flags that suit them: quorate cluster status"
       - alert: QuorateClocksDiffer
-        expr: max by (job) (abs(quorate_peer_clock_ahead_seconds)) > 1
+        expr: max by (cluster, namespace, job) (abs(quorate_peer_clock_ahead_seconds)) > 1
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -62,7 +86,8 @@ groups:
       - alert: QuorateObserverStale
         expr: >-
           quorate_observer_behind_seconds > 30
-          or (up == 0 and on (job, instance) last_over_time(quorate_is_observer[1h]) == 1)
+          or (up == 0 and on (cluster, namespace, job, instance) last_over_time(quorate_is_observer[1d]) == 1)
+          or (up{pod!=""} == 0 and on (cluster, namespace, job, pod) last_over_time(quorate_is_observer[1d]) == 1)
         for: 3m
         labels: { severity: warning }
         annotations:
@@ -99,13 +124,13 @@ groups:
           summary: "The database of {{ $labels.instance }} is damaged, and has not mended itself."
           description: quorate cluster status
       - alert: QuorateCertificateEndsSoon
-        expr: min by (job) (quorate_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        expr: min by (cluster, namespace, job) (quorate_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
         labels: { severity: warning }
         annotations:
           summary: "A certificate of {{ $labels.job }} ends in {{ $value | humanizeDuration }}."
           description: quorate cluster certificates
       - alert: QuorateCertificateEnds
-        expr: min by (job) (quorate_certificate_expiry_timestamp_seconds) - time() < 3 * 86400
+        expr: min by (cluster, namespace, job) (quorate_certificate_expiry_timestamp_seconds) - time() < 3 * 86400
         labels: { severity: critical }
         annotations:
           summary: "A certificate of {{ $labels.job }} ends within three days, or has ended."
@@ -124,8 +149,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
           description: quorate top --since 15m
+      # Prometheus Operator sets `endpoint` to the name of the scraped port, and Prometheus renames ours to `exported_endpoint`.
       - alert: QuorateConnectionsNearlyUsedUp
-        expr: quorate_connections{endpoint="client"} / quorate_connections_limit >= 0.8
+        expr: >-
+          (quorate_connections{endpoint="client", exported_endpoint=""} or quorate_connections{exported_endpoint="client"})
+          / quorate_connections_limit >= 0.8
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -142,21 +170,21 @@ groups:
   - name: quorate-data
     rules:
       - alert: QuorateQuotaNearlyFull
-        expr: max by (job) (quorate_live_bytes / etcd_server_quota_backend_bytes) >= 0.8
+        expr: max by (cluster, namespace, job) (quorate_live_bytes / etcd_server_quota_backend_bytes) >= 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }} has {{ $value | humanizePercentage }} of its quota."
           description: quorate space
       - alert: QuorateQuotaFullSoon
-        expr: max by (job) (predict_linear(quorate_live_bytes[4h], 4 * 3600) / etcd_server_quota_backend_bytes) > 1
+        expr: max by (cluster, namespace, job) (predict_linear(quorate_live_bytes[4h], 4 * 3600) / etcd_server_quota_backend_bytes) > 1
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: "At this rate {{ $labels.job }} reaches its quota within four hours."
           description: quorate space
       - alert: QuorateHistoryNearlyFull
-        expr: max by (job) (quorate_history_bytes / (quorate_history_limit_bytes > 0)) >= 0.9
+        expr: max by (cluster, namespace, job) (quorate_history_bytes / (quorate_history_limit_bytes > 0)) >= 0.9
         for: 30m
         labels: { severity: warning }
         annotations:
@@ -164,15 +192,15 @@ groups:
           description: quorate space
       - alert: QuorateBackupOverdue
         expr: >-
-          time() - max by (job) (quorate_backup_last_success_timestamp_seconds)
-          > 2 * max by (job) (quorate_backup_interval_seconds > 0)
+          time() - max by (cluster, namespace, job) (quorate_backup_last_success_timestamp_seconds)
+          > 2 * max by (cluster, namespace, job) (quorate_backup_interval_seconds > 0)
         for: 15m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }} has had no good backup for two intervals."
           description: quorate cluster status; quorate backup list
       - alert: QuorateBackupFailed
-        expr: sum by (job) (increase(quorate_backup_failures_total[1h])) > 0
+        expr: sum by (cluster, namespace, job) (increase(quorate_backup_failures_total[1h])) > 0
         labels: { severity: warning }
         annotations:
           summary: "A backup of {{ $labels.job }} has failed within the last hour."
