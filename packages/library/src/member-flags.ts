@@ -20,6 +20,8 @@ export interface MemberFlags {
   readonly joinCount?: number | undefined;
   /** With names to join: members leave when their StatefulSet shrinks. Default: `false`. */
   readonly followStatefulSet?: boolean | undefined;
+  /** In a StatefulSet: after SIGTERM, serve on while the quorum needs it. Default: `false`. */
+  readonly keepQuorum?: boolean | undefined;
   /** More names for the certificate of a member that makes its own. */
   readonly certificateNames?: readonly string[] | undefined;
   /** Human-readable name for this member. Default: `"default"`. */

@@ -19,6 +19,7 @@ import {
   parseFeatureGates,
 } from "./feature-gates.ts";
 import { FLAGS } from "./flags.ts";
+import { guardedPodOf, type Pod } from "./gathering.ts";
 import { type LogConfig, logOf } from "./logging.ts";
 import { type AuthorityConfig, OBSERVER_NAME, withAddress } from "./own-address.ts";
 import { ConfigError, isTrue, refusing, type Settings, SettingValues } from "./settings.ts";
@@ -78,6 +79,8 @@ export interface Config extends MemberSettings, OpeningSettings, Addresses, Boot
   readonly stopsServingOnDefrag: boolean;
   /** Warnings for the log about settings that have no effect or are dangerous. */
   readonly notices: readonly string[];
+  /** With --keep-quorum, the pod that this member is; else null. */
+  readonly guardedPod: Pod | null;
   /** A member that starts compares its keys with the others' before it serves. */
   readonly initialCorruptCheck: boolean;
   /** How often the leader compares the members' keys; 0: never. */
@@ -171,6 +174,7 @@ export function configOf(
     forceNewCluster: values.truth("force-new-cluster"),
     strictReconfigCheck: values.truth("strict-reconfig-check"),
     observes: values.truth("observer"),
+    guardedPod: guardedPodOf(values),
     maxLearners: values.number("max-learners"),
     leaseCheckpointMs: gates.LeaseCheckpoint ? LEASE_CHECKPOINT_MS : null,
     fastLeaseKeepAlive: gates.FastLeaseKeepAlive,

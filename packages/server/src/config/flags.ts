@@ -71,6 +71,7 @@ export const FLAGS: readonly Flag[] = [
   own("join-secret", "string", "", "With names to join: lets in whoever knows it. At least 16 characters."),
   own("join-count", "unsigned", "3", "With names to join: machines without data that it takes to begin a cluster."),
   own("follow-stateful-set", "boolean", "false", "With names to join: members leave when their StatefulSet shrinks."),
+  own("keep-quorum", "boolean", "false", "In a StatefulSet: after SIGTERM, serve on while the quorum needs it."),
   own("certificate-names", "list", "", "More names for the certificate of a member that makes its own."),
   flag("name", "string", "default", "Human-readable name for this member."),
   flag("data-dir", "string", "", "Directory of all data; <name>.etcd if empty."),

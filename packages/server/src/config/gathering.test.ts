@@ -66,6 +66,7 @@ test("what cannot be meant is refused in one sentence", () => {
     [["--join=db", "--join-secret=short"], /at least 16 characters/],
     [["--address=10.0.0.1", SECRET], /--join-secret needs --join/],
     [["--follow-stateful-set"], /--follow-stateful-set needs --join/],
+    [["--keep-quorum"], /--keep-quorum needs a member with the name of its pod/],
     [["--join=db", SECRET, "--join-count=0"], /at least 1/],
     [["--join=https://db:2380", SECRET], /"https:\/\/db:2380" is none/],
     [["--join=,", SECRET], /--join has no value/],

@@ -79,6 +79,15 @@ export function gatheringOf(
   return { places, secret, count, pod: isPod ? podOf(own.name) : null, followsStatefulSet };
 }
 
+/** The pod that --keep-quorum guards; null without the flag. Throws {@link ConfigError}. */
+export function guardedPodOf(values: SettingValues): Pod | null {
+  if (!values.truth("keep-quorum")) return null;
+  const name = values.text("name");
+  const pod = podOf(name);
+  if (pod !== null) return pod;
+  throw new ConfigError(`--keep-quorum needs a member with the name of its pod, such as quorate-0, and not ${name}`);
+}
+
 /** What --join names, or the members that its invitation does. Throws {@link ConfigError}. */
 export function placesOf(values: SettingValues): Place[] {
   const code = invitationOf(values);

@@ -1,10 +1,11 @@
 /** Asks Kubernetes how many replicas a pod's StatefulSet should have, as the pod's service account, which needs `get` on `statefulsets/scale`. */
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import type { Log, Timers } from "@quorate/world";
 import { readSmallBody } from "../peers/dialer.ts";
 
 const ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount";
 const ANSWER_MS = 3000;
+const DENIALS = [401, 403, 404];
 
 interface StatefulSetWorld {
   readonly timers: Timers;
@@ -15,10 +16,16 @@ export class StatefulSet {
   readonly name: string;
   readonly #world: StatefulSetWorld;
   #problem = "";
+  #isDenied = false;
 
   constructor(name: string, world: StatefulSetWorld) {
     this.name = name;
     this.#world = world;
+  }
+
+  /** The last request found no StatefulSet, or no service account that may read it. `helm uninstall` deletes both. */
+  get isDenied(): boolean {
+    return this.#isDenied;
   }
 
   /** Null if Kubernetes does not tell; the log says why. */
@@ -42,6 +49,7 @@ export class StatefulSet {
 
   #scale(): Promise<string> {
     const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port = "443" } = process.env;
+    this.#isDenied = !host || !existsSync(`${ACCOUNT}/token`);
     if (!host) throw new Error("KUBERNETES_SERVICE_HOST is not set, as it is in a pod");
     // Kubernetes replaces the token every hour.
     const read = (name: string): string => readFileSync(`${ACCOUNT}/${name}`, "utf8").trim();
@@ -53,6 +61,7 @@ export class StatefulSet {
     const limit = this.#world.timers.after(ANSWER_MS, () => request.destroy(new Error("no answer in time")));
     return new Promise<string>((resolve, reject) => {
       request.on("error", reject).on("response", (response) => {
+        this.#isDenied = DENIALS.includes(response.statusCode ?? 0);
         readSmallBody(response, { silenceMs: ANSWER_MS }, (body) => {
           if (body !== null && response.statusCode === 200) resolve(body.toString("utf8"));
           else reject(new Error(`GET ${path} has the status ${response.statusCode} ${response.statusMessage}`));

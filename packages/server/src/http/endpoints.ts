@@ -12,7 +12,9 @@ import type { DebugRoutes } from "./debug-routes.ts";
 import { Compression, type HttpResponse, json, text } from "./responses.ts";
 
 type Respond = (response: HttpResponse) => void;
-type CheckName = "data_corruption" | "serializable_read" | "linearizable_read" | "non_learner";
+type CheckName = "data_corruption" | "serializable_read" | "linearizable_read" | "non_learner" | "rollout";
+/** Resolves with why a pod has to pause its StatefulSet's rollout, or with null. */
+type RolloutCheck = () => Promise<string | null>;
 
 const LIVEZ_CHECKS: readonly CheckName[] = ["serializable_read"];
 const READYZ_CHECKS: readonly CheckName[] = [
@@ -26,12 +28,21 @@ export class Endpoints {
   readonly #condition: Condition;
   readonly #access: Access;
   readonly #debug: DebugRoutes | null;
+  readonly #rollout: RolloutCheck | null;
+  readonly #readyzChecks: readonly CheckName[];
   readonly #compression = new Compression();
 
-  constructor(condition: Condition, access: Access, debug: DebugRoutes | null = null) {
+  constructor(
+    condition: Condition,
+    access: Access,
+    debug: DebugRoutes | null = null,
+    rollout: RolloutCheck | null = null,
+  ) {
     this.#condition = condition;
     this.#access = access;
     this.#debug = debug;
+    this.#rollout = rollout;
+    this.#readyzChecks = rollout === null ? READYZ_CHECKS : [...READYZ_CHECKS, "rollout"];
   }
 
   /**
@@ -82,7 +93,7 @@ export class Endpoints {
     else if (path === "/health") this.#health(query, respond);
     else if (path.startsWith("/livez"))
       this.#checks("livez", LIVEZ_CHECKS, path.slice("/livez".length), query, respond);
-    else this.#checks("readyz", READYZ_CHECKS, path.slice("/readyz".length), query, respond);
+    else this.#checks("readyz", this.#readyzChecks, path.slice("/readyz".length), query, respond);
   }
 
   /** Checks for alarms, then for a leader, then whether a key can be read; the first failure is the answer. */
@@ -145,6 +156,8 @@ export class Endpoints {
         return this.#condition.probeRead(true, done);
       case "linearizable_read":
         return this.#condition.probeRead(false, done);
+      case "rollout":
+        return void this.#rollout!().then(done);
       default:
         return name satisfies never;
     }

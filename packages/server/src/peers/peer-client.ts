@@ -31,6 +31,7 @@ import {
 } from "@quorate/member";
 import { decodeMember, idText, type Member, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { type Timers, throwIfBroken } from "@quorate/world";
+import type { VoterState } from "../gathering/stop-decision.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { headerOf, idOf, type LocalIdentity } from "./compatibility.ts";
 import { BEHIND, DATABASE_PATH, databaseHeaders, type SavedDatabase, saveDatabase } from "./database-transfer.ts";
@@ -46,6 +47,8 @@ export const KEY_PATH = "/members/authority";
 export const RENEW_PATH = "/members/renew";
 /** A member whose StatefulSet has shrunk asks the leader here to remove it (gathering/shrinking.ts). */
 export const LEAVE_PATH = "/members/leave";
+/** A member with --keep-quorum says here whether it keeps serving (gathering/quorum-guard.ts). */
+export const STOP_STATE_PATH = "/members/stop-state";
 /** An observer opens its line to a member here (observer-lines.ts). */
 export const OBSERVE_PATH = "/members/observe";
 /** A member asks here whether another cluster has taken the place of its own (recovery/lineage.ts). */
@@ -199,6 +202,17 @@ export class PeerClient {
     return this.#ask(urls, { method: "POST", path: LEAVE_PATH, headers, limitMs }, ({ status, body }) =>
       status === 200 ? ({ kind: "left" } as const) : ({ kind: "failed", message: textOf(body) } as const),
     );
+  }
+
+  /** Whether a voter keeps serving. One that does not answer within `limitMs`, or has another id, is "down". */
+  async stopState({ id, peerUrls }: Pick<Member, "id" | "peerUrls">, limitMs: number): Promise<VoterState> {
+    const ask: Ask = { method: "GET", path: STOP_STATE_PATH, limitMs };
+    const outcome = await this.#ask(peerUrls, ask, ({ status, body }): VoterState | null => {
+      if (status === 404) return "unguarded";
+      const states = ["serving", "waiting", "stopping", "down"] as const;
+      return states.find((state) => textOf(body) === `${idText(id)} ${state}`) ?? null;
+    });
+    return typeof outcome === "string" ? outcome : "down";
   }
 
   /** Answered only by a member of a cluster that has taken the place of `clusterId`. */

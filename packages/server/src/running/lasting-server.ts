@@ -79,10 +79,13 @@ export class LastingServer {
     }
   }
 
-  /** As {@link RunningServer.stop}. The next one is not waited for: while it is being opened it has nothing to put in order. */
-  async stop(): Promise<void> {
+  /**
+   * As {@link RunningServer.stop}. The next one is not waited for: while it is being opened it has nothing to put in order.
+   * `isUrgent`: see {@link RunningServer.prepareStop}.
+   */
+  async stop(isUrgent: () => boolean = () => true): Promise<void> {
     this.#isStopping = true;
-    await this.#current.leave();
+    await this.#current.prepareStop(isUrgent);
     return this.#stopCurrent();
   }
 

@@ -29,6 +29,7 @@ import type { BackupDuty } from "../backups/duty.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
 import type { FindingLog } from "../diagnosis/finding-log.ts";
 import { processReportOf } from "../diagnosis/process-report.ts";
+import type { QuorumGuard } from "../gathering/quorum-guard.ts";
 import { Listeners, type TrafficHandlers, trafficHandlers, withBoundPorts } from "../http/listeners.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
@@ -72,6 +73,8 @@ export interface Opened {
   readonly findingLog: FindingLog;
   /** Null without --backup-to. */
   readonly backups: BackupDuty | null;
+  /** Null without --keep-quorum. */
+  readonly guard: QuorumGuard | null;
   /** Null unless this is a member of a cluster with an authority of its own. */
   readonly duties: AuthorityDuties | null;
   /** Null unless this is an observer. It has no `duties` then. */
@@ -215,15 +218,18 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       : await backupDutyOf(config, member, client, log.for("backups"));
     if (backups !== null) metrics.watchBackups(backups);
 
+    const guard = isObserver ? null : await guardOf(config, member, client, { ...world, log: log.for("gathering") });
+
     const askHash = askHashOf(client, member.requestTimeoutMs);
     const corruption = new CorruptionMonitor(member, { ...config, askHash, log: log.for("corruption") });
 
-    const serviceParts = { config, log, world, member, client, metrics, backups, tracing, hooks, ofProcess };
+    const serviceParts = { config, log, world, member, client, metrics, backups, guard, tracing, hooks, ofProcess };
     const { rpc, endpoints, web, findingLog } = servicesOf(serviceParts);
     metrics.watch(member, { rpc, doors: Object.values(doors), features: config.features });
     const peers = (...[request, response]: Parameters<PeerTransport["handle"]>): void => {
       assert(transport !== null, "a member has its transport before its peer port opens");
       if (answerSuperseded(member, request, response) || duties?.answer(member, request, response)) return;
+      if (guard?.answer(request, response)) return;
       transport.handle(request, response);
     };
     const handlers = trafficHandlers(
@@ -249,6 +255,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       corruption,
       findingLog,
       backups,
+      guard,
       duties,
       observing,
       client,
@@ -285,6 +292,14 @@ async function backupDutyOf(
   if (backups === null) return null;
   const { BackupDuty } = await import("../backups/duty.ts");
   return new BackupDuty({ config: backups, dataDirectory, isForked: forceNewCluster, member, client, log });
+}
+
+/** Null, and nothing loaded, without --keep-quorum. */
+async function guardOf(config: Config, member: Member, client: PeerClient, world: World): Promise<QuorumGuard | null> {
+  const { guardedPod: pod } = config;
+  if (pod === null) return null;
+  const { QuorumGuard } = await import("../gathering/quorum-guard.ts");
+  return new QuorumGuard({ member, client, pod, electionTimeoutMs: electionMsOf(config), world });
 }
 
 /** Null, and nothing loaded, unless the configuration asks for tracing. */

@@ -45,6 +45,7 @@ export class RunningServer {
   readonly #watch: RecoveryWatch;
   /** The member was removed or replaced, or is being stopped: a start under way ends, and no client is served. */
   #isEnding = false;
+  #hasStarted = false;
   /** Settles when the member is ready, is ending, or has failed. */
   readonly #ready: Promise<void>;
   #becameReady: () => void = () => {};
@@ -134,6 +135,7 @@ export class RunningServer {
     if (this.#isEnding) return false;
     // Makes the other members known here. If they were let in before, their requests would be refused as those of strangers.
     member.start();
+    this.#hasStarted = true;
     if (this.#isEnding) return false;
     // The other members are needed to become ready at all; clients come afterwards.
     listeners.openToPeers(handlers);
@@ -173,8 +175,18 @@ export class RunningServer {
     }
   }
 
-  /** Call before the last {@link stop}. Leaves the cluster if the member's StatefulSet has shrunk; `onRemoved` is called then. */
-  async leave(): Promise<void> {
+  /**
+   * Call before the last {@link stop}. Leaves the cluster if the member's StatefulSet has shrunk; `onRemoved` is called then. With
+   * --keep-quorum it resolves only when the quorum does not need this member, or `isUrgent` returns true.
+   */
+  async prepareStop(isUrgent: () => boolean): Promise<void> {
+    const { guard } = this.#opened;
+    // The StatefulSet may shrink during the wait.
+    do await this.#leave();
+    while (guard !== null && this.#hasStarted && !this.#isEnding && !isUrgent() && !(await guard.tryToStop()));
+  }
+
+  async #leave(): Promise<void> {
     const { duties, log } = this.#opened;
     if (this.#isEnding || duties === null || !(await duties.leave())) return;
     log.info("this member has left the cluster");

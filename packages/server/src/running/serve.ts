@@ -136,7 +136,7 @@ interface LifetimeOptions {
  *
  * Before the member is open it has answered nobody and has nothing to put in order, so this class does not exist yet, and a
  * signal ends the process at once, however busy it is (cli/src/main.ts sees to that for process 1). Further signals while it
- * stops change nothing, as with etcd.
+ * stops change nothing, as with etcd, except that SIGINT ends the wait of --keep-quorum.
  */
 class Lifetime {
   /** Resolves with the exit code; never resolves if a signal ends the process. */
@@ -145,6 +145,7 @@ class Lifetime {
   readonly #options: LifetimeOptions;
   #end: (code: number) => void = () => {};
   #phase: "starting" | "serving" | "stopping" = "starting";
+  #isInterrupted = false;
 
   /** Begins to serve. */
   constructor(server: LastingServer, options: LifetimeOptions) {
@@ -189,6 +190,8 @@ class Lifetime {
   }
 
   #signalled(signal: StopSignal): void {
+    // A second SIGTERM does not count, because a container runtime repeats it when it is restarted.
+    this.#isInterrupted ||= signal === "SIGINT";
     if (this.#phase === "stopping") return;
     this.#options.log.info("received signal; shutting down", {
       signal: signal === "SIGINT" ? "interrupt" : "terminated",
@@ -210,10 +213,12 @@ class Lifetime {
   #stop(stopped: () => void): void {
     this.#phase = "stopping";
     this.#options.manager.stopping();
-    this.#server.stop().then(stopped, (error: unknown) => {
-      this.#options.log.fatal("failed to stop cleanly", { error });
-      this.#end(1);
-    });
+    this.#server
+      .stop(() => this.#isInterrupted)
+      .then(stopped, (error: unknown) => {
+        this.#options.log.fatal("failed to stop cleanly", { error });
+        this.#end(1);
+      });
   }
 
   /** The parent process learns which signal ended us, as with etcd. Process 1 of a container has no parent, and exits with 0. */

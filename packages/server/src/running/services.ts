@@ -15,6 +15,7 @@ import type { BackupDuty } from "../backups/duty.ts";
 import type { Config } from "../config/config.ts";
 import { askCluster, sharedReports } from "../diagnosis/ask-cluster.ts";
 import { FindingLog } from "../diagnosis/finding-log.ts";
+import type { QuorumGuard } from "../gathering/quorum-guard.ts";
 import { debugRoutesOf } from "../http/debug-routes.ts";
 import { Endpoints } from "../http/endpoints.ts";
 import type { ZapLog } from "../log/zap-log.ts";
@@ -39,6 +40,7 @@ export interface ServiceParts {
   readonly client: PeerClient;
   readonly metrics: ServerMetrics;
   readonly backups: BackupDuty | null;
+  readonly guard: QuorumGuard | null;
   readonly tracing: Tracing | null;
   readonly hooks: ServerHooks;
   readonly ofProcess: () => ProcessReport;
@@ -52,13 +54,14 @@ export interface Services {
 }
 
 export function servicesOf(parts: ServiceParts): Services {
-  const { config, log, world, member, client, metrics, backups, tracing, hooks, ofProcess } = parts;
+  const { config, log, world, member, client, metrics, backups, guard, tracing, hooks, ofProcess } = parts;
   const { clock } = world;
   const { clusterId } = member.state.membership;
   const counting: AdmissionOptions = { clientRequests: (type, version) => metrics.clientRequests(type, version) };
   const leaderLink = leaderLinkOf(client, member.requestTimeoutMs);
   const access = new Access(config);
-  const endpoints = new Endpoints(conditionOf(member, metrics), access, debugRoutesOf(member, config, world));
+  const rollout = guard && (() => guard.rolloutProblem());
+  const endpoints = new Endpoints(conditionOf(member, metrics), access, debugRoutesOf(member, config, world), rollout);
   const callHooks = bothOf(bothOf(metrics.hooks, tracing?.calls), hooks.calls);
   const maxMessageBytes = config.maxRequestBytes + MESSAGE_EXTRA_BYTES;
   const reports = {

@@ -1,0 +1,156 @@
+/**
+ * With --keep-quorum a pod that is told to stop keeps serving for as long as its cluster needs it for the quorum.
+ *
+ * The StatefulSet controller cannot be relied on for that. With `podManagementPolicy: Parallel` it replaces pods from the highest
+ * ordinal down, and waits for higher ordinals only (kubernetes/kubernetes#96218). It does wait for a terminating pod, so a member that
+ * delays its stop pauses the rollout.
+ *
+ *   serving ── SIGTERM ──▶ waiting ── the others are a quorum ──▶ stopping ── they still are ──▶ the member stops
+ *                             ▲───────────── they are not ────────────┘
+ *
+ * Invariant: a member reports "stopping" before its last check, and the others do not count it from then on. Of two members that check
+ * at the same time, at least one therefore sees that the other stops.
+ *
+ * Pods without the flag stop at once. A pod with it protects those of lower ordinals by not being ready, which pauses the rollout too.
+ */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Member, World } from "@quorate/member";
+import { type Member as ClusterMember, idText } from "@quorate/membership";
+import { sleep } from "../bootstrap/discovery-world.ts";
+import { type Pod, podOf } from "../config/gathering.ts";
+import { type PeerClient, STOP_STATE_PATH } from "../peers/peer-client.ts";
+import { StatefulSet } from "./stateful-set.ts";
+import { isQuorumWithout, isWaitingUseless, stays, type VoterState } from "./stop-decision.ts";
+
+export interface QuorumGuardParts {
+  readonly member: Member;
+  readonly client: Pick<PeerClient, "stopState">;
+  readonly pod: Pod;
+  readonly electionTimeoutMs: number;
+  readonly world: Pick<World, "clock" | "timers" | "random" | "log">;
+}
+
+/** Another voter has so many election timeouts to answer. */
+const ANSWER_ELECTIONS = 2;
+/** A member that cannot read for so many election timeouts after the signal has no quorum to lose. An election takes up to two. */
+const NO_QUORUM_ELECTIONS = 5;
+/** The same if it is connected to enough voters for a quorum, which may be slow to elect a leader or to catch up. */
+const NO_LEADER_ELECTIONS = 60;
+const LOG_EVERY_MS = 60_000;
+
+export class QuorumGuard {
+  readonly #parts: QuorumGuardParts;
+  readonly #set: StatefulSet;
+  #state: "serving" | "waiting" | "stopping" = "serving";
+  #signalledMs = 0;
+  /** A linearizable read has succeeded since the signal. */
+  #hadQuorum = false;
+  #loggedMs: number | null = null;
+
+  constructor(parts: QuorumGuardParts) {
+    this.#parts = parts;
+    this.#set = new StatefulSet(parts.pod.set, parts.world);
+  }
+
+  /** Resolves with true if the member may stop, which it then must. Otherwise it resolves with false after a pause; call it again. */
+  async tryToStop(): Promise<boolean> {
+    const { member, electionTimeoutMs, world } = this.#parts;
+    const startMs = world.clock.monotonicMs();
+    if (this.#state === "serving") this.#signalledMs = startMs;
+    this.#state = "waiting";
+    if (!member.state.membership.voters().some(({ id }) => id === member.id)) return true;
+    if (!this.#hadQuorum) {
+      this.#read((succeeded) => {
+        this.#hadQuorum ||= succeeded;
+      });
+    }
+    let others = await this.#askOthers();
+    if (isQuorumWithout([...others.values()])) {
+      this.#state = "stopping";
+      others = await this.#askOthers();
+      if (isQuorumWithout([...others.values()])) return true;
+      this.#state = "waiting";
+    }
+    const replicas = (await this.#set.replicas()) ?? (this.#set.isDenied ? 0 : null);
+    if (this.#hasNoQuorumToLose(startMs) || isWaitingUseless([...others.values()], replicas)) {
+      this.#state = "stopping";
+      return true;
+    }
+    if (this.#hadQuorum) this.#logWait(others);
+    // The random part separates two members that have each seen the other's last check.
+    await sleep(world.timers, electionTimeoutMs / 2 + world.random.below(electionTimeoutMs));
+    return false;
+  }
+
+  /** For /readyz: why the rollout must not go on to the pods of lower ordinals; null if it may. */
+  async rolloutProblem(): Promise<string | null> {
+    const { pod } = this.#parts;
+    const others = this.#otherVoters();
+    const connected = others.filter((each) => this.#isConnected(each));
+    const down = others.filter((each) => !connected.includes(each));
+    // If a connected voter stops, this member takes its place in the count.
+    if (down.length === 0 || isQuorumWithout(others.map((each) => (down.includes(each) ? "down" : "serving"))))
+      return null;
+    const lower = connected.filter(({ name }) => (podOf(name)?.ordinal ?? pod.ordinal) < pod.ordinal);
+    const states = await Promise.all(lower.map((each) => this.#ask(each)));
+    // A voter that has not answered may be unguarded too, but it may also be the only other pod, and clients need one that is ready.
+    const unguarded = lower.filter((_, at) => states[at] === "unguarded");
+    if (unguarded.length === 0) return null;
+    return `the rollout waits for ${namesOf(down)}, because a restart of ${namesOf(unguarded)} would cost the quorum`;
+  }
+
+  /** Answers another member that asks for this one's {@link VoterState}. False: the request is for something else. */
+  answer(request: IncomingMessage, response: ServerResponse): boolean {
+    if (request.url !== STOP_STATE_PATH) return false;
+    response.on("error", () => {});
+    const { member } = this.#parts;
+    const tell = (state: VoterState): void => void response.end(`${idText(member.id)} ${state}`);
+    if (this.#state === "stopping" || member.isStopping) tell("stopping");
+    else this.#read((succeeded) => tell(succeeded ? this.#state : "down"));
+    return true;
+  }
+
+  #hasNoQuorumToLose(nowMs: number): boolean {
+    const others = this.#otherVoters();
+    const isQuorumConnected = others.filter((each) => this.#isConnected(each)).length + 1 > (others.length + 1) / 2;
+    const elections = isQuorumConnected ? NO_LEADER_ELECTIONS : NO_QUORUM_ELECTIONS;
+    return !this.#hadQuorum && nowMs - this.#signalledMs >= elections * this.#parts.electionTimeoutMs;
+  }
+
+  #isConnected({ id }: ClusterMember): boolean {
+    return this.#parts.member.network.activeSinceMs(id) !== null;
+  }
+
+  #read(done: (succeeded: boolean) => void): void {
+    this.#parts.member.consensus.read({ readReady: () => done(true), readFailed: () => done(false) });
+  }
+
+  #otherVoters(): ClusterMember[] {
+    const { member } = this.#parts;
+    return member.state.membership.voters().filter(({ id }) => id !== member.id);
+  }
+
+  async #askOthers(): Promise<Map<ClusterMember, VoterState>> {
+    return new Map(await Promise.all(this.#otherVoters().map(async (each) => [each, await this.#ask(each)] as const)));
+  }
+
+  async #ask(other: ClusterMember): Promise<VoterState> {
+    const { client, electionTimeoutMs } = this.#parts;
+    const state = await client.stopState(other, ANSWER_ELECTIONS * electionTimeoutMs);
+    // Any server can answer 404, but only a member has Raft streams.
+    return state === "unguarded" && !this.#isConnected(other) ? "down" : state;
+  }
+
+  #logWait(others: ReadonlyMap<ClusterMember, VoterState>): void {
+    const { clock, log } = this.#parts.world;
+    if (this.#loggedMs !== null && clock.monotonicMs() - this.#loggedMs < LOG_EVERY_MS) return;
+    this.#loggedMs = clock.monotonicMs();
+    log.warn("this member delays its stop, because the cluster would lose its quorum; SIGINT stops it at once", {
+      "waits-for": namesOf([...others.keys()].filter((each) => !stays(others.get(each)!))) || "a change of membership",
+    });
+  }
+}
+
+function namesOf(members: readonly ClusterMember[]): string {
+  return members.map(({ id, name }) => name || idText(id)).join(", ");
+}
