@@ -25,6 +25,7 @@ spec:
   ports:
     - { name: client, port: 2379 }
     - { name: peer, port: 2380 }
+    - { name: metrics, port: 2381 }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -36,6 +37,33 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: quorate }
 ---
+# Members read how many of them there should be, and nothing else. By that they tell a shutdown of all pods from a rollout.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: quorate
+  labels: { app.kubernetes.io/name: quorate }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: quorate
+  labels: { app.kubernetes.io/name: quorate }
+rules:
+  - apiGroups: [apps]
+    resources: [statefulsets/scale]
+    resourceNames: [quorate]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: quorate
+  labels: { app.kubernetes.io/name: quorate }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: quorate }
+subjects:
+  - { kind: ServiceAccount, name: quorate }
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -44,7 +72,7 @@ metadata:
 spec:
   serviceName: quorate-members
   replicas: 3
-  # All start at once, since the first would wait for a second. Updates still go one by one, and wait until each is ready again.
+  # All start at once, since the first would wait for a second. Updates go one by one, but do not wait for a lower ordinal that is down.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app.kubernetes.io/name: quorate }
@@ -52,8 +80,12 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: quorate }
     spec:
+      serviceAccountName: quorate
       enableServiceLinks: false
-      automountServiceAccountToken: false
+      # A member stops within seconds, unless the quorum needs it (ETCD_KEEP_QUORUM). This limits that wait to 30 days.
+      terminationGracePeriodSeconds: 2592000
+      # Process 1 ignores SIGTERM until it has a handler, and would then run for the whole grace period. This makes it the pause container.
+      shareProcessNamespace: true
       affinity:
         podAntiAffinity:
           # With "required" instead, members never share a node, and a cluster of one node cannot run them.
@@ -65,10 +97,11 @@ spec:
                   matchLabels: { app.kubernetes.io/name: quorate }
       securityContext:
         runAsNonRoot: true
+        # On OpenShift, which assigns the ids itself, delete these three lines.
         runAsUser: 2379
         runAsGroup: 2379
         fsGroup: 2379
-        fsGroupChangePolicy: OnRootMismatch
+        fsGroupChangePolicy: Always
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: quorate
@@ -92,6 +125,8 @@ spec:
               value: http://$(ETCD_NAME).quorate-members.$(NAMESPACE).svc:2380
             - name: ETCD_ADVERTISE_CLIENT_URLS
               value: http://$(ETCD_NAME).quorate-members.$(NAMESPACE).svc:2379
+            - name: ETCD_KEEP_QUORUM
+              value: "true"
             - name: ETCD_LISTEN_PEER_URLS
               value: http://0.0.0.0:2380
             - name: ETCD_LISTEN_CLIENT_URLS
@@ -110,10 +145,12 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 120
+            terminationGracePeriodSeconds: 60
           livenessProbe:
             httpGet: { path: /livez, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           # Includes a read that needs the leader and a majority, so an update goes on only when the member is back among them.
           readinessProbe:
             httpGet: { path: /readyz, port: metrics }
@@ -127,10 +164,14 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/quorate }
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        # The database may take 4 GiB (--quota-backend-bytes and --history-limit-bytes), as much again for a snapshot, and the log some.
+        # Enough for a database of 4 GiB (--quota-backend-bytes and --history-limit-bytes) and one snapshot. ETCD_BACKUP_TO needs 24Gi.
+        # Choose before the first apply: Kubernetes rejects a change.
         resources: { requests: { storage: 10Gi } }

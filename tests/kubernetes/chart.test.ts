@@ -33,11 +33,27 @@ describe("the chart", { skip: without("helm") }, () => {
   });
 
   it("has the same pods for any number of replicas", () => {
-    assert.equal(statefulSet("--set=replicas=1").replace("replicas: 1\n", "replicas: 3\n"), statefulSet());
+    const podsOf = (text: string): string => /^ {2}template:\n.*/ms.exec(text)![0];
+    assert.equal(podsOf(statefulSet("--set=replicas=1")), podsOf(statefulSet()));
   });
 
   it("passes large numbers on as they were written", () => {
     assert.match(statefulSet('--set-json=env={"ETCD_QUOTA_BACKEND_BYTES":8589934592}'), /value: "8589934592"\n/);
+  });
+
+  it("names no ids on OpenShift, unless it is given some", () => {
+    const openShift = "--api-versions=security.openshift.io/v1";
+    assert.match(statefulSet(), /"fsGroup":2379,.*"runAsGroup":2379,.*"runAsUser":2379/);
+    assert.doesNotMatch(statefulSet(openShift), /"(fsGroup|runAsGroup|runAsUser)"/);
+    assert.match(
+      statefulSet(openShift, "--set-json=podSecurityContext.runAsUser=1000680000"),
+      /"runAsUser":1000680000/,
+    );
+  });
+
+  it("has the volume that the manual works out, or one of the given size", () => {
+    assert.match(statefulSet(), /storage: "24Gi"/);
+    assert.match(statefulSet("--set=storage.size=10Gi"), /storage: "10Gi"/);
   });
 
   it("makes no secret if it is given one", () => {

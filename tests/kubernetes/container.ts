@@ -7,22 +7,28 @@ import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 
 import { dirname, join, relative } from "node:path";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import type { Host } from "../harness/network.ts";
-import { MAIN, NODE } from "../harness/processes.ts";
+import { NODE } from "../harness/processes.ts";
 import { unless } from "../harness/programs.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const DOCKERFILE = readFileSync(join(ROOT, "packaging/Dockerfile"), "utf8");
 const IMAGE_COMMAND: readonly string[] = JSON.parse(/^CMD (.*)$/m.exec(DOCKERFILE)![1]!);
 const WORKING_DIRECTORY = [...DOCKERFILE.matchAll(/^WORKDIR (.*)$/gm)].at(-1)![1]!;
+/** The image runs Node under this name (packaging/quorate.sh), by which `pidof` finds a member. */
+const IMAGE_NODE = "/opt/quorate/lib/quorate";
 const SIGTERM_BIT = 1n << 14n;
 const SPACES = ["--mount", "--uts", "--pid", "--fork"];
-const OF_THE_MACHINE = ["/usr", "/bin", "/lib", "/lib64", "/dev"].filter(existsSync);
+const OF_THE_MACHINE = ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/dev"].filter(existsSync);
 
 export interface ContainerOptions {
   readonly host: Host;
   readonly hostname: string;
   readonly user: number;
   readonly group: number;
+  /** The pod's fsGroup. */
+  readonly volumeGroup: number;
+  /** The main file of the image's Quorate, below the checkout. */
+  readonly main: string;
   /** Default: the image's. */
   readonly command: readonly string[] | undefined;
   readonly environment: Readonly<Record<string, string>>;
@@ -37,17 +43,18 @@ export class Container {
   /** A script that runs its arguments with the container's network, files and variables, as `kubectl exec` does. */
   readonly entrance: string;
   readonly #command: readonly string[];
+  #hasStarted = false;
   #wasKilled = false;
 
   /** `directory` must not exist yet. */
   constructor(directory: string, options: ContainerOptions) {
-    const { host, hostname, user, group, environment } = options;
+    const { host, hostname, user, group, volumeGroup, main, environment } = options;
     const root = join(directory, "root");
     const files = {
       ...options.files,
       "/opt/quorate/container.sh": readFileSync(join(ROOT, "packaging/container.sh"), "utf8"),
-      "/opt/quorate/bin/quorate": `#!/bin/sh\nexec /opt/node /opt/checkout/${relative(ROOT, MAIN)} "$@"\n`,
-      "/opt/node": "",
+      "/opt/quorate/bin/quorate": `#!/bin/sh\nexec ${IMAGE_NODE} /opt/checkout/${relative(ROOT, main)} "$@"\n`,
+      [IMAGE_NODE]: "",
     };
     for (const [path, text] of Object.entries(files)) {
       mkdirSync(dirname(root + path), { recursive: true });
@@ -63,12 +70,13 @@ export class Container {
 
     const variables = Object.entries({ PATH: "/opt/path:/usr/bin:/bin", HOSTNAME: hostname, ...environment });
     const inside = [
-      ...Object.entries({ ...folders, "/opt/node": NODE }).map(([path, source]) =>
+      ...Object.entries({ ...folders, [IMAGE_NODE]: NODE }).map(([path, source]) =>
         line("mount", "--bind", source, root + path),
       ),
       line("mount", "-t", "proc", "proc", `${root}/proc`),
       `${line("echo", hostname)} > /proc/sys/kernel/hostname`,
-      `exec ${line("unshare", `--root=${root}`, `--wd=${WORKING_DIRECTORY}`, `--setuid=${user}`, `--setgid=${group}`)} ` +
+      `exec ${line("unshare", `--root=${root}`, `--wd=${WORKING_DIRECTORY}`)} ` +
+        `${line("setpriv", `--reuid=${user}`, `--regid=${group}`, `--groups=${volumeGroup}`)} ` +
         `${line("env", "-i", ...variables.map((each) => each.join("=")))} "$@"`,
     ];
     const [program, args] = host.command("unshare", [...SPACES, "sh", "-ec", inside.join("\n"), "sh"]);
@@ -78,7 +86,12 @@ export class Container {
     this.#command = options.command ?? IMAGE_COMMAND;
   }
 
+  get isRunning(): boolean {
+    return this.#hasStarted && !this.process.hasEnded;
+  }
+
   start(): void {
+    this.#hasStarted = true;
     this.#wasKilled = false;
     this.process.launch({ program: this.entrance, args: this.#command });
   }
@@ -103,11 +116,29 @@ export class Container {
     });
   }
 
-  #signal(signal: NodeJS.Signals, isTime: (pid: number) => boolean = () => true): boolean {
+  /** Runs a shell's command among the processes of the running container, which {@link entrance} does not. */
+  runBeside(command: string): void {
+    execFileSync("nsenter", [
+      `--target=${this.#firstPid()}`,
+      "--pid",
+      "--mount",
+      "--root",
+      "--wd",
+      "sh",
+      "-ec",
+      command,
+    ]);
+  }
+
+  /** The process that was started is unshare, which passes no signal on. */
+  #firstPid(): number {
     const { pid } = this.process;
+    return Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, "latin1"), 10);
+  }
+
+  #signal(signal: NodeJS.Signals, isTime: (pid: number) => boolean = () => true): boolean {
     try {
-      // The process that was started is unshare, which passes no signal on.
-      const child = Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, "latin1"), 10);
+      const child = this.#firstPid();
       return child > 0 && isTime(child) && process.kill(child, signal);
     } catch {
       // It has ended.
@@ -118,7 +149,7 @@ export class Container {
 
 /** For the option `skip`: false if containers can be made here, else why not. */
 export function withoutContainers(): string | false {
-  const words = [...SPACES, "--mount-proc", "--root=/", "--setuid=2379", "true"];
+  const words = [...SPACES, "--mount-proc", "--root=/", "setpriv", "--reuid=2379", "true"];
   return unless(() => execFileSync("unshare", words, { stdio: "pipe" }), "no container can be made here");
 }
 

@@ -13,7 +13,7 @@ import { freePort } from "@quorate/local-cluster/ports";
 import { ServerProcess, until } from "../harness/processes.ts";
 import { pathOf } from "../harness/programs.ts";
 
-const CONTROLLERS = ["statefulset", "endpointslice", "serviceaccount", "pvc-protection"];
+const CONTROLLERS = ["statefulset", "endpointslice", "serviceaccount", "pvc-protection", "garbagecollector"];
 
 export class ControlPlane {
   readonly address: string;

@@ -4,10 +4,10 @@
  * is a folder that lasts as long as its claim.
  */
 import { execFileSync } from "node:child_process";
-import { chmodSync, chownSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, statSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { Host, Network } from "../harness/network.ts";
-import { sleep } from "../harness/processes.ts";
+import { MAIN, sleep } from "../harness/processes.ts";
 import { Container } from "./container.ts";
 import type { ControlPlane } from "./control-plane.ts";
 import type { Metadata, Pod, Probe, Variable } from "./objects.ts";
@@ -16,6 +16,8 @@ import { DOMAIN, Services } from "./services.ts";
 const NODE_NAME = "node";
 const LOOK_EVERY_MS = 250;
 const RESTART_AFTER_MS = 1000;
+/** A pod that names no ids gets these, as from OpenShift's restricted SCC. */
+const ASSIGNED = { runAsUser: 1_000_680_000, runAsGroup: 0, fsGroup: 1_000_680_000 };
 
 export interface RunningPod {
   readonly pod: Pod;
@@ -33,6 +35,12 @@ export class Kubelet {
   readonly pods: RunningPod[] = [];
   /** What should not have happened. */
   readonly troubles: string[] = [];
+  /** The main files of images other than this checkout's. Null: the image cannot be pulled, and its pods stay pending. */
+  readonly images: Map<string, string | null> = new Map();
+  /** The containers of pods with these names are not started, as in a crash loop. */
+  readonly broken: Set<string> = new Set();
+  /** For each container that has ended because its pod was deleted: the pods whose containers were still running. */
+  readonly stops: { readonly name: string; readonly running: readonly string[] }[] = [];
   readonly #plane: ControlPlane;
   readonly #network: Network;
   readonly #directory: string;
@@ -84,21 +92,28 @@ export class Kubelet {
     }
   }
 
-  /** Leaves the pod pending while a claim of it is missing. */
+  /** Leaves the pod pending while its image or a claim of it is missing. */
   async #admit(pod: Pod): Promise<void> {
     const { metadata, spec } = pod;
-    const [{ command, args, env, volumeMounts }] = spec.containers;
+    const [{ image, command, args, env, volumeMounts }] = spec.containers;
+    const main = this.images.get(image);
+    if (main === null) return;
+    const ids = { ...ASSIGNED, ...spec.securityContext };
     const fullName = `${spec.hostname}.${spec.subdomain}.${metadata.namespace}.svc.${DOMAIN}`;
     const mounts: Record<string, string> = {};
     const files: Record<string, string> = {};
     for (const { name, mountPath } of volumeMounts) {
-      const claim = spec.volumes.find((each) => each.name === name)!.persistentVolumeClaim;
-      // The only other volume is the one that the API server adds for the service account.
-      if (claim === undefined) Object.assign(files, await this.#accountFiles(pod, mountPath));
-      else {
-        const volume = await this.#volume(pod, claim.claimName);
-        if (volume === null) return;
-        mounts[mountPath] = volume;
+      const { persistentVolumeClaim: claim, emptyDir, configMap } = spec.volumes.find((each) => each.name === name)!;
+      if (claim !== undefined || emptyDir !== undefined) {
+        const id = claim === undefined ? `${metadata.uid}-${name}` : await this.#claimId(pod, claim.claimName);
+        if (id === null) return;
+        mounts[mountPath] = this.#volume(id, ids.fsGroup, ids.fsGroupChangePolicy);
+      } else if (configMap !== undefined) {
+        for (const [key, text] of Object.entries(await this.#dataOf(pod, "configmaps", configMap.name)))
+          files[`${mountPath}/${key}`] = text;
+      } else {
+        // The only other volume is the one that the API server adds for the service account.
+        Object.assign(files, await this.#accountFiles(pod, mountPath));
       }
     }
     const environment: Record<string, string> = {
@@ -108,18 +123,22 @@ export class Kubelet {
     const expanded = (text: string): string => text.replaceAll(/\$\((\w+)\)/g, (all, name) => environment[name] ?? all);
     for (const each of env)
       environment[each.name] = each.valueFrom ? await this.#valueOf(pod, each) : expanded(each.value ?? "");
-    await this.#plane.call("POST", `${pathOf(pod)}/binding`, {
+    const bound = await this.#plane.call("POST", `${pathOf(pod)}/binding`, {
       metadata: { name: metadata.name },
       target: { name: NODE_NAME },
     });
+    // A pod that is deleted before it has a node vanishes at once.
+    if (bound === null) return;
 
     const host = await this.#network.addHost();
     const search = `${metadata.namespace}.svc.${DOMAIN} svc.${DOMAIN} ${DOMAIN}`;
     const container = new Container(join(this.#directory, metadata.uid), {
       host,
       hostname: spec.hostname,
-      user: spec.securityContext.runAsUser,
-      group: spec.securityContext.runAsGroup,
+      user: ids.runAsUser,
+      group: ids.runAsGroup,
+      volumeGroup: ids.fsGroup,
+      main: main ?? MAIN,
       command: (command ?? args) && [...(command ?? []), ...(args ?? [])].map(expanded),
       environment,
       mounts,
@@ -142,6 +161,10 @@ export class Kubelet {
     const isWanted = (): boolean => running.deadlineMs === null && !this.#isStopped;
     try {
       while (isWanted()) {
+        if (this.broken.has(pod.metadata.name)) {
+          await sleep(LOOK_EVERY_MS);
+          continue;
+        }
         container.start();
         await this.#probe(running, () => isWanted() && !container.process.hasEnded);
         if (!isWanted()) break;
@@ -151,18 +174,26 @@ export class Kubelet {
         await this.#report(running, false);
         await sleep(RESTART_AFTER_MS);
       }
-      for (let isTold = false; !container.process.hasEnded && !this.#isStopped; await sleep(50)) {
-        if (!isTold) isTold = container.terminate();
+      const wasRunning = container.isRunning;
+      for (let isTold = false; container.isRunning && !this.#isStopped; await sleep(50)) {
+        // Here a member is always process 1, which loses a SIGTERM while Node starts. In a shared process namespace none is lost.
+        if (!isTold || pod.spec.shareProcessNamespace) isTold = container.terminate();
         if (performance.now() < running.deadlineMs!) continue;
         this.troubles.push(`${pod.metadata.name} has not ended within its grace period`);
         break;
       }
+      if (wasRunning) this.stops.push({ name: pod.metadata.name, running: this.#runningNames() });
     } finally {
-      for (; !container.process.hasEnded; await sleep(20)) container.kill();
+      for (; container.isRunning; await sleep(20)) container.kill();
     }
     // Nothing answers at the address of a pod that is gone, not even with a refusal.
     execFileSync(...host.command("ip", ["link", "set", "eth0", "down"]));
     if (!this.#isStopped) await this.#forget(pod);
+  }
+
+  #runningNames(): string[] {
+    const running = this.pods.filter(({ container }) => container.isRunning);
+    return running.map(({ pod }) => pod.metadata.name).sort();
   }
 
   /** Reports whether the pod is ready, for as long as `goesOn`. The probes come more often than the spec says. */
@@ -194,17 +225,28 @@ export class Kubelet {
     await this.#plane.call("DELETE", pathOf(pod), { gracePeriodSeconds: 0, preconditions: { uid: pod.metadata.uid } });
   }
 
-  async #volume(pod: Pod, claimName: string): Promise<string | null> {
+  async #claimId(pod: Pod, claimName: string): Promise<string | null> {
     const claim = await this.#plane.call<{ metadata: Metadata }>(
       "GET",
       pathOf(pod, "persistentvolumeclaims", claimName),
     );
-    if (claim === null || claim.metadata.deletionTimestamp !== undefined) return null;
-    const folder = join(this.#directory, claim.metadata.uid);
+    return claim === null || claim.metadata.deletionTimestamp !== undefined ? null : claim.metadata.uid;
+  }
+
+  /** Opens the volume's files to `fsGroup` when the kubelet would (pkg/volume/volume_linux.go). */
+  #volume(id: string, fsGroup: number, policy = "Always"): string {
+    const folder = join(this.#directory, id);
     mkdirSync(folder, { recursive: true });
-    chownSync(folder, 0, pod.spec.securityContext.fsGroup);
-    chmodSync(folder, 0o2775);
+    if (policy === "Always" || statSync(folder).gid !== fsGroup) {
+      execFileSync("chgrp", ["-R", String(fsGroup), folder]);
+      execFileSync("chmod", ["-R", "ug+rwX", folder]);
+      execFileSync("find", [folder, "-type", "d", "-exec", "chmod", "g+s", "{}", "+"]);
+    }
     return folder;
+  }
+
+  async #dataOf(pod: Pod, kind: "secrets" | "configmaps", name: string): Promise<Record<string, string>> {
+    return (await this.#plane.call<{ data: Record<string, string> }>("GET", pathOf(pod, kind, name)))!.data;
   }
 
   async #accountFiles(pod: Pod, folder: string): Promise<Record<string, string>> {
@@ -224,8 +266,7 @@ export class Kubelet {
     if (fieldRef !== undefined)
       return pod.metadata[fieldRef.fieldPath.replace("metadata.", "") as "name" | "namespace"];
     const { name, key } = (secretKeyRef ?? configMapKeyRef)!;
-    const path = pathOf(pod, secretKeyRef ? "secrets" : "configmaps", name);
-    const value = (await this.#plane.call<{ data: Record<string, string> }>("GET", path))!.data[key]!;
+    const value = (await this.#dataOf(pod, secretKeyRef ? "secrets" : "configmaps", name))[key]!;
     return secretKeyRef ? atob(value) : value;
   }
 }

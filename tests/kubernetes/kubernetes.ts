@@ -1,6 +1,6 @@
 /** A Kubernetes of the test's own, and the terminal of its administrator. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { NamespacedNetwork, withoutNamespaces } from "../harness/network.ts";
@@ -11,7 +11,21 @@ import { ControlPlane } from "./control-plane.ts";
 import { Kubelet } from "./kubelet.ts";
 import type { StatefulSet } from "./objects.ts";
 
+/** A rollout is several starts, one after the other. */
+const ROLLOUT_MS = 180_000;
 const LOG_CHARACTERS_SHOWN = 3000;
+
+const MANUAL = readFileSync(join(import.meta.dirname, "../../docs/service.md"), "utf8");
+
+export const CHART = "packaging/helm/quorate";
+/** Only processes end here. */
+export const QUICK = "--set env.ETCD_UNSAFE_NO_FSYNC=true";
+
+/** A command that the manual shows. */
+export function shown(command: string): string {
+  assert.ok(MANUAL.includes(command), `docs/service.md does not show: ${command}`);
+  return command;
+}
 
 /** For the option `skip`: false if there can be a Kubernetes here, else why not. */
 export function withoutKubernetes(): string | false {
@@ -54,13 +68,17 @@ export class Kubernetes {
 
   /** Waits until the StatefulSet has as many pods as it should, all of them ready and of its present template. */
   async untilSettled(name: string): Promise<void> {
-    await until(`the pods of ${name} are ready`, async () => {
-      assert.deepEqual(this.kubelet.troubles, []);
-      const path = `/apis/apps/v1/namespaces/default/statefulsets/${name}`;
-      const { metadata, spec, status } = (await this.plane.call<StatefulSet>("GET", path))!;
-      const counts = [status.replicas, status.readyReplicas ?? 0, status.updatedReplicas ?? 0];
-      return status.observedGeneration === metadata.generation && counts.every((count) => count === spec.replicas);
-    });
+    await until(
+      `the pods of ${name} are ready`,
+      async () => {
+        assert.deepEqual(this.kubelet.troubles, []);
+        const path = `/apis/apps/v1/namespaces/default/statefulsets/${name}`;
+        const { metadata, spec, status } = (await this.plane.call<StatefulSet>("GET", path))!;
+        const counts = [status.replicas, status.readyReplicas ?? 0, status.updatedReplicas ?? 0];
+        return status.observedGeneration === metadata.generation && counts.every((count) => count === spec.replicas);
+      },
+      ROLLOUT_MS,
+    );
   }
 
   /** Runs `scene`; if it fails, the error says where the logs of the latest pods end. */

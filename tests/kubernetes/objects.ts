@@ -15,17 +15,26 @@ export interface Pod {
     readonly hostname: string;
     readonly subdomain: string;
     readonly serviceAccountName: string;
+    readonly shareProcessNamespace?: boolean;
     readonly terminationGracePeriodSeconds: number;
-    readonly securityContext: { readonly runAsUser: number; readonly runAsGroup: number; readonly fsGroup: number };
+    readonly securityContext: {
+      readonly runAsUser?: number;
+      readonly runAsGroup?: number;
+      readonly fsGroup?: number;
+      readonly fsGroupChangePolicy?: "Always" | "OnRootMismatch";
+    };
     readonly containers: readonly [ContainerSpec];
     readonly volumes: readonly {
       readonly name: string;
+      readonly emptyDir?: object;
+      readonly configMap?: { readonly name: string };
       readonly persistentVolumeClaim?: { readonly claimName: string };
     }[];
   };
 }
 
 export interface ContainerSpec {
+  readonly image: string;
   readonly command?: readonly string[];
   readonly args?: readonly string[];
   readonly env: readonly Variable[];

@@ -3,24 +3,13 @@
  * the Service all the while, and no acknowledged write is lost.
  */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { connect } from "@quorate/client";
 import { Writer } from "../days/machines.ts";
 import { until } from "../harness/processes.ts";
-import { Kubernetes, withoutKubernetes } from "./kubernetes.ts";
-
-const MANUAL = readFileSync(join(import.meta.dirname, "../../docs/service.md"), "utf8");
-const CHART = "packaging/helm/quorate";
-/** Only processes end here. */
-const QUICK = "--set env.ETCD_UNSAFE_NO_FSYNC=true";
-
-/** A command that the manual shows. */
-function shown(command: string): string {
-  assert.ok(MANUAL.includes(command), `docs/service.md does not show: ${command}`);
-  return command;
-}
+import { without } from "../harness/programs.ts";
+import { CHART, Kubernetes, QUICK, shown, withoutKubernetes } from "./kubernetes.ts";
 
 describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 480_000 }, () => {
   let kubernetes: Kubernetes;
@@ -94,6 +83,12 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
       tolerations: [{ key: "store", operator: "Exists" }],
       podAnnotations: { "prometheus.io/port": "2381" },
       priorityClassName: "high",
+      serviceAccountAnnotations: { "eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/backups" },
+      podSecurityContext: { runAsUser: 1_000_680_000, fsGroup: "auto" },
+      terminationGracePeriodSeconds: 31_536_000,
+      extraEnv: [{ name: "AWS_REGION", valueFrom: { configMapKeyRef: { name: "s3", key: "region" } } }],
+      extraVolumes: [{ name: "scratch", emptyDir: { medium: "Memory" } }],
+      extraVolumeMounts: [{ name: "scratch", mountPath: "/tmp/" }],
     };
     await type(
       "kubectl create namespace strict; kubectl label namespace strict pod-security.kubernetes.io/warn=restricted",
@@ -125,7 +120,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     },
   );
 
-  day("grows to five", 5, [3, 4], () => type(shown("kubectl scale statefulset quorate --replicas 5")));
+  day("grows to five", 5, [3, 4], () => type(shown(`helm upgrade quorate ${CHART} --reuse-values --set replicas=5`)));
 
   day("keeps its secret, its size and its pods at helm upgrade", 5, [], async () => {
     const state = "kubectl get secret/quorate-join statefulset/quorate -o jsonpath='{..data} {..metadata.generation}'";
@@ -136,8 +131,21 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     assert.match(await type(rendered, 1), /field is immutable/);
   });
 
-  day("shrinks to three", 3, [], () => scale(3));
-  day("shrinks to one", 1, [], () => scale(1));
+  day("keeps its size at a rollback of that upgrade", 5, [], () => type(shown("helm rollback quorate")));
+
+  day("shrinks to three by kubectl, which an upgrade and its rollback do not undo", 3, [], async () => {
+    await scale(3);
+    const upgrade = `helm upgrade quorate ${CHART} --reuse-values`;
+    assert.match(await type(upgrade), /replicas is 5, but the StatefulSet was scaled to 3/);
+    await type(`${upgrade}; helm rollback quorate`);
+  });
+
+  day("shrinks to one by Helm, which has to be told to override kubectl since version 4", 1, [], async () => {
+    const upgrade = `helm upgrade quorate ${CHART} --reuse-values --set replicas=1`;
+    if (without("helm 4.0")) return type(upgrade);
+    assert.match(await type(upgrade, 1), /conflict.*\.spec\.replicas/);
+    return type(`${upgrade} ${shown("--force-conflicts")}`);
+  });
   day("grows again, on the volumes of members that have left", 3, [1, 2], () => scale(3));
 
   day("takes a pod back that was killed, at another address", 3, [], () =>

@@ -3,7 +3,7 @@ image: quorate
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# How many members there are. Without a number an installation has 3, and an upgrade keeps what `kubectl scale` has set.
+# How many members there are. Without a number an installation has 3, and an upgrade keeps the number that it finds.
 replicas: null
 
 clients:
@@ -20,13 +20,20 @@ existingSecret: ""
 env: {}
 # Variables from Secrets, such as the AWS_* for ETCD_BACKUP_TO: [{ secretRef: { name: s3-keys } }]
 envFrom: []
+# Variables as a container lists them, for those that need valueFrom.
+extraEnv: []
+# Further volumes of the pods, such as a CA bundle: [{ name: ca, configMap: { name: s3-ca } }]
+extraVolumes: []
+# Where the members see them: [{ name: ca, mountPath: /etc/s3-ca }]. /tmp is an emptyDir unless you mount a volume there.
+extraVolumeMounts: []
 
 # Members are known by their names in this domain, so it cannot be changed later.
 clusterDomain: cluster.local
 
 storage:
-  # The database may take 4 GiB (--quota-backend-bytes and --history-limit-bytes), as much again for a snapshot, and the log some.
-  size: 10Gi
+  # Without a size an installation has 24Gi, and an upgrade keeps the size that it finds. Kubernetes rejects a change of it.
+  # Allow six times the sum of --quota-backend-bytes and --history-limit-bytes, which is 4 GiB by default (docs/service.md).
+  size: ""
   # Without a name: the default class.
   className: ""
 
@@ -40,3 +47,13 @@ nodeSelector: {}
 tolerations: []
 podAnnotations: {}
 priorityClassName: ""
+serviceAccountAnnotations: {}
+
+# Overrides fields of the pods' securityContext. runAsUser, runAsGroup and fsGroup are 2379, except on OpenShift, which assigns them.
+# "auto" leaves a field out.
+podSecurityContext: {}
+
+# A pod that is told to stop keeps serving while the quorum needs it, for at most this long: 30 days.
+terminationGracePeriodSeconds: 2592000
+# An upgrade fails if it would cost the quorum by restarting a pod of an earlier chart, which does not wait. With true it goes ahead.
+skipQuorumCheck: false

@@ -17,8 +17,58 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 
-{{/* An upgrade that went back to a number of the chart's own would remove the members that `kubectl scale` has added. */}}
+{{/*
+The number of replicas: the value `replicas` when it changes, and else what the StatefulSet has, so that an upgrade does not undo
+`kubectl scale`. The field cannot be left out instead, because Kubernetes would then set it to 1.
+*/}}
 {{- define "quorate.replicas" -}}
 {{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.name" .) -}}
-{{- .Values.replicas | default (dig "spec" "replicas" 3 $present) -}}
+{{- $lastValue := dig "metadata" "annotations" "quorate/replicas-value" "" $present -}}
+{{- $changedValue := eq (toString .Values.replicas) $lastValue | ternary 0 .Values.replicas -}}
+{{- $changedValue | default (dig "spec" "replicas" 3 $present) -}}
+{{- end -}}
+
+{{/* Kubernetes rejects a change of volumeClaimTemplates, so an upgrade keeps the size with which the release was installed. */}}
+{{- define "quorate.storageSize" -}}
+{{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.name" .) -}}
+{{- $claim := dig "spec" "volumeClaimTemplates" (list dict) $present | first -}}
+{{- .Values.storage.size | default (dig "spec" "resources" "requests" "storage" "24Gi" $claim) -}}
+{{- end -}}
+
+{{/*
+OpenShift's restricted SCC assigns the ids itself, and rejects pods that name others. Members write files for their own user only, so
+the kubelet has to open them to the fsGroup at each start: with OnRootMismatch a new user in the same group could not read them.
+*/}}
+{{- define "quorate.podSecurityContext" -}}
+{{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") "fsGroupChangePolicy" "Always" -}}
+{{- if not (.Capabilities.APIVersions.Has "security.openshift.io/v1") -}}
+{{- $context = merge $context (dict "runAsUser" 2379 "runAsGroup" 2379 "fsGroup" 2379) -}}
+{{- end -}}
+{{- range $key, $value := .Values.podSecurityContext -}}
+{{- $_ := set $context $key $value -}}
+{{- if eq (toString $value) "auto" }}{{ $_ := unset $context $key }}{{ end -}}
+{{- end -}}
+{{- toJson $context -}}
+{{- end -}}
+
+{{/*
+The controller replaces the highest ordinal first, whatever the state of the others. A pod with ETCD_KEEP_QUORUM delays its stop if need
+be. A pod of an earlier chart does not, so this is the only place at which its replacement can be prevented.
+*/}}
+{{- define "quorate.checkQuorum" -}}
+{{- $name := include "quorate.name" . -}}
+{{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $count := dig "spec" "replicas" 0 $present | int -}}
+{{- $ready := dig "status" "readyReplicas" 0 $present | int -}}
+{{- if and (not .Values.skipQuorumCheck) (lt $ready $count) (eq $ready (div $count 2 | add1 | int)) -}}
+{{- $lastName := printf "%s-%d" $name (sub $count 1) -}}
+{{- $last := lookup "v1" "Pod" .Release.Namespace $lastName -}}
+{{- $isReady := false -}}
+{{- range dig "status" "conditions" list $last -}}
+{{- if and (eq .type "Ready") (eq .status "True") }}{{ $isReady = true }}{{ end -}}
+{{- end -}}
+{{- if and $isReady (not (toJson $last.spec | contains "ETCD_KEEP_QUORUM")) -}}
+{{- fail (printf "only %d of %d members are ready, and this upgrade would cost the quorum by restarting %s, a pod of an earlier chart. Upgrade when all pods are ready, or accept the outage with --set skipQuorumCheck=true" $ready $count $lastName) -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}

@@ -2,15 +2,19 @@
 {{- $service := printf "%s.%s" $name .Release.Namespace -}}
 {{- $names := list $name $service (printf "%s.svc" $service) (printf "%s.svc.%s" $service .Values.clusterDomain) -}}
 {{- $members := printf "%s-members.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain -}}
+{{- include "quorate.checkQuorum" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
+  {{- with .Values.replicas }}
+  annotations: { quorate/replicas-value: {{ quote . }} }
+  {{- end }}
 spec:
   serviceName: {{ $name }}-members
   replicas: {{ include "quorate.replicas" . }}
-  # All start at once, since the first would wait for a second. Updates still go one by one, and wait until each is ready again.
+  # All start at once, since the first would wait for a second. Updates go one by one, but do not wait for a lower ordinal that is down.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
@@ -24,8 +28,10 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       enableServiceLinks: false
-      # Members that are scaled away leave the cluster one after the other before they end.
-      terminationGracePeriodSeconds: 60
+      # A member stops within seconds, unless the quorum needs it (ETCD_KEEP_QUORUM). This limits that wait.
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 2592000 | int }}
+      # Process 1 ignores SIGTERM until it has a handler, and would then run for the whole grace period. This makes it the pause container.
+      shareProcessNamespace: true
       {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" "affinity" }}
       {{- with get $.Values $key }}
       {{ $key }}: {{ toJson . }}
@@ -41,13 +47,7 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "quorate.selector" . | nindent 20 }}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 2379
-        runAsGroup: 2379
-        fsGroup: 2379
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+      securityContext: {{ include "quorate.podSecurityContext" . }}
       containers:
         - name: quorate
           image: {{ .Values.image | quote }}
@@ -70,6 +70,8 @@ spec:
                 configMapKeyRef: { name: {{ $name }}-join, key: count }
             - name: ETCD_FOLLOW_STATEFUL_SET
               value: "true"
+            - name: ETCD_KEEP_QUORUM
+              value: "true"
             {{- if .Values.clients.tls }}
             - name: ETCD_CERTIFICATE_NAMES
               value: {{ concat $names .Values.clients.names | join "," | quote }}
@@ -88,6 +90,9 @@ spec:
               {{- /* Helm would write a large number as 8.589934592e+09. */}}
               value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
             {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
@@ -98,10 +103,12 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 120
+            terminationGracePeriodSeconds: 60
           livenessProbe:
             httpGet: { path: /livez, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           # Includes a read that needs the leader and a majority, so an update goes on only when the member is back among them.
           readinessProbe:
             httpGet: { path: /readyz, port: metrics }
@@ -114,6 +121,19 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/quorate }
+            {{- $mountsTmp := false }}
+            {{- range .Values.extraVolumeMounts }}
+            {{- $mountsTmp = or $mountsTmp (eq (clean .mountPath) "/tmp") }}
+            - {{ toJson . }}
+            {{- end }}
+            {{- if not $mountsTmp }}
+            - { name: quorate-tmp, mountPath: /tmp }
+            {{- end }}
+      volumes:
+        - { name: quorate-tmp, emptyDir: {} }
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
   # Kubernetes keeps the volumes of pods that are scaled away. If it deleted them, scaling to 0 would delete the cluster.
   volumeClaimTemplates:
     - metadata:
@@ -123,4 +143,4 @@ spec:
         {{- with .Values.storage.className }}
         storageClassName: {{ quote . }}
         {{- end }}
-        resources: { requests: { storage: {{ .Values.storage.size | quote }} } }
+        resources: { requests: { storage: {{ include "quorate.storageSize" . | quote }} } }
