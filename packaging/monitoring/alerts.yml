@@ -190,6 +190,20 @@ groups:
         annotations:
           summary: "The history of {{ $labels.job }} has {{ $value | humanizePercentage }} of its limit."
           description: quorate space
+      - alert: QuorateVolumeNearlyFull
+        expr: quorate_volume_room_bytes < clamp_max(quorate_volume_size_bytes / 10, 2^30)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.volume }} volume of {{ $labels.instance }} is nearly full."
+          description: quorate cluster status; quorate space
+      - alert: QuorateVolumeFull
+        expr: quorate_volume_room_bytes < 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.volume }} volume of {{ $labels.instance }} has only its reserve left, which raises NOSPACE."
+          description: quorate cluster status; quorate space
       - alert: QuorateBackupOverdue
         expr: >-
           time() - max by (cluster, namespace, job) (quorate_backup_last_success_timestamp_seconds)

@@ -55,6 +55,7 @@ const VANISHES: Samples = { ...FAILS, up: "1+0x10 stale" };
 const OBSERVER: Samples = { quorate_is_observer: 1 };
 const OBSERVER_FAILS: Samples = { ...FAILS, quorate_is_observer: "1+0x10 stale" };
 const RESTARTS: Samples = { up: `1+0x${MINUTES - 1} 0`, quorate_is_observer: `0+0x${MINUTES - 1} stale` };
+const ROOM = 'quorate_volume_room_bytes{volume="data"}';
 const ELECTIONS: Samples = { etcd_server_leader_changes_seen_total: rising(0, 1) };
 const roundTrips = (from: number, to: number): Samples =>
   histogram("etcd_network_peer_round_trip_time_seconds", from, to, 'To="b",');
@@ -139,6 +140,13 @@ const CASES: readonly Case[] = [
     labels: null,
     value: "90%",
   },
+  {
+    alert: "QuorateVolumeNearlyFull",
+    fires: { [ROOM]: 99 },
+    quiet: [{ [ROOM]: 100 }, { [ROOM]: 2 ** 30, 'quorate_volume_size_bytes{volume="data"}': 2 ** 40 }],
+    labels: { volume: "data" },
+  },
+  limit("QuorateVolumeFull", ROOM, [-1, 0], { labels: { volume: "data" } }),
   limit("QuorateBackupOverdue", "quorate_backup_last_success_timestamp_seconds", [0, 2400], { labels: null }),
   {
     alert: "QuorateBackupFailed",

@@ -60,6 +60,8 @@ export const HEALTHY: Samples = {
   quorate_history_bytes: 100,
   quorate_history_limit_bytes: 1000,
   quorate_disk_bytes: 100,
+  'quorate_volume_size_bytes{volume="data"}': 1000,
+  'quorate_volume_room_bytes{volume="data"}': 500,
   quorate_backup_last_success_timestamp_seconds: rising(0, 60),
   quorate_backup_interval_seconds: 600,
   quorate_backup_failures_total: 0,
