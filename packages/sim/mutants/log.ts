@@ -174,7 +174,7 @@ export const LOG: readonly KnownFault[] = [
     id: "WA-18",
     fault: "A mark releases all full segments, also those with entries that the database does not have yet.",
     losesData: true,
-    edits: [{ file: WAL, find: " && this.#closed[0]!.lastIndex < index) {", put: ") {" }],
+    edits: [{ file: WAL, find: " && this.#closed[0]!.lastIndex < index;", put: ";" }],
   },
   {
     id: "log-never-released",

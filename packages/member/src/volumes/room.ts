@@ -49,6 +49,11 @@ export function rewriteBytesOf(space: VolumeSpace, holdings: Holdings): number {
   return Math.min(Math.max(fileBytes, FILE_UNITS_MIN * unitBytes), FILE_UNITS_MAX * unitBytes);
 }
 
+/** Bytes of entries that use this much room up: the margin for a rewrite grows with the database. */
+export function entryBytesIn(roomBytes: number): number {
+  return roomBytes / (1 + FILE_SHARE);
+}
+
 /** `wal` is null if the WAL lies on the volume of the data directory. Figures are infinite for a volume without a size. */
 export function reportsOf(data: VolumeSpace, wal: VolumeSpace | null, holdings: Holdings): VolumeReport[] {
   const walGrowthBytes = Math.max(0, WAL_SEGMENTS * holdings.segmentBytes - holdings.walBytes);

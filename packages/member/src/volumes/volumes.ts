@@ -18,7 +18,7 @@ import type { Wal } from "@quorate/wal";
 import { type Clock, type Disk, isNoSpace, type Log, throwIfBroken, type VolumeSpace } from "@quorate/world";
 import type { StateMachine } from "../state/state-machine.ts";
 import { ReserveFile } from "./reserve-file.ts";
-import { type Holdings, reportsOf, rewriteBytesOf, unitBytesOf, WAL_SEGMENTS } from "./room.ts";
+import { entryBytesIn, type Holdings, reportsOf, rewriteBytesOf, unitBytesOf, WAL_SEGMENTS } from "./room.ts";
 
 /** Where a member's files lie. */
 export interface VolumePlaces {
@@ -199,7 +199,7 @@ export class Volumes {
     this.#reports = reports.filter(({ totalBytes }) => Number.isFinite(totalBytes));
     const leastBytes = Math.min(...reports.map(({ roomBytes }) => roomBytes));
     // Entries use up the room of the database's volume only: the WAL stays within its segments.
-    this.roomBytes = leastBytes < 0 ? leastBytes : ofData.roomBytes;
+    this.roomBytes = leastBytes < 0 ? leastBytes : entryBytesIn(ofData.roomBytes);
     this.measuredIndex = moment.appliedIndex;
     this.#unitBytes = unitBytesOf(data, moment);
     this.#dueAtBytes = moment.walWrittenBytes + Math.max(leastBytes / MEASUREMENTS_PER_ROOM, this.#unitBytes / 4);
