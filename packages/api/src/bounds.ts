@@ -2,7 +2,7 @@
  * Bounds on how old the answer to a read may be: the metadata by which a call sets them and is told its age, and how their values
  * are written. They are Quorate's own, and etcd ignores them. Members, the gateway and commands all read the values here.
  */
-import { formatDuration, mayMeanMonths, parseDurationMs } from "@quorate/world";
+import { formatDuration, parseDurationMs } from "@quorate/world";
 
 /** The answer has every write that was confirmed to anybody this long before the request arrived. A Go duration, such as `2s`. */
 export const MAX_AGE = "quorate-max-age";
@@ -22,7 +22,6 @@ export interface Bound {
 
 /** Milliseconds, or what is wrong with the text, as the rest of a sentence that begins with the name under which it was given. */
 export function parseMaxAge(text: string): number | string {
-  if (mayMeanMonths(text)) return "has the unit M, which may mean months or minutes: write m for minutes";
   const typed = text.replaceAll(" ", "").toLowerCase();
   const ms = parseDurationMs(typed);
   if (ms !== null) return ms >= 0 ? ms : "must not be negative";

@@ -101,8 +101,7 @@ test("a mistake in a call rejects it and says what is expected", async () => {
   for (const [call, message] of calls) await assert.rejects(call, message);
 });
 
-test("a duration in capitals is read, unless its M may mean months", () => {
-  const read = ["10S", "1H30M", "1M30S", "5MS"].map((text) => durationMs(text, "ttl"));
-  assert.deepEqual(read, [10_000, 5_400_000, 90_000, 5]);
-  assert.throws(() => durationMs("1M", "ttl"), /^RangeError: ttl is "1M": M may mean months or minutes/);
+test("a duration in capitals is read, with M for minutes", () => {
+  const read = ["10S", "1H30M", "1M30S", "5MS", "5M"].map((text) => durationMs(text, "ttl"));
+  assert.deepEqual(read, [10_000, 5_400_000, 90_000, 5, 300_000]);
 });

@@ -3,7 +3,7 @@
  * else: to etcd, a negative revision is now.
  */
 import type { Bound } from "@quorate/api";
-import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/world";
+import { parseDurationMs } from "@quorate/world";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { CallLimits } from "../cluster/unary-call.ts";
 import { pause } from "../cluster/waits.ts";
@@ -107,9 +107,6 @@ export type Duration = number | string;
 
 /** The duration in milliseconds. Throws RangeError if it is none; `what` names it. */
 export function durationMs(duration: Duration, what: string): number {
-  if (typeof duration === "string" && mayMeanMonths(duration)) {
-    throw new RangeError(`${what} is ${JSON.stringify(duration)}: ${MONTHS_OR_MINUTES}`);
-  }
   const ms = typeof duration === "string" ? parseMs(duration.trim().toLowerCase()) : duration;
   if (typeof ms === "number" && ms >= 0) return ms;
   const shown = typeof duration === "string" ? JSON.stringify(duration) : String(duration);

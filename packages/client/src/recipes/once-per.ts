@@ -57,6 +57,9 @@ export async function oncePer<Result>(
 ): Promise<OncePerResult<Result>> {
   const periodMs = durationMs(period, "period");
   if (periodMs < PERIOD_LEAST_MS) throw new RangeError(`period is ${JSON.stringify(period)}: take a second at least`);
+  if (typeof period === "string" && MONTHS.test(period)) {
+    throw new RangeError(`period is ${JSON.stringify(period)}: write "1m" for a minute, and "30d" for a month`);
+  }
   // The period is that in which the call began. Its turn may come in a later one.
   const book = new Book(store, name, periodMs, store.core.cluster.world.clock.wallMs());
   const { signal, timeout } = options;
@@ -78,6 +81,8 @@ export async function oncePer<Result>(
 }
 
 const CLOSE_MS = 3000;
+/** What other programs take for months would be minutes. */
+const MONTHS = /\dM(?!s)/;
 
 /** What is remembered of the last run, for a start at `askedMs`. */
 class Book {

@@ -176,7 +176,6 @@ test("what is no bound is refused with what to write", async () => {
   };
   assert.match(refusal({ [MAX_AGE]: "2" }), /quorate-max-age needs a unit, such as 2s or 2ms/);
   assert.match(refusal({ [MAX_AGE]: "-1s" }), /must not be negative/);
-  assert.match(refusal({ [MAX_AGE]: "1M" }), /may mean months or minutes/);
   assert.match(refusal({ [MAX_AGE]: "" }), /must be a duration/);
   for (const text of ["", "-1", "1e3", "9007199254740992"]) assert.match(refusal({ [MIN_REVISION]: text }), /whole/);
   const typed = read(machine, { [MAX_AGE]: "2 S", [MIN_REVISION]: " 1" });
