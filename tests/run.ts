@@ -31,7 +31,8 @@ import { BESIDE_THE_CODE, testFiles } from "./selection.ts";
 /** Found in the text of each file that starts processes or threads, or measures its own process. */
 const APART = /"node:(child_process|worker_threads)"|\/harness\/|process\.(memoryUsage|cpuUsage)/;
 /** Short files that last long: what they try stands elsewhere, or takes its time. */
-const LONG = "tests/{differential,etcdctl-alike,examples,manual,days/*,faults/*,kubernetes/{rollout,scaling},upgrades/*}.test.ts";
+const LONG =
+  "{tests/{differential,etcdctl-alike,examples,kill,manual,stored-data,days/*,faults/*,kubernetes/{rollout,scaling},upgrades/*},packages/sim/mutants/commands}.test.ts";
 
 /**
  * So many files run at once beyond one for each core: processes also wait for each other, for timers and for the disk. With more,
