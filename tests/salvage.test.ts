@@ -247,3 +247,28 @@ test("of several members' directories an intact one is preferred to a salvage th
     const { stdout, stderr } = await rescue(first, dataOf(second), "--dry-run");
     assert.match(stdout, new RegExp(`begin a new cluster of \\S+ with ${dataOf(second)}`), stdout + stderr);
   }));
+
+test("a salvage that lacks a few keys is preferred to the intact directory of a member that lags", () =>
+  withCluster({ size: 3 }, async (cluster) => {
+    const [first, second, lagging] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+    await lagging.end("SIGTERM");
+    await first.untilHealthy();
+    await fill(first);
+    await Promise.all([first, second].map((member) => member.end("SIGKILL")));
+    corrupt(first, zeroBytes);
+    const segment = join(dataOf(first), "member/wal/0000000000000001.wal");
+    const bytes = readFileSync(segment);
+    const at = bytes.indexOf("key/0000");
+    writeFileSync(segment, bytes.fill(0, at, at + 8));
+
+    await lagging.start();
+    await until("the rescue asks for the lagging member's directory", async () =>
+      (await rescue(first, "--dry-run")).stderr.includes("an intact but older copy: stop it"),
+    );
+    await lagging.end("SIGTERM");
+    const { stdout, stderr } = await rescue(first, dataOf(lagging), "--yes");
+    assert.match(stdout, /The salvage is incomplete/, stdout + stderr);
+    await first.start();
+    await first.untilHealthy();
+    assert.equal(await first.calls.get(keyAt(KEY_COUNT - 1)), valueAt(KEY_COUNT - 1));
+  }));

@@ -6,7 +6,7 @@
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { arithmetic, hasMajority } from "@quorate/health";
+import { arithmetic, compareEnds, hasMajority } from "@quorate/health";
 import type { Member } from "@quorate/membership";
 import type { Copy, Roster, SalvagedCopy, Sighting } from "@quorate/server/recovery";
 import { pause, Refusal, say } from "./consent.ts";
@@ -62,9 +62,11 @@ export async function rescue(here: Here, paths: readonly string[]): Promise<void
   const chosen = salvaged.find((copy) => copy === best);
   const whole = chosen?.loss ? running.find(hasWholeDatabase) : undefined;
   if (whole !== undefined) {
-    throw new Refusal(
-      `${memberName(whole.member)} at ${whole.url} runs, and has an intact copy: run this command on its machine`,
-    );
+    const advice =
+      compareEnds(whole.report!.lastEntry!, best.lastEntry) < 0
+        ? "an intact but older copy: stop it, and name a copy of its data directory behind this command"
+        : "an intact copy: run this command on its machine";
+    throw new Refusal(`${memberName(whole.member)} at ${whole.url} runs, and has ${advice}`);
   }
   const founding = foundingOf(here, { by: "rescue", copy: best, old }, running, copies);
   if (!here.isRunning && running.length === 0) {
@@ -119,7 +121,7 @@ interface Copies {
   readonly salvaged: SalvagedCopy[];
 }
 
-/** A salvage that has lost something is used only if no other member's data is intact. Rejects with {@link Refusal}. */
+/** A salvage that has lost something is used only if no other member's data is intact and as new. Rejects with {@link Refusal}. */
 async function readCopies(here: Here, otherPaths: readonly string[]): Promise<Copies> {
   const { site } = here;
   // Only here: completing a command in a shell loads this file.
@@ -141,9 +143,14 @@ async function readCopies(here: Here, otherPaths: readonly string[]): Promise<Co
   }
   const own = [...intact, ...salvaged].find(({ path }) => path === site.config.dataDirectory) ?? null;
   const complete = [...intact, ...salvaged.filter(({ loss }) => loss === null)];
-  const incomplete = salvaged.filter(({ loss, path, roster }) => {
-    // An earlier copy of the same member's directory is a backup, on which the salvage builds.
-    const better = complete.find((copy) => copy.roster !== null && copy.roster.memberId !== roster?.memberId);
+  const incomplete = salvaged.filter(({ loss, path, roster, lastEntry }) => {
+    // An earlier copy of the same member's directory is a backup, on which the salvage builds. So is that of a member that lags.
+    const better = complete.find(
+      (copy) =>
+        copy.roster !== null &&
+        copy.roster.memberId !== roster?.memberId &&
+        compareEnds(copy.lastEntry, lastEntry) >= 0,
+    );
     if (loss !== null && better !== undefined) say(`${path} is left out, because ${better.path} has lost nothing.`);
     return loss !== null && better === undefined;
   });
