@@ -37,7 +37,8 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: quorate }
 ---
-# Members read how many of them there should be, and nothing else. By that they tell a shutdown of all pods from a rollout.
+# Members read how many of them there should be, and whether their namespace is being deleted.
+# By that they tell a shutdown of all pods from a rollout.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -53,6 +54,10 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets/scale]
     resourceNames: [quorate]
+    verbs: [get]
+  # A Role grants this for its own namespace only.
+  - apiGroups: [""]
+    resources: [namespaces]
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

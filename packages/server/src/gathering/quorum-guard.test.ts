@@ -16,12 +16,14 @@ class Cluster {
   readonly running: Set<number>;
   readonly unguarded: Set<number> = new Set();
   hasLeader = true;
+  isNamespaceTerminating = false;
   readonly guards: readonly QuorumGuard[];
   readonly #world: ManualWorld = new ManualWorld();
 
   constructor(t: TestContext, size: number, seed = 1) {
     this.replicas = size;
     t.mock.method(StatefulSet.prototype, "replicas", async () => this.replicas);
+    t.mock.method(StatefulSet.prototype, "isNamespaceTerminating", async () => this.isNamespaceTerminating);
     const voters = Array.from({ length: size }, (_, at) => ({ id: BigInt(at), name: `db-${at}`, peerUrls: [] }));
     this.running = new Set(voters.keys());
     const world = { clock: this.#world, timers: this.#world, random: new SeededRandom(seed), log: silentLog };
@@ -113,6 +115,15 @@ test("all stop when the StatefulSet is scaled to 0 while they wait", async (t) =
   assert.deepEqual(await cluster.settled(), [1, 2]);
   cluster.replicas = 0;
   assert.deepEqual(await cluster.settled(), []);
+});
+
+test("all stop when their namespace is deleted, although the StatefulSet keeps its replicas", async (t) => {
+  for (const size of [3, 5]) {
+    const cluster = new Cluster(t, size);
+    cluster.isNamespaceTerminating = true;
+    cluster.terminate(...cluster.running);
+    assert.deepEqual(await cluster.settled(), []);
+  }
 });
 
 test("a member stops if there is no quorum to lose, but not if the quorum is lost while it waits", async (t) => {

@@ -71,7 +71,7 @@ export class QuorumGuard {
       if (isQuorumWithout([...others.values()])) return true;
       this.#state = "waiting";
     }
-    const replicas = (await this.#set.replicas()) ?? (this.#set.isDenied ? 0 : null);
+    const replicas = await this.#replicas();
     if (this.#hasNoQuorumToLose(startMs) || isWaitingUseless([...others.values()], replicas)) {
       this.#state = "stopping";
       return true;
@@ -108,6 +108,12 @@ export class QuorumGuard {
     if (this.#state === "stopping" || member.isStopping) tell("stopping");
     else this.#read((succeeded) => tell(succeeded ? this.#state : "down"));
     return true;
+  }
+
+  /** 0 if the StatefulSet or its namespace is deleted, and null if Kubernetes does not answer. */
+  async #replicas(): Promise<number | null> {
+    if (await this.#set.isNamespaceTerminating()) return 0;
+    return (await this.#set.replicas()) ?? (this.#set.isDenied ? 0 : null);
   }
 
   #hasNoQuorumToLose(nowMs: number): boolean {

@@ -1,4 +1,7 @@
-/** Asks Kubernetes how many replicas a pod's StatefulSet should have, as the pod's service account, which needs `get` on `statefulsets/scale`. */
+/**
+ * Asks Kubernetes how many replicas a pod's StatefulSet should have, and whether its namespace is being deleted. The pod's service account
+ * needs `get` on `statefulsets/scale` and on its own namespace.
+ */
 import { existsSync, readFileSync } from "node:fs";
 import type { Log, Timers } from "@quorate/world";
 import { readSmallBody } from "../peers/dialer.ts";
@@ -47,13 +50,35 @@ export class StatefulSet {
     }
   }
 
+  /**
+   * False if Kubernetes does not tell. The deletion of a namespace waits for its pods before it deletes anything else (KEP-5080), so the
+   * StatefulSet keeps its replicas although no pod can return.
+   */
+  async isNamespaceTerminating(): Promise<boolean> {
+    try {
+      const text = await this.#get((namespace) => `/api/v1/namespaces/${namespace}`);
+      return (JSON.parse(text) as { readonly status?: { readonly phase?: unknown } }).status?.phase === "Terminating";
+    } catch {
+      return false;
+    }
+  }
+
   #scale(): Promise<string> {
+    this.#isDenied = !process.env.KUBERNETES_SERVICE_HOST || !existsSync(`${ACCOUNT}/token`);
+    return this.#get(
+      (namespace) => `/apis/apps/v1/namespaces/${namespace}/statefulsets/${this.name}/scale`,
+      (status) => {
+        this.#isDenied = DENIALS.includes(status);
+      },
+    );
+  }
+
+  #get(pathIn: (namespace: string) => string, onStatus?: (status: number) => void): Promise<string> {
     const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port = "443" } = process.env;
-    this.#isDenied = !host || !existsSync(`${ACCOUNT}/token`);
     if (!host) throw new Error("KUBERNETES_SERVICE_HOST is not set, as it is in a pod");
     // Kubernetes replaces the token every hour.
     const read = (name: string): string => readFileSync(`${ACCOUNT}/${name}`, "utf8").trim();
-    const path = `/apis/apps/v1/namespaces/${read("namespace")}/statefulsets/${this.name}/scale`;
+    const path = pathIn(read("namespace"));
     const headers = { authorization: `Bearer ${read("token")}`, accept: "application/json" };
     const request = process
       .getBuiltinModule("node:https")
@@ -61,7 +86,7 @@ export class StatefulSet {
     const limit = this.#world.timers.after(ANSWER_MS, () => request.destroy(new Error("no answer in time")));
     return new Promise<string>((resolve, reject) => {
       request.on("error", reject).on("response", (response) => {
-        this.#isDenied = DENIALS.includes(response.statusCode ?? 0);
+        onStatus?.(response.statusCode ?? 0);
         readSmallBody(response, { silenceMs: ANSWER_MS }, (body) => {
           if (body !== null && response.statusCode === 200) resolve(body.toString("utf8"));
           else reject(new Error(`GET ${path} has the status ${response.statusCode} ${response.statusMessage}`));

@@ -1,5 +1,6 @@
 {{- $name := include "quorate.name" . -}}
-# Members read how many of them there should be, and nothing else. By that they tell a pod that is scaled away from one that restarts.
+# Members read how many of them there should be, and whether their namespace is being deleted.
+# By that they tell a pod that is scaled away from one that restarts.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -18,6 +19,10 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets/scale]
     resourceNames: [{{ $name }}]
+    verbs: [get]
+  # A Role grants this for its own namespace only.
+  - apiGroups: [""]
+    resources: [namespaces]
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
