@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from "@quorate/api/messages";
 import { DICTIONARY_BYTES_MAX } from "../packages/mvcc/src/storage/compression.ts";
-import { type ClusterMember, withCluster } from "./harness/cluster.ts";
+import { type ClusterMember, withCluster, withoutMounts } from "./harness/cluster.ts";
 import { CHEAP_PASSWORDS, type CommandEnd, runQuorate, until } from "./harness/processes.ts";
 
 const KEY_COUNT = 2000;
@@ -272,3 +272,17 @@ test("a salvage that lacks a few keys is preferred to the intact directory of a 
     await first.untilHealthy();
     assert.equal(await first.calls.get(keyAt(KEY_COUNT - 1)), valueAt(KEY_COUNT - 1));
   }));
+
+test("a salvage on a full volume asks for room, and then loses nothing", { skip: withoutMounts() }, () =>
+  withCluster({ size: 1 }, async ({ members: [member] }) => {
+    assert.ok(member !== undefined);
+    await fill(member);
+    await member.end("SIGKILL");
+    corrupt(member, flipBit);
+    member.limitDisk(100);
+    member.fillDisk();
+    assert.match((await rescue(member, "--yes")).stderr, /its salvage needs free space.*make room/);
+    member.freeDisk();
+    assert.match((await rescue(member, "--yes")).stdout, /No key, lease or user is lost.*The data is ready/s);
+  }),
+);

@@ -1,7 +1,7 @@
 /** The part of `quorate cluster rescue` that salvages corrupt data directories, with the help of intact copies and of backups. */
 import { byTime, notedPlace, openPlace } from "@quorate/server/backups";
 import { type Copy, isRunningIn, readRoster, type SalvagedCopy } from "@quorate/server/recovery";
-import { throwIfBroken } from "@quorate/world";
+import { isNoSpace, throwIfBroken } from "@quorate/world";
 import { findBackup } from "./backup-source.ts";
 import { Refusal, say } from "./consent.ts";
 import type { Here } from "./recovery-here.ts";
@@ -30,8 +30,8 @@ export async function corruptDirectoryAt({ site }: Here, path?: string): Promise
 }
 
 /**
- * Salvages the directory, and says how it went. Null if that fails, for want of space for example. Rejects with {@link Refusal} if a
- * snapshot among `intact` is of another history.
+ * Salvages the directory, and says how it went. Null if that fails. Rejects with {@link Refusal} if a snapshot among `intact` is of
+ * another history, or if space is lacking and `intact` has no member's directory: a snapshot lacks every write since it was taken.
  */
 export async function salvageAndTell(
   here: Here,
@@ -45,6 +45,11 @@ export async function salvageAndTell(
     copy = corrupt.salvage([...names.keys()]);
   } catch (error) {
     throwIfBug(error);
+    if (isNoSpace(error) && intact.every(({ roster }) => roster === null)) {
+      throw new Refusal(
+        `${directory} is corrupt, and its salvage needs free space for up to five copies of the database: make room, and run this command again (${(error as Error).message})`,
+      );
+    }
     say(`${directory} is left out, because it is corrupt and its salvage has failed: ${(error as Error).message}`);
     return null;
   }
