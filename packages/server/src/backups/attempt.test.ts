@@ -23,7 +23,7 @@ function attempt(t: TestContext, changed: Partial<Works>): { made: Promise<Made>
     ...changed,
   };
   const ask = async (_limitMs: number, kind: keyof Works, ...args: unknown[]): Promise<unknown> => {
-    steps.push(`${kind} ${backupOf(String(args.at(-1)))?.revision ?? ""}`.trim());
+    steps.push(`${kind} ${backupOf(String(args.findLast((arg) => typeof arg === "string")))?.revision ?? ""}`.trim());
     return (works[kind] as (() => unknown) | undefined)?.();
   };
   const viewpoint = { clusterId: "c1", revision: 3, nowMs: Date.UTC(2026, 0, 1, 3) };

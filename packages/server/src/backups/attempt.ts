@@ -60,7 +60,7 @@ export async function attemptBackup(parts: AttemptParts): Promise<Made> {
   try {
     const { path, snapshot, limitMs } = await triedSnapshot(parts, folder);
     const backup = await parts.record(snapshot, left);
-    await ask(limitMs, "put", config.place, path, backup.name);
+    await ask(limitMs, "put", config.place, path, backup.name, true);
     const after = await removeExpired(parts, [...left.filter(({ name }) => name !== backup.name), backup]);
     return { backup, listed: after.left, removalProblem: after.problem };
   } finally {

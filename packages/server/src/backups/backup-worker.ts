@@ -22,7 +22,8 @@ const WORKS: Works = {
     await appendDigest(path);
     return tryRestoring(path, expected);
   },
-  put: async (place, path, name) => (await openPlace(place)).put(path, name, progressReporter()),
+  put: async (place, path, name, wantsProgress) =>
+    (await openPlace(place)).put(path, name, wantsProgress ? progressReporter() : undefined),
   remove: async (place, name) => (await openPlace(place)).remove(name),
 };
 

@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Timers } from "@quorate/world";
-import { BackupWorkers } from "./worker-process.ts";
+import { FakeS3 } from "../testing/fake-s3.ts";
+import { BackupWorkers, type Order } from "./worker-process.ts";
 
 test("a worker that does not answer in time is given up, and the next one works", async () => {
   let timeIsUp = (): void => {};
@@ -21,4 +25,23 @@ test("a worker that does not answer in time is given up, and the next one works"
   const interrupted = list(import.meta.dirname);
   workers.stop();
   await assert.rejects(interrupted, { message: "the member stops" });
+});
+
+test("a member of an earlier release, whose files were upgraded under it, hears nothing before its backup is stored", async (t) => {
+  const s3 = await FakeS3.start(t);
+  const env = {
+    ...process.env,
+    AWS_ACCESS_KEY_ID: "id",
+    AWS_SECRET_ACCESS_KEY: "key",
+    AWS_ENDPOINT_URL_S3: s3.endpoint,
+  };
+  const worker = fork(new URL("./backup-worker.ts", import.meta.url), { env, execArgv: [] });
+  t.after(() => worker.kill("SIGKILL"));
+  const firstMessage = async (...args: unknown[]): Promise<unknown> => {
+    worker.send({ kind: "put", args: ["s3://vault", import.meta.filename, ...args] } satisfies Order);
+    return (await once(worker, "message"))[0];
+  };
+  assert.deepEqual(await firstMessage("earlier.db"), {});
+  assert.deepEqual(s3.objects.get("earlier.db"), readFileSync(import.meta.filename));
+  assert.deepEqual(await firstMessage("current.db", true), { isProgress: true });
 });

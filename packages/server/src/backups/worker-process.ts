@@ -18,7 +18,8 @@ export interface Works {
   prepare(place: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
   /** Makes a snapshot file of the database at `path`, and tries it. */
   try(path: string, expected: ExpectedHash): Promise<Verdict>;
-  put(place: string, path: string, name: string): Promise<void>;
+  /** A member of an earlier release takes any message for the answer, and sends no `wantsProgress`. */
+  put(place: string, path: string, name: string, wantsProgress?: boolean): Promise<void>;
   remove(place: string, name: string): Promise<void>;
 }
 
