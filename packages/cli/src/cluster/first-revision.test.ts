@@ -14,6 +14,13 @@ test("a member that runs tells the latest revision, and the new cluster begins a
   assert.equal(firstRevision({ copies: [{ revision: 7, writtenMs: NOW - YEAR }], reported: [90, 80] }, NOW), 1e9 + 90);
 });
 
+test("a restore into members that were started empty is ahead of a lost cluster that had been restored before", () => {
+  const backup = { revision: 20_000, writtenMs: NOW - 2 * HOUR };
+  const into = (...reported: number[]) => firstRevision({ copies: [backup], reported, backupRevision: 20_000 }, NOW);
+  assert.ok(into(1, 1, 1) > restored(NOW - HOUR, backup));
+  assert.equal(into(19_999, 20_000), 1e9 + 20_000);
+});
+
 test("with files alone the revision has at most 14 digits, whatever the clock shows", () => {
   const backup = { revision: 20_000, writtenMs: NOW - HOUR };
   assert.ok(restored(NOW, backup) < 1e13);

@@ -24,13 +24,15 @@ export interface KnownRevisions {
   readonly copies: readonly { readonly revision: number; readonly writtenMs: number }[];
   /** What the members that still run have reported. */
   readonly reported: readonly number[];
+  /** In a restore, the backup's revision. Members that are below it were started empty, and know nothing of the lost cluster. */
+  readonly backupRevision?: number;
 }
 
 /** `nowMs`: Unix time. */
-export function firstRevision({ copies, reported }: KnownRevisions, nowMs: number): number {
+export function firstRevision({ copies, reported, backupRevision = 0 }: KnownRevisions, nowMs: number): number {
   assert(copies.length > 0, "a new cluster begins with a copy");
   const latest = Math.max(...copies.map(({ revision }) => revision), ...reported);
-  if (reported.length > 0) return latest + MARGIN;
+  if (reported.some((revision) => revision >= backupRevision)) return latest + MARGIN;
   // A date before the counter's start is of no use, and may be none: archives and container images date their files 1970.
   const reachable = copies.map(
     ({ revision, writtenMs }) =>

@@ -60,7 +60,8 @@ export function foundingOf(
     }))
     .filter(({ peerUrls: [url] }) => !able.some((member) => member.peerUrls.includes(url!)));
   const reported = running.flatMap(({ report }) => report?.revision ?? []);
-  const revision = firstRevision({ copies: [copy, ...read], reported }, Date.now());
+  const backupRevision = given.by === "restore" ? copy.revision : 0;
+  const revision = firstRevision({ copies: [copy, ...read], reported, backupRevision }, Date.now());
   const along = [...able.filter((each) => !isObserver(each)), ...stopped].filter(isOther);
   return { ...given, old, own, others: read, along, revision };
 }
