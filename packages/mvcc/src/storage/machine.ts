@@ -46,6 +46,11 @@ export interface WriterSetup {
   readonly manifestBytes: number;
   /** The size at which a file is sealed; the limits of tidying follow from it. */
   readonly fileBytes: number;
+  /**
+   * The caller knows that a commit's report with an obstacle means that nothing was committed. A member of an earlier release does not, and
+   * starts this writer if its files were upgraded under it. Without this, a commit that lacks space fails.
+   */
+  readonly retriesCommits?: boolean;
 }
 
 export type WriterRequest =

@@ -12,6 +12,7 @@ import { collect, Rng, recordBytes } from "../backend/testing/records.ts";
 import { bucketsOf, record, snapshotSuite, writeSnapshot } from "../backend/testing/snapshot-suite.ts";
 import { batchOf, close, commit, defragment, dropsOf, storageSuite } from "../backend/testing/storage-suite.ts";
 import type { RevisionStorage } from "./revision-storage.ts";
+import { StorageWriter } from "./storage-writer.ts";
 import { DIRECTORY, SimulatedStorages } from "./testing/simulated-storages.ts";
 
 storageSuite("RevisionStorage with small files", () => {
@@ -219,6 +220,21 @@ test("whichever write of a commit lacks space, the same storage commits it later
     }
     assert.ok(isHit || failAt > 5, "the commit has many writes");
   }
+});
+
+test("a caller of an earlier release is told that a commit without space has failed", async (t) => {
+  const storages = new SimulatedStorages(1);
+  const { disk } = storages;
+  const answers = t.mock.method(StorageWriter.prototype, "answer");
+  const storage = storages.open();
+  disk.capacityBytes = 400_000;
+  await assert.rejects(fill(storage, 2, 1000), { kind: "StorageFull" });
+  const { arguments: request, result } = answers.mock.calls.find((call) => call.arguments[0].kind === "commit")!;
+  await close(storage);
+  assert.ok(result !== undefined && result.kind !== "failed");
+  const setup = { directory: DIRECTORY, manifestBytes: result.manifestBytes, fileBytes: 16 * 1024 };
+  const answer = new StorageWriter({ disk, freeBytes: () => Number.POSITIVE_INFINITY }, setup).answer(...request);
+  assert.equal(answer.kind === "failed" && answer.problem.code, "ENOSPC");
 });
 
 test("a sync that lacks space is never tried again", async () => {

@@ -334,7 +334,12 @@ export class RevisionStorage implements Storage {
   /** `answered` gets null if the request has failed, and the storage with it. */
   #ask(request: WriterRequest, answered: (report: WriterReport | null) => void): void {
     const { machine, directory, fileBytes = FILE_BYTES } = this.#options;
-    this.#writer ??= machine.startWriter({ directory, manifestBytes: this.#manifestBytes, fileBytes });
+    this.#writer ??= machine.startWriter({
+      directory,
+      manifestBytes: this.#manifestBytes,
+      fileBytes,
+      retriesCommits: true,
+    });
     this.#isBusy = true;
     this.#writer.ask(request, (answer) => {
       if (answer.kind === "failed" && this.#noticesRottenManifest(answer.problem)) return this.#resume(() => {});

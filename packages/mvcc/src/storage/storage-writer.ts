@@ -93,7 +93,7 @@ export class StorageWriter {
       if (request.kind === "commit") this.#rejected = null;
       return database.answer(request);
     } catch (error) {
-      if (!(error instanceof OutOfSpace)) throw error;
+      if (!(error instanceof OutOfSpace) || (request.kind === "commit" && !this.#setup.retriesCommits)) throw error;
       const problem = problemOf(error);
       this.#database = null;
       this.#database = database.rollBack(request.kind === "commit");
