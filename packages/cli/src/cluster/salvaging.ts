@@ -31,7 +31,7 @@ export async function corruptDirectoryAt({ site }: Here, path?: string): Promise
 
 /**
  * Salvages the directory, and says how it went. Null if that fails. Rejects with {@link Refusal} if a snapshot among `intact` is of
- * another history, or if space is lacking and `intact` has no member's directory: a snapshot lacks every write since it was taken.
+ * another history, or if space is lacking: the other copies may be older, and the rescue would lose the writes since.
  */
 export async function salvageAndTell(
   here: Here,
@@ -45,7 +45,7 @@ export async function salvageAndTell(
     copy = corrupt.salvage([...names.keys()]);
   } catch (error) {
     throwIfBug(error);
-    if (isNoSpace(error) && intact.every(({ roster }) => roster === null)) {
+    if (isNoSpace(error)) {
       throw new Refusal(
         `${directory} is corrupt, and its salvage needs free space for up to five copies of the database: make room, and run this command again (${(error as Error).message})`,
       );
