@@ -6,15 +6,19 @@ import { writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 import { workAlone } from "../world/main-thread.ts";
 import { openPlace } from "./index.ts";
+import type { Backup } from "./names.ts";
 import { isRecorded } from "./series.ts";
 import type { Answer, Order, Works } from "./worker-process.ts";
 
 const WORKS: Works = {
   list: async (place) => (await openPlace(place)).list(),
-  prepare: async (place, clusterId, records = []) => {
+  prepare: async (place, clusterId, records) => {
     const opened = await openPlace(place);
-    await opened.prepare(clusterId, Date.now(), (backup) => isRecorded(backup, records));
-    return opened.list();
+    const isOwn = (backup: Backup): boolean =>
+      records === undefined ? backup.series === "" : isRecorded(backup, records);
+    await opened.prepare(clusterId, Date.now(), isOwn);
+    // A member of an earlier release expires every listed backup with its cluster's id.
+    return (await opened.list()).filter((backup) => records !== undefined || isOwn(backup));
   },
   try: async (path, expected) => {
     const { appendDigest, tryRestoring } = await import("./trial.ts");
