@@ -121,7 +121,7 @@ function monthMsFrom(midnight: number): number {
   return Date.UTC(date.getUTCFullYear(), date.getUTCMonth() + 1) - midnight;
 }
 
-/** Of "+1", "+01", "+0100" or "+01:00"; null if it is out of range. */
+/** The milliseconds of an offset such as "+1", "+01", "+0100" or "+01:00"; null if it is out of range. */
 function offsetMsOf(offset: string): number | null {
   const [, sign, hours, minutes = 0] = /^([+-])(\d\d?)(?::?(\d\d))?$/.exec(offset)!;
   if (Number(hours) > 14 || Number(minutes) > 59) return null;

@@ -10,7 +10,7 @@ export interface MemberFiles {
   readonly database: DatabaseFiles;
   readonly log: LogReading;
   readonly checkpoint: ReturnType<typeof readIndexCheckpoint>;
-  /** Of all three. */
+  /** The corruptions of all these files. */
   readonly corruptions: readonly Corruption[];
 }
 

@@ -56,7 +56,7 @@ export function originOfRequest(bytes: Uint8Array, start: number, end: number): 
 export class Alarms {
   readonly #table: AlarmTable;
   #raised: AlarmMember[] = [];
-  /** Of the NOSPACE alarms, by member. */
+  /** The origins of the NOSPACE alarms, by member. */
   readonly #origins = new Map<bigint, AlarmOrigin>();
 
   constructor(table: AlarmTable) {
