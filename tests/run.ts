@@ -64,7 +64,8 @@ const apart = flags.quick ? [] : paths.filter((path) => !mayShare(path)).sort((a
 const directory = mkdtempSync(join(tmpdir(), "quorate-tests-"));
 process.once("exit", () => rmSync(directory, { recursive: true, force: true }));
 const packages = [...Map.groupBy(sharing, (path) => path.split("/")[1]!)]
-  .sort(([, a], [, b]) => b.length - a.length)
+  // The longest begin first. The simulator's tests are few, and take as long as those of a large package.
+  .sort(([one, a], [other, b]) => Number(other === "sim") - Number(one === "sim") || b.length - a.length)
   .map(([name, files]) => sharedProcess(name, files));
 
 subscribe("child_process", (message) => watch((message as { process: ChildProcess }).process));

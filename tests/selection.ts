@@ -1,5 +1,5 @@
 /**
- * Which test files `npm test` runs. It has five minutes on two cores: the tests beside the code, and tests with real processes of each main
+ * Which test files `npm test` runs. It should take five minutes on two cores: the tests beside the code, and tests with real processes of each main
  * feature. `npm run test:all` adds the others, so a new file in tests/ is among those until it is listed here.
  */
 import { globSync } from "node:fs";
