@@ -138,7 +138,7 @@ test("the member's time limit for an upload begins again while the upload moves"
     nextTurn: () => {},
   });
   const name = "quorate-20260101T000000Z-rev1-c1.db";
-  const stored = workers.with((ask) => ask(60_000, "put", "s3://vault", import.meta.filename, name));
+  const stored = workers.with((ask) => ask(60_000, "put", "s3://vault", import.meta.filename, name, true));
   const first = await until("the time limit is set", () => [...running][0]);
   s3.faults.GetObject = async (call) => {
     await until("the first time limit is replaced", () => running.size === 1 && !running.has(first));

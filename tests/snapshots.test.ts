@@ -49,6 +49,7 @@ import {
   type Seat,
   ServerProcess,
   sleep,
+  until,
 } from "./harness/processes.ts";
 import { pathOf, SNAPSHOT_TOOL, without } from "./harness/programs.ts";
 import { Calls, send } from "./harness/rpc.ts";
@@ -331,7 +332,7 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
       const peerUrl = `http://127.0.0.1:${fourth.ports.peer}`;
       const change = (...args: string[]): Promise<CommandEnd> =>
         run(pathOf("etcdctl"), [`--endpoints=${servers[0]!.endpoint}`, "member", ...args]);
-      const until = async (attempt: () => Promise<CommandEnd>): Promise<CommandEnd> => {
+      const retried = async (attempt: () => Promise<CommandEnd>): Promise<CommandEnd> => {
         const deadline = Date.now() + PATIENCE_MS;
         for (;;) {
           const end = await attempt();
@@ -340,7 +341,7 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
         }
       };
       // Members count as healthy when they have been in touch for five seconds.
-      const added = await until(() => change("add", "m4", "--learner", `--peer-urls=${peerUrl}`));
+      const added = await retried(() => change("add", "m4", "--learner", `--peer-urls=${peerUrl}`));
       const [, id] = /^Member +([0-9a-f]+) added/.exec(added.stdout)!;
       const flags = ["--initial-cluster-state=existing", "--initial-cluster-token=restored"];
       servers.push(await start("quorate", fourth, [...members, fourth], flags));
@@ -348,7 +349,7 @@ describe("a snapshot of ours", { skip: without("etcd", "etcdctl", SNAPSHOT_TOOL)
         revision: number;
       };
       assert.equal(ofLearner.revision, contents.revision + 1, "a learner gives snapshots, too");
-      assert.equal((await until(() => change("promote", id!))).code, 0);
+      assert.equal((await retried(() => change("promote", id!))).code, 0);
       const [first, last] = [await contentsOf(servers[0]!), await contentsOf(servers.at(-1)!)];
       assert.deepEqual(last, first);
       assert.equal(last.revision, contents.revision + 1);
@@ -544,6 +545,9 @@ describe("a stopped member's directory", () => {
     const member = await freshMember();
     const server = await start("quorate", member);
     const data = `${member.directory}/data`;
+    const database = `${data}/member/db`;
+    const sizeBytes = (): number =>
+      readdirSync(database).reduce((sum, name) => sum + statSync(`${database}/${name}`).size, 0);
     try {
       await withCalls(server, async (calls) => {
         const value = Buffer.from(randomBytes(50_000).toString("hex"));
@@ -551,6 +555,8 @@ describe("a stopped member's directory", () => {
         for (let i = 0; i < 30; i++) {
           await calls.put("k", value);
         }
+        // Records that are compacted before their commit never reach the files.
+        await until("most records are in the database's files", () => sizeBytes() > 1_500_000);
         await calls.unary("etcdserverpb.KV/Compact", CompactionRequest, CompactionResponse, {
           revision: 31,
           physical: true,
@@ -562,9 +568,6 @@ describe("a stopped member's directory", () => {
         assert.match(end.stderr, /it is in use by process \d+/);
       }
       await server.kill("SIGTERM");
-      const database = `${data}/member/db`;
-      const sizeBytes = (): number =>
-        readdirSync(database).reduce((sum, name) => sum + statSync(`${database}/${name}`).size, 0);
       const before = sizeBytes();
       await utl(["defrag", `--data-dir=${data}`]);
       assert.ok(sizeBytes() < before / 4);
