@@ -106,6 +106,20 @@ describe("the console's page of keys", { skip: without("chromium") }, () => {
     });
   });
 
+  it("gives the focus to a dialog as soon as the dialog is rendered", () =>
+    withPage(async (page) => {
+      await openKeys(page);
+      await page.untilText("New key");
+      const hasFocus = await page.run(`new Promise((resolve) => {
+        new MutationObserver(() => {
+          const dialog = document.querySelector("dialog");
+          if (dialog !== null) resolve(dialog.open && dialog.contains(document.activeElement));
+        }).observe(document.body, { childList: true, subtree: true });
+        [...document.querySelectorAll("button")].find((button) => button.innerText === "New key").click();
+      })`);
+      assert.equal(hasFocus, true);
+    }));
+
   it("creates a key that ends by itself", () =>
     withPage(async (page) => {
       await openKeys(page);

@@ -1,7 +1,7 @@
 /** Windows over the page, and what comes of them. */
 
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Member } from "../member/member.ts";
 import { usePage } from "../page.ts";
 import { Button } from "./controls.tsx";
@@ -16,7 +16,8 @@ interface DialogProps {
 /** A window over the page, which keeps the keyboard's focus inside and closes on Escape. */
 export function Dialog({ title, onClose, children }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null);
-  useEffect(() => {
+  // useEffect would run after the next paint, and until then the page behind the dialog would take what the user types.
+  useLayoutEffect(() => {
     const dialog = element.current;
     const opener = document.activeElement;
     dialog?.showModal();
