@@ -44,7 +44,7 @@ const CAUSES: readonly (readonly [RegExp, string])[] = [
  * | a date, a time of day, or both | see {@link calendarSpanOf} |
  */
 export function pastSpanOf(flagName: string, text: string, nowMs: number): TimeSpan {
-  const typed = text.trim().toLowerCase().replace(/\s+/g, " ").replaceAll("\u2212", "-");
+  const typed = normalised(text);
   const span = mayMeanMonths(text)
     ? MONTHS_OR_MINUTES
     : (relativeSpanOf(typed, nowMs) ?? unixSpanOf(typed) ?? calendarSpanOf(typed, nowMs));
@@ -66,6 +66,13 @@ export function pastTimeOf(flagName: string, text: string, nowMs: number): numbe
   return pastSpanOf(flagName, text, nowMs).firstMs;
 }
 
+/** Whether `text` is a time of day that comes later today, which {@link pastSpanOf} therefore takes for yesterday's. */
+export function isLaterToday(text: string, nowMs: number): boolean {
+  const today = calendarSpanOf("today", nowMs) as TimeSpan;
+  const span = calendarSpanOf(normalised(text), today.lastMs);
+  return span !== null && typeof span !== "string" && span.firstMs > nowMs && span.firstMs <= today.lastMs;
+}
+
 /** "2026-12-24 18:00:00" */
 export function timeText(timeMs: number): string {
   return new Date(readingAt(timeMs)).toISOString().slice(0, 19).replace("T", " ");
@@ -82,6 +89,10 @@ export function durationOf(typed: string): number | null {
   if (typed === "" || typed.replace(AMOUNT, "") !== "") return null;
   const parts = [...typed.matchAll(AMOUNT)].map(([, amount, unit]) => Number(amount) * SPAN_UNIT_MS[unit![0]!]!);
   return Math.round(parts.reduce((sum, ms) => sum + ms));
+}
+
+function normalised(text: string): string {
+  return text.trim().toLowerCase().replace(/\s+/g, " ").replaceAll("\u2212", "-");
 }
 
 function relativeSpanOf(typed: string, nowMs: number): TimeSpan | null {

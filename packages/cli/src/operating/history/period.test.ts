@@ -45,6 +45,17 @@ test("--until includes the whole of what was typed, and one that is not over yet
   for (const until of ["now", "today", "2026-12"]) assert.deepEqual(ends("--since", "-6h", "--until", until).until, {});
 });
 
+test("a time of day in --until that is yet to come is today's if the period begins today", () => {
+  const at = (day: number, hour: number): number => new Date(2026, 11, day, hour).getTime();
+  const at3pm = (...args: string[]) => endsOf(readFlags(PERIOD_FLAGS, args).values, at(24, 15));
+  assert.deepEqual(at3pm("--since=9am", "--until=5pm"), { since: { timeMs: at(24, 9) }, until: {} });
+  assert.deepEqual(at3pm("--since=1h", "--until=17:00").until, {});
+  assert.deepEqual(at3pm("--since=9am", "--until=2pm").until, { timeMs: at(24, 14) + 59_999 });
+  assert.deepEqual(at3pm("--since=4pm", "--until=5pm").until, { timeMs: at(23, 17) + 59_999 });
+  assert.throws(() => at3pm("--since=2pm", "--until=9am"), /ends before it begins/);
+  assert.throws(() => at3pm("--since=9am", "--until=yesterday 5pm"), /ends before it begins/);
+});
+
 test("a number is a Unix time or a date where the store has no such revision", async () => {
   const seconds = NOON / 1000;
   assert.equal(await places(`--since=${seconds + 1}`, `--until=${seconds + 10}`), "....+.++?.");

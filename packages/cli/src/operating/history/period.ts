@@ -8,7 +8,7 @@ import type { Stamp } from "@quorate/api/messages";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../../commands/flags.ts";
 import { badArguments } from "../../ctl/command.ts";
-import { pastSpanOf, timeText } from "../times.ts";
+import { isLaterToday, pastSpanOf, timeText } from "../times.ts";
 import type { Past } from "./past.ts";
 
 export const PERIOD_FLAGS: readonly Flag[] = [
@@ -75,7 +75,10 @@ function endsOfRevisions(values: FlagValues): Ends {
 function endsOfFlags(values: FlagValues, nowMs: number): Ends {
   if (!values.isSet("since")) throw badArguments("say from when on, as in --since 02:00 or --since 1h");
   const until = values.isSet("until") ? endOf("until", values.text("until"), nowMs) : {};
-  return { since: endOf("since", values.text("since"), nowMs), until };
+  const since = endOf("since", values.text("since"), nowMs);
+  // At 15:00, "--since 9am --until 5pm" means today's 5pm, so the period is not over yet.
+  const beginsToday = (since.timeMs ?? 0) >= pastSpanOf("since", "today", nowMs).firstMs;
+  return { since, until: beginsToday && isLaterToday(values.text("until"), nowMs) ? {} : until };
 }
 
 function endOf(name: "since" | "until", text: string, nowMs: number): End {
