@@ -60,7 +60,7 @@ export function proposeFor<Request extends object>(
   member: Pick<MemberView, "proposals">,
   call: ServerCall,
   op: RaftOp,
-  type: MessageType<Request>,
+  type: Pick<MessageType<Request>, "encode">,
   request: Init<Request>,
   applied: (outcome: Outcome) => void,
 ): void {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
-import { AlarmAction, AlarmType } from "@quorate/api";
+import { AlarmAction, AlarmType, RaftOp } from "@quorate/api";
 import {
   AlarmRequest,
   AlarmResponse,
@@ -255,6 +255,45 @@ test("an alarm that an earlier release has left ends when there is room, as it w
   assert.deepEqual(alarmsOf(simulated), ["own NOSPACE"]);
   simulated.advance(2000);
   assert.deepEqual(alarmsOf(simulated), []);
+});
+
+/** Proposes the entry by which etcd and earlier releases raise NOSPACE, for a member and for an operator alike. */
+function raiseUnmarked({ member }: SimulatedMachine, memberID: bigint): void {
+  const ignore = (): void => {};
+  member.proposals.proposeOwn(RaftOp.Alarm, AlarmRequest.encode({ ...RAISE, memberID }), {
+    applied: ignore,
+    failed: ignore,
+  });
+}
+
+test("so does one that only the WAL of the earlier release has", async () => {
+  const simulated = await SimulatedMember.serving({ settings: SETTINGS });
+  raiseUnmarked(simulated, simulated.member.id);
+  simulated.saveLog();
+  simulated.crash();
+  await simulated.boot();
+  assert.deepEqual(alarmsOf(simulated), ["own NOSPACE"]);
+  simulated.advance(2000);
+  assert.deepEqual(alarmsOf(simulated), []);
+});
+
+test("an alarm raised by hand through etcd or an earlier release stays on a running member, and across its restart", async () => {
+  const simulated = await SimulatedMember.serving({ settings: SETTINGS });
+  raiseUnmarked(simulated, simulated.member.id);
+  simulated.advance(2000);
+  simulated.crash();
+  await simulated.boot();
+  simulated.advance(2000);
+  assert.deepEqual(alarmsOf(simulated), ["own NOSPACE"]);
+});
+
+test("an entry without an origin leaves the origin of a standing alarm the same on all members", async () => {
+  const cluster = await SimulatedCluster.serving(3, SETTINGS);
+  const { leader } = cluster;
+  fill(leader, cluster, 900);
+  raiseUnmarked(leader, leader.id);
+  cluster.advance(1000);
+  for (const { member } of cluster.machines) assert.equal(member.state.alarms.originOf(leader.id), "member");
 });
 
 for (const [origin, stays] of [

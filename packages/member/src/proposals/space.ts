@@ -73,7 +73,7 @@ export class Space {
   #missingBytes: number | null = null;
   #isDisarming = false;
   /** The origin of this member's alarm at the last check; null if it had none. */
-  #origin: AlarmOrigin | null;
+  #origin: AlarmOrigin | null = null;
   #isStarted = false;
   #refusableBytes: number = REFUSED_BYTES_MAX;
   /** How many alarms this member has proposed that are not applied yet. */
@@ -90,9 +90,7 @@ export class Space {
     this.#quotaBytes = limitOf(options.quotaBytes);
     this.#historyLimitBytes = limitOf(options.historyLimitBytes || options.quotaBytes);
     this.#compactsForSpace = options.autoCompaction?.mode === "recent";
-    // Earlier releases end any alarm with which they start, so one that they have left is taken for a member's.
-    const origin = parts.state.alarms.originOf(parts.memberId);
-    this.#origin = origin === "unknown" ? "member" : origin;
+    this.#noteOrigin();
   }
 
   /** The size that an automatic compaction should keep the history below: its limit, or less if a volume cannot hold that. */
@@ -184,6 +182,7 @@ export class Space {
 
   /** Call once everything from before the start is applied. Until then the alarm that stands may be one that has long ended. */
   started(): void {
+    this.#noteOrigin();
     this.#isStarted = true;
   }
 
@@ -195,6 +194,7 @@ export class Space {
       : REFUSED_BYTES_MAX;
     this.#refusableBytes = Math.min(REFUSED_BYTES_MAX, refilledBytes);
     this.#noteOrigin();
+    this.#storeOrigin();
     if (!autoDisarmNoSpace || !this.#isStarted || this.#isDisarming) return;
     if (!this.#isRaised()) {
       // While an alarm is on its way its cause is kept, even if space has been freed meanwhile.
@@ -214,18 +214,22 @@ export class Space {
   }
 
   /**
-   * A snapshot from etcd or an earlier release brings an alarm without its origin. Only this member raises its own alarm under such a
-   * leader, so it is an operator's unless this member knows better.
+   * An entry or a snapshot from etcd or an earlier release brings an alarm without its origin. Those releases end any alarm with which
+   * they start, so an alarm from before the start counts as this member's, whether the database or the WAL has it. A later one is an
+   * operator's, unless this member has been full.
    */
   #noteOrigin(): void {
     const { memberId, state } = this.#parts;
     const stored = state.alarms.originOf(memberId);
-    if (stored !== "unknown") {
-      this.#origin = stored;
-      return;
-    }
-    this.#origin ??= this.#missingBytes !== null || !this.hasRoomAgain ? "member" : "operator";
-    state.labelAlarm(memberId, this.#origin);
+    if (stored !== "unknown") this.#origin = stored;
+    else this.#origin ??= !this.#isStarted || this.#missingBytes !== null || !this.hasRoomAgain ? "member" : "operator";
+  }
+
+  /** Keeps an inferred origin for the next start. */
+  #storeOrigin(): void {
+    const { memberId, state } = this.#parts;
+    if (this.#origin !== null && state.alarms.originOf(memberId) === "unknown")
+      state.labelAlarm(memberId, this.#origin);
   }
 
   #refuse(pending: Pending): void {

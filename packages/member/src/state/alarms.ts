@@ -2,14 +2,15 @@
  * The alarms raised in the cluster, a replicated set of (member, type). They are kept in the table `alarm` in etcd's form: the
  * key is the encoded AlarmMember {memberID=1, alarm=2}. Raising an alarm again changes nothing but its origin.
  *
- * A NOSPACE alarm that a member has raised ends by itself, and one that an operator has raised does not. So members mark their own
- * requests by a field that etcd's AlarmRequest does not have, and the row's value keeps the origin across restarts and snapshots. etcd
- * and earlier releases skip that field, ignore the value, and leave it empty themselves.
+ * A NOSPACE alarm that a member has raised ends by itself, and one that an operator has raised does not. So each request states its
+ * origin in a field that etcd's AlarmRequest does not have, and the row's value keeps the origin across restarts and snapshots. etcd
+ * and earlier releases skip that field, ignore the value, and write neither. The origin of their alarms is unknown, until the member
+ * whose alarm it is infers it (proposals/space.ts).
  *
  * While any member has a NOSPACE alarm, puts and grants of leases are refused; CORRUPT refuses every write.
  */
 import { AlarmAction, AlarmType } from "@quorate/api";
-import { AlarmRequest } from "@quorate/api/messages";
+import { AlarmRequest, type Init } from "@quorate/api/messages";
 import { Reader, Writer } from "@quorate/protobuf";
 import { NO_BYTES } from "@quorate/world";
 
@@ -19,7 +20,7 @@ export interface AlarmMember {
   readonly alarm: number;
 }
 
-/** Who has raised a NOSPACE alarm. "unknown": its row was written by etcd or an earlier release. */
+/** Who has raised a NOSPACE alarm. "unknown": its entry or its row was written by etcd or an earlier release. */
 export type AlarmOrigin = "member" | "operator" | "unknown";
 
 export interface AlarmTable {
@@ -28,16 +29,28 @@ export interface AlarmTable {
 
 const MEMBER_ID = 0x08;
 const ALARM = 0x10;
-/** The tag of the field 1000, a varint. */
-const BY_MEMBER = 1000 << 3;
+/** The tag of the field 1000, a varint, and its values. */
+const ORIGIN = 1000 << 3;
+const BY_MEMBER = 1;
+const BY_OPERATOR = 2;
 
 /** The request by which a member, and not an operator, raises the NOSPACE alarm of this member. */
 export function noSpaceRequest(memberId: bigint): Uint8Array {
-  const request = AlarmRequest.encode({ action: AlarmAction.ACTIVATE, memberID: memberId, alarm: AlarmType.NOSPACE });
+  return withOrigin({ action: AlarmAction.ACTIVATE, memberID: memberId, alarm: AlarmType.NOSPACE }, BY_MEMBER);
+}
+
+/** Encodes a client's request for the log. Only one that raises NOSPACE states its origin. */
+export function operatorRequest(request: Init<AlarmRequest>): Uint8Array {
+  const raisesNoSpace = request.action === AlarmAction.ACTIVATE && request.alarm === AlarmType.NOSPACE;
+  return raisesNoSpace ? withOrigin(request, BY_OPERATOR) : AlarmRequest.encode(request);
+}
+
+function withOrigin(request: Init<AlarmRequest>, origin: number): Uint8Array {
+  const bytes = AlarmRequest.encode(request);
   const writer = new Writer(32);
-  writer.raw(request, 0, request.length);
-  writer.varint(BY_MEMBER);
-  writer.varint(1);
+  writer.raw(bytes, 0, bytes.length);
+  writer.varint(ORIGIN);
+  writer.varint(origin);
   return writer.copy();
 }
 
@@ -47,10 +60,10 @@ export function originOfRequest(bytes: Uint8Array, start: number, end: number): 
   reader.reset(bytes, start, end);
   while (reader.position < reader.end) {
     const tag = reader.tag();
-    if (tag === BY_MEMBER) return "member";
+    if (tag === ORIGIN) return reader.int32() === BY_MEMBER ? "member" : "operator";
     reader.skip(tag);
   }
-  return "operator";
+  return "unknown";
 }
 
 export class Alarms {
@@ -91,14 +104,18 @@ export class Alarms {
     return this.#origins.get(memberId) ?? null;
   }
 
-  /** Raises an alarm and returns it, also if it was raised already. An alarm that an operator has raised stays the operator's. */
+  /**
+   * Raises an alarm and returns it, also if it was raised already. An alarm that an operator has raised stays the operator's, and an
+   * unknown origin does not replace a known one.
+   */
   activate(alarm: AlarmMember, origin: AlarmOrigin = "unknown"): AlarmMember {
     if (!this.#raised.some((each) => same(each, alarm))) {
       this.#raised.push(alarm);
       this.#table.put(encode(alarm), NO_BYTES);
     }
     const before = this.originOf(alarm.memberId);
-    if (alarm.alarm === AlarmType.NOSPACE && before !== "operator" && before !== origin) {
+    const replaces = origin === "unknown" ? before === null : before !== "operator" && before !== origin;
+    if (alarm.alarm === AlarmType.NOSPACE && replaces) {
       this.#origins.set(alarm.memberId, origin);
       if (origin !== "unknown") this.#table.put(encode(alarm), Buffer.from(origin));
     }

@@ -37,6 +37,7 @@ import { afterRead, answer, headerOf, proposeFor, unary } from "../../front/unar
 import type { MemberView } from "../../member-view.ts";
 import type { HashKv } from "../../peers/peer-requests.ts";
 import type { ProposalHandler } from "../../proposals/pending.ts";
+import { operatorRequest } from "../../state/alarms.ts";
 import type { Health } from "./health.ts";
 import { snapshotMethod } from "./snapshot.ts";
 
@@ -58,7 +59,7 @@ export function maintenanceMethods(member: MemberView, health: Health): [string,
     }),
     downgradeMethod(member),
     unary("/etcdserverpb.Maintenance/Alarm", AlarmRequest, (call, request) => {
-      proposeFor(member, call, RaftOp.Alarm, AlarmRequest, request, (outcome) => {
+      proposeFor<AlarmRequest>(member, call, RaftOp.Alarm, { encode: operatorRequest }, request, (outcome) => {
         answer(call, AlarmResponse, {
           header: headerOf(member),
           alarms: outcome.alarms.map((each) => ({ memberID: each.memberId, alarm: each.alarm })),
