@@ -25,7 +25,8 @@ export class ControlPlane {
   readonly #directory: string;
   readonly #token: string = randomUUID();
   readonly #agent: Agent = new Agent({ keepAlive: true });
-  readonly #apiServer: MemberProcess = new MemberProcess("kube-apiserver");
+  /** Tests search its log for errors, and a dead member alone makes it log more than is kept by default. */
+  readonly #apiServer: MemberProcess = new MemberProcess("kube-apiserver", { keptLogCharacters: 16 * 1024 * 1024 });
   readonly #controllers: MemberProcess = new MemberProcess("kube-controller-manager");
   #store: ServerProcess | undefined;
 
