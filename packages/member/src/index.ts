@@ -90,3 +90,4 @@ export { Traffic } from "./traffic/traffic.ts";
 export type { Consensus } from "./turn/consensus.ts";
 export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "./turn/peer-network.ts";
 export type { StoredLog } from "./turn/stored-log.ts";
+export { makeRoomForStart } from "./volumes/reserve-file.ts";

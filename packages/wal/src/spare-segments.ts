@@ -249,18 +249,28 @@ export class SpareSegments {
   /** Makes a spare of the file, or removes it and returns null. Neither is durable yet. */
   #recycle({ path, sizeBytes }: ReleasedSegment): SpareSegment | null {
     try {
-      if (!this.hasRoom || sizeBytes !== this.#segmentBytes) {
+      const sequence = this.#nextSequence + this.#spares.length;
+      const to = `${this.#directory}/${segmentName(sequence)}`;
+      if (!this.hasRoom || sizeBytes !== this.#segmentBytes || !this.#renameUnlessFull(path, to)) {
         this.#disk.remove(path);
         return null;
       }
-      const sequence = this.#nextSequence + this.#spares.length;
-      const to = `${this.#directory}/${segmentName(sequence)}`;
-      this.#disk.rename(path, to);
       const spare = { sequence, file: this.#disk.open(to, "write"), filledBytes: sizeBytes };
       this.#spares.push(spare);
       return spare;
     } catch (error) {
       throw diskError("recycle", path, error);
+    }
+  }
+
+  /** False if the volume has no space for the new name. */
+  #renameUnlessFull(from: string, to: string): boolean {
+    try {
+      this.#disk.rename(from, to);
+      return true;
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
+      return false;
     }
   }
 

@@ -20,7 +20,13 @@ import { type LeaderLink, type PeerRequests, renewInTurn } from "../peers/peer-r
 import { peerRequestsOf } from "../services/members/peer-answers.ts";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
 import { MemoryLine, slowly } from "./memory-line.ts";
-import { identityOf, type MachineSettings, MEMBER_DIRECTORY, SimulatedMachine } from "./simulated-machine.ts";
+import {
+  identityOf,
+  type MachineSettings,
+  type MachineSizes,
+  MEMBER_DIRECTORY,
+  SimulatedMachine,
+} from "./simulated-machine.ts";
 
 /** A machine of the cluster, and how it is connected. */
 export class ClusterMachine extends SimulatedMachine {
@@ -59,7 +65,7 @@ export class SimulatedCluster {
   readonly #memberOptions: Partial<MemberOptions>;
 
   /** As in SimulatedMachineOptions. */
-  #sizes: { readonly fileBytes?: number } = {};
+  #sizes: MachineSizes = {};
 
   private constructor(settings: Partial<MachineSettings>, memberOptions: Partial<MemberOptions>) {
     this.#settings = settings;
@@ -71,7 +77,7 @@ export class SimulatedCluster {
     count: number,
     settings: Partial<MachineSettings> = {},
     memberOptions: Partial<MemberOptions> = {},
-    sizes: { readonly fileBytes?: number } = {},
+    sizes: MachineSizes = {},
   ): Promise<SimulatedCluster> {
     const cluster = new SimulatedCluster(settings, memberOptions);
     cluster.#sizes = sizes;

@@ -34,6 +34,7 @@ import { type LeaderLink, NO_LEADER_LINK } from "../peers/peer-requests.ts";
 import { allMethods } from "../services/methods.ts";
 import type { PasswordHasher } from "../services/users/passwords.ts";
 import type { PeerNetwork } from "../turn/peer-network.ts";
+import { makeRoomForStart } from "../volumes/reserve-file.ts";
 import { FakeCall } from "./fake-call.ts";
 import { SimulatedDatabases } from "./simulated-databases.ts";
 
@@ -62,6 +63,8 @@ export interface SimulatedMachineOptions {
   /** Gets a function that completes each durable write. Default: `disk.runPending` completes them. */
   readonly defer?: (run: () => void) => void;
 }
+
+export type MachineSizes = Pick<SimulatedMachineOptions, "fileBytes" | "recordMemory" | "segmentBytes">;
 
 /** The surroundings of one run of the process. */
 export interface ProcessWorld {
@@ -174,6 +177,7 @@ export class SimulatedMachine {
     if (created !== null) createLog(created, directory, world);
     this.failure = null;
     this.isReady = false;
+    makeRoomForStart(this.disk, MEMBER_DIRECTORY, world.log);
     const parts = await openMember({
       settings: this.settings,
       storages: this.databases.open(process.schedule),

@@ -11,16 +11,12 @@ import { assert } from "@quorate/world";
 import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import type { MemberOptions } from "../member-options.ts";
 import type { World } from "../opening/open-member.ts";
-import { type MachineSettings, SimulatedMachine } from "./simulated-machine.ts";
+import { type MachineSettings, type MachineSizes, SimulatedMachine } from "./simulated-machine.ts";
 
 export { FakeStream, MEMBER_DIRECTORY } from "./simulated-machine.ts";
 
-export interface SimulatedMemberOptions {
+export interface SimulatedMemberOptions extends MachineSizes {
   readonly seed?: number;
-  /** Default 2 MiB: an entry may take half of one. */
-  readonly segmentBytes?: number;
-  /** The size at which the storage seals a file. Default 64 KiB. */
-  readonly fileBytes?: number;
   /** Replace {@link DEFAULT_SETTINGS}. */
   readonly settings?: Partial<MachineSettings>;
   /** The members of a new cluster: their peer URLs by name. Default: the machine's member alone. */

@@ -9,6 +9,21 @@ import { type Disk, type DiskFile, isNoSpace, type Log, throwIfBroken } from "@q
 const SLICE_BYTES = 256 * 1024;
 const PIECE_SHARE = 1 / 4;
 
+/**
+ * Gives up a piece of the reserve file if the volume has less free than that piece. Call before the databases and the WAL are opened: both write
+ * their last bytes again, which needs space on a file system that copies on write. A failure is left to the opening to report.
+ */
+export function makeRoomForStart(disk: Disk, memberDirectory: string, log: Log): void {
+  const reserve = new ReserveFile(disk, memberDirectory, log);
+  if (reserve.sizeBytes === 0) return;
+  try {
+    if (disk.spaceOf(memberDirectory).writableBytes < Math.max(reserve.sizeBytes * PIECE_SHARE, SLICE_BYTES))
+      reserve.giveUpPiece(SLICE_BYTES);
+  } catch (error) {
+    throwIfBroken(error);
+  }
+}
+
 export class ReserveFile {
   readonly #disk: Disk;
   readonly #path: string;
@@ -19,9 +34,9 @@ export class ReserveFile {
   #growing: DiskFile | null = null;
   #hasWarned = false;
 
-  constructor(disk: Disk, path: string, log: Log) {
+  constructor(disk: Disk, memberDirectory: string, log: Log) {
     this.#disk = disk;
-    this.#path = path;
+    this.#path = `${memberDirectory}/reserve`;
     this.#log = log;
     this.look();
   }

@@ -20,12 +20,19 @@ import { MEMBER_DIRECTORY, type SimulatedMachine } from "../testing/simulated-ma
 import { SimulatedMember } from "../testing/simulated-member.ts";
 
 const MIB = 1024 * 1024;
-const VOLUME_BYTES = 24 * MIB;
-const SEGMENT_BYTES = MIB / 2;
-const VALUE_BYTES = 100_000;
+/** All margins follow from the size of a segment, and the tests take time by the byte. */
+const SEGMENT_BYTES = MIB / 8;
+const VOLUME_BYTES = 48 * SEGMENT_BYTES;
+const SIZES = {
+  segmentBytes: SEGMENT_BYTES,
+  fileBytes: 32 * SEGMENT_BYTES,
+  recordMemory: { chunkBytes: SEGMENT_BYTES, cacheBytes: 8 * SEGMENT_BYTES },
+};
+const VALUE_BYTES = 25_000;
 const KEY_COUNT = 5;
 const NO_SPACE = "etcdserver: mvcc: database space exceeded";
 const RESERVE = `${MEMBER_DIRECTORY}/reserve`;
+const FOREIGN_FILE = "/data/foreign";
 const WAL = `${MEMBER_DIRECTORY}/wal`;
 
 interface Driver {
@@ -92,7 +99,7 @@ function compact(machine: SimulatedMachine, driver: Driver): void {
 }
 
 async function alone(settings: Partial<SimulatedMachine["settings"]> = {}): Promise<SimulatedMember> {
-  const simulated = new SimulatedMember({ segmentBytes: SEGMENT_BYTES, fileBytes: 16 * MIB, settings });
+  const simulated = new SimulatedMember({ ...SIZES, settings });
   simulated.disk.capacityBytes = VOLUME_BYTES;
   await simulated.boot();
   return simulated;
@@ -100,7 +107,9 @@ async function alone(settings: Partial<SimulatedMachine["settings"]> = {}): Prom
 
 /** Another program takes all that is free. */
 function fillUp({ disk }: SimulatedMachine): void {
-  disk.capacityBytes = disk.usedBytes;
+  const file = disk.open(FOREIGN_FILE, disk.exists(FOREIGN_FILE) ? "write" : "create");
+  file.truncate(file.sizeBytes() + disk.freeBytes);
+  file.close();
 }
 
 test("on a roomy volume there is no reserve file, and no window", async () => {
@@ -112,11 +121,15 @@ test("on a roomy volume there is no reserve file, and no window", async () => {
   assert.equal(simulated.member.volumes.windowBytes, Number.POSITIVE_INFINITY);
 });
 
-for (const burst of [1, 400]) {
+// A burst of 300 puts is larger than the volume.
+for (const [burst, rounds] of [
+  [1, 2],
+  [300, 1],
+] as const) {
   test(`history written ${burst} puts at a time raises the alarm before the volume is full, and a compaction ends it`, async () => {
     const simulated = await alone();
     const writer = new Writer(simulated);
-    for (let round = 0; round < 2; round++) {
+    for (let round = 0; round < rounds; round++) {
       writer.untilRefused(simulated, burst);
       simulated.advance(5000);
       assert.deepEqual(alarmsOf(simulated), [simulated.member.id], "and it does not flap");
@@ -165,14 +178,14 @@ test("when another program fills the volume the member goes on, raises the alarm
   fillUp(simulated);
   await simulated.boot();
   writer.verify(simulated);
-  simulated.disk.capacityBytes = VOLUME_BYTES;
+  simulated.disk.remove(FOREIGN_FILE);
   simulated.advance(2000);
   assert.equal(writer.burst(simulated), 0);
   assert.ok(simulated.disk.contents(RESERVE).length >= 2 * SEGMENT_BYTES, "the reserve is made again");
 });
 
 test("a full directory without a reserve, whose WAL has more than fits into the database, starts and is compacted", async () => {
-  const simulated = new SimulatedMember({ segmentBytes: SEGMENT_BYTES, fileBytes: 16 * MIB });
+  const simulated = new SimulatedMember(SIZES);
   await simulated.boot();
   const writer = new Writer(simulated);
   writer.burst(simulated, 10);
@@ -198,6 +211,25 @@ test("a full directory without a reserve, whose WAL has more than fits into the 
   writer.verify(simulated);
 });
 
+test("on a full volume that copies on write, a member that has exited starts again and is compacted", async () => {
+  const simulated = await alone();
+  const { disk } = simulated;
+  const writer = new Writer(simulated);
+  writer.untilRefused(simulated, 10);
+  simulated.advance(1000);
+  disk.onCall = (call, path) =>
+    call.startsWith("write") && disk.freeBytes === 0 ? systemError("ENOSPC", "write", path) : null;
+  fillUp(simulated);
+  simulated.send("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest, { key: Buffer.from("absent") });
+  simulated.settle();
+  assert.equal(simulated.failure?.name, "WalNoSpaceError");
+  simulated.kill();
+  await simulated.boot();
+  compact(simulated, simulated);
+  assert.deepEqual([alarmsOf(simulated), simulated.failure], [[], null]);
+  writer.verify(simulated);
+});
+
 test("a disk quota, which no measurement shows, raises the alarm too, and a compaction ends it", async () => {
   const simulated = await alone();
   const { disk } = simulated;
@@ -220,7 +252,7 @@ test("a disk quota, which no measurement shows, raises the alarm too, and a comp
 });
 
 test("a WAL on a small volume of its own stays within it under any load, and raises the alarm when another program fills it", async () => {
-  const simulated = new SimulatedMember({ segmentBytes: SEGMENT_BYTES, fileBytes: 16 * MIB });
+  const simulated = new SimulatedMember(SIZES);
   const mount = { directory: WAL, capacityBytes: 5 * SEGMENT_BYTES };
   simulated.disk.mount = mount;
   await simulated.boot();
@@ -237,9 +269,11 @@ test("a WAL on a small volume of its own stays within it under any load, and rai
 
 test("a member that compacts by itself does so before its volume is full", async () => {
   const simulated = await alone({ autoCompaction: { mode: "recent", retentionMs: 86_400_000 } });
+  // A member keeps 8 MiB of history in any case, so this volume is larger.
+  simulated.disk.capacityBytes = 16 * MIB;
   const writer = new Writer(simulated);
-  for (let i = 0; i < 100; i++) {
-    assert.equal(writer.burst(simulated, 5), 0);
+  while (writer.count * VALUE_BYTES < 1.25 * simulated.disk.capacityBytes) {
+    assert.equal(writer.burst(simulated, 10), 0);
     simulated.advance(200);
   }
   assert.ok(simulated.member.state.store.index.historyBytes > 2 * MIB, "and keeps some history");
@@ -250,9 +284,9 @@ async function withSmallFollower(): Promise<{
   small: ClusterMachine;
   other: ClusterMachine;
 }> {
-  const cluster = await SimulatedCluster.serving(3, {}, {}, { fileBytes: 64 * MIB });
+  const cluster = await SimulatedCluster.serving(3, {}, {}, SIZES);
   const [small, other] = cluster.followers as [ClusterMachine, ClusterMachine];
-  small.disk.capacityBytes = 28 * MIB;
+  small.disk.capacityBytes = VOLUME_BYTES;
   cluster.advance(1000);
   return { cluster, small, other };
 }
@@ -295,6 +329,7 @@ test("once the full member is down and its alarm disarmed, the others go on; it 
   const { cluster, small } = await withSmallFollower();
   fillUp(small);
   cluster.advance(1000);
+  assert.deepEqual(alarmsOf(cluster.leader), [small.id]);
   cluster.cutOff(small);
   cluster.advance(2000);
   const disarm = { action: AlarmAction.DEACTIVATE, memberID: small.id, alarm: AlarmType.NOSPACE };
@@ -312,8 +347,9 @@ test("once the full member is down and its alarm disarmed, the others go on; it 
 });
 
 test("an observer whose volume is full raises no alarm", async () => {
-  const cluster = await SimulatedCluster.serving(1);
+  const cluster = await SimulatedCluster.serving(1, {}, {}, SIZES);
   const observer = await cluster.observe("o1");
+  observer.disk.capacityBytes = VOLUME_BYTES;
   cluster.advance(3000);
   fillUp(observer);
   cluster.advance(2000);

@@ -65,6 +65,8 @@ export class Volumes {
   /** The WAL's `writtenBytes` at which the next measurement is due, and at which its volume would be full. */
   #dueAtBytes: number = Number.POSITIVE_INFINITY;
   #walFullAtBytes: number = Number.POSITIVE_INFINITY;
+  /** The part of the WAL's room that was free space at the last measurement, and not prepared in its segments. */
+  #walGrowthBytes = 0;
   /** What the member's files took when a disk quota rejected a commit. No measurement shows such a quota. */
   #quotaBytes: number = Number.POSITIVE_INFINITY;
   #isMeasuring = false;
@@ -77,7 +79,7 @@ export class Volumes {
     this.#parts = parts;
     this.#clock = clock;
     this.#log = log;
-    this.#reserve = new ReserveFile(parts.disk, `${parts.memberDirectory}/reserve`, log);
+    this.#reserve = new ReserveFile(parts.disk, parts.memberDirectory, log);
   }
 
   /** The volumes that have a size, as last measured. */
@@ -92,7 +94,10 @@ export class Volumes {
 
   /** Bytes that the WAL can still take at all. */
   get walRoomBytes(): number {
-    return this.#walFullAtBytes - this.#parts.wal.writtenBytes;
+    if (this.#walFullAtBytes === Number.POSITIVE_INFINITY) return this.#walFullAtBytes;
+    const { wal } = this.#parts;
+    // Spare segments may have been given to the database since the measurement.
+    return Math.min(this.#walFullAtBytes - wal.writtenBytes, this.#walGrowthBytes + wal.preparedBytes);
   }
 
   /** Measures once on the event loop, and makes room for the first entries if there is none. Call before the WAL is written, with its newest mark. */
@@ -226,7 +231,8 @@ export class Volumes {
     }
     // The next commit takes its share first, and the WAL grows by whole segments.
     const leftBytes = writableBytes - (this.#isWalApart || state.isStorageFull ? 0 : state.backend.unflushedBytes);
-    const roomBytes = Math.max(0, Math.floor(leftBytes / wal.segmentBytes)) * wal.segmentBytes + wal.preparedBytes;
+    this.#walGrowthBytes = Math.max(0, Math.floor(leftBytes / wal.segmentBytes)) * wal.segmentBytes;
+    const roomBytes = this.#walGrowthBytes + wal.preparedBytes;
     this.#walFullAtBytes = isShort ? wal.writtenBytes + roomBytes : Number.POSITIVE_INFINITY;
     if (!this.#isWalApart && roomBytes < this.windowBytes && isShort) this.#reserve.giveUpPiece(this.windowBytes);
   }

@@ -150,14 +150,14 @@ export class OutOfSpace extends Error {
   }
 }
 
-/** Runs `write`, and throws {@link OutOfSpace} if creating or writing a file lacks space. A sync that fails stays the error that it is. */
+/** Runs `write`, and throws {@link OutOfSpace} if creating, writing or renaming a file lacks space. A sync that fails stays the error that it is. */
 export function unlessFull<Result>(write: () => Result): Result {
   try {
     return write();
   } catch (error) {
     if (!isNoSpace(error)) throw error;
     const { message, code, syscall } = error as Error & { code: string; syscall?: string };
-    throw syscall === "write" || syscall === "open" ? new OutOfSpace(message, code) : error;
+    throw syscall === "write" || syscall === "open" || syscall === "rename" ? new OutOfSpace(message, code) : error;
   }
 }
 

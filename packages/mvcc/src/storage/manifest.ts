@@ -14,7 +14,7 @@
  * behind it, and remove their files.
  */
 import { Writer } from "@quorate/protobuf";
-import type { Disk, DiskFile } from "@quorate/world";
+import { type Disk, type DiskFile, isNoSpace } from "@quorate/world";
 import { StorageDamagedError } from "../backend/storage.ts";
 import { appendChecksum, isIntact } from "./block.ts";
 import { Catalog } from "./catalog.ts";
@@ -53,7 +53,7 @@ export function recoverManifest(disk: Disk, directory: string): ManifestContents
     file.write(bytes, confirmedEnd, sizeBytes, confirmedEnd);
     file.truncate(sizeBytes);
     file.sync();
-    confirm(file, sizeBytes);
+    confirmUnlessFull(file, sizeBytes);
     return contents;
   });
 }
@@ -72,7 +72,7 @@ export function readManifest(disk: Disk, directory: string, sizeBytes: number): 
 export function appendEdit(file: DiskFile, end: number, edit: Uint8Array): number {
   const newEnd = unlessFull(() => writeEdit(file, end, edit));
   file.sync();
-  confirm(file, newEnd);
+  confirmUnlessFull(file, newEnd);
   return newEnd;
 }
 
@@ -95,8 +95,9 @@ export function writeNewManifest(disk: Disk, directory: string, edit: Uint8Array
   });
 }
 
+/** After OutOfSpace the old manifest is still in place. */
 export function putNewManifestInPlace(disk: Disk, directory: string): void {
-  disk.rename(`${directory}/${NEW_MANIFEST}`, `${directory}/${MANIFEST}`);
+  unlessFull(() => disk.rename(`${directory}/${NEW_MANIFEST}`, `${directory}/${MANIFEST}`));
   disk.syncDirectory(directory);
 }
 
@@ -123,6 +124,18 @@ function confirm(file: DiskFile, end: number): void {
   writer.position = writer.buffer.writeDoubleLE(end);
   appendChecksum(writer, 0, 0, 0);
   file.write(writer.buffer, 0, END_BYTES, 0);
+}
+
+/**
+ * On a file system that copies on write, overwriting needs space too. The edits up to `end` are durable already, and an older confirmed
+ * end is what a crash leaves as well, so a full volume fails nothing here. The next commit or start confirms them.
+ */
+function confirmUnlessFull(file: DiskFile, end: number): void {
+  try {
+    confirm(file, end);
+  } catch (error) {
+    if (!isNoSpace(error)) throw error;
+  }
 }
 
 function readStart(file: DiskFile, sizeBytes: number): Buffer {

@@ -199,7 +199,7 @@ test("whichever write of a commit lacks space, the same storage commits it later
       let isSynced = false;
       isHit = false;
       storages.disk.onCall = (call, path) => {
-        // Noting the confirmed end comes after the commit, and takes no space.
+        // Noting the confirmed end comes after the commit.
         isSynced ||= call === "sync" && path.endsWith("manifest");
         if (isSynced || !(call === "write" || (call === "open" && !storages.disk.exists(path)))) return null;
         if (calls++ !== failAt) return null;
@@ -220,6 +220,38 @@ test("whichever write of a commit lacks space, the same storage commits it later
     }
     assert.ok(isHit || failAt > 5, "the commit has many writes");
   }
+});
+
+test("a commit stands if only its confirmed end lacks space, and a start does without that too", async () => {
+  for (const end of ["kill", "power"] as const) {
+    const storages = new SimulatedStorages(1);
+    const storage = storages.open();
+    let [isSynced, failedCount] = [false, 0];
+    const failConfirmation: typeof storages.disk.onCall = (call, path) => {
+      if (!path.endsWith("manifest")) return null;
+      const isConfirmation = isSynced && call === "write";
+      isSynced = call === "sync";
+      if (isConfirmation) failedCount++;
+      return isConfirmation ? systemError("ENOSPC", call, path) : null;
+    };
+    storages.disk.onCall = failConfirmation;
+    await fill(storage, 2, 10);
+    await fill(storage, 10, 20);
+    storages.end(end);
+    storages.disk.onCall = failConfirmation;
+    assert.deepEqual([mainsIn(storages.open()), failedCount], [mains(2, 20), 3]);
+  }
+});
+
+test("a new manifest whose name lacks space is given up, and the storage goes on with the old one", async () => {
+  const storages = new SimulatedStorages(1);
+  const storage = storages.open();
+  await fill(storage, 2, 10);
+  storages.disk.onCall = (call, path) => (call === "rename" ? systemError("ENOSPC", call, path) : null);
+  await assert.rejects(defragment(storage), { kind: "Defragment", code: "ENOSPC" });
+  await fill(storage, 10, 20);
+  storages.end("power");
+  assert.deepEqual(mainsIn(storages.open()), mains(2, 20));
 });
 
 test("a caller of an earlier release is told that a commit without space has failed", async (t) => {

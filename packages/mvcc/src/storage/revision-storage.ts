@@ -37,14 +37,16 @@ import type { Catalog } from "./catalog.ts";
 import { openDirectory } from "./directory.ts";
 import { FILE_BYTES } from "./file-writer.ts";
 import {
+  OutOfSpace,
   type Problem,
   problemOf,
   type StorageMachine,
+  unlessFull,
   type WriterReport,
   type WriterRequest,
   type WriterThread,
 } from "./machine.ts";
-import { MANIFEST, replaceManifest } from "./manifest.ts";
+import { MANIFEST, putNewManifestInPlace, writeNewManifest } from "./manifest.ts";
 import { RecordReader } from "./record-reader.ts";
 import { Tables } from "./tables.ts";
 
@@ -261,7 +263,8 @@ export class RevisionStorage implements Storage {
     if (this.#isManifestRotten) {
       if (this.#upkeep[0]?.kind === "snapshot" && this.#upkeep[0].running !== null) return;
       if (this.#writer !== null) return this.#endWriter();
-      this.#renewManifest();
+      const shortage = this.#renewManifest();
+      if (shortage !== null) return this.#rejectNext(shortage);
     }
     const upkeep = this.#upkeep[0];
     if (upkeep?.kind === "snapshot" && upkeep.running === null) this.#beginSnapshot(upkeep);
@@ -398,18 +401,42 @@ export class RevisionStorage implements Storage {
     return true;
   }
 
-  #renewManifest(): void {
+  /** Returns the problem if the volume is full. That must not fail the storage: only the catalog here can replace the manifest. */
+  #renewManifest(): Problem | null {
     const { machine, directory } = this.#options;
     const catalog = this.#catalog;
-    this.#isManifestRotten = false;
     // The next writer knows nothing of a defragmentation that the last one had begun.
     for (const each of this.#upkeep) if (each.kind === "defragmentation") each.isBegun = false;
     try {
-      this.#manifestBytes = replaceManifest(machine.disk, directory, catalog.toEdit(catalog.tables.toSection()));
+      const edit = catalog.toEdit(catalog.tables.toSection());
+      const sizeBytes = unlessFull(() => writeNewManifest(machine.disk, directory, edit));
+      putNewManifestInPlace(machine.disk, directory);
+      this.#manifestBytes = sizeBytes;
     } catch (error) {
-      const { detail, code } = problemOf(error);
-      this.#failure = new StorageFailedError("write its manifest anew", detail, code);
+      const problem = problemOf(error);
+      if (error instanceof OutOfSpace) return problem;
+      this.#failure = new StorageFailedError("write its manifest anew", problem.detail, problem.code);
     }
+    this.#isManifestRotten = false;
+    return null;
+  }
+
+  /** Rejects the commit, or else the first snapshot or defragmentation, while the volume has no space for a new manifest. */
+  #rejectNext(shortage: Problem): void {
+    const commit = this.#commit;
+    const upkeep = this.#upkeep[0];
+    if (commit !== null) {
+      this.#without(() => {
+        this.#commit = null;
+        commit.done(new StorageFullError(shortage.detail, shortage.code));
+      });
+    } else if (upkeep?.kind === "snapshot") {
+      this.#without(() => {
+        this.#upkeep.shift();
+        upkeep.done(snapshotError("write", upkeep.path, shortage), null);
+      });
+    } else if (upkeep !== undefined) this.#without(() => this.#endDefragmentation(shortage));
+    else if (this.#closed !== null) this.#close(this.#closed);
   }
 
   #measure(): void {

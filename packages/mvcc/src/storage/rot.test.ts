@@ -226,3 +226,19 @@ test("a manifest that rots under an open storage is written anew, for a commit a
   assert.deepEqual(collect(storages.open()).slice(0, -2), records);
   assert.deepEqual([storages.damages, storages.warnings.length], [[], 2]);
 });
+
+test("on a full volume a corrupt manifest rejects work until there is space for a new one", async () => {
+  const storages = new SimulatedStorages(1, FILE_BYTES);
+  const records = await filled(storages);
+  const storage = storages.open();
+  const batch = (): ReturnType<typeof batchOf> => batchOf([["200/0", record(200)]]);
+  storages.flip(MANIFEST, 4100);
+  storages.disk.capacityBytes = storages.disk.usedBytes;
+  await assert.rejects(commit(storage, batch()), { kind: "StorageFull" });
+  await assert.rejects(defragment(storage), { kind: "Defragment", code: "ENOSPC" });
+  await assert.rejects(writeSnapshot(storage, "/snapshot"), { kind: "Snapshot", code: "ENOSPC" });
+  storages.disk.capacityBytes = Number.POSITIVE_INFINITY;
+  await commit(storage, batch());
+  storages.end("power");
+  assert.deepEqual(collect(storages.open()).slice(0, -1), records);
+});

@@ -409,8 +409,8 @@ class WrittenDatabase {
 
   #replaceManifest({ section, sizeBytes }: NewManifest): Change {
     const { disk } = this.#machine;
-    this.#manifest.close();
     putNewManifestInPlace(disk, this.#directory);
+    this.#manifest.close();
     this.#manifest = disk.open(`${this.#directory}/${MANIFEST}`, "write");
     this.#manifestBytes = sizeBytes;
     this.#wholeBytes = sizeBytes;

@@ -34,6 +34,7 @@ import {
   type FindSurvivors,
   type LogIdentity,
   type MemberParts,
+  makeRoomForStart,
   OwnerFile,
   openMember,
   type World,
@@ -87,6 +88,7 @@ export async function openDataDirectory(
   makePrivate(memberDirectory, world);
   const locks = [await DirectoryLock.acquire(memberDirectory)];
   try {
+    makeRoomForStart(world.disk, memberDirectory, world.log);
     const machine = storageMachine(config.isSynced, world.disk);
     const databases = new DatabaseDirectories(memberDirectory, snapshotDirectoryOf(config), world.log, machine);
     const hasLog = (): boolean => Wal.exists({ disk: world.disk, directory: config.walDirectory });

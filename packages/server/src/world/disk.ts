@@ -50,7 +50,11 @@ export class NodeDisk implements Disk {
 
   /** Replaces `to` if it exists. */
   rename(from: string, to: string): void {
-    fs.renameSync(from, to);
+    try {
+      fs.renameSync(from, to);
+    } catch (error) {
+      throw withQuotaCode(error as Error);
+    }
   }
 
   /** A file or an empty directory. */
