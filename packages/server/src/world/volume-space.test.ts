@@ -7,7 +7,7 @@ import { withQuotaCode } from "./disk.ts";
 import { fragmentBytesOf, spaceOfCounts, unitOf, volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
 
 /** As virtiofs reports: it counts blocks of 4 KiB. */
-const COUNTS = { bsize: 1_048_576, blocks: 1000, bfree: 150, bavail: 100, files: 50, ffree: 20 };
+const COUNTS = { type: 0x65735546, bsize: 1_048_576, blocks: 1000, bfree: 150, bavail: 100, files: 50, ffree: 20 };
 
 test("blocks are counted in frsize, which is asked for only where Node lacks it and bsize may be a transfer size", () => {
   const unasked = (): never => assert.fail("nobody is asked");
@@ -22,6 +22,10 @@ test("only root may write what the file system keeps back, and zero blocks or in
   assert.deepEqual(spaceOfCounts(COUNTS, 10, true), { ...expected, writableBytes: 1500 });
   assert.deepEqual(spaceOfCounts({ ...COUNTS, blocks: 0, bavail: 0 }, 10, false), UNLIMITED_VOLUME);
   assert.equal(spaceOfCounts({ ...COUNTS, files: 0, ffree: 0 }, 10, false).freeInodes, Number.POSITIVE_INFINITY);
+});
+
+test("on Btrfs root can write no more than others", () => {
+  assert.equal(spaceOfCounts({ ...COUNTS, type: 0x9123683e, bavail: 0 }, 10, true).writableBytes, 0);
 });
 
 test("both ways of measuring see the same volume, and a directory that is gone is an error", async () => {

@@ -4,13 +4,15 @@ import { createRequire } from "node:module";
 import { UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/world";
 
 /** `frsize` is there only in versions of Node with libuv 1.52 or later. */
-export type Counts = Pick<StatsFs, "bavail" | "bfree" | "blocks" | "bsize" | "ffree" | "files"> & {
+export type Counts = Pick<StatsFs, "bavail" | "bfree" | "blocks" | "bsize" | "ffree" | "files" | "type"> & {
   readonly frsize?: number;
 };
 
 /** File systems whose `bsize` is a transfer size, and not their block size, report more than this. */
 const PLAIN_BLOCK_BYTES = 4096;
 const STAT_TIMEOUT_MS = 2000;
+/** Its `bfree` includes space that is set aside for metadata, to which not even root can write data. */
+const BTRFS_TYPE = 0x9123683e;
 
 /** Throws the system's error. */
 export function volumeSpace(directory: string): VolumeSpace {
@@ -50,7 +52,7 @@ export function spaceOfCounts(counts: Counts, unitBytes: number, isRoot: boolean
     device: 0,
     totalBytes: blocks * unitBytes,
     freeBytes: bavail * unitBytes,
-    writableBytes: Math.max(bavail, isRoot ? bfree : 0) * unitBytes,
+    writableBytes: Math.max(bavail, isRoot && counts.type >>> 0 !== BTRFS_TYPE ? bfree : 0) * unitBytes,
     freeInodes: files === 0 ? Number.POSITIVE_INFINITY : ffree,
   };
 }
