@@ -92,8 +92,8 @@ export const LOG: readonly KnownFault[] = [
     edits: [
       {
         file: MANIFEST,
-        find: "  file.sync();\n  confirm(file, newEnd);",
-        put: "  try { file.sync(); } catch { file.sync(); }\n  confirm(file, newEnd);",
+        find: "  file.sync();\n  confirmUnlessFull(file, newEnd);",
+        put: "  try { file.sync(); } catch { file.sync(); }\n  confirmUnlessFull(file, newEnd);",
       },
     ],
   },
@@ -218,6 +218,12 @@ export const LOG: readonly KnownFault[] = [
     id: "X-10",
     fault: "A commit of the database is not synced.",
     losesData: true,
-    edits: [{ file: MANIFEST, find: "  file.sync();\n  confirm(file, newEnd);", put: "  confirm(file, newEnd);" }],
+    edits: [
+      {
+        file: MANIFEST,
+        find: "  file.sync();\n  confirmUnlessFull(file, newEnd);",
+        put: "  confirmUnlessFull(file, newEnd);",
+      },
+    ],
   },
 ];
