@@ -9,6 +9,7 @@
  *
  * This file is JavaScript because every supported Node has to run it: `npm install` of a git URL and `npm start` build.
  */
+import { createHash } from "node:crypto";
 import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -43,7 +44,7 @@ const USUAL_OPTIONS = {
  * `quorate ctl` and the server have a file of their own each. In files that they shared, each would load parts of the other as well.
  * They are no ES modules: V8's code of a script can be kept, with the functions that were called (src/kept-code.ts).
  */
-async function buildApart(name, entry, plugins) {
+async function buildApart(name, entry, plugins, define) {
   const { outputFiles } = await build({
     ...USUAL_OPTIONS,
     plugins,
@@ -55,6 +56,7 @@ async function buildApart(name, entry, plugins) {
     banner: { js: "(function (require, module, here) {" },
     footer: { js: "})" },
     define: {
+      ...define,
       "import.meta.dirname": "here.dirname",
       "import.meta.filename": "here.filename",
       "import.meta.url": "here.url",
@@ -97,7 +99,10 @@ const WORKERS = {
   "password-worker": join(ROOT, "packages/server/src/auth/password-worker.ts"),
 };
 
-/** The workers with all that they import, for a member whose installation is gone (server/src/world/worker-scripts.ts). */
+/**
+ * The workers with all that they import, for a member whose installation is gone, and the hash by which a member finds the workers of
+ * its own build (server/src/world/worker-scripts.ts).
+ */
 async function buildWorkerArchive(s3) {
   const { outputFiles } = await build({
     ...USUAL_OPTIONS,
@@ -107,10 +112,20 @@ async function buildWorkerArchive(s3) {
     external: EXTERNAL.filter((name) => name !== "bcryptjs"),
     minifyIdentifiers: true,
     plugins: [s3.plugin],
+    define: { WORKERS_HASH: '""' },
   });
   const texts = Object.fromEntries([...outputFiles, s3.file].map(({ path, text }) => [basename(path), text]));
-  const contents = gzipSync(JSON.stringify({ ...texts, "package.json": '{"type":"module"}' }));
-  return { path: join(DIST, "workers.json.gz"), contents };
+  const json = JSON.stringify({ ...texts, "package.json": '{"type":"module"}' });
+  const hash = createHash("sha256").update(json).digest("hex").slice(0, 12);
+  return { hash, archive: { path: join(DIST, `workers-${hash}.json.gz`), contents: gzipSync(json) } };
+}
+
+/** The workers under the names that this build starts. The plain names stay for a member of an earlier release that is still running. */
+function hashedWorkers(outputFiles, hash) {
+  return Object.keys(WORKERS).map((name) => ({
+    path: join(DIST, `${name}-${hash}.js`),
+    contents: outputFiles.find(({ path }) => path === join(DIST, `${name}.js`)).contents,
+  }));
 }
 
 /** In the other files these stand for what is apart. */
@@ -137,8 +152,10 @@ ${readFileSync(join(ROOT, "build/head.sh"), "utf8")}exec node "$0" "$@"
 /** The compiled files, as text or bytes by their path inside dist/. */
 async function compiled() {
   const s3 = await buildS3();
-  const ctl = await buildApart("ctl", "packages/cli/src/ctl/ctl.ts", [s3.plugin]);
-  const server = await buildApart("server", "packages/server/src/index.ts", [s3.plugin]);
+  const { hash, archive } = await buildWorkerArchive(s3);
+  const define = { WORKERS_HASH: JSON.stringify(hash) };
+  const ctl = await buildApart("ctl", "packages/cli/src/ctl/ctl.ts", [s3.plugin], define);
+  const server = await buildApart("server", "packages/server/src/index.ts", [s3.plugin], define);
   const nameOf = ({ path }) => JSON.stringify(basename(path));
   const { outputFiles } = await build({
     ...USUAL_OPTIONS,
@@ -153,7 +170,7 @@ async function compiled() {
     splitting: true,
     format: "esm",
     plugins: [APART, s3.plugin],
-    define: { CTL_FILE: nameOf(ctl), SERVER_FILE: nameOf(server) },
+    define: { ...define, CTL_FILE: nameOf(ctl), SERVER_FILE: nameOf(server) },
   });
   // For Jest, which has tests call require() and cannot load an ES module that way.
   const { outputFiles: forRequire } = await build({
@@ -163,9 +180,15 @@ async function compiled() {
     format: "cjs",
     define: { "import.meta.filename": "__filename" },
   });
-  const compiledFiles = [...outputFiles, ctl, server, s3.file, await buildWorkerArchive(s3), ...forRequire].map(
-    (file) => [relative(DIST, file.path), file.contents],
-  );
+  const compiledFiles = [
+    ...outputFiles,
+    ...hashedWorkers(outputFiles, hash),
+    ctl,
+    server,
+    s3.file,
+    archive,
+    ...forRequire,
+  ].map((file) => [relative(DIST, file.path), file.contents]);
   const command = compiledFiles.find(([name]) => name === "quorate.js");
   command[1] = Buffer.concat([Buffer.from(HEAD), command[1]]);
   const page = [...(await consoleFiles())].map(([name, contents]) => [join("console", name), contents]);

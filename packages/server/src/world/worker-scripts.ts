@@ -2,47 +2,40 @@
  * Finds the scripts of threads and child processes. A member starts those long after its own start, when an upgrade may have removed or
  * replaced its installation: `nvm uninstall` removes a global package along with Node.
  *
- * So the build also packs the scripts, with all that they import, into one file (build/build.js). The process keeps that file open from
- * its first thread on, and unpacks it into TMPDIR once the installation is no longer the one that it started from.
+ * Invariant: a process runs only workers of its own build. A worker of another build may misread its orders, or the database.
+ *
+ * So the names of the compiled scripts have a hash of the workers' code, as do those of all files that they import (build/build.js). The
+ * build also packs the scripts into an archive, whose name has that hash too. The process keeps the archive open from its start, and
+ * unpacks it into TMPDIR when a script is gone.
  */
-import {
-  existsSync,
-  fstatSync,
-  lstatSync,
-  mkdtempSync,
-  openSync,
-  readSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { existsSync, fstatSync, lstatSync, mkdtempSync, openSync, readSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-/** A JSON object of texts by their file names. */
-const ARCHIVE = "workers.json.gz";
+/** Defined by the build. The workers in the archive get "". */
+declare const WORKERS_HASH: string;
+
+/** "" in the sources and in the archive, where the names of scripts have no hash. */
+const HASH: string = typeof WORKERS_HASH === "string" ? WORKERS_HASH : "";
 
 interface Archive {
-  readonly descriptor: number;
+  /** Of a compressed JSON object of texts by their file names. The error of opening it matters only once a script is gone. */
+  readonly descriptor: number | Error;
   unpacked: { readonly directory: string; readonly names: readonly string[] } | null;
 }
 
-/** By their URLs. They belong to the process, and stay open until it exits. */
-const archives = new Map<string, Archive>();
+/** It belongs to the process, or to the thread of an embedded member, and stays open until that exits. */
+const archive: Archive | null = HASH === "" ? null : { descriptor: openArchive(), unpacked: null };
 
 /**
  * The script `name`, without an extension, that lies beside the module at `moduleUrl`: its source, or its compiled file. Throws an Error
  * for people if the installation is gone and the scripts cannot be unpacked.
  */
 export function workerScript(name: string, moduleUrl: string): URL {
-  if (moduleUrl.endsWith(".ts")) return new URL(`./${name}.ts`, moduleUrl);
-  const url = new URL(`./${ARCHIVE}`, moduleUrl);
-  // Unpacked scripts have no archive beside them.
-  if (!archives.has(url.href) && existsSync(url))
-    archives.set(url.href, { descriptor: openSync(url, "r"), unpacked: null });
-  const archive = archives.get(url.href);
-  if (archive === undefined || isAt(url, archive.descriptor)) return new URL(`./${name}.js`, moduleUrl);
+  if (archive === null) return new URL(`./${name}.${moduleUrl.endsWith(".ts") ? "ts" : "js"}`, moduleUrl);
+  const installed = new URL(`./${name}-${HASH}.js`, moduleUrl);
+  if (existsSync(installed)) return installed;
   try {
     return pathToFileURL(join(unpackedDirectory(archive), `${name}.js`));
   } catch (cause) {
@@ -53,19 +46,20 @@ export function workerScript(name: string, moduleUrl: string): URL {
 
 /** Removes what was unpacked. A process that exits does so by itself; one that ends by a signal has to call this. */
 export function removeUnpackedScripts(): void {
-  for (const { unpacked } of archives.values()) {
-    if (unpacked !== null) rmSync(unpacked.directory, { recursive: true, force: true });
-  }
+  if (archive?.unpacked) rmSync(archive.unpacked.directory, { recursive: true, force: true });
 }
 
-function isAt(url: URL, open: number): boolean {
-  if (!existsSync(url)) return false;
-  const [named, opened] = [statSync(url, { bigint: true }), fstatSync(open, { bigint: true })];
-  return named.dev === opened.dev && named.ino === opened.ino;
+function openArchive(): number | Error {
+  try {
+    return openSync(new URL(`./workers-${HASH}.json.gz`, import.meta.url), "r");
+  } catch (error) {
+    return error as Error;
+  }
 }
 
 function unpackedDirectory(archive: Archive): string {
   const { descriptor, unpacked } = archive;
+  if (typeof descriptor !== "number") throw descriptor;
   if (unpacked !== null && isIntact(unpacked.directory, unpacked.names)) return unpacked.directory;
   const bytes = Buffer.alloc(fstatSync(descriptor).size);
   readSync(descriptor, bytes, 0, bytes.length, 0);
