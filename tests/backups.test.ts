@@ -156,7 +156,12 @@ describe("members with --backup-to", { concurrency: true }, () => {
     await untilValue(member, "good");
     const next = await until("the new cluster has a backup of its own", () => madeBy(member)[0]);
     assert.notEqual(next.split("-").at(-1), name.split("-").at(-1));
-    assert.deepEqual(readdirSync(place).sort(), [name, next].sort());
+    assert.deepEqual(
+      readdirSync(place)
+        .filter((each) => !each.startsWith(".owner-"))
+        .sort(),
+      [name, next].sort(),
+    );
   });
 
   test("one member makes the backups and removes expired ones, and another does when it is gone", async (t) => {
@@ -188,7 +193,7 @@ describe("members with --backup-to", { concurrency: true }, () => {
     let original = await start({ flags });
     const name = await until("a backup is made", () => madeBy(original)[0]);
     await original.kill("SIGTERM");
-    const earlierRelease = name.replace(/-\w{8}-/, "-");
+    const earlierRelease = name.replace(/^quorate-\d{4}/, "quorate-2020");
     cpSync(join(place, name), join(place, earlierRelease));
     cpSync(original.directory, join(root, "clone"), { recursive: true, preserveTimestamps: true });
     original = await start({ flags, ports: original.ports });
@@ -199,7 +204,10 @@ describe("members with --backup-to", { concurrency: true }, () => {
     await clone.kill("SIGTERM");
     const { stdout } = await run(original, "backup", "list", PATIENT);
     assert.match(stdout, new RegExp(`${name} +default\n`));
-    assert.match(stdout, new RegExp(`${earlierRelease} +default \\(of an earlier release\\)\n`));
+    assert.match(
+      stdout,
+      new RegExp(`${earlierRelease} +default \\(no owner marker: perhaps of an earlier release\\)\n`),
+    );
     const [, clones] = /(\S+) +default \(not recorded by this cluster/.exec(stdout)!;
     assert.match(
       (await status(original)).stdout,

@@ -27,14 +27,14 @@ function fileWith(contents: string): string {
   return path;
 }
 
-/** Lists a bucket that tells the first credentials that they have expired. `signers` are the access key ids that it has seen. */
+/** Lists a bucket that tells the first credentials that they have expired. `signers` are the first two access key ids that it has seen. */
 async function list(t: TestContext, variables: Variables): Promise<CommandEnd & { signers: string[] }> {
   const s3 = await FakeS3.start(t);
   s3.faults.ListObjectsV2 = (call) => (call.count === 1 ? call.refuse(400, "ExpiredToken") : call.serve());
   const environment = { AWS_ENDPOINT_URL_S3: s3.endpoint, ...variables };
   const end = await runQuorate(["backup", "list", "s3://vault"], { environment });
   assert.ok(!(end.stdout + end.stderr).includes(SECRET), end.stderr);
-  return { ...end, signers: s3.signers };
+  return { ...end, signers: s3.signers.slice(0, 2) };
 }
 
 async function assertRenewed(t: TestContext, variables: Variables): Promise<void> {

@@ -26,11 +26,11 @@ export interface BackupsReport {
   readonly kept?: KeptBackups;
 }
 
-/** How far a cluster has written the backups that have one random id in their names. */
+/** How far a cluster has written the backups that have one random id in their owner markers. */
 export interface BackupSeries {
   /** 8 hexadecimal digits. */
   readonly id: string;
-  /** The highest Unix time and revision in those names. */
+  /** The highest Unix time and revision in the names of those backups. */
   readonly lastTimeMs: number;
   readonly lastRevision: number;
   /** The record has come through a reboot, which looks the same as being cloned: another cluster may have it too. */

@@ -6,16 +6,19 @@ export type BackupListRequest = Record<never, never>;
 export const BackupListRequest: MessageType<BackupListRequest> = message("quorate.BackupListRequest", {});
 
 export interface BackupFile {
-  /** It tells time, revision, series and cluster: quorate-20261224T180000Z-rev4711-3fa9c27b-cdf818194e3a8c32.db. */
+  /** It tells time, revision and cluster: quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db. */
   readonly name: string;
   readonly sizeBytes: number;
   /** The member has a record that its own cluster wrote it. Members of earlier releases say false. */
   readonly isOwn: boolean;
+  /** From its owner marker: 8 hexadecimal digits that tell clusters with the same id apart. "" if the member knows none. */
+  readonly series: string;
 }
 export const BackupFile: MessageType<BackupFile> = message("quorate.BackupFile", {
   name: string(1),
   sizeBytes: int64(2, "size_bytes"),
   isOwn: bool(3, "is_own"),
+  series: string(4),
 });
 
 export interface BackupListResponse {

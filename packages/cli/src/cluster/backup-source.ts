@@ -1,7 +1,15 @@
 /** Finds the backup that `quorate cluster restore` was given: a path, an s3:// URL, or a name from `quorate backup list`. */
 import { existsSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { backupOf, isRecorded, notedPlace, openPlace, readLedger, readSource } from "@quorate/server/backups";
+import {
+  backupOf,
+  isRecorded,
+  listWithSeries,
+  notedPlace,
+  openPlace,
+  readLedger,
+  readSource,
+} from "@quorate/server/backups";
 import { seriesRemarks } from "../operating/backup/origin.ts";
 import { Refusal, say } from "./consent.ts";
 import { shellWord } from "./own-command.ts";
@@ -106,14 +114,15 @@ export async function doubtsAbout(
   origin: string,
   { dataDirectories, environment }: Pick<BackupSearch, "dataDirectories" | "environment">,
 ): Promise<string[]> {
-  const backup = backupOf(basename(origin).replace(/\.gz$/, ""));
-  if (backup === null) return [];
+  const named = backupOf(basename(origin).replace(/\.gz$/, ""));
+  if (named === null) return [];
+  const listed = await openPlace(dirname(origin), environment)
+    .then(listWithSeries)
+    .catch(() => []);
+  const backup = listed.find(({ name }) => name === named.name) ?? named;
   const ledgers = dataDirectories.map(readLedger).filter((ledger) => ledger?.clusterId === backup.clusterId);
   const records = ledgers.flatMap((ledger) => ledger!.records);
   if (records.some((record) => isRecorded(backup, [record]))) return [];
-  const listed = await openPlace(dirname(origin), environment)
-    .then((place) => place.list())
-    .catch(() => []);
   const remarks = seriesRemarks(listed.filter(({ clusterId }) => clusterId === backup.clusterId));
   if (ledgers.length === 0 || backup.series === "") return remarks;
   return [

@@ -6,7 +6,7 @@ import { type TestContext, test } from "node:test";
 import { silentLog } from "@quorate/world";
 import { parseKeep } from "../config/backups.ts";
 import { attemptBackup, type Made } from "./attempt.ts";
-import { backupName, backupOf } from "./names.ts";
+import { type Backup, backupName, backupOf } from "./names.ts";
 import { expiredOf } from "./retention.ts";
 import type { Ask, Works } from "./worker-process.ts";
 
@@ -20,10 +20,13 @@ function attempt(t: TestContext, changed: Partial<Works>): { made: Promise<Made>
   const works = {
     prepare: async () => [1, 2].map((hour) => backupOf(nameOf(hour))),
     try: async () => "same",
+    claim: async () => true,
+    expire: async () => true,
     ...changed,
   };
   const ask = async (_limitMs: number, kind: keyof Works, ...args: unknown[]): Promise<unknown> => {
-    steps.push(`${kind} ${backupOf(String(args.findLast((arg) => typeof arg === "string")))?.revision ?? ""}`.trim());
+    const backup = kind === "expire" ? (args[1] as Backup) : kind === "put" ? backupOf(String(args[2])) : null;
+    steps.push(`${kind} ${backup?.revision ?? ""}`.trim());
     return (works[kind] as (() => unknown) | undefined)?.();
   };
   const viewpoint = { clusterId: "c1", revision: 3, nowMs: Date.UTC(2026, 0, 1, 3) };
@@ -35,7 +38,7 @@ function attempt(t: TestContext, changed: Partial<Works>): { made: Promise<Made>
     records: [],
     viewpoint: () => viewpoint,
     expired: (listed) => expiredOf(listed, viewpoint, parseKeep("1h"), 3_600_000),
-    record: async (snapshot) => backupOf(backupName({ ...snapshot, series: "" }))!,
+    record: async (snapshot) => backupOf(backupName(snapshot))!,
     capture: async (path) => {
       steps.push("capture");
       writeFileSync(path, "", { flag: "wx" });
@@ -50,12 +53,12 @@ const refusing = (): Promise<never> => Promise.reject(new Error("refused"));
 test("the last backup is removed only after the next is stored", async (t) => {
   const { made, steps, scratch } = attempt(t, {});
   assert.equal((await made).backup.name, nameOf(3));
-  assert.deepEqual(steps, ["prepare", "remove 1", "capture", "try", "put 3", "remove 2"]);
+  assert.deepEqual(steps, ["prepare", "expire 1", "capture", "try", "claim", "put 3", "expire 2"]);
   assert.deepEqual(readdirSync(scratch), []);
 });
 
 test("whichever step fails, nothing comes after it, and no file stays on the member's disk", async (t) => {
-  for (const kind of ["prepare", "try", "put"]) {
+  for (const kind of ["prepare", "try", "claim", "put"]) {
     const { made, steps, scratch } = attempt(t, { [kind]: refusing });
     await assert.rejects(made, /refused/);
     assert.match(steps.at(-1)!, new RegExp(`^${kind}`));
@@ -68,10 +71,19 @@ test("a snapshot that a compaction has overtaken is taken again, but not for eve
   let count = 0;
   const { made, steps } = attempt(t, { try: async () => verdicts[count++]! });
   await made;
-  assert.deepEqual(steps.slice(2, -1), ["capture", "try", "capture", "try", "put 3"]);
+  assert.deepEqual(steps.slice(2, -1), ["capture", "try", "capture", "try", "claim", "put 3"]);
   await assert.rejects(attempt(t, { try: async () => "overtaken" }).made, /compactions came between/);
 });
 
+test("a backup whose name is taken gets the next second, and is never stored under a name that it has not claimed", async (t) => {
+  let count = 0;
+  const { backup } = await attempt(t, { claim: async () => ++count === 3 }).made;
+  assert.equal(backup.name, nameOf(3).replace("00Z", "02Z"));
+  const { made, steps } = attempt(t, { claim: async () => false });
+  await assert.rejects(made, /has taken 20 names in a row/);
+  assert.equal(steps.at(-1), "claim");
+});
+
 test("a place that lets nothing be removed still gets its backup", async (t) => {
-  assert.equal((await attempt(t, { remove: refusing }).made).removalProblem, "refused");
+  assert.equal((await attempt(t, { expire: refusing }).made).removalProblem, "refused");
 });

@@ -1,7 +1,7 @@
 /**
  * One attempt at a backup. Only the second step happens in the member's process.
  *
- *   prepare the place ─▶ copy and hash the database ─▶ try a restore ─▶ store, read back ─▶ remove what has expired
+ *   prepare the place ─▶ copy and hash the database ─▶ try a restore ─▶ claim a name ─▶ store, read back ─▶ remove what has expired
  *
  * The place comes first, so that one which refuses costs no snapshot. Expired backups are removed at that point too, so that a shorter
  * --backup-keep mends a place that is full.
@@ -49,6 +49,7 @@ export const SHORT_WORK_MS = 60_000;
 const LONG_WORK_MS = 5 * 60_000;
 const SLOWEST_BYTES_PER_SECOND = 256 * 1024;
 const CAPTURES_MAX = 5;
+const CLAIMS_MAX = 20;
 
 /** Rejects with an Error that says which step has failed, and why. */
 export async function attemptBackup(parts: AttemptParts): Promise<Made> {
@@ -59,7 +60,7 @@ export async function attemptBackup(parts: AttemptParts): Promise<Made> {
   const folder = await mkdtemp(join(scratch, "attempt-"));
   try {
     const { path, snapshot, limitMs } = await triedSnapshot(parts, folder);
-    const backup = await parts.record(snapshot, left);
+    const backup = await claimedBackup(parts, path, snapshot, left);
     await ask(limitMs, "put", config.place, path, backup.name, true);
     const after = await removeExpired(parts, [...left.filter(({ name }) => name !== backup.name), backup]);
     return { backup, listed: after.left, removalProblem: after.problem };
@@ -86,6 +87,22 @@ async function triedSnapshot(
   throw new Error(`compactions came between the snapshot and its hash ${CAPTURES_MAX} times in a row`);
 }
 
+/** A clone may back up the same revision in the same second. The backup then gets the name of a later second. */
+async function claimedBackup(
+  parts: AttemptParts,
+  path: string,
+  snapshot: Omit<Backup, "name" | "series">,
+  listed: readonly Backup[],
+): Promise<Backup> {
+  for (let count = 0; count < CLAIMS_MAX; count++) {
+    const backup = await parts.record({ ...snapshot, timeMs: snapshot.timeMs + 1000 * count }, listed);
+    if (await parts.ask(SHORT_WORK_MS, "claim", parts.config.place, path, backup)) return backup;
+  }
+  throw new Error(
+    `another cluster with the same id has taken ${CLAIMS_MAX} names in a row: give each its own --backup-to`,
+  );
+}
+
 /** Goes on after a refusal: one backup that is locked must not keep all later ones there. */
 async function removeExpired(
   parts: AttemptParts,
@@ -96,9 +113,11 @@ async function removeExpired(
   let problem: string | null = null;
   for (const backup of parts.expired(backups)) {
     try {
-      await ask(SHORT_WORK_MS, "remove", config.place, backup.name);
+      const isRemoved = await ask(SHORT_WORK_MS, "expire", config.place, backup);
       left.delete(backup);
-      log.info("removed an expired backup", { place: config.place, name: backup.name });
+      const fields = { place: config.place, name: backup.name };
+      if (isRemoved) log.info("removed an expired backup", fields);
+      else log.warn("left an expired backup alone, because it does not match its owner marker", fields);
     } catch (error) {
       problem ??= (error as Error).message;
     }

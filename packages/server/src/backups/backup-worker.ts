@@ -4,33 +4,39 @@
  */
 import { writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
 import { workAlone } from "../world/main-thread.ts";
+import { tailOf } from "./folder.ts";
 import { openPlace } from "./index.ts";
-import type { Backup } from "./names.ts";
+import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList } from "./markers.ts";
 import { isRecorded } from "./series.ts";
 import type { Answer, Order, Works } from "./worker-process.ts";
 
 const WORKS: Works = {
-  list: async (place) => (await openPlace(place)).list(),
-  prepare: async (place, clusterId, records) => {
-    const opened = await openPlace(place);
-    const isOwn = (backup: Backup): boolean =>
-      records === undefined ? backup.series === "" : isRecorded(backup, records);
-    await opened.prepare(clusterId, Date.now(), isOwn);
-    // A member of an earlier release expires every listed backup with its cluster's id.
-    return (await opened.list()).filter((backup) => records !== undefined || isOwn(backup));
-  },
+  list: async (place) => listWithSeries(await openPlace(place)),
+  prepare: async (place, clusterId, records) =>
+    prepareAndList(await openPlace(place), clusterId, Date.now(), (backup) =>
+      records === undefined ? backup.series === "" : isRecorded(backup, records),
+    ),
   try: async (path, expected) => {
     const { appendDigest, tryRestoring } = await import("./trial.ts");
     giveWay();
     await appendDigest(path);
     return tryRestoring(path, expected);
   },
+  claim: async (place, path, backup) => {
+    if (await claim(await openPlace(place), backup, await tailOf(path, DIGEST_BYTES))) return true;
+    // The next name has the next second. The jitter separates two writers that have both given way.
+    await sleep(Math.min(1000, Math.max(0, backup.timeMs + 1000 - Date.now())) + Math.random() * CLAIM_JITTER_MS);
+    return false;
+  },
   put: async (place, path, name, wantsProgress) =>
     (await openPlace(place)).put(path, name, wantsProgress ? progressReporter() : undefined),
+  expire: async (place, backup) => expire(await openPlace(place), backup),
   remove: async (place, name) => (await openPlace(place)).remove(name),
 };
 
+const CLAIM_JITTER_MS = 500;
 const PROGRESS_EVERY_MS = 1000;
 
 /** Keeps the member from giving up a transfer that is slow and moves. */

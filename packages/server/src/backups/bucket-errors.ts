@@ -11,6 +11,9 @@ export class CredentialsError extends BucketError {}
 /** The server has neither taken nor sent a byte for too long. */
 export class StalledError extends BucketError {}
 
+/** The object is in a storage class such as Glacier, and has to be restored before it can be read. */
+export class ArchivedError extends BucketError {}
+
 /** What the SDK adds to the error for a response. */
 export interface SdkError extends NodeJS.ErrnoException {
   readonly Code?: string;
@@ -55,6 +58,8 @@ export function explained(error: SdkError, permission: string, secrets: Readonly
   const isInside = status === 503 && (error.$response?.reason ?? "OK") === "OK";
   const shownStatus = isInside ? "200 with an error" : status;
   const answer = `the server answers ${shownStatus}${code === null || secrets.has(code) ? "" : ` ${code}`}`;
+  if (code === "InvalidObjectState")
+    return new ArchivedError(`${answer}: the object is archived; restore it in S3 first`);
   return new BucketError(cause === null ? answer : `${answer}: ${cause}`);
 }
 

@@ -16,11 +16,12 @@ import {
   GetObjectCommand,
   ListMultipartUploadsCommand,
   ListObjectsV2Command,
+  PutObjectCommand,
   paginateListParts,
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 import { type BucketClient, backOff, openClient, RETRIES_MAX, TIMING, type Timing } from "./bucket-client.ts";
-import { BucketError, explained, type SdkError, StalledError } from "./bucket-errors.ts";
+import { ArchivedError, BucketError, explained, type SdkError, StalledError } from "./bucket-errors.ts";
 import { type Backup, backupOf, byTime, type PlaceAddress } from "./names.ts";
 import type { Place } from "./place.ts";
 
@@ -69,22 +70,30 @@ class Bucket implements Place {
   }
 
   async list(): Promise<Backup[]> {
-    const backups: Backup[] = [];
-    const wanted = { Bucket: this.#bucket, Prefix: `${this.#prefix}quorate-`, Delimiter: "/" };
-    let ContinuationToken: string | undefined;
-    for (let count = 0; count < PAGES_MAX && backups.length <= LISTED_MAX; count++) {
-      const listing = new ListObjectsV2Command({ ...wanted, ContinuationToken });
-      const page = await this.#client.s3.send(listing).catch(this.#explain("s3:ListBucket"));
-      // The SDK reads any web page as an empty listing.
-      if ((page.Name ?? page.IsTruncated ?? page.KeyCount ?? page.Contents) === undefined) {
-        throw new BucketError("the server's answer is no listing of a bucket; check AWS_ENDPOINT_URL");
+    const objects = await this.#objects("quorate-");
+    return objects.flatMap(({ name, sizeBytes }) => backupOf(name, sizeBytes) ?? []).sort(byTime);
+  }
+
+  async names(prefix: string): Promise<string[]> {
+    return (await this.#objects(prefix)).map(({ name }) => name);
+  }
+
+  async tail({ name, sizeBytes }: Backup, lengthBytes: number): Promise<Buffer | null> {
+    let tail = Buffer.alloc(0);
+    try {
+      for await (const chunk of this.#read(name, { start: Math.max(0, sizeBytes - lengthBytes) })) {
+        tail = Buffer.concat([tail, chunk]).subarray(-lengthBytes);
       }
-      backups.push(...(page.Contents ?? []).flatMap(({ Key, Size }) => this.#backupOf(Key, Size) ?? []));
-      if (page.IsTruncated !== true) return backups.sort(byTime);
-      ContinuationToken = page.NextContinuationToken;
-      if (!ContinuationToken) throw new BucketError("the server has cut its listing short, and offers no next page");
+    } catch (error) {
+      if (error instanceof ArchivedError) return null;
+      throw error;
     }
-    throw new BucketError(`there are more than ${LISTED_MAX} backups under this prefix`);
+    return tail;
+  }
+
+  async putEmpty(name: string): Promise<void> {
+    const request = new PutObjectCommand({ ...this.#objectOf(name), Body: Buffer.alloc(0) });
+    await this.#client.s3.send(request).catch(this.#explain("s3:PutObject"));
   }
 
   async fetch(name: string, path: string): Promise<void> {
@@ -118,6 +127,28 @@ class Bucket implements Place {
       // Amazon answers 204 for an object that is gone already, and Google 404.
       if ((error as SdkError).Code !== "NoSuchKey") this.#explain("s3:DeleteObject")(error as SdkError);
     }
+  }
+
+  /** Those whose names begin with `prefix`. */
+  async #objects(prefix: string): Promise<{ name: string; sizeBytes: number }[]> {
+    const objects: { name: string; sizeBytes: number }[] = [];
+    const wanted = { Bucket: this.#bucket, Prefix: this.#prefix + prefix, Delimiter: "/" };
+    let ContinuationToken: string | undefined;
+    for (let count = 0; count < PAGES_MAX && objects.length <= LISTED_MAX; count++) {
+      const listing = new ListObjectsV2Command({ ...wanted, ContinuationToken });
+      const page = await this.#client.s3.send(listing).catch(this.#explain("s3:ListBucket"));
+      // The SDK reads any web page as an empty listing.
+      if ((page.Name ?? page.IsTruncated ?? page.KeyCount ?? page.Contents) === undefined) {
+        throw new BucketError("the server's answer is no listing of a bucket; check AWS_ENDPOINT_URL");
+      }
+      for (const { Key, Size = 0 } of page.Contents ?? []) {
+        if (Key?.startsWith(wanted.Prefix)) objects.push({ name: Key.slice(this.#prefix.length), sizeBytes: Size });
+      }
+      if (page.IsTruncated !== true) return objects;
+      ContinuationToken = page.NextContinuationToken;
+      if (!ContinuationToken) throw new BucketError("the server has cut its listing short, and offers no next page");
+    }
+    throw new BucketError(`there are more than ${LISTED_MAX} backups under this prefix`);
   }
 
   async #upload(path: string, name: string): Promise<void> {
@@ -164,9 +195,9 @@ class Bucket implements Place {
     throw new BucketError(`the server gives back other bytes than it was given; ${name} ${outcome}`);
   }
 
-  /** The object's bytes. A download that breaks goes on where it was, as long as that brings it further. */
-  async *#read(name: string, { isNew = false } = {}): AsyncGenerator<Buffer> {
-    let offset = 0;
+  /** The object's bytes from `start` on. A download that breaks goes on where it was, as long as that brings it further. */
+  async *#read(name: string, { isNew = false, start = 0 } = {}): AsyncGenerator<Buffer> {
+    let offset = start;
     let version: string | undefined;
     for (let failures = 0; ; failures++) {
       const rest = offset === 0 ? {} : { Range: `bytes=${offset}-` };
@@ -181,7 +212,7 @@ class Bucket implements Place {
         const body = object.Body as Readable;
         try {
           if (object.ContentType?.startsWith("text/html")) throw new BucketError("the server answers with a web page");
-          if (offset === 0) version = object.ETag;
+          if (offset === start) version = object.ETag;
           if (object.ETag !== version) throw new BucketError("the object was replaced while it was read");
           // A server that does not know ranges begins again.
           let position = Number(/^bytes (\d+)-/.exec(object.ContentRange ?? "")?.[1] ?? 0);
@@ -230,8 +261,8 @@ class Bucket implements Place {
     return { Bucket: this.#bucket, Key: this.#prefix + name };
   }
 
-  #backupOf(key: string | undefined, sizeBytes?: number): Backup | null {
-    return key?.startsWith(this.#prefix) ? backupOf(key.slice(this.#prefix.length), sizeBytes) : null;
+  #backupOf(key: string | undefined): Backup | null {
+    return key?.startsWith(this.#prefix) ? backupOf(key.slice(this.#prefix.length)) : null;
   }
 
   #explain(permission: string): (error: SdkError) => never {

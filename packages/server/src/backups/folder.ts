@@ -1,12 +1,13 @@
 /**
  * Backups in a folder, of this machine or of a file server.
  *
- *   NAME.RANDOM.partial: written, synced, read back ──rename──▶ NAME
+ *   NAME.RANDOM.partial: written, synced, read back ──link──▶ NAME
  */
 import { randomBytes } from "node:crypto";
 import { constants, createReadStream, createWriteStream } from "node:fs";
-import { access, lstat, mkdir, open, readdir, rename, rm, stat } from "node:fs/promises";
+import { access, link, lstat, mkdir, open, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { freeBytes } from "../storage/storage-disk.ts";
 import { type Backup, backupOf, byTime } from "./names.ts";
@@ -35,6 +36,19 @@ export class Folder implements Place {
     return backups.sort(byTime);
   }
 
+  async names(prefix: string): Promise<string[]> {
+    return (await readdir(this.text)).filter((name) => name.startsWith(prefix));
+  }
+
+  tail({ name }: Backup, lengthBytes: number): Promise<Buffer> {
+    return tailOf(join(this.text, name), lengthBytes);
+  }
+
+  async putEmpty(name: string): Promise<void> {
+    await writeFile(join(this.text, name), "", { mode: 0o600, flush: true });
+    await syncDirectory(this.text);
+  }
+
   async fetch(name: string, path: string): Promise<void> {
     const source = await open(join(this.text, name));
     await pipeline(source.createReadStream(), createWriteStream(path, { flags: "wx", mode: 0o600 }));
@@ -60,7 +74,7 @@ export class Folder implements Place {
     try {
       await copyDurably(path, partial);
       await compare(createReadStream(path), async () => createReadStream(partial));
-      await rename(partial, join(this.text, name));
+      await renameExclusively(partial, join(this.text, name));
     } catch (error) {
       // If this fails too, `prepare` removes it.
       await rm(partial, { force: true }).catch(() => {});
@@ -90,6 +104,24 @@ export function checkRoom(directory: string, purpose: string, neededBytes: numbe
   throw new Error(
     `no space left on the member's disk: ${purpose} needs ${needed} and leaves ${reserve} free, ${left} are free`,
   );
+}
+
+/** The last `lengthBytes` of a file, or all of a shorter one. Rejects with the system's error. */
+export async function tailOf(path: string, lengthBytes: number): Promise<Buffer> {
+  const { size } = await stat(path);
+  return buffer(createReadStream(path, { start: Math.max(0, size - lengthBytes) }));
+}
+
+/** Rejects if `to` exists: an earlier release takes a name without claiming it (markers.ts). */
+async function renameExclusively(from: string, to: string): Promise<void> {
+  try {
+    await link(from, to);
+  } catch {
+    // Some file systems have no hard links.
+    if ((await lstat(to).catch(nullIfGone)) === null) return rename(from, to);
+    throw new Error(`${to} has just been written by another member or cluster`);
+  }
+  await rm(from, { force: true });
 }
 
 async function copyDurably(from: string, to: string): Promise<void> {

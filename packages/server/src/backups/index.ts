@@ -5,6 +5,7 @@ import type { Place } from "./place.ts";
 
 export { readSource } from "./destination-text.ts";
 export { readLedger, type StoredLedger } from "./ledger.ts";
+export { listWithSeries } from "./markers.ts";
 export { type Backup, backupOf, byTime } from "./names.ts";
 export { notedPlace } from "./note.ts";
 export { isRecorded } from "./series.ts";

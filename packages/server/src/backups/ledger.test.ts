@@ -112,7 +112,7 @@ test("two that boot from one disk image both keep the backups from before", asyn
   const twins = [0, 1].map(() => new Member(destination, 3, { from: original, location: REBOOTED }));
   for (let hour = 3; hour < 9; hour++) for (const twin of twins) await twin.backUp([hour]);
   assert.deepEqual(hoursOf(destination), [0, 1, 2, 6, 6, 7, 7, 8, 8]);
-  assert.equal(new Set(destination.map(({ name }) => name)).size, destination.length);
+  assert.equal(new Set(destination.map(({ series }) => series)).size, 3);
 });
 
 test("after a reboot earlier backups expire once two intervals have passed, by the settings that they were written under", async () => {

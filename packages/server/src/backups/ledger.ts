@@ -78,7 +78,7 @@ export class Ledger {
     hasHeardAll: boolean,
   ): Promise<Backup> {
     const id = seriesToContinue(this.#records, listed, hasHeardAll) ?? randomBytes(4).toString("hex");
-    const backup = backupOf(backupName({ ...snapshot, series: id }), snapshot.sizeBytes)!;
+    const backup = { ...backupOf(backupName(snapshot), snapshot.sizeBytes)!, series: id };
     const record = { id, lastTimeMs: backup.timeMs, lastRevision: backup.revision, isInherited: false, everyMs, keep };
     this.#records = merged(this.#records, [record]);
     await this.save();

@@ -3,24 +3,12 @@ import { resolve } from "node:path";
 import { test } from "node:test";
 import { backupName, backupOf, parsePlace } from "./names.ts";
 
-const NAME = "quorate-20261224T180000Z-rev4711-3fa9c27b-cdf818194e3a8c32.db";
+const NAME = "quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db";
 
-test("a name tells the second, the revision, the series and the cluster", () => {
-  const told = {
-    timeMs: Date.UTC(2026, 11, 24, 18),
-    revision: 4711,
-    series: "3fa9c27b",
-    clusterId: "cdf818194e3a8c32",
-  };
+test("a name tells the second, the revision and the cluster", () => {
+  const told = { timeMs: Date.UTC(2026, 11, 24, 18), revision: 4711, clusterId: "cdf818194e3a8c32" };
   assert.equal(backupName({ ...told, timeMs: told.timeMs + 999 }), NAME);
-  assert.deepEqual(backupOf(NAME, 7), { name: NAME, ...told, sizeBytes: 7 });
-});
-
-test("the names of earlier releases have no series", () => {
-  for (const clusterId of ["cdf818194e3a8c32", "cdf81819"]) {
-    const backup = backupOf(`quorate-20261224T180000Z-rev4711-${clusterId}.db`);
-    assert.deepEqual([backup?.series, backup?.clusterId], ["", clusterId]);
-  }
+  assert.deepEqual(backupOf(NAME, 7), { name: NAME, ...told, series: "", sizeBytes: 7 });
 });
 
 test("a name that only resembles a backup's is none", () => {

@@ -1,8 +1,8 @@
 /**
- * How backups and their places are named. A backup's name says all that is known of it, so a place needs no index that could go stale:
+ * How backups and their places are named. Earlier releases and users' scripts match a backup's name, so its format is fixed:
  *
- *   quorate-20261224T180000Z-rev4711-3fa9c27b-cdf818194e3a8c32.db
- *           time in UTC      revision series  cluster id
+ *   quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db
+ *           time in UTC      revision cluster id
  */
 import { resolve } from "node:path";
 
@@ -11,26 +11,26 @@ export interface Backup {
   /** Unix time at which it was begun, in whole seconds, by the clock of the member that made it. */
   readonly timeMs: number;
   readonly revision: number;
-  /** Tells clusters with the same id apart (series.ts): 8 hexadecimal digits, or "" in the names of earlier releases. */
+  /** Tells clusters with the same id apart: 8 hexadecimal digits from its owner marker (markers.ts), or "" if none is known. */
   readonly series: string;
   /** Hexadecimal. */
   readonly clusterId: string;
   readonly sizeBytes: number;
 }
 
-const NAME = /^quorate-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-rev(\d{1,16})-(?:([0-9a-f]{8})-)?([0-9a-f]{1,16})\.db$/;
+const NAME = /^quorate-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-rev(\d{1,16})-([0-9a-f]{1,16})\.db$/;
 
-export function backupName({ timeMs, revision, series, clusterId }: Omit<Backup, "name" | "sizeBytes">): string {
+export function backupName({ timeMs, revision, clusterId }: Pick<Backup, "timeMs" | "revision" | "clusterId">): string {
   const time = new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, "");
-  return `quorate-${time}-rev${revision}-${series === "" ? "" : `${series}-`}${clusterId}.db`;
+  return `quorate-${time}-rev${revision}-${clusterId}.db`;
 }
 
-/** Null unless {@link backupName} could have made `name`. */
+/** Null unless {@link backupName} could have made `name`. A name does not tell the series. */
 export function backupOf(name: string, sizeBytes = 0): Backup | null {
-  const [, year, month, day, hour, minute, second, revision, series = "", clusterId] = NAME.exec(name) ?? [];
+  const [, year, month, day, hour, minute, second, revision, clusterId] = NAME.exec(name) ?? [];
   const timeMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
   if (clusterId === undefined || Number.isNaN(timeMs)) return null;
-  const backup = { name, timeMs, revision: Number(revision), series, clusterId, sizeBytes };
+  const backup = { name, timeMs, revision: Number(revision), series: "", clusterId, sizeBytes };
   return backupName(backup) === name ? backup : null;
 }
 

@@ -9,8 +9,14 @@ import type { Backup } from "./names.ts";
 export interface Place {
   /** An absolute path, or s3://BUCKET/PREFIX. A backup is found at this, a slash and its name. */
   readonly text: string;
-  /** The backups of all clusters, the oldest first. Files with other names are left out. */
+  /** The backups of all clusters, the oldest first. Files with other names are left out. markers.ts adds the series. */
   list(): Promise<Backup[]>;
+  /** The names of all files that begin with `prefix`, in any order. */
+  names(prefix: string): Promise<string[]>;
+  /** The last `lengthBytes` of a listed backup, or all of a shorter one; null if it is in an archive that cannot be read at once. */
+  tail(backup: Backup, lengthBytes: number): Promise<Buffer | null>;
+  /** Creates an empty file durably. */
+  putEmpty(name: string): Promise<void>;
   /** Copies a backup to the new file `path`, which only its owner may read. */
   fetch(name: string, path: string): Promise<void>;
   /**

@@ -8,7 +8,7 @@ const HOUR_MS = 3_600_000;
 const START_MS = Date.UTC(2026, 0, 1);
 
 function at(hour: number, revision = hour + 1, clusterId = "c1"): Backup {
-  return backupOf(backupName({ timeMs: START_MS + hour * HOUR_MS, revision, series: "", clusterId }))!;
+  return backupOf(backupName({ timeMs: START_MS + hour * HOUR_MS, revision, clusterId }))!;
 }
 
 function seenAt(hour: number, revision = 1e9): Viewpoint {

@@ -2,15 +2,15 @@
  * Decides which backups in a destination this cluster wrote, and which of those it may delete.
  *
  * The cluster id cannot tell: equal flags give equal ids, and so does a copy of the data directory. A cluster therefore puts a random
- * *series* into the names of its backups, and records how far it has written each series. Members store these records (ledger.ts) and
- * exchange them in their reports.
+ * *series* into the owner markers of its backups (markers.ts), and records how far it has written each series. Members store these records
+ * (ledger.ts) and exchange them in their reports.
  *
  * A clone of a disk has the records too, and cannot tell that it is a clone and not the original after a reboot. Records that have come
  * through either are *inherited*, unless a member that kept running confirms them.
  *
  * Invariants:
  *  - a backup is deleted only if a record covers it;
- *  - an inherited series is never continued, so a clone's backups have other names than the original's;
+ *  - an inherited series is never continued, so a clone's backups have another series than the original's;
  *  - a backup of an inherited series is deleted only if the settings under which it was written let it expire too, and the original has
  *    had two of its intervals to write another backup, and has not.
  */
@@ -69,7 +69,7 @@ export function review(
   const summary = {
     count: kept.length,
     sizeBytes: kept.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
-    // A name without a series may be from a member of this cluster that runs an earlier release.
+    // A backup without a series may be from a member of this cluster that runs an earlier release.
     isShared: foreign.some(({ series, timeMs }) => series !== "" && timeMs >= startedMs),
   };
   return { expired: due.filter((backup) => deletable.has(backup)), kept: kept.length === 0 ? null : summary };

@@ -1,9 +1,7 @@
 import assert from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Timers } from "@quorate/world";
 import { FakeS3 } from "../testing/fake-s3.ts";
@@ -46,21 +44,4 @@ test("a member of an earlier release, whose files were upgraded under it, hears 
   assert.deepEqual(await firstMessage("earlier.db"), {});
   assert.deepEqual(s3.objects.get("earlier.db"), readFileSync(import.meta.filename));
   assert.deepEqual(await firstMessage("current.db", true), { isProgress: true });
-});
-
-test("a member of an earlier release is not shown backups with a series, which it would expire", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-backups-"));
-  t.after(() => rmSync(folder, { recursive: true }));
-  const clusterId = "cdf818194e3a8c32";
-  const names = ["", "3fa9c27b-"].map((series) => `quorate-20261224T180000Z-rev7-${series}${clusterId}.db`);
-  for (const name of names) writeFileSync(join(folder, name), "x");
-  const workers = new BackupWorkers({ after: () => ({ cancel: () => {} }) } as unknown as Timers);
-  await workers.with(async (ask) => {
-    const earlier = await ask(0, "prepare", folder, clusterId);
-    assert.deepEqual(
-      earlier.map(({ name }) => name),
-      [names[0]],
-    );
-    assert.equal((await ask(0, "prepare", folder, clusterId, [])).length, 2);
-  });
 });

@@ -11,15 +11,19 @@ import { workerScript } from "../world/worker-scripts.ts";
 import type { Backup } from "./names.ts";
 import type { ExpectedHash, Verdict } from "./trial.ts";
 
-/** What the worker can be asked. `place` is the text of one; the methods of Place say the rest. */
+/** What the worker can be asked. `place` is the text of one; markers.ts and the methods of Place say the rest. */
 export interface Works {
   list(place: string): Promise<Backup[]>;
   /** Lists the place afterwards. A member of an earlier release, under which the files were upgraded, sends no `records`. */
   prepare(place: string, clusterId: string, records?: readonly BackupSeries[]): Promise<Backup[]>;
   /** Makes a snapshot file of the database at `path`, and tries it. */
   try(path: string, expected: ExpectedHash): Promise<Verdict>;
+  /** Reserves a name for the snapshot file at `path`. If the name is taken, resolves with false when its second is over. */
+  claim(place: string, path: string, backup: Backup): Promise<boolean>;
   /** A member of an earlier release takes any message for the answer, and sends no `wantsProgress`. */
   put(place: string, path: string, name: string, wantsProgress?: boolean): Promise<void>;
+  expire(place: string, backup: Backup): Promise<boolean>;
+  /** Only a member of an earlier release asks for this. */
   remove(place: string, name: string): Promise<void>;
 }
 

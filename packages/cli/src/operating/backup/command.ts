@@ -88,7 +88,9 @@ export function resultOf({ clusterId, places, backups, problems }: Holdings): Re
 function whose(backup: HeldBackup, clusterId: string): string {
   if (backup.clusterId !== clusterId) return " (of another or an earlier cluster)";
   if (backup.isOwn) return "";
-  return backup.series === "" ? " (of an earlier release)" : " (not recorded by this cluster: perhaps a clone's)";
+  return backup.series === ""
+    ? " (no owner marker: perhaps of an earlier release)"
+    : " (not recorded by this cluster: perhaps a clone's)";
 }
 
 function aligned(rows: readonly (readonly string[])[]): string[] {

@@ -7,7 +7,11 @@ const nameOf = (hour: number): string => `quorate-20260101T0${hour}0000Z-rev${ho
 function listing(member: string, place: string, hours: readonly number[], problem = ""): MemberListing {
   return {
     member,
-    answer: { place, problem, backups: hours.map((hour) => ({ name: nameOf(hour), sizeBytes: 1, isOwn: false })) },
+    answer: {
+      place,
+      problem,
+      backups: hours.map((hour) => ({ name: nameOf(hour), sizeBytes: 1, isOwn: false, series: "" })),
+    },
   };
 }
 

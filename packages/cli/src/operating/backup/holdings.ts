@@ -2,7 +2,7 @@
 import { BackupListRequest, BackupListResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
 import { type Method, methods } from "@quorate/client/cluster";
-import { type Backup, backupOf, byTime, openPlace, readSource } from "@quorate/server/backups";
+import { type Backup, backupOf, byTime, listWithSeries, openPlace, readSource } from "@quorate/server/backups";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import type { Session } from "../../ctl/session.ts";
 import { inFlags } from "../../ctl/transport.ts";
@@ -61,7 +61,7 @@ export async function holdingsOfPlace(text: string, environment: NodeJS.ProcessE
   const place = await openPlace(text, environment).catch((error: Error) => {
     throw new CommandError(EXIT.badArguments, error.message);
   });
-  const listed = await place.list().catch((error: Error) => {
+  const listed = await listWithSeries(place).catch((error: Error) => {
     throw new CommandError(EXIT.error, `cannot list ${place.text}: ${error.message}`);
   });
   const backups = listed.map((backup) => ({ ...backup, place: place.text, members: [], isOwn: false }));
@@ -105,13 +105,15 @@ export function joined(listings: readonly MemberListing[]): Omit<Holdings, "clus
     else if (answer.place !== "") {
       const { place } = answer;
       places.add(place);
-      for (const { name, sizeBytes, isOwn } of answer.backups) {
+      for (const { name, sizeBytes, isOwn, series: told } of answer.backups) {
         const backup = backupOf(name, sizeBytes);
         if (backup === null) continue;
         const path = `${place}/${name}`;
         const known = held.get(path);
         const members = [...(known?.members ?? []), member];
-        held.set(path, { ...backup, place, members, isOwn: isOwn || known?.isOwn === true });
+        // A member of an earlier release reads no owner markers.
+        const series = known?.series || (/^[0-9a-f]{8}$/.test(told) ? told : "");
+        held.set(path, { ...backup, series, place, members, isOwn: isOwn || known?.isOwn === true });
       }
     }
   }

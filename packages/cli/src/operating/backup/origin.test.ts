@@ -4,10 +4,10 @@ import { backupOf } from "@quorate/server/backups";
 import type { HeldBackup } from "./holdings.ts";
 import { ownAmong, seriesRemarks } from "./origin.ts";
 
-const [OURS, CLONE] = ["aaaaaaaa-", "bbbbbbbb-"];
+const [OURS, CLONE] = ["aaaaaaaa", "bbbbbbbb"];
 
 function at(hour: number, series: string, isOwn = series === OURS): HeldBackup {
-  return { ...backupOf(`quorate-20260101T0${hour}0000Z-rev${hour}-${series}c1.db`)!, place: "/b", members: [], isOwn };
+  return { ...backupOf(`quorate-20260101T0${hour}0000Z-rev${hour}-c1.db`)!, series, place: "/b", members: [], isOwn };
 }
 
 const hoursOf = (backups: readonly HeldBackup[]): number[] => backups.map(({ revision }) => revision);
@@ -24,9 +24,17 @@ test("in a folder that the members do not list, the series decides", () => {
   assert.deepEqual(hoursOf(ownAmong(archive.slice(0, 1), [])), [1]);
 });
 
+test("of backups that were copied without their markers, all are taken but those that the members list as a clone's", () => {
+  const archive = [1, 2, 3, 4].map((hour) => at(hour, ""));
+  assert.deepEqual(hoursOf(ownAmong(archive, [at(1, OURS), at(3, CLONE)])), [1, 2, 4]);
+});
+
 test("several series with one cluster id are pointed out, and whether they overlap", () => {
   assert.deepEqual(seriesRemarks([at(1, OURS), at(2, OURS)]), []);
   assert.match(seriesRemarks([at(1, OURS), at(2, CLONE)])[0]!, /of 2 series\. A clone begins a new series, and so/);
   const lines = seriesRemarks([at(1, OURS), at(2, CLONE), at(3, OURS)]);
-  assert.match(lines.join("\n"), /overlap in time.*\n {2}aaaaaaaa .* revisions 1 to 3\n {2}bbbbbbbb /);
+  assert.match(
+    lines.join("\n"),
+    /overlap in time.*\n {2}aaaaaaaa .* revisions 1 to 3, the latest is \S+-rev3-c1.db\n {2}bbbbbbbb /,
+  );
 });

@@ -1,4 +1,4 @@
-/** Tells the backups of clusters with the same id apart, by the series in their names and by what the members have recorded. */
+/** Tells the backups of clusters with the same id apart, by the series in their owner markers and by what the members have recorded. */
 import type { Backup } from "@quorate/server/backups";
 import { timeText } from "../times.ts";
 import type { HeldBackup } from "./holdings.ts";
@@ -18,7 +18,7 @@ export function seriesRemarks(backups: readonly Backup[]): string[] {
     const lines = all.slice(-SHOWN_MAX).map((series) => {
       const [first, last] = [series[0]!, series.at(-1)!];
       const times = `${timeText(first.timeMs)} to ${timeText(last.timeMs)}`;
-      return `  ${first.series || "(none)  "}  ${times}, revisions ${first.revision} to ${last.revision}`;
+      return `  ${first.series || "(none)  "}  ${times}, revisions ${first.revision} to ${last.revision}, the latest is ${last.name}`;
     });
     return [`The backups with the cluster id ${clusterId} are of ${all.length} series. ${cause}`, ...lines];
   });
@@ -37,9 +37,12 @@ export function ownAmong<Each extends Backup>(backups: readonly Each[], listed: 
     if (listedNames.has(name)) return ownNames.has(name);
     return series !== "" && (ownSeries.has(series) || (listed.length === 0 && isOnlySeries));
   };
-  // Nobody knows who wrote the backups of earlier releases. Those from before the upgrade are the best guess.
-  const upgradedMs = backups.find(isOwn)?.timeMs ?? Number.POSITIVE_INFINITY;
-  return backups.filter((backup) => isOwn(backup) || (backup.series === "" && backup.timeMs < upgradedMs));
+  // Earlier releases write no markers, and a copy of the backups may lack them. Those from before the first marker are the best guess.
+  const upgradedMs =
+    backups.find((backup) => backup.series !== "" && isOwn(backup))?.timeMs ?? Number.POSITIVE_INFINITY;
+  const markedNames = new Set(listed.filter(({ series }) => series !== "").map(({ name }) => name));
+  const isUnmarked = ({ name, series }: Backup): boolean => series === "" && !markedNames.has(name);
+  return backups.filter((backup) => isOwn(backup) || (isUnmarked(backup) && backup.timeMs < upgradedMs));
 }
 
 function groupedBy(backups: readonly Backup[], field: "clusterId" | "series"): Map<string, Backup[]> {
