@@ -10,15 +10,28 @@ const YEAR = 365 * 24 * HOUR;
 const restored = (nowMs: number, ...copies: { revision: number; writtenMs: number }[]) =>
   firstRevision({ copies, reported: [] }, nowMs);
 
-test("a member that runs tells the latest revision, and the new cluster begins a billion above it", () => {
-  assert.equal(firstRevision({ copies: [{ revision: 7, writtenMs: NOW - YEAR }], reported: [90, 80] }, NOW), 1e9 + 90);
+test("members that were started empty do not hold the revision below a lost cluster's, however much they have written", () => {
+  const backup = { revision: 20_000, writtenMs: NOW - 2 * HOUR };
+  const reached = restored(NOW - HOUR, backup) + 1e8;
+  for (const revision of [1, 19_999, 20_000, 20_001, 2e9]) {
+    const first = firstRevision({ copies: [backup], reported: [revision, revision] }, NOW);
+    assert.ok(first > reached && first < 1e13, `${first} with members at ${revision}`);
+  }
 });
 
-test("a restore into members that were started empty is ahead of a lost cluster that had been restored before", () => {
-  const backup = { revision: 20_000, writtenMs: NOW - 2 * HOUR };
-  const into = (...reported: number[]) => firstRevision({ copies: [backup], reported, backupRevision: 20_000 }, NOW);
-  assert.ok(into(1, 1, 1) > restored(NOW - HOUR, backup));
-  assert.equal(into(19_999, 20_000), 1e9 + 20_000);
+test("a member that is ahead of the clock puts the new cluster a billion above its revision", () => {
+  const copies = [{ revision: 7, writtenMs: 0 }];
+  assert.equal(firstRevision({ copies, reported: [5e13, 80] }, NOW), 5e13 + 1e9);
+  for (const nowMs of [0, Date.UTC(2026, 0, 1, 0, 0, 1)])
+    assert.equal(firstRevision({ copies, reported: [90, 80] }, nowMs), 1e9 + 90);
+});
+
+test("a restore from files is ahead of a cluster that was restored several times in the minutes before", () => {
+  const backup = { revision: 20_000, writtenMs: NOW - HOUR };
+  let revision = backup.revision;
+  for (let minute = 0; minute < 5; minute++)
+    revision = firstRevision({ copies: [backup], reported: [revision] }, NOW + minute * 60_000) + 1e6;
+  assert.ok(restored(NOW + 5 * 60_000, backup) > revision);
 });
 
 test("with files alone the revision has at most 14 digits, whatever the clock shows", () => {

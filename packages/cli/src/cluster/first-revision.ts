@@ -2,9 +2,10 @@
  * Chooses the revision at which a rescued or restored cluster begins. It must exceed every revision that clients of the lost cluster
  * have seen, or their caches and fencing tokens would match other contents. It should stay far below 10^14, which Lua clients round.
  *
- * If a member still runs, it reports the latest revision. Files alone may be old, and another cluster may have been restored from them
- * and lost since. Then the clock gives the bound: a counter that started in 2026 and grows faster than a cluster writes is ahead of every
- * cluster that began at an earlier value of that counter.
+ * Nothing that is left proves how far the lost cluster got. Files may be old, another cluster may have been restored from them and lost
+ * since, and a member that runs may have been started on an empty disk, with the same ids. So the clock gives the bound: a counter that
+ * started in 2026 and grows faster than a cluster writes is ahead of every cluster that began at an earlier value of that counter. The new
+ * cluster begins above the counter only if a known revision has passed it, since a later restore from files could not know that lead.
  */
 import { ROUNDED_FROM_REVISION } from "@quorate/health";
 import { assert } from "@quorate/world";
@@ -24,22 +25,24 @@ export interface KnownRevisions {
   readonly copies: readonly { readonly revision: number; readonly writtenMs: number }[];
   /** What the members that still run have reported. */
   readonly reported: readonly number[];
-  /** In a restore, the backup's revision. Members that are below it were started empty, and know nothing of the lost cluster. */
-  readonly backupRevision?: number;
 }
 
 /** `nowMs`: Unix time. */
-export function firstRevision({ copies, reported, backupRevision = 0 }: KnownRevisions, nowMs: number): number {
+export function firstRevision({ copies, reported }: KnownRevisions, nowMs: number): number {
   assert(copies.length > 0, "a new cluster begins with a copy");
   const latest = Math.max(...copies.map(({ revision }) => revision), ...reported);
-  if (reported.some((revision) => revision >= backupRevision)) return latest + MARGIN;
   // A date before the counter's start is of no use, and may be none: archives and container images date their files 1970.
   const reachable = copies.map(
-    ({ revision, writtenMs }) =>
-      revision + (writtenMs < COUNTER_START_MS ? 0 : Math.max(0, counterAt(nowMs) - counterAt(writtenMs))),
+    ({ revision, writtenMs }) => revision + (writtenMs < COUNTER_START_MS ? 0 : revisionsBetween(writtenMs, nowMs)),
   );
+  const bound = Math.max(...reachable, ...reported);
   const counter = latest < ROUNDED_FROM_REVISION ? counterAt(nowMs) : Math.floor(nowMs) * OLD_REVISIONS_PER_MS;
-  return Math.max(Math.max(...reachable) + MARGIN, counter);
+  return counter > Math.max(bound, MARGIN) ? counter : bound + MARGIN;
+}
+
+/** The most revisions that a cluster is assumed to make between two Unix times (ms). */
+export function revisionsBetween(fromMs: number, untilMs: number): number {
+  return Math.max(0, counterAt(untilMs) - counterAt(fromMs));
 }
 
 function counterAt(timeMs: number): number {

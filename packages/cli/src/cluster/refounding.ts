@@ -7,7 +7,7 @@ import type { Copy, Founding, Roster, Sighting, Site } from "@quorate/server/rec
 import { givenDirectory } from "./access.ts";
 import { isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
 import type { ControlClient } from "./control.ts";
-import { firstRevision } from "./first-revision.ts";
+import { firstRevision, revisionsBetween } from "./first-revision.ts";
 import { directoryFlag, ownCommand, shellWord } from "./own-command.ts";
 import type { Here } from "./recovery-here.ts";
 import { MUTE, memberName } from "./recovery-plan.ts";
@@ -60,8 +60,7 @@ export function foundingOf(
     }))
     .filter(({ peerUrls: [url] }) => !able.some((member) => member.peerUrls.includes(url!)));
   const reported = running.flatMap(({ report }) => report?.revision ?? []);
-  const backupRevision = given.by === "restore" ? copy.revision : 0;
-  const revision = firstRevision({ copies: [copy, ...read], reported, backupRevision }, Date.now());
+  const revision = firstRevision({ copies: [copy, ...read], reported }, Date.now());
   const along = [...able.filter((each) => !isObserver(each)), ...stopped].filter(isOther);
   return { ...given, old, own, others: read, along, revision };
 }
@@ -76,7 +75,7 @@ export async function carryOut(here: Here, founding: Founding, lastLook: () => P
   const voters = taken.map(() => ({ isLearner: false, answers: true }));
   const steps = [
     `begin a new cluster of ${names(taken)} with ${copy.path}: after this step ${arithmetic(voters)}`,
-    `raise the revision to ${revision} and compact what is before, so that old watches read anew`,
+    `raise the revision to ${revision} or more and compact what is before, so that old watches read anew`,
     ...(site.hasMember || along.length > 0 ? ["keep each member's old files in aside/ of its data directory"] : []),
     ...(left.length > 0
       ? [`turn ${names(left)} away, which end as soon as they reach a member of the new cluster`]
@@ -91,9 +90,11 @@ export async function carryOut(here: Here, founding: Founding, lastLook: () => P
       'make a new authority: programs need new files from "cluster client", and this member is started without --join',
     );
   say(stepsText(steps));
+  const askedMs = Date.now();
   if (!(await isToBeDone(values))) return;
 
-  const putInPlace = await site.build(founding);
+  // The old cluster may have gone on writing while the operator was reading the plan.
+  const putInPlace = await site.build({ ...founding, revision: revision + revisionsBetween(askedMs, Date.now()) });
   await lastLook();
   const founded = await putInPlace(isRunning);
   if (!isRunning && left.length > 0) {
