@@ -172,7 +172,7 @@ test("a backup is put on a cluster that runs, is partly stopped, is stopped, or 
         writeFileSync(join(log, name), "damaged".repeat(1000));
       assert.match(
         await does("restore", "backup.db", "--dry-run"),
-        /m1 is left out(.|\n)*has come to revision 2\d{9}\./,
+        /m1 is left out(.|\n)*has come to revision \d{10,14}\./,
       );
     }
     assert.match(

@@ -1,7 +1,18 @@
 /** The owner of a single member gets at the data of a corrupt directory, with the commands that Quorate prints. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from "@quorate/api/messages";
@@ -46,7 +57,9 @@ async function keyCountOf({ calls }: ClusterMember): Promise<number> {
 
 /** Changes the first block of the oldest revision file, or a file of this name. Returns its path. */
 function corrupt(member: ClusterMember, change: (bytes: Buffer) => void, name: string = ".rev"): string {
-  const directory = join(dataOf(member), "member/db");
+  // A database that came from the leader has a number in its name.
+  const database = readdirSync(join(dataOf(member), "member")).findLast((each) => /^db\b/.test(each))!;
+  const directory = join(dataOf(member), "member", database);
   const path = join(
     directory,
     readdirSync(directory)
@@ -273,16 +286,80 @@ test("a salvage that lacks a few keys is preferred to the intact directory of a 
     assert.equal(await first.calls.get(keyAt(KEY_COUNT - 1)), valueAt(KEY_COUNT - 1));
   }));
 
-test("a salvage on a full volume asks for room, and then loses nothing", { skip: withoutMounts() }, () =>
+test("corrupt directories that have lost different blocks complete each other", () =>
+  withCluster({ size: 3 }, async (cluster) => {
+    const [first, second] = cluster.members as [ClusterMember, ClusterMember];
+    await fill(first);
+    await restoreFromBackup(first);
+    await until("the second has all keys", async () => (await keyCountOf(second).catch(() => 0)) === KEY_COUNT);
+    await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
+    corrupt(first, zeroBytes);
+    corrupt(second, (bytes) => bytes.fill(0, bytes.length - 20_000, bytes.length - 19_980));
+    const { stdout, stderr } = await rescue(first, dataOf(second), "--dry-run");
+    assert.equal(stdout.match(/what is intact in \/.*No key, lease or user is lost/g)?.length, 2, stdout + stderr);
+    // As in the copy of a member that has --wal-dir.
+    rmSync(join(dataOf(second), "member/wal"), { recursive: true });
+    assert.match((await rescue(first, dataOf(second), "--yes")).stdout, /No key, lease or user is lost/);
+    await first.start();
+    await first.untilHealthy();
+    assert.equal(await keyCountOf(first), KEY_COUNT);
+  }));
+
+test("a directory that cannot be verified is named, and no older copy is taken instead", () =>
   withCluster({ size: 1 }, async ({ members: [member] }) => {
     assert.ok(member !== undefined);
-    await fill(member);
+    const backup = join(member.directory, "backup.db");
+    assert.equal((await ctl(member, "snapshot", "save", backup)).code, 0);
     await member.end("SIGKILL");
-    corrupt(member, flipBit);
-    member.limitDisk(100);
-    member.fillDisk();
-    assert.match((await rescue(member, "--yes")).stderr, /its salvage needs free space.*make room/);
-    member.freeDisk();
-    assert.match((await rescue(member, "--yes")).stdout, /No key, lease or user is lost.*The data is ready/s);
-  }),
+    // Permissions would not stop root.
+    const manifest = join(dataOf(member), "member/db/manifest");
+    rmSync(manifest);
+    mkdirSync(manifest);
+    const { code, stderr } = await rescue(member, backup, "--yes");
+    assert.match(stderr, /data cannot be verified: EISDIR.*run this command again/);
+    assert.deepEqual([code, existsSync(join(dataOf(member), "member.rescued"))], [1, false]);
+  }));
+
+test(
+  "a rescue asks for room and changes nothing, whichever step finds the volume full",
+  { skip: withoutMounts() },
+  () =>
+    withCluster({ size: 1 }, async ({ members: [member] }) => {
+      assert.ok(member !== undefined);
+      await fill(member);
+      // The salvage needs the backup, so that it is incomplete if the step that reads the backup is skipped.
+      await restoreFromBackup(member);
+      await member.end("SIGTERM");
+      const backups = join(member.directory, "backups");
+      await member.start([`--backup-to=${backups}`]);
+      await until("there is a backup", async () =>
+        /\.db\b/.test((await runQuorate(["backup", "list", backups])).stdout),
+      );
+      await member.end("SIGKILL");
+      const away = `${member.directory}-backups`;
+      renameSync(backups, away);
+      member.limitDisk(100);
+      cpSync(away, backups, { recursive: true });
+      rmSync(away, { recursive: true });
+      member.fillDisk();
+      const ballast = join(member.directory, "ballast");
+      const ballastBytes = statSync(ballast).size;
+      const assertRefused = async (...copies: string[]): Promise<void> => {
+        const files = (): string[] => fingerprintOf(dataOf(member)).filter((line) => !/\/member( |\/lock)/.test(line));
+        const before = files();
+        const { code, stdout, stderr } = await rescue(member, ...copies, "--yes");
+        assert.doesNotMatch(stdout, /incomplete|left out|cannot be used|has failed/);
+        assert.match(stderr, /the volume of the data directory is full.*make room/);
+        assert.deepEqual([code, files()], [1, before]);
+      };
+      await assertRefused(join(backups, readdirSync(backups).find((name) => name.endsWith(".db"))!));
+      corrupt(member, zeroBytes);
+      // Too little for the salvage, for its snapshot, for the salvage with the backup, and for the new member's WAL.
+      for (const freeBytes of [0, 500_000, 950_000, 2_600_000]) {
+        truncateSync(ballast, ballastBytes - freeBytes);
+        await assertRefused();
+      }
+      member.freeDisk();
+      assert.match((await rescue(member, "--yes")).stdout, /No key, lease or user is lost.*The data is ready/s);
+    }),
 );

@@ -45,3 +45,8 @@ export function isNoSpace(error: unknown): boolean {
   if (!(error instanceof Error) || !("code" in error)) return false;
   return error.code === "ENOSPC" || error.code === "EDQUOT";
 }
+
+/** Whether {@link isNoSpace} holds for the error or for one of its causes. */
+export function lacksSpace(error: unknown): boolean {
+  return error instanceof Error && (isNoSpace(error) || lacksSpace(error.cause));
+}

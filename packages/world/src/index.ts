@@ -15,7 +15,7 @@ export {
 } from "./corruption.ts";
 export { crowdOf, type HolderOf, Tally } from "./crowd.ts";
 export { formatDuration, MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs, SPAN_UNIT_MS } from "./duration.ts";
-export { assert, BrokenInvariant, isNoSpace, Refusal, throwIfBroken } from "./errors.ts";
+export { assert, BrokenInvariant, isNoSpace, lacksSpace, Refusal, throwIfBroken } from "./errors.ts";
 export { escaped, keptText, quoted } from "./go-text.ts";
 export { Intervals } from "./intervals.ts";
 export type {

@@ -1,4 +1,5 @@
-import { asRefusal, CONSENT_OPTIONS } from "./consent.ts";
+import { lacksSpace } from "@quorate/world";
+import { asRefusal, CONSENT_OPTIONS, Refusal } from "./consent.ts";
 import { type Here, openHere } from "./recovery-here.ts";
 import { rescue } from "./rescue.ts";
 import { restore } from "./restore.ts";
@@ -89,7 +90,7 @@ async function run(
     return 0;
   }
   const work = workFor(names);
-  const here = await openHere(values).catch(asRefusal);
+  const here = await openHere(values).catch(refuse);
   // What was offered to a running member is taken back, so that it does not happen later, when nobody expects it.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     process.once(signal, () => {
@@ -98,9 +99,18 @@ async function run(
     });
   }
   try {
-    await work(here, names).catch(asRefusal);
+    await work(here, names).catch(refuse);
     return 0;
   } finally {
     here.site.close();
   }
+}
+
+function refuse(error: Error): never {
+  if (!lacksSpace(error)) return asRefusal(error);
+  throw new Refusal(
+    "the volume of the data directory is full. This command needs free space for up to five copies of the database and one of the WAL, " +
+      `and more if other copies are named: make room, and run it again (${error.message})`,
+    { cause: error },
+  );
 }

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { directoryWithData } from "@quorate/server/authority";
 import type { Copy, Roster, Site } from "@quorate/server/recovery";
-import { isNoSpace } from "@quorate/world";
+import { lacksSpace, throwIfBroken } from "@quorate/world";
 import { givenDirectory } from "./access.ts";
 import { Refusal, say } from "./consent.ts";
 import { type ControlClient, controlOf } from "./control.ts";
@@ -85,9 +85,13 @@ async function localCluster(given: string | undefined): Promise<Here["local"]> {
   return { directory, members: new Map(members), control: await controlOf(directory) };
 }
 
-/** Null, and a line that says why, if it cannot be read. Rejects with {@link Refusal} if it lacks only its WAL, or free space. */
+/**
+ * Null, and a line that says why, if it cannot be read.
+ * Rejects with {@link Refusal} if it lacks only its WAL, and as {@link throwUnlessAboutCopy} does.
+ */
 export function readOrTell(site: Site, path?: string): Promise<Copy | null> {
   return site.read(path).catch((error: Error) => {
+    throwUnlessAboutCopy(error);
     const { dataDirectory, walDirectory } = site.config;
     if (path === undefined && !existsSync(walDirectory)) {
       throw new Refusal(
@@ -97,13 +101,13 @@ export function readOrTell(site: Site, path?: string): Promise<Copy | null> {
         },
       );
     }
-    if (isNoSpace(error) || isNoSpace(error.cause)) {
-      const advice = `make room in ${dataDirectory}, and run this command again`;
-      throw new Refusal(`there is no space to read ${path ?? dataDirectory}: ${advice} (${error.message})`, {
-        cause: error,
-      });
-    }
     say(`${path ?? dataDirectory} is left out, because it cannot be read: ${error.message}`);
     return null;
   });
+}
+
+/** Throws a bug or a lack of space. Neither is a reason to go on without a copy: the others may be older, and lack acknowledged writes. */
+export function throwUnlessAboutCopy(error: unknown): void {
+  throwIfBroken(error);
+  if (error instanceof TypeError || lacksSpace(error)) throw error;
 }

@@ -8,13 +8,12 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { arithmetic, compareEnds, hasMajority } from "@quorate/health";
 import type { Member } from "@quorate/membership";
-import type { Copy, Roster, SalvagedCopy, Sighting } from "@quorate/server/recovery";
+import type { Copy, CorruptDirectory, Roster, SalvagedCopy, Sighting } from "@quorate/server/recovery";
 import { pause, Refusal, say } from "./consent.ts";
 import { directoryFlag, ownCommand } from "./own-command.ts";
 import { type Here, readOrTell } from "./recovery-here.ts";
 import { copyText, memberName, missingText, newerObserverText, ranked, refuseBetter } from "./recovery-plan.ts";
 import { carryOut, foundingOf, refuseSecondSuccessor } from "./refounding.ts";
-import type { CorruptDirectory } from "./salvaging.ts";
 
 /** Members that have lost their majority know it after an election timeout. */
 const LEADERLESS_WITHIN_MS = 10_000;
@@ -29,14 +28,15 @@ export async function rescue(here: Here, paths: readonly string[]): Promise<void
     .map(({ dataDirectory }) => dataDirectory)
     .filter(existsSync);
   const otherPaths = [...new Set([...localPaths, ...paths])].filter((path) => resolve(path) !== ownPath);
-  const { own, copies, salvaged } = await readCopies(here, otherPaths);
+  const { own, copies, salvaged, leftOut } = await readCopies(here, otherPaths);
   const reference = copies.find(({ roster }) => roster !== null) ?? copies[0];
   if (reference === undefined) {
     throw new Refusal(
       `there is no data to go on with: name copies of members' data directories or snapshots${site.hasMember ? "" : ", or give --data-dir"}`,
     );
   }
-  const order = ranked(copies, reference);
+  // Those that are left out are ranked too, so that no copy of another cluster takes their place.
+  const order = ranked(copies, reference).filter((copy) => !leftOut.includes(copy));
   const best = order[0]!;
   // The newest list of members, with the id of the one here.
   const listed = order.find(({ roster }) => roster !== null)?.roster ?? here.roster;
@@ -113,48 +113,36 @@ export async function rescue(here: Here, paths: readonly string[]): Promise<void
 }
 
 interface Copies {
-  /** That of the directory here; null if there is none. It need not be among `copies`. */
+  /** That of the directory here; null if there is none. */
   readonly own: Copy | null;
-  /** Those that the rescue may go on with. */
   readonly copies: Copy[];
   /** All that are made of corrupt directories. */
   readonly salvaged: SalvagedCopy[];
+  /** Salvages that have lost something, while another member's copy is as new and has lost less. */
+  readonly leftOut: readonly Copy[];
 }
 
-/** A salvage that has lost something is used only if no other member's data is intact and as new. Rejects with {@link Refusal}. */
+/** Rejects with {@link Refusal}. */
 async function readCopies(here: Here, otherPaths: readonly string[]): Promise<Copies> {
   const { site } = here;
   // Only here: completing a command in a shell loads this file.
   const { corruptDirectoryAt, salvageAndTell } = await import("./salvaging.ts");
   const intact: Copy[] = [];
   const corrupt: CorruptDirectory[] = [];
+  const unreadPaths: string[] = [];
   for (const path of [...(site.hasMember ? [undefined] : []), ...otherPaths]) {
     if (path !== undefined && !existsSync(path)) throw new Refusal(`there is no ${path}`);
     const directory = await corruptDirectoryAt(here, path);
     const copy = directory === null ? await readOrTell(site, path) : null;
     if (directory !== null) corrupt.push(directory);
     else if (copy !== null) intact.push(copy);
-    else if (path === undefined && here.isRunning) say("To salvage it, stop its member and run this command again.");
+    else if (path !== undefined) unreadPaths.push(path);
+    else if (here.isRunning) say("To salvage it, stop its member and run this command again.");
   }
-  const salvaged: SalvagedCopy[] = [];
-  for (const directory of corrupt) {
-    const copy = await salvageAndTell(here, directory, intact);
-    if (copy !== null) salvaged.push(copy);
-  }
-  const own = [...intact, ...salvaged].find(({ path }) => path === site.config.dataDirectory) ?? null;
-  const complete = [...intact, ...salvaged.filter(({ loss }) => loss === null)];
-  const incomplete = salvaged.filter(({ loss, path, roster, lastEntry }) => {
-    // An earlier copy of the same member's directory is a backup, on which the salvage builds. So is that of a member that lags.
-    const better = complete.find(
-      (copy) =>
-        copy.roster !== null &&
-        copy.roster.memberId !== roster?.memberId &&
-        compareEnds(copy.lastEntry, lastEntry) >= 0,
-    );
-    if (loss !== null && better !== undefined) say(`${path} is left out, because ${better.path} has lost nothing.`);
-    return loss !== null && better === undefined;
-  });
-  return { own, copies: [...complete, ...incomplete], salvaged };
+  const { salvaged, leftOut } = await salvageAndTell(here, corrupt, intact, unreadPaths);
+  const copies = [...intact, ...salvaged];
+  const own = copies.find(({ path }) => path === site.config.dataDirectory) ?? null;
+  return { own, copies, salvaged, leftOut };
 }
 
 function hasWholeDatabase({ report }: Sighting): boolean {

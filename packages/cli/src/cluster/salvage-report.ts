@@ -14,21 +14,40 @@ export function revisionsText({ first, last }: { readonly first: number; readonl
   return first === last ? `revision ${first}` : `revisions ${first} to ${last}`;
 }
 
-/** `names`: how backups are called for people, by the paths that the copy has for them. */
-export function salvageLines(copy: SalvagedCopy, names: ReadonlyMap<string, string>): string[] {
-  const { path, corruptions, replayedCount, usedBackups, loss } = copy;
+/**
+ * `names`: how backups are called for people, by the paths that the copy has for them. `betterPath`: the copy that is used instead of this
+ * one, whose loss is then not listed, because it is not the rescue's.
+ */
+export function salvageLines(copy: SalvagedCopy, names: ReadonlyMap<string, string>, betterPath?: string): string[] {
+  const { path, corruptions, replayedCount, usedBackups, usedDonors, loss } = copy;
   const more = corruptions.length - LISTED_MAX;
   const sources = [
     "what is intact in its database",
-    ...(replayedCount > 0 ? [`${counted(replayedCount, "entry", "entries")} of its WAL`] : []),
+    ...(replayedCount > 0
+      ? [`${counted(replayedCount, "entry", "entries")} of ${usedDonors.length > 0 ? "the WALs" : "its WAL"}`]
+      : []),
+    ...usedDonors.map((each) => `what is intact in ${each}`),
     ...usedBackups.map((each) => names.get(each) ?? each),
   ];
-  return [
+  const found = [
     `${path} is corrupt:`,
     ...corruptions.slice(0, LISTED_MAX).map((each) => `  ${corruptionText(each)}`),
     ...(more > 0 ? [`  and ${more} more`] : []),
-    `It is salvaged from ${sources.join(", and ")}. ${loss === null ? "No key, lease or user is lost." : "The salvage is incomplete:"}`,
-    ...(loss === null ? [] : lossLines(loss, copy.recreatedTtlSeconds)),
+  ];
+  if (betterPath !== undefined)
+    return [
+      ...found,
+      `${path} is left out, because its salvage is incomplete, and ${betterPath} has at least as much.`,
+    ];
+  const origin = `It is salvaged from ${sources.join(", and ")}.`;
+  if (loss === null) return [...found, `${origin} No key, lease or user is lost.`];
+  const advice =
+    "A snapshot, a backup or a copy of another member's data directory may have what is lost: name it behind this command.";
+  return [
+    ...found,
+    `${origin} The salvage is incomplete:`,
+    ...lossLines(loss, copy.recreatedTtlSeconds),
+    ...(usedBackups.length === 0 ? [advice] : []),
   ];
 }
 

@@ -5,7 +5,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
+import { CompactionRequest } from "@quorate/api/messages";
 import { SeededRandom } from "@quorate/world/simulated";
+import { MEMBER_DIRECTORY } from "../testing/simulated-member.ts";
 import type { Loss } from "./salvage.ts";
 import { type Contents, SalvageScene } from "./testing/salvage-scene.ts";
 
@@ -16,7 +18,11 @@ function* scenes(): Generator<[seed: number, random: SeededRandom]> {
   for (let seed = FIRST_SEED; seed <= LAST_SEED; seed++) yield [seed, new SeededRandom(seed)];
 }
 
-async function randomScene(seed: number, random: SeededRandom): Promise<SalvageScene> {
+async function randomScene(
+  seed: number,
+  random: SeededRandom,
+  beforeEnd: (scene: SalvageScene) => void = () => {},
+): Promise<SalvageScene> {
   const scene = await SalvageScene.start(
     seed,
     { snapshotCount: seed % 3 === 0 ? 10_000 : 20 },
@@ -30,6 +36,7 @@ async function randomScene(seed: number, random: SeededRandom): Promise<SalvageS
     if (step === authAt) scene.enableAuth();
     scene.randomStep(random, seed % 2 === 0);
   }
+  beforeEnd(scene);
   scene.end(seed % 4 === 1 || random.below(4) === 0 ? "stop" : "kill");
   return scene;
 }
@@ -110,6 +117,51 @@ test("after wider corruption every key is right or is covered by the report, and
     Object.values(outcomes).every((count) => count > 0),
     JSON.stringify(outcomes),
   );
+});
+
+test("with a corrupt donor that lags or has compacted otherwise, every key is right or is covered by the report", async () => {
+  let improvedCount = 0;
+  for (const [seed, random] of scenes()) {
+    const scene = await randomScene(seed, random, (scene) => {
+      scene.flush();
+      scene.copyTo("/earlier");
+      for (let left = random.below(3) * 10; left > 0; left--) scene.randomStep(random, false);
+      const revision = scene.simulated.member.state.store.revision - random.below(100);
+      if (random.below(3) > 0) scene.call("KV/Compact", CompactionRequest, { revision });
+      scene.flush();
+    });
+    const { lastIndex } = scene.read().log;
+    for (let round = 0; round < ROUNDS / 2; round++) {
+      const [own, donor] = round % 2 === 0 ? [MEMBER_DIRECTORY, "/earlier"] : ["/earlier", MEMBER_DIRECTORY];
+      const harms: string[] = [];
+      const harmed = (directory: string, work: () => void): void => {
+        const kind = [".rev", ".rev", ".rev", "manifest", ".wal"][random.below(5)]!;
+        const paths = scene.disk.paths().filter((path) => path.startsWith(directory) && path.endsWith(kind));
+        const path = paths[random.below(paths.length)]!;
+        const bytes = scene.disk.contents(path);
+        const end = bytes.findLastIndex((byte) => byte !== 0) + 1;
+        const position = end - random.below(Math.min(end, 30_000) + 1);
+        harms.push(`${position} of ${path}`);
+        scene.with(path, (bytes) => HARMS["random bytes"]!(bytes, Math.max(position, 32), random), work);
+      };
+      harmed(own, () =>
+        harmed(donor, () => {
+          const what = `seed ${seed}: random bytes at ${harms.join(" and ")}`;
+          const files = scene.read(own);
+          const { loss, contents, lastEntry } = scene.salvage([], {
+            files,
+            donors: new Map([[donor, scene.read(donor)]]),
+          });
+          // The earlier copy reaches the member's end only with the donor's entries.
+          if (own !== MEMBER_DIRECTORY && lastEntry.index < lastIndex) return;
+          if (loss !== null) return assertCovered(scene, loss, contents, what);
+          assert.deepEqual(contents, scene.expected, what);
+          if (scene.salvage([], { files }).loss !== null) improvedCount++;
+        }),
+      );
+    }
+  }
+  assert.ok(improvedCount > 0);
 });
 
 function assertCovered(scene: SalvageScene, loss: Loss, contents: Contents, what: string): void {

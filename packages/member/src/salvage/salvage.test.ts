@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
 import * as messages from "@quorate/api/messages";
+import type { MemberFiles } from "./member-files.ts";
 import { SalvageScene } from "./testing/salvage-scene.ts";
 
 const FIRST_BLOCK = 128 * 1024;
@@ -264,4 +265,52 @@ test("a flipped bit in the note of the database's owner keeps no member from sta
   await scene.simulated.boot();
   scene.end("stop");
   assert.deepEqual(scene.read().corruptions, []);
+});
+
+/** The files of a copy of the member whose first block is lost: that of revisions 2 and 3 in {@link withTwoBlocks}. */
+function withoutFirstBlock(scene: SalvageScene, directory: string, work: (files: MemberFiles) => void): void {
+  const path = scene.disk.paths().find((each) => each.startsWith(directory) && each.endsWith(".rev"))!;
+  scene.with(
+    path,
+    (bytes) => bytes.fill(0, FIRST_BLOCK, FIRST_BLOCK + 12),
+    () => work(scene.read(directory)),
+  );
+}
+
+test("two corrupt members that have lost different blocks lose nothing together", async () => {
+  const { scene, harmed } = await withTwoBlocks();
+  pushOutOfWal(scene);
+  scene.end("kill");
+  withoutFirstBlock(scene, scene.copyTo("/donor"), (donor) => {
+    assert.notEqual(harmed(() => scene.salvage()).loss, null);
+    const { loss, contents, usedDonors } = harmed(() => scene.salvage([], { donors: new Map([["/donor", donor]]) }));
+    assert.deepEqual([loss, contents, usedDonors], [null, scene.expected, ["/donor"]]);
+  });
+});
+
+test("a key stays deleted if its deletion is in the lost block and the donor has compacted it away", async () => {
+  const { scene } = await withTwoBlocks();
+  const path = scene.paths().find((each) => each.endsWith(".rev"))!;
+  const end = scene.disk.contents(path).length;
+  pushOutOfWal(scene);
+  scene.copyTo("/own");
+  scene.call("KV/Compact", messages.CompactionRequest, { revision: 20 });
+  scene.flush();
+  scene.end("kill");
+  const { loss, contents } = scene.with(
+    path.replace("/data/member", "/own"),
+    (bytes) => bytes.fill(0, end - 12, end),
+    () => scene.salvage([], { files: scene.read("/own"), donors: new Map([["donor", scene.read()]]) }),
+  );
+  assert.deepEqual([loss, contents], [null, scene.expected]);
+});
+
+test("a corrupt member of another history with the same ids is no donor", async () => {
+  const [{ scene, harmed }, other] = [await withTwoBlocks(1), await withTwoBlocks(2)];
+  for (const each of [scene, other.scene]) {
+    pushOutOfWal(each);
+    each.end("kill");
+  }
+  const { loss, usedDonors } = harmed(() => scene.salvage([], { donors: new Map([["other", other.scene.read()]]) }));
+  assert.deepEqual([loss!.unnamed.length, usedDonors], [1, []]);
 });

@@ -7,12 +7,14 @@
  *   2. Otherwise each key gets its newest known value (hole-replay.ts, mvcc/src/salvage/merged-keys.ts), the tables are brought to the same
  *      entry, and the rest of the WAL is applied to both (doubtful-replay.ts).
  *
+ * Other members' corrupt files, the donors, add their entries to the WAL (donated-entries.ts) and their records to step 2.
+ *
  * As in every rescue, entries that the member did not know to be committed are applied too.
  *
  * Invariants:
  *  - a key that is not as the member's files would have made it is covered by the {@link Loss};
  *  - nobody has access to the result who would have had none to the member (lost-rows.ts);
- *  - a backup is used only if nothing in the member's files contradicts it.
+ *  - a backup or a donor is used only if nothing in the member's files contradicts it.
  */
 import { RaftOp } from "@quorate/api";
 import { revisionsOf } from "@quorate/mvcc";
@@ -21,14 +23,18 @@ import {
   DatabaseFiles,
   type DatabaseState,
   differ,
+  joined,
   type KeyLoss,
   type MergedKeys,
   mergeKeys,
+  type StoredRecord,
   Tables,
   type UnnamedLoss,
 } from "@quorate/mvcc/salvage";
 import type { Entry } from "@quorate/raft";
 import type { LogGap } from "@quorate/wal/log-reading";
+import { decodeIdentity } from "../opening/open-member.ts";
+import { areOfDifferentClusters, withDonatedEntries } from "./donated-entries.ts";
 import { DoubtfulReplay } from "./doubtful-replay.ts";
 import { effectsOf } from "./entry-effects.ts";
 import { fillHoles } from "./hole-replay.ts";
@@ -41,6 +47,8 @@ export interface SalvageOptions extends ScratchWorld {
   readonly files: MemberFiles;
   /** Snapshots in bbolt's form that may be of the same cluster. */
   readonly backupPaths: readonly string[];
+  /** The corrupt files of members that may be of the same cluster, by the paths of their data directories. Default: none. */
+  readonly donors?: ReadonlyMap<string, MemberFiles>;
   /** The cluster's members as far as they are known without the database, in hexadecimal. A backup must have one of them. */
   readonly memberIds: readonly string[];
   /** An empty directory, which is the caller's to remove. */
@@ -59,7 +67,9 @@ export interface Salvage {
   readonly replayedCount: number;
   /** Those of `backupPaths` that the result builds on. */
   readonly usedBackups: readonly string[];
-  /** Those that are of another history. */
+  /** The paths of those `donors` that are of the same history. */
+  readonly usedDonors: readonly string[];
+  /** Those of `backupPaths` that are of another history. */
   readonly rejectedBackups: readonly string[];
 }
 
@@ -100,12 +110,18 @@ export function salvage(options: SalvageOptions): Salvage {
 class Salvager {
   readonly #options: SalvageOptions;
   readonly #files: MemberFiles;
+  readonly #donors: ReadonlyMap<string, MemberFiles>;
   #directoryCount = 0;
   #replayedCount = 0;
 
   constructor(options: SalvageOptions) {
     this.#options = options;
-    this.#files = options.files;
+    const { files, donors = [] } = options;
+    this.#donors = new Map([...donors].filter(([, donor]) => isSameHistory(files, donor)));
+    this.#files = {
+      ...files,
+      log: [...this.#donors.values()].map(({ log }) => log).reduce(withDonatedEntries, files.log),
+    };
   }
 
   run(): Salvage {
@@ -130,7 +146,14 @@ class Salvager {
       other.index > one.index ? other : one,
     );
     const used = (isComplete ? [replayed] : backups).flatMap(({ backupPath }) => backupPath ?? []);
-    return { loss, lastEntry: { index, term }, replayedCount: this.#replayedCount, usedBackups: used, rejectedBackups };
+    return {
+      loss,
+      lastEntry: { index, term },
+      replayedCount: this.#replayedCount,
+      usedBackups: used,
+      usedDonors: [...this.#donors.keys()],
+      rejectedBackups,
+    };
   }
 
   #readBackup(backupPath: string): Source {
@@ -146,9 +169,7 @@ class Salvager {
     const memberIds = [...this.#options.memberIds];
     own.tables.scan("members", (id) => memberIds.push(Buffer.from(id).toString()));
     const sharesMember = memberIds.some((id) => backup.tables.get("members", Buffer.from(id)) !== undefined);
-    const isOutOfOrder = (backup.appliedIndex - own.appliedIndex) * (backup.revision - own.revision) < 0;
-    const isAtOtherRevision = backup.appliedIndex === own.appliedIndex && backup.revision !== own.revision;
-    return sharesMember && !isOutOfOrder && !isAtOtherRevision && !contradicts(log, backup) && this.#agrees(backup);
+    return sharesMember && areInOrder(own, backup) && !contradicts(log, backup) && this.#agrees(backup);
   }
 
   #agrees(state: DatabaseState): boolean {
@@ -188,7 +209,8 @@ class Salvager {
     const isCovered = database.holes.every((hole) => states.some(({ revision }) => revision >= revisionsOf(hole).last));
     const filled = isCovered ? null : fillHoles(this.#files, (state) => this.#scratch(state));
     this.#replayedCount += filled?.replayedCount ?? 0;
-    const keys = mergeKeys(database, filled === null ? states : [...states, filled.state], checkpoint);
+    const donors = [...this.#donors.values()].map((donor) => donor.database);
+    const keys = mergeKeys(database, filled === null ? states : [...states, filled.state], checkpoint, donors);
     const base = states.reduce((one, other) => (other.appliedIndex > one.appliedIndex ? other : one), database.state);
     const isAligned =
       database.isManifestComplete || (base.revision >= keys.revision && base.appliedIndex >= database.appliedIndex);
@@ -292,6 +314,30 @@ class Salvager {
   #freeDirectory(): string {
     return `${this.#options.scratchDirectory}/db-${++this.#directoryCount}`;
   }
+}
+
+/** Whether the revisions of the two states are in the order of their entries. */
+function areInOrder(one: DatabaseState, other: DatabaseState): boolean {
+  if (one.appliedIndex === other.appliedIndex) return one.revision === other.revision;
+  return (other.appliedIndex - one.appliedIndex) * (other.revision - one.revision) >= 0;
+}
+
+/** A donor whose WAL has lost its ids must have a member in common with `own`. */
+function isSameHistory(own: MemberFiles, donor: MemberFiles): boolean {
+  const [ownId, donorId] = [own, donor].map(({ log }) => log.metadata && decodeIdentity(log.metadata).clusterId);
+  const [ownState, donorState] = [own.database.state, donor.database.state];
+  let sharesMember = false;
+  ownState.tables.scan("members", (id) => {
+    sharesMember ||= donorState.tables.get("members", id) !== undefined;
+  });
+  const recordsOf = ({ database }: MemberFiles): Iterable<StoredRecord> =>
+    joined([database.state.records(), database.foundRecords()]);
+  return (
+    (ownId !== null && donorId !== null ? ownId === donorId : sharesMember) &&
+    (ownState.appliedIndex === 0 || donorState.appliedIndex === 0 || areInOrder(ownState, donorState)) &&
+    !areOfDifferentClusters(own.log, donor.log) &&
+    differ(recordsOf(own), recordsOf(donor)) === null
+  );
 }
 
 function flushedOf(base: DatabaseState, database: DatabaseFiles): number {

@@ -3,9 +3,11 @@
  *
  *     a complete state   a backup, or what the WAL has made of one: all keys with their values, as of its revision
  *     the checkpoint     of the key index: all keys without their values, as of its revision
+ *     a donor            another member's corrupt database (donors.ts): the records outside its own holes
  *
  * Each key gets its newest change that any of them has. A rescue compacts the history, so older changes are left out. The newest of
- * these sources names everything in the holes up to its revision. What later holes have is unknown, and is reported as such.
+ * the first two names everything in the holes up to its revision. What later holes have is unknown unless a donor has it, and is reported
+ * as such.
  *
  * Invariants:
  *  - each record of the result was once the key's value;
@@ -25,6 +27,7 @@ import { storedCompactions } from "../store/compactor.ts";
 import { RecordView } from "../store/key-value.ts";
 import { type Checkpoint, CheckpointMismatchError, readCheckpointAlone } from "../store/restore.ts";
 import type { DatabaseFiles, DatabaseState, Hole } from "./database-files.ts";
+import { Donor } from "./donors.ts";
 import { joined, type StoredRecord } from "./records.ts";
 
 /** What is wrong with one key. Keys are latin1 text here, one character for each byte. */
@@ -87,11 +90,12 @@ export function readIndexCheckpoint(
   }
 }
 
-/** `states` must be of the same history as `files`. Holds all keys in memory. */
+/** `states` and `donorFiles` must be of the same history as `files`. Holds all keys in memory. */
 export function mergeKeys(
   files: DatabaseFiles,
   states: readonly DatabaseState[],
   index: Checkpoint | null,
+  donorFiles: readonly DatabaseFiles[] = [],
 ): MergedKeys {
   // A checkpoint that is ahead of a complete manifest is none of this database.
   const checkpoint = index !== null && (!files.isManifestComplete || index.lastMain <= files.revision) ? index : null;
@@ -102,7 +106,11 @@ export function mergeKeys(
   keys.addRecords(files.foundRecords(), { isCatalogued: false, isListed: false });
   for (const state of states)
     keys.addRecords(state.records(), { isCatalogued: false, isListed: state.revision === listedRevision });
+  const donors = donorFiles.map((each) => new Donor(each, revision));
+  for (const donor of donors) keys.addRecords(donor.records(), { isCatalogued: false, isListed: false });
   if (checkpoint !== null) keys.addCheckpoint(checkpoint, checkpoint.lastMain === listedRevision);
+  const holes = donors.reduce((left: readonly Hole[], donor) => donor.remainderOf(left), files.holes);
+  const testimonies = donors.map((donor) => ({ donor, heldKeys: keys.newestAmong(donor.records()) }));
 
   const { scheduled, finished } = storedCompactions(files.state.tables);
   const losses = new Map<string, KeyLoss>();
@@ -112,20 +120,38 @@ export function mergeKeys(
     const isBeyondCatalog = newest.main > files.state.revision;
     const isCompacted = !state.isCatalogued && !isInHole && !isBeyondCatalog;
     const isDeleted = state.isTombstone || (newest.main <= listedRevision && !state.isListed);
-    if (isCompacted || isDeleted) state.value = null;
+    // A donor's compaction has dropped this record, so a later change exists. Unless a hole hides it, that was a deletion.
+    const dropper = testimonies.find(
+      ({ donor, heldKeys }) =>
+        newest.main <= donor.compactedRevision && !heldKeys.has(key) && donor.knows(newest, newest.main),
+    )?.donor;
+    const mayBeOverwritten = ({ from, until }: Hole): boolean =>
+      from.main <= dropper!.compactedRevision && comparePositions(newest, until) < 0;
+    if (isCompacted || isDeleted || (dropper !== undefined && !holes.some(mayBeOverwritten))) state.value = null;
     else if (state.value === null || comparePositions(state.value, newest) !== 0) {
       losses.set(key, { kind: "value", revision: newest.main, olderRevision: state.value?.main ?? 0 });
-    } else if (!state.isCatalogued && !isBeyondCatalog) {
+    } else if (dropper !== undefined) {
+      losses.set(key, { kind: "deletion", revision: newest.main });
+    } else if (!state.isCatalogued && !isBeyondCatalog && scheduled > Math.max(newest.main, listedRevision)) {
       // A compaction removes a deleted key without a trace, and the hole cannot show whether this record was dropped.
-      if (scheduled > Math.max(newest.main, listedRevision))
-        losses.set(key, { kind: "deletion", revision: newest.main });
+      const isKnownToLive = testimonies.some(({ donor, heldKeys }) => {
+        const main = Math.max(newest.main, donor.settledRevision + 1);
+        return heldKeys.has(key) && (main > scheduled || donor.knows({ main, sub: 0 }, scheduled));
+      });
+      if (!isKnownToLive) losses.set(key, { kind: "deletion", revision: newest.main });
     }
   }
 
-  const unnamed = files.holes.flatMap((hole): UnnamedLoss[] => {
+  const unnamed = holes.flatMap((hole): UnnamedLoss[] => {
     const { first, last } = revisionsOf(hole);
     if (last <= listedRevision) return [];
-    const isLost = (key: string): boolean => (keys.all.get(key)?.newest.main ?? 0) <= last;
+    const isLost = (key: string): boolean => {
+      const newest = keys.all.get(key)?.newest;
+      if (newest === undefined) return true;
+      const isDonated =
+        holeAt(files.holes, newest) !== undefined && testimonies.some(({ heldKeys }) => heldKeys.has(key));
+      return newest.main <= last && !isDonated;
+    };
     const likelyKeys = [...new Set(hole.likelyKeys.map(textOf))].filter(isLost);
     const recordCount = first > listedRevision ? hole.recordCount : null;
     // Up to a finished compaction each key has one record, so none is left that a lost one would have replaced.
@@ -144,7 +170,7 @@ export function mergeKeys(
     for (const record of joined([
       files.state.records(),
       files.foundRecords(),
-      ...states.map((state) => state.records()),
+      ...[...states, ...donors].map((source) => source.records()),
     ])) {
       const value = record.bytes.length === 0 ? null : keys.all.get(keys.keyOf(record))!.value;
       if (value === null || comparePositions(value, record) !== 0) continue;
@@ -173,6 +199,17 @@ class KeyStates {
       if (!record.isTombstone && (state.value === null || comparePositions(state.value, position) < 0))
         state.value = position;
     }
+  }
+
+  /** The keys whose newest change is one of `records`, which have been added. */
+  newestAmong(records: Iterable<StoredRecord>): Set<string> {
+    const keys = new Set<string>();
+    for (const record of records) {
+      if (record.bytes.length === 0) continue;
+      const key = this.keyOf(record);
+      if (comparePositions(this.all.get(key)!.newest, record) === 0) keys.add(key);
+    }
+    return keys;
   }
 
   /** Comes after all records. */

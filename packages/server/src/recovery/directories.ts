@@ -25,6 +25,8 @@ import * as successors from "./successors.ts";
 
 type FileWorld = Pick<World, "clock" | "disk" | "log">;
 
+const UNFINISHED = "member.unfinished";
+
 type Mark = "superseded" | "removed" | "forgetful" | "damaged";
 
 /** Durably. A failure is a warning, because the member is about to end anyway, or finds it out again. */
@@ -66,11 +68,16 @@ export function offer(directory: string, dataDirectory: string, kind: SuccessorK
 
 /** Makes the directory of a member that will get its data from the leader, and returns its path, for {@link offer}. */
 export function buildFollower(dataDirectory: string, ids: Omit<LogIdentity, "kind">, world: World): string {
-  const directory = `${dataDirectory}/member.unfinished`;
-  rmSync(directory, { recursive: true, force: true });
+  const directory = `${dataDirectory}/${UNFINISHED}`;
+  discardFollower(dataDirectory);
   makeDurably(`${directory}/wal`, world);
   createLog({ kind: "join", ...ids, members: [], token: "" }, `${directory}/wal`, { ...world, log: silentLog });
   return directory;
+}
+
+/** Removes what {@link buildFollower} has made, unless it was offered. */
+export function discardFollower(dataDirectory: string): void {
+  removeAll(`${dataDirectory}/${UNFINISHED}`);
 }
 
 /** Puts the successor in the member's place, if there is one. Rejects with DirectoryLockError or the system's error. */

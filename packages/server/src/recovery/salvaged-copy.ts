@@ -1,6 +1,6 @@
 /** Salvages a corrupt data directory on this machine's disk (member/src/salvage), and describes the result as a copy. The directory is only read. */
 import { randomBytes } from "node:crypto";
-import { mkdirSync } from "node:fs";
+import { mkdirSync, rmSync } from "node:fs";
 import { decodeIdentity, type World } from "@quorate/member";
 import {
   type Loss,
@@ -30,16 +30,24 @@ export interface SalvagedCopy extends Copy, Omit<Salvage, "lastEntry"> {
   readonly recreatedTtlSeconds: number;
 }
 
+/** What may have the data that a corrupt directory lacks. */
+export interface SalvageSources {
+  /** Snapshots. */
+  readonly backupPaths: readonly string[];
+  /** The files of other corrupt data directories, by their paths. Default: none. */
+  readonly donors?: ReadonlyMap<string, MemberFiles>;
+}
+
 /** The default of --bcrypt-cost. */
 const BCRYPT_COST = 10;
 
 /**
- * `scratch` does not exist; it has the copy's snapshot afterwards, and is the caller's to remove. `backupPaths` are snapshots.
- * Throws SnapshotDamagedError for a corrupt one, and the system's error.
+ * `scratch` does not exist; it has the copy's snapshot afterwards, and is the caller's to remove.
+ * Throws SnapshotDamagedError for a corrupt backup, and the system's error.
  */
 export function salvageCopy(
   place: Place,
-  { scratch, backupPaths, files }: { scratch: string; backupPaths: readonly string[]; files: MemberFiles },
+  { scratch, files, ...sources }: SalvageSources & { scratch: string; files: MemberFiles },
   world: World,
 ): SalvagedCopy {
   const cached = readRoster(place.dataDirectory);
@@ -47,18 +55,20 @@ export function salvageCopy(
   const memberIds = [...(identity === null ? [] : [identity.memberId]), ...(cached?.members.map(({ id }) => id) ?? [])];
   const snapshotPath = `${scratch}/snapshot.db`;
   const password = randomBytes(18).toString("hex");
-  mkdirSync(scratch, { mode: 0o700 });
+  const scratchDirectory = `${scratch}/databases`;
+  for (const directory of [scratch, scratchDirectory]) mkdirSync(directory, { mode: 0o700 });
   const salvaged = salvage({
     disk: storageDisk(false).disk,
     clock: world.clock,
     files,
-    backupPaths,
+    ...sources,
     memberIds: memberIds.map(idText),
-    scratchDirectory: scratch,
+    scratchDirectory,
     snapshotPath,
     // etcd's hashes begin with $2a$.
     newRootPasswordHash: () => Buffer.from(hashSync(password, genSaltSync(BCRYPT_COST).replace("$2b$", "$2a$"))),
   });
+  rmSync(scratchDirectory, { recursive: true });
   const copy = readSnapshot(snapshotPath, snapshotPath, world, identity);
   const stored: Roster | null = copy.roster?.members.length ? copy.roster : null;
   const roster = salvaged.loss?.areRowsLost === true ? (cached ?? stored) : stored;

@@ -15,6 +15,7 @@
 import { existsSync, lchownSync, readdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Bootstrap, World } from "@quorate/member";
+import type { MemberFiles } from "@quorate/member/salvage";
 import { type Member, parseUrl } from "@quorate/membership";
 import { Wal } from "@quorate/wal";
 import { silentLog } from "@quorate/world";
@@ -39,10 +40,10 @@ import { DirectoryLock } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { clientOf } from "./comeback.ts";
 import { type Copy, readCopy } from "./copies.ts";
-import { buildFollower, markPath, offer, successorIn, withdraw } from "./directories.ts";
+import { buildFollower, discardFollower, markPath, offer, successorIn, withdraw } from "./directories.ts";
 import { type NewClusterOptions, newCluster, type OldMember } from "./new-cluster.ts";
 import { type Roster, readRoster } from "./roster.ts";
-import type { Loss, SalvagedCopy } from "./salvaged-copy.ts";
+import type { Loss, SalvagedCopy, SalvageSources } from "./salvaged-copy.ts";
 import type { Place } from "./successors.ts";
 
 export type { Copy, Loss, Roster, SalvagedCopy, Sighting };
@@ -53,6 +54,13 @@ export interface SiteOptions {
   readonly settings: Settings;
   /** The files of the certificate that this command shows at https peer URLs. Null: the certificates in the data directory. */
   readonly tls: { readonly caFile: string; readonly certFile: string; readonly keyFile: string } | null;
+}
+
+export interface CorruptDirectory {
+  readonly path: string;
+  readonly files: MemberFiles;
+  /** Fails as `salvageCopy` does. */
+  readonly salvage: (sources: SalvageSources) => SalvagedCopy;
 }
 
 export interface Founding extends NewClusterOptions {
@@ -136,16 +144,30 @@ export class Site {
 
   /**
    * Verifies a data directory whose member does not run; default: the one here. Resolves with null if it is no directory of Quorate, or
-   * if no data in it is corrupt. Otherwise with a function that salvages it, with snapshots that may have what it lacks. They fail as
-   * `filesOf` and `salvageCopy` do.
+   * if no data in it is corrupt. Fails as `filesOf` does.
    */
-  async findCorruption(path?: string): Promise<((backupPaths: readonly string[]) => SalvagedCopy) | null> {
+  async findCorruption(path?: string): Promise<CorruptDirectory | null> {
     const place = path === undefined ? this.config : { dataDirectory: path, walDirectory: `${path}/member/wal` };
     if (!existsSync(place.walDirectory) || !holdsMember(place)) return null;
     const { filesOf, salvageCopy } = await import("./salvaged-copy.ts");
     const files = filesOf(place);
     if (files.corruptions.every(({ severity }) => severity === "harmless")) return null;
-    return (backupPaths) => salvageCopy(place, { scratch: this.freePath(), backupPaths, files }, this.#world);
+    const salvage: CorruptDirectory["salvage"] = (sources) =>
+      salvageCopy(place, { ...sources, scratch: this.freePath(), files }, this.#world);
+    return { path: place.dataDirectory, files, salvage };
+  }
+
+  /**
+   * The files of a data directory that has a database and no WAL, such as one of a member with --wal-dir; null for anything else. No
+   * cluster can begin with them, but a salvage can take records from them. Fails as `filesOf` does.
+   */
+  async filesWithoutWal(path: string): Promise<MemberFiles | null> {
+    if (!statSync(path).isDirectory() || existsSync(`${path}/member/wal`) || !holdDatabase(`${path}/member`))
+      return null;
+    const { filesOf } = await import("./salvaged-copy.ts");
+    const walDirectory = this.freePath();
+    makeDurably(walDirectory, this.#world);
+    return filesOf({ dataDirectory: path, walDirectory });
   }
 
   /** The members that run, the one here included. */
@@ -215,17 +237,24 @@ export class Site {
 
     return async (isRunning) => {
       const { dataDirectory } = this.config;
-      makeDurably(dataDirectory, world);
-      this.#provideAuthority(founding);
-      const kind = by === "rescue" ? "rescued" : "restored";
-      offer(handedTo(dataDirectory, directory), dataDirectory, kind, world);
-      if (isRunning) await this.#untilTaken(kind, old);
-      for (const member of along) {
-        const there = member.dataDirectory;
-        if (there === undefined) continue;
-        makeDurably(there, world);
-        const follower = buildFollower(there, { clusterId, memberId: successors.get(member)! }, world);
-        offer(handedTo(there, follower), there, "following", world);
+      const stopped = along.flatMap((member) =>
+        member.dataDirectory === undefined ? [] : { member, there: member.dataDirectory },
+      );
+      const followers = new Map<string, string>();
+      try {
+        // Whatever needs space comes before the first offer, so that a full volume changes nothing.
+        for (const { member, there } of stopped) {
+          makeDurably(there, world);
+          followers.set(there, buildFollower(there, { clusterId, memberId: successors.get(member)! }, world));
+        }
+        makeDurably(dataDirectory, world);
+        this.#provideAuthority(founding);
+        const kind = by === "rescue" ? "rescued" : "restored";
+        offer(handedTo(dataDirectory, directory), dataDirectory, kind, world);
+        if (isRunning) await this.#untilTaken(kind, old);
+        for (const [there, follower] of followers) offer(handedTo(there, follower), there, "following", world);
+      } finally {
+        for (const { there } of stopped) discardFollower(there);
       }
       return bootstrap;
     };

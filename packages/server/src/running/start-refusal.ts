@@ -4,7 +4,7 @@
  */
 import { networkInterfaces } from "node:os";
 import type { ServiceUrl } from "@quorate/membership";
-import { isNoSpace } from "@quorate/world";
+import { lacksSpace } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import { ListenError } from "../http/listener.ts";
 import type { ZapLog } from "../log/zap-log.ts";
@@ -33,11 +33,6 @@ export function explain(error: unknown, config: Config): string {
     return `the data directory cannot be used (--data-dir=${config.dataDirectory}): ${message}`;
   const flag = flagOfFileIn(message, config);
   return flag === null ? message : `${message} (--${flag})`;
-}
-
-/** Whether the error or one of its causes is a full volume or a used-up disk quota. */
-function lacksSpace(error: unknown): boolean {
-  return error instanceof Error && (isNoSpace(error) || lacksSpace(error.cause));
 }
 
 function spaceAdvice({ dataDirectory, walDirectory }: Config): string {

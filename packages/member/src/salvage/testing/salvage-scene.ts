@@ -12,7 +12,7 @@ import { FakeCall } from "../../testing/fake-call.ts";
 import type { MachineSettings } from "../../testing/simulated-machine.ts";
 import { MEMBER_DIRECTORY, SimulatedMember } from "../../testing/simulated-member.ts";
 import { type MemberFiles, readMemberFiles } from "../member-files.ts";
-import { type Salvage, salvage } from "../salvage.ts";
+import { type Salvage, type SalvageOptions, salvage } from "../salvage.ts";
 
 export interface Contents {
   readonly keys: Map<
@@ -179,15 +179,27 @@ export class SalvageScene {
     }
   }
 
-  read(): MemberFiles {
-    return readMemberFiles(this.disk, {
-      memberDirectory: MEMBER_DIRECTORY,
-      walDirectory: this.simulated.settings.walDirectory,
-    });
+  /** Copies the member's files as a crash would leave them. Returns `directory`. */
+  copyTo(directory: string): string {
+    for (const path of this.paths()) {
+      const to = path.replace(MEMBER_DIRECTORY, directory);
+      for (const parent of [directory, to.slice(0, to.lastIndexOf("/"))])
+        if (!this.disk.exists(parent)) this.disk.makeDirectory(parent);
+      this.#write(to, this.disk.contents(path));
+    }
+    return directory;
+  }
+
+  read(memberDirectory: string = MEMBER_DIRECTORY): MemberFiles {
+    const walDirectory = this.simulated.settings.walDirectory.replace(MEMBER_DIRECTORY, memberDirectory);
+    return readMemberFiles(this.disk, { memberDirectory, walDirectory });
   }
 
   /** Throws if the salvage changes a file of the member. */
-  salvage(backupPaths: readonly string[] = this.backupPaths): Salvage & { readonly contents: Contents } {
+  salvage(
+    backupPaths: readonly string[] = this.backupPaths,
+    others: Partial<Pick<SalvageOptions, "files" | "donors">> = {},
+  ): Salvage & { readonly contents: Contents } {
     const { disk } = this;
     removeTree(disk, SCRATCH);
     disk.makeDirectory(SCRATCH);
@@ -207,6 +219,7 @@ export class SalvageScene {
         memberIds,
         scratchDirectory: SCRATCH,
         snapshotPath,
+        ...others,
       };
       const result = salvage({ ...options, newRootPasswordHash: () => bytesOf("new") });
       const storage = new BboltStorage(snapshotPath, disk.open(snapshotPath, "read"));
