@@ -37,7 +37,7 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: quorate }
 ---
-# Members read how many of them there should be, and whether their namespace is being deleted.
+# Members read how many of them there should be, and whether their StatefulSet or namespace is being deleted.
 # By that they tell a shutdown of all pods from a rollout.
 apiVersion: v1
 kind: ServiceAccount
@@ -52,7 +52,7 @@ metadata:
   labels: { app.kubernetes.io/name: quorate }
 rules:
   - apiGroups: [apps]
-    resources: [statefulsets/scale]
+    resources: [statefulsets, statefulsets/scale]
     resourceNames: [quorate]
     verbs: [get]
   # A Role grants this for its own namespace only.

@@ -16,14 +16,14 @@ class Cluster {
   readonly running: Set<number>;
   readonly unguarded: Set<number> = new Set();
   hasLeader = true;
-  isNamespaceTerminating = false;
+  isBeingDeleted = false;
   readonly guards: readonly QuorumGuard[];
   readonly #world: ManualWorld = new ManualWorld();
 
   constructor(t: TestContext, size: number, seed = 1) {
     this.replicas = size;
     t.mock.method(StatefulSet.prototype, "replicas", async () => this.replicas);
-    t.mock.method(StatefulSet.prototype, "isNamespaceTerminating", async () => this.isNamespaceTerminating);
+    t.mock.method(StatefulSet.prototype, "isBeingDeleted", async () => this.isBeingDeleted);
     const voters = Array.from({ length: size }, (_, at) => ({ id: BigInt(at), name: `db-${at}`, peerUrls: [] }));
     this.running = new Set(voters.keys());
     const world = { clock: this.#world, timers: this.#world, random: new SeededRandom(seed), log: silentLog };
@@ -117,10 +117,10 @@ test("all stop when the StatefulSet is scaled to 0 while they wait", async (t) =
   assert.deepEqual(await cluster.settled(), []);
 });
 
-test("all stop when their namespace is deleted, although the StatefulSet keeps its replicas", async (t) => {
+test("all stop when their StatefulSet or namespace is being deleted, although the StatefulSet keeps its replicas", async (t) => {
   for (const size of [3, 5]) {
     const cluster = new Cluster(t, size);
-    cluster.isNamespaceTerminating = true;
+    cluster.isBeingDeleted = true;
     cluster.terminate(...cluster.running);
     assert.deepEqual(await cluster.settled(), []);
   }
@@ -156,6 +156,15 @@ test("one or two voters do not wait, unless the StatefulSet has another size", a
     assert.equal((await cluster.settled()).length, size);
     cluster.replicas = size;
     assert.equal((await cluster.settled()).length, size - 1);
+  }
+});
+
+test("while Kubernetes does not answer a lone voter stops, and one of two waits", async (t) => {
+  for (const size of [1, 2]) {
+    const cluster = new Cluster(t, size);
+    cluster.replicas = null;
+    cluster.terminate(size - 1);
+    assert.deepEqual(await cluster.settled(), size === 1 ? [] : [0, 1]);
   }
 });
 

@@ -112,7 +112,7 @@ export class QuorumGuard {
 
   /** 0 if the StatefulSet or its namespace is deleted, and null if Kubernetes does not answer. */
   async #replicas(): Promise<number | null> {
-    if (await this.#set.isNamespaceTerminating()) return 0;
+    if (await this.#set.isBeingDeleted()) return 0;
     return (await this.#set.replicas()) ?? (this.#set.isDenied ? 0 : null);
   }
 

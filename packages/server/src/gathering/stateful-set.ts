@@ -1,6 +1,6 @@
 /**
- * Asks Kubernetes how many replicas a pod's StatefulSet should have, and whether its namespace is being deleted. The pod's service account
- * needs `get` on `statefulsets/scale` and on its own namespace.
+ * Asks Kubernetes how many replicas a pod's StatefulSet should have, and whether it is being deleted. The pod's service account needs `get`
+ * on `statefulsets/scale`, on the StatefulSet and on its own namespace.
  */
 import { existsSync, readFileSync } from "node:fs";
 import type { Log, Timers } from "@quorate/world";
@@ -8,6 +8,8 @@ import { readSmallBody } from "../peers/dialer.ts";
 
 const ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount";
 const ANSWER_MS = 3000;
+/** etcd's default limit on a request, and so on an object of Kubernetes, is 1.5 MiB. JSON is longer than what is stored. */
+const OBJECT_BYTES = 4 * 1024 * 1024;
 const DENIALS = [401, 403, 404];
 
 interface StatefulSetWorld {
@@ -51,13 +53,24 @@ export class StatefulSet {
   }
 
   /**
-   * False if Kubernetes does not tell. The deletion of a namespace waits for its pods before it deletes anything else (KEP-5080), so the
-   * StatefulSet keeps its replicas although no pod can return.
+   * Whether the StatefulSet or its namespace is being deleted; false if Kubernetes does not tell. A deletion in the foreground, and that of
+   * a namespace (KEP-5080), wait for the pods first, so the StatefulSet keeps its replicas although no pod can return.
    */
-  async isNamespaceTerminating(): Promise<boolean> {
+  async isBeingDeleted(): Promise<boolean> {
+    const answers = await Promise.all([
+      this.#hasDeletionTimestamp((namespace) => `/api/v1/namespaces/${namespace}`),
+      // A Scale does not have the deletionTimestamp of its StatefulSet.
+      this.#hasDeletionTimestamp((namespace) => `/apis/apps/v1/namespaces/${namespace}/statefulsets/${this.name}`),
+    ]);
+    return answers.includes(true);
+  }
+
+  async #hasDeletionTimestamp(pathIn: (namespace: string) => string): Promise<boolean> {
     try {
-      const text = await this.#get((namespace) => `/api/v1/namespaces/${namespace}`);
-      return (JSON.parse(text) as { readonly status?: { readonly phase?: unknown } }).status?.phase === "Terminating";
+      const object = JSON.parse(await this.#get(pathIn)) as {
+        readonly metadata?: { readonly deletionTimestamp?: unknown };
+      };
+      return typeof object.metadata?.deletionTimestamp === "string";
     } catch {
       return false;
     }
@@ -87,7 +100,7 @@ export class StatefulSet {
     return new Promise<string>((resolve, reject) => {
       request.on("error", reject).on("response", (response) => {
         onStatus?.(response.statusCode ?? 0);
-        readSmallBody(response, { silenceMs: ANSWER_MS }, (body) => {
+        readSmallBody(response, { silenceMs: ANSWER_MS, sizeBytes: OBJECT_BYTES }, (body) => {
           if (body !== null && response.statusCode === 200) resolve(body.toString("utf8"));
           else reject(new Error(`GET ${path} has the status ${response.statusCode} ${response.statusMessage}`));
         });

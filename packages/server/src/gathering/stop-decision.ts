@@ -27,6 +27,8 @@ export function isWaitingUseless(others: readonly VoterState[], replicas: number
   const voterCount = others.length + 1;
   // Kubernetes also denies access when a token has expired, so the other pods have to confirm a shutdown.
   if (replicas === 0 && !others.some((state) => state === "serving" || state === "unguarded")) return true;
+  // A lone voter leaves no other member without a quorum. It waits only if it knows that more are about to join.
+  if (voterCount === 1 && replicas === null) return true;
   // With any other number of replicas a voter is about to join, or this one is about to be removed.
   return voterCount <= 2 && others.every(stays) && (replicas === voterCount || replicas === 0);
 }

@@ -1,5 +1,5 @@
 {{- $name := include "quorate.name" . -}}
-# Members read how many of them there should be, and whether their namespace is being deleted.
+# Members read how many of them there should be, and whether their StatefulSet or namespace is being deleted.
 # By that they tell a pod that is scaled away from one that restarts.
 apiVersion: v1
 kind: ServiceAccount
@@ -17,7 +17,7 @@ metadata:
   labels: {{- include "quorate.labels" . | nindent 4 }}
 rules:
   - apiGroups: [apps]
-    resources: [statefulsets/scale]
+    resources: [statefulsets, statefulsets/scale]
     resourceNames: [{{ $name }}]
     verbs: [get]
   # A Role grants this for its own namespace only.
