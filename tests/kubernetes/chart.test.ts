@@ -56,6 +56,10 @@ describe("the chart", { skip: without("helm") }, () => {
     assert.match(statefulSet("--set=storage.size=10Gi"), /storage: "10Gi"/);
   });
 
+  it("has no hook for a tool that only renders it, which would apply the hook's Role for good", () => {
+    assert.doesNotMatch(helm(["template", "quorate", CHART]), /helm.sh\/hook/);
+  });
+
   it("makes no secret if it is given one", () => {
     const objects = helm(["template", "quorate", CHART, "--set=existingSecret=ours"]);
     assert.doesNotMatch(objects, /kind: Secret/);

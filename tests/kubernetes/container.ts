@@ -65,7 +65,9 @@ export class Container {
       "/opt/checkout": ROOT,
       ...options.mounts,
     };
-    for (const path of [...Object.keys(folders), "/proc", "/opt/path"]) mkdirSync(root + path, { recursive: true });
+    for (const path of [...Object.keys(folders), "/proc", "/opt/path", WORKING_DIRECTORY])
+      mkdirSync(root + path, { recursive: true });
+    symlinkSync(IMAGE_NODE, `${root}/opt/quorate/lib/node`);
     symlinkSync("/opt/quorate/container.sh", `${root}/opt/path/quorate`);
 
     const variables = Object.entries({ PATH: "/opt/path:/usr/bin:/bin", HOSTNAME: hostname, ...environment });

@@ -13,7 +13,14 @@ import { freePort } from "@quorate/local-cluster/ports";
 import { ServerProcess, until } from "../harness/processes.ts";
 import { pathOf } from "../harness/programs.ts";
 
-const CONTROLLERS = ["statefulset", "endpointslice", "serviceaccount", "pvc-protection", "garbagecollector"];
+const CONTROLLERS = [
+  "statefulset",
+  "endpointslice",
+  "serviceaccount",
+  "pvc-protection",
+  "garbagecollector",
+  "namespace",
+];
 
 export class ControlPlane {
   readonly address: string;

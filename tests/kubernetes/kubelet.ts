@@ -1,7 +1,7 @@
 /**
  * Stands in for the scheduler and for the kubelet of one node. It runs each pod as its spec says, at an address that no pod had before,
  * starts a container again that has ended, reports what the probes find, and ends a deleted pod by SIGTERM and then by force. A volume
- * is a folder that lasts as long as its claim.
+ * is a folder that lasts as long as its claim. A pod that is never restarted, as that of a hook, runs once and reports its exit code.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync, statSync, symlinkSync } from "node:fs";
@@ -33,6 +33,8 @@ export class Kubelet {
   readonly entrances: string;
   /** All that it has started, also those that have ended, oldest first. */
   readonly pods: RunningPod[] = [];
+  /** The same for pods that run once. The API server deletes these by itself when they have completed. */
+  readonly hooks: RunningPod[] = [];
   /** What should not have happened. */
   readonly troubles: string[] = [];
   /** The main files of images other than this checkout's. Null: the image cannot be pulled, and its pods stay pending. */
@@ -72,7 +74,7 @@ export class Kubelet {
   }
 
   #killAll(): void {
-    for (const { container } of this.pods) container.kill();
+    for (const { container } of [...this.pods, ...this.hooks]) container.kill();
   }
 
   #begin(task: Promise<void>): void {
@@ -84,7 +86,7 @@ export class Kubelet {
     for (; !this.#isStopped; await sleep(LOOK_EVERY_MS)) {
       await this.services.refresh();
       for (const pod of await this.#plane.list<Pod>("/api/v1/pods")) {
-        const running = this.pods.find((each) => each.pod.metadata.uid === pod.metadata.uid);
+        const running = [...this.pods, ...this.hooks].find((each) => each.pod.metadata.uid === pod.metadata.uid);
         const isDeleted = pod.metadata.deletionTimestamp !== undefined;
         if (running === undefined) await (isDeleted ? this.#forget(pod) : this.#admit(pod));
         else if (isDeleted) running.deadlineMs ??= performance.now() + pod.spec.terminationGracePeriodSeconds * 1000;
@@ -99,7 +101,8 @@ export class Kubelet {
     const main = this.images.get(image);
     if (main === null) return;
     const ids = { ...ASSIGNED, ...spec.securityContext };
-    const fullName = `${spec.hostname}.${spec.subdomain}.${metadata.namespace}.svc.${DOMAIN}`;
+    const hostname = spec.hostname ?? metadata.name;
+    const fullName = `${hostname}.${spec.subdomain}.${metadata.namespace}.svc.${DOMAIN}`;
     const mounts: Record<string, string> = {};
     const files: Record<string, string> = {};
     for (const { name, mountPath } of volumeMounts) {
@@ -134,7 +137,7 @@ export class Kubelet {
     const search = `${metadata.namespace}.svc.${DOMAIN} svc.${DOMAIN} ${DOMAIN}`;
     const container = new Container(join(this.#directory, metadata.uid), {
       host,
-      hostname: spec.hostname,
+      hostname,
       user: ids.runAsUser,
       group: ids.runAsGroup,
       volumeGroup: ids.fsGroup,
@@ -144,7 +147,7 @@ export class Kubelet {
       mounts,
       files: {
         ...files,
-        "/etc/hosts": `127.0.0.1 localhost\n${host.address} ${fullName} ${spec.hostname}\n`,
+        "/etc/hosts": `127.0.0.1 localhost\n${host.address} ${fullName} ${hostname}\n`,
         "/etc/resolv.conf": `nameserver ${this.#plane.address}\nsearch ${search}\noptions ndots:5\n`,
         "/etc/nsswitch.conf": "hosts: files dns\n",
       },
@@ -152,8 +155,17 @@ export class Kubelet {
     rmSync(join(this.entrances, metadata.name), { force: true });
     symlinkSync(container.entrance, join(this.entrances, metadata.name));
     const running: RunningPod = { pod, host, container, deadlineMs: null };
-    this.pods.push(running);
-    this.#begin(this.#run(running));
+    const runsOnce = spec.restartPolicy === "Never";
+    (runsOnce ? this.hooks : this.pods).push(running);
+    this.#begin(runsOnce ? this.#runOnce(running) : this.#run(running));
+  }
+
+  async #runOnce({ pod, container }: RunningPod): Promise<void> {
+    container.start();
+    const { code } = await container.process.ended();
+    await this.#plane.call("PATCH", `${pathOf(pod)}/status`, {
+      status: { phase: code === 0 ? "Succeeded" : "Failed" },
+    });
   }
 
   async #run(running: RunningPod): Promise<void> {

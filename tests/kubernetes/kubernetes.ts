@@ -67,12 +67,12 @@ export class Kubernetes {
   }
 
   /** Waits until the StatefulSet has as many pods as it should, all of them ready and of its present template. */
-  async untilSettled(name: string): Promise<void> {
+  async untilSettled(name: string, namespace = "default"): Promise<void> {
     await until(
       `the pods of ${name} are ready`,
       async () => {
         assert.deepEqual(this.kubelet.troubles, []);
-        const path = `/apis/apps/v1/namespaces/default/statefulsets/${name}`;
+        const path = `/apis/apps/v1/namespaces/${namespace}/statefulsets/${name}`;
         const { metadata, spec, status } = (await this.plane.call<StatefulSet>("GET", path))!;
         const counts = [status.replicas, status.readyReplicas ?? 0, status.updatedReplicas ?? 0];
         return status.observedGeneration === metadata.generation && counts.every((count) => count === spec.replicas);

@@ -12,8 +12,9 @@ export interface Pod {
   readonly metadata: Metadata;
   readonly spec: {
     readonly nodeName?: string;
-    readonly hostname: string;
-    readonly subdomain: string;
+    readonly hostname?: string;
+    readonly subdomain?: string;
+    readonly restartPolicy: "Always" | "Never";
     readonly serviceAccountName: string;
     readonly shareProcessNamespace?: boolean;
     readonly terminationGracePeriodSeconds: number;

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { Writer } from "../days/machines.ts";
 import { until } from "../harness/processes.ts";
+import { without } from "../harness/programs.ts";
 import { release, withoutReleases } from "../upgrades/release.ts";
 import { line } from "./container.ts";
 import { CHART, Kubernetes, QUICK, shown, withoutKubernetes } from "./kubernetes.ts";
@@ -75,6 +76,29 @@ describe("a rollout", { skip: withoutKubernetes() || withoutReleases(UNGUARDED),
       hasFailed = false;
     });
   }
+
+  it("after kubectl scale can be rolled back to a revision of the earlier chart", async () => {
+    // No member has to run for this.
+    for (let ordinal = 0; ordinal < 5; ordinal++) kubernetes.kubelet.broken.add(`quorate-${ordinal}`);
+    const scale = "kubectl scale statefulset quorate --replicas 5";
+    const replicasAfter = async (command: string): Promise<string> => {
+      await type(command);
+      return type("kubectl get statefulset quorate -o jsonpath={.spec.replicas}");
+    };
+    assert.equal(await replicasAfter(`helm install quorate earlier/${CHART}; ${scale}; ${UPGRADE}`), "5");
+    assert.equal(await replicasAfter("helm rollback quorate"), "3");
+    if (!without("helm 4.0")) {
+      // That revision has no hook.
+      assert.match(await type(`${scale}; helm rollback quorate 1`, 1), /conflict.*\.spec\.replicas/);
+      assert.equal(await replicasAfter(shown("helm rollback quorate 1 --force-conflicts")), "3");
+      assert.equal(
+        await replicasAfter(`${scale}; ${shown("helm rollback quorate 2 --no-hooks --force-conflicts")}`),
+        "5",
+      );
+    }
+    await type("helm uninstall quorate; kubectl wait --for=delete --timeout=2m pod --all; kubectl delete pvc --all");
+    kubernetes.kubelet.broken.clear();
+  });
 
   step("from the earlier chart is rejected while a member is down", async () => {
     await type(`helm install quorate earlier/${CHART} --set image=quorate:earlier,clients.tls=false ${QUICK}`);

@@ -96,6 +96,11 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     const apply = "kubectl apply -n strict --dry-run=server --validate=strict --warnings-as-errors -f";
     await type(`echo '${JSON.stringify(values)}' | helm template all ${CHART} -n strict -f - | ${apply} -`);
     await type(`helm template quorate ${CHART} -n strict | ${apply} -`);
+    if (!without("helm 4.0")) {
+      // Only a chart that sees the cluster has its hook. The pod of the hook needs a service account that exists.
+      await type(`kubectl create serviceaccount quorate-replicas -n strict
+        helm template quorate ${CHART} -n strict --dry-run=server > all.yaml; grep -q pre-rollback all.yaml; ${apply} all.yaml`);
+    }
     await type(`${apply} packaging/kubernetes.yaml`);
   });
 
@@ -140,13 +145,14 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     await type(`${upgrade}; helm rollback quorate`);
   });
 
-  day("shrinks to one by Helm, which has to be told to override kubectl since version 4", 1, [], async () => {
-    const upgrade = `helm upgrade quorate ${CHART} --reuse-values --set replicas=1`;
-    if (without("helm 4.0")) return type(upgrade);
-    assert.match(await type(upgrade, 1), /conflict.*\.spec\.replicas/);
-    return type(`${upgrade} ${shown("--force-conflicts")}`);
+  day("shrinks to one by Helm, which overrides kubectl", 1, [], () =>
+    type(`helm upgrade quorate ${CHART} --reuse-values --set replicas=1`),
+  );
+  day("grows again by kubectl and a rollback, on the volumes of members that have left", 3, [1, 2], async () => {
+    await scale(2);
+    await type("helm rollback quorate");
+    assert.doesNotMatch(await type("kubectl get pods,serviceaccounts,roles,rolebindings"), /quorate-replicas/);
   });
-  day("grows again, on the volumes of members that have left", 3, [1, 2], () => scale(3));
 
   day("takes a pod back that was killed, at another address", 3, [], () =>
     replacing(["quorate-1"], async () => {
@@ -199,5 +205,21 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
       const port = await kubernetes.kubelet.services.proxy("plain-quorate", "default", 2379);
       await using store = connect(`http://127.0.0.1:${port}`, { discover: false, timeout: "1m" });
       assert.equal(await store.count(""), 0);
+    }));
+
+  it("does not delay the deletion of the StatefulSet in the foreground", () =>
+    kubernetes.during(async () => {
+      await writer.stop();
+      await type("kubectl delete statefulset quorate --cascade=foreground --timeout=2m");
+    }));
+
+  it("does not delay the deletion of its namespace", () =>
+    kubernetes.during(async () => {
+      await type(`helm install doomed ${CHART} --namespace doomed --create-namespace ${QUICK}`);
+      await kubernetes.untilSettled("doomed-quorate", "doomed");
+      await type("kubectl delete namespace doomed --wait=false");
+      await type(
+        "kubectl wait --for=delete --namespace doomed --timeout=2m pod/doomed-quorate-0 pod/doomed-quorate-1 pod/doomed-quorate-2",
+      );
     }));
 });

@@ -57,3 +57,5 @@ podSecurityContext: {}
 terminationGracePeriodSeconds: 2592000
 # An upgrade fails if it would cost the quorum by restarting a pod of an earlier chart, which does not wait. With true it goes ahead.
 skipQuorumCheck: false
+# Under Helm 4 a hook runs a short-lived pod that prevents a conflict with `kubectl scale` (docs/service.md). With true there is no hook.
+skipReplicasHook: false

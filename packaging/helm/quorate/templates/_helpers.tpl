@@ -28,6 +28,27 @@ The number of replicas: the value `replicas` when it changes, and else what the 
 {{- $changedValue | default (dig "spec" "replicas" 3 $present) -}}
 {{- end -}}
 
+{{/*
+When replicas-hook.yaml runs; empty if never. Any revision may become the target of a rollback after `kubectl scale`. An upgrade needs the
+hook only if the field has another manager now, also for a later rollback to a revision of an earlier chart.
+
+Helm 3 has no conflicts. A tool that only renders the chart gets no list from `lookup`, and might apply the hook as ordinary objects.
+A revision with 0 replicas has no hook, so that a conflict can keep a rollback to it from stopping the cluster.
+*/}}
+{{- define "quorate.replicasHookEvents" -}}
+{{- $isWanted := not (or .Values.skipReplicasHook (hasPrefix "v3." .Capabilities.HelmVersion.Version)) -}}
+{{- if and $isWanted (ne (include "quorate.replicas" .) "0") (lookup "apps/v1" "StatefulSet" .Release.Namespace "") -}}
+{{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.name" .) -}}
+{{- $events := list "pre-rollback" -}}
+{{- range dig "metadata" "managedFields" list $present -}}
+{{- if and (hasKey (dig "fieldsV1" "f:spec" dict .) "f:replicas") (not (hasPrefix "helm" (dig "manager" "" .))) -}}
+{{- $events = list "pre-rollback" "pre-upgrade" -}}
+{{- end -}}
+{{- end -}}
+{{- join "," $events -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Kubernetes rejects a change of volumeClaimTemplates, so an upgrade keeps the size with which the release was installed. */}}
 {{- define "quorate.storageSize" -}}
 {{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.name" .) -}}
