@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { Entry, EntryType, type HardState, type Index, type Term } from "@quorate/raft";
 import type { LogReading } from "@quorate/wal/log-reading";
 import { NO_BYTES } from "@quorate/world";
-import { withDonatedEntries } from "./donated-entries.ts";
+import { areOfDifferentClusters, withDonatedEntries } from "./donated-entries.ts";
 
 /** `terms`: the term of each entry from index 1 on, or "-" for one that is lost. */
 function logOf(terms: string, commit: number, term: number = Number(terms.at(-1))): LogReading {
@@ -33,3 +33,8 @@ for (const [claim, own, donor, result] of CASES) {
     assert.equal(terms.join(""), result);
   });
 }
+
+test("logs that have committed different terms at one index are of different clusters", () => {
+  assert.equal(areOfDifferentClusters(logOf("11-13", 5), logOf("1222", 4)), true);
+  assert.equal(areOfDifferentClusters(logOf("11-13", 5), logOf("1222", 1)), false);
+});

@@ -314,3 +314,18 @@ test("a corrupt member of another history with the same ids is no donor", async 
   const { loss, usedDonors } = harmed(() => scene.salvage([], { donors: new Map([["other", other.scene.read()]]) }));
   assert.deepEqual([loss!.unnamed.length, usedDonors], [1, []]);
 });
+
+test("a database with the same ids that has nothing in common with the member's is no donor", async () => {
+  const { scene } = await withTwoBlocks();
+  pushOutOfWal(scene);
+  scene.end("kill");
+  const other = await SalvageScene.start(2, { snapshotCount: 20 });
+  other.put("of another cluster", "1");
+  other.flush();
+  other.end("kill");
+  const donors = new Map([["other", other.read()]]);
+  withoutFirstBlock(scene, scene.copyTo("/own"), (files) => {
+    const { contents, usedDonors } = scene.salvage([], { files, donors });
+    assert.deepEqual([contents.keys.has("of another cluster"), usedDonors], [false, []]);
+  });
+});

@@ -27,6 +27,7 @@ import {
   type KeyLoss,
   type MergedKeys,
   mergeKeys,
+  overlap,
   type StoredRecord,
   Tables,
   type UnnamedLoss,
@@ -34,7 +35,7 @@ import {
 import type { Entry } from "@quorate/raft";
 import type { LogGap } from "@quorate/wal/log-reading";
 import { decodeIdentity } from "../opening/open-member.ts";
-import { areOfDifferentClusters, withDonatedEntries } from "./donated-entries.ts";
+import { areOfDifferentClusters, shareRequest, withDonatedEntries } from "./donated-entries.ts";
 import { DoubtfulReplay } from "./doubtful-replay.ts";
 import { effectsOf } from "./entry-effects.ts";
 import { fillHoles } from "./hole-replay.ts";
@@ -322,7 +323,10 @@ function areInOrder(one: DatabaseState, other: DatabaseState): boolean {
   return (other.appliedIndex - one.appliedIndex) * (other.revision - one.revision) >= 0;
 }
 
-/** A donor whose WAL has lost its ids must have a member in common with `own`. */
+/**
+ * A donor whose WAL has lost its ids must have a member in common with `own`. Clusters that were started with the same flags have the same
+ * ids, so each donor must also have a request or a record in common with `own`.
+ */
 function isSameHistory(own: MemberFiles, donor: MemberFiles): boolean {
   const [ownId, donorId] = [own, donor].map(({ log }) => log.metadata && decodeIdentity(log.metadata).clusterId);
   const [ownState, donorState] = [own.database.state, donor.database.state];
@@ -336,7 +340,8 @@ function isSameHistory(own: MemberFiles, donor: MemberFiles): boolean {
     (ownId !== null && donorId !== null ? ownId === donorId : sharesMember) &&
     (ownState.appliedIndex === 0 || donorState.appliedIndex === 0 || areInOrder(ownState, donorState)) &&
     !areOfDifferentClusters(own.log, donor.log) &&
-    differ(recordsOf(own), recordsOf(donor)) === null
+    differ(recordsOf(own), recordsOf(donor)) === null &&
+    (shareRequest(own.log, donor.log) || overlap(recordsOf(own), recordsOf(donor)))
   );
 }
 

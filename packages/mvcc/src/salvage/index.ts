@@ -3,4 +3,4 @@ export { Tables } from "../storage/tables.ts";
 export { DatabaseFiles, type DatabaseState, type Hole } from "./database-files.ts";
 export type { Commit } from "./manifest-reading.ts";
 export { type KeyLoss, type MergedKeys, mergeKeys, readIndexCheckpoint, type UnnamedLoss } from "./merged-keys.ts";
-export { copySnapshot, differ, joined, type StoredRecord, writeRecords } from "./records.ts";
+export { copySnapshot, differ, joined, overlap, type StoredRecord, writeRecords } from "./records.ts";

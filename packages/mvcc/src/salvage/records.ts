@@ -28,6 +28,12 @@ export function differ(one: Iterable<StoredRecord>, other: Iterable<StoredRecord
   return null;
 }
 
+/** Whether two ascending streams have a change of a key at the same position, so that {@link differ} has something to compare. */
+export function overlap(one: Iterable<StoredRecord>, other: Iterable<StoredRecord>): boolean {
+  for (const [a, b] of pairs(one, other)) if (a !== undefined && b !== undefined && a.bytes.length > 0) return true;
+  return false;
+}
+
 function* pairs(
   one: Iterable<StoredRecord>,
   other: Iterable<StoredRecord>,
