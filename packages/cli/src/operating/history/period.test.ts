@@ -45,10 +45,11 @@ test("--until includes the whole of what was typed, and one that is not over yet
   for (const until of ["now", "today", "2026-12"]) assert.deepEqual(ends("--since", "-6h", "--until", until).until, {});
 });
 
-test("a time of day in --until that is yet to come is today's if the period begins today", () => {
+test("a time of day in --until that is yet to come is today's if the period begins after yesterday's", () => {
   const at = (day: number, hour: number): number => new Date(2026, 11, day, hour).getTime();
   const at3pm = (...args: string[]) => endsOf(readFlags(PERIOD_FLAGS, args).values, at(24, 15));
   assert.deepEqual(at3pm("--since=9am", "--until=5pm"), { since: { timeMs: at(24, 9) }, until: {} });
+  assert.deepEqual(at3pm("--since=10pm", "--until=4pm"), { since: { timeMs: at(23, 22) }, until: {} });
   assert.deepEqual(at3pm("--since=1h", "--until=17:00").until, {});
   assert.deepEqual(at3pm("--since=9am", "--until=2pm").until, { timeMs: at(24, 14) + 59_999 });
   assert.deepEqual(at3pm("--since=4pm", "--until=5pm").until, { timeMs: at(23, 17) + 59_999 });

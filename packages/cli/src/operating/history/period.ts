@@ -76,9 +76,9 @@ function endsOfFlags(values: FlagValues, nowMs: number): Ends {
   if (!values.isSet("since")) throw badArguments("say from when on, as in --since 02:00 or --since 1h");
   const until = values.isSet("until") ? endOf("until", values.text("until"), nowMs) : {};
   const since = endOf("since", values.text("since"), nowMs);
-  // At 15:00, "--since 9am --until 5pm" means today's 5pm, so the period is not over yet.
-  const beginsToday = (since.timeMs ?? 0) >= pastSpanOf("since", "today", nowMs).firstMs;
-  return { since, until: beginsToday && isLaterToday(values.text("until"), nowMs) ? {} : until };
+  // At 15:00, "--since 9am --until 5pm" means today's 5pm, so the period is not over yet. So does "--since 10pm --until 2am" at 01:00.
+  const beginsAfterYesterdays = (since.timeMs ?? 0) > (until.timeMs ?? Infinity);
+  return { since, until: beginsAfterYesterdays && isLaterToday(values.text("until"), nowMs) ? {} : until };
 }
 
 function endOf(name: "since" | "until", text: string, nowMs: number): End {
