@@ -81,3 +81,15 @@ async function quorate(...args: string[]): Promise<string> {
   assert.equal(code, 0, stdout + stderr);
   return stdout;
 }
+
+test("a restore begins at the revision that its plan names", async (t) => {
+  const [directory, ports] = [join(root, "planned"), await freePorts()];
+  const peerUrl = `--peer-url=http://127.0.0.1:${ports.peer}`;
+  const plan = await quorate("cluster", "restore", backup, `--data-dir=${directory}/data`, peerUrl, "--yes");
+  const planned = /raise the revision to (\d+) and compact/.exec(plan)?.[1];
+  const member = await ServerProcess.quorate({ directory, ports });
+  t.after(() => member.dispose());
+  const body = JSON.stringify({ key: btoa("route") });
+  const answer = await fetch(`http://${member.endpoint}/v3/kv/range`, { method: "POST", body });
+  assert.equal(JSON.parse(await answer.text()).header.revision, planned);
+});

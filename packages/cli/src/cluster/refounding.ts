@@ -75,7 +75,7 @@ export async function carryOut(here: Here, founding: Founding, lastLook: () => P
   const voters = taken.map(() => ({ isLearner: false, answers: true }));
   const steps = [
     `begin a new cluster of ${names(taken)} with ${copy.path}: after this step ${arithmetic(voters)}`,
-    `raise the revision to ${revision} or more and compact what is before, so that old watches read anew`,
+    `raise the revision to ${revision} and compact what is before, so that old watches read anew`,
     ...(site.hasMember || along.length > 0 ? ["keep each member's old files in aside/ of its data directory"] : []),
     ...(left.length > 0
       ? [`turn ${names(left)} away, which end as soon as they reach a member of the new cluster`]
@@ -94,7 +94,9 @@ export async function carryOut(here: Here, founding: Founding, lastLook: () => P
   if (!(await isToBeDone(values))) return;
 
   // The old cluster may have gone on writing while the operator was reading the plan.
-  const putInPlace = await site.build({ ...founding, revision: revision + revisionsBetween(askedMs, Date.now()) });
+  const raised = values.yes === true ? revision : revision + revisionsBetween(askedMs, Date.now());
+  if (raised > revision) say(`The revision is raised to ${raised}, because time has passed since the plan was made.`);
+  const putInPlace = await site.build({ ...founding, revision: raised });
   await lastLook();
   const founded = await putInPlace(isRunning);
   if (!isRunning && left.length > 0) {
