@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { firstRevision } from "./first-revision.ts";
+import { firstRevision, isClockBehind } from "./first-revision.ts";
 
 const NOW = Date.UTC(2026, 11, 26);
 const HOUR = 3_600_000;
@@ -77,4 +77,12 @@ test("a drill that restores an old backup over the last drill's data every day d
 test("a cluster that the last release restored stays ahead of what that release may have restored since", () => {
   const backup = { revision: (NOW - YEAR) * 1000, writtenMs: NOW - HOUR };
   assert.ok(restored(NOW, backup) >= NOW * 1000);
+});
+
+test("a clock is known to be behind if it shows a time before 2026, or well before a copy was written", () => {
+  const writtenAt = (writtenMs: number) => [{ revision: 5, writtenMs }];
+  assert.equal(isClockBehind(writtenAt(NOW - HOUR), NOW), false);
+  assert.equal(isClockBehind(writtenAt(NOW + HOUR / 2), NOW), false);
+  assert.equal(isClockBehind(writtenAt(NOW + 2 * HOUR), NOW), true);
+  assert.equal(isClockBehind(writtenAt(0), NOW - 2 * YEAR), true);
 });

@@ -19,6 +19,7 @@ const COUNTER_START_MS = Date.UTC(2026, 0, 1);
 const COUNTER_END_MS = COUNTER_START_MS + (0.9 * ROUNDED_FROM_REVISION) / REVISIONS_PER_MS;
 /** The counter of commit f942494b: microseconds since 1970. Clusters that it restored have to stay ahead of that one. */
 const OLD_REVISIONS_PER_MS = 1000;
+const CLOCK_SKEW_MAX_MS = 60 * 60_000;
 
 export interface KnownRevisions {
   /** The data directories and snapshots that were read, with the Unix time (ms) at which each was written. At least one. */
@@ -38,6 +39,14 @@ export function firstRevision({ copies, reported }: KnownRevisions, nowMs: numbe
   const bound = Math.max(...reachable, ...reported);
   const counter = latest < ROUNDED_FROM_REVISION ? counterAt(nowMs) : Math.floor(nowMs) * OLD_REVISIONS_PER_MS;
   return counter > Math.max(bound, MARGIN) ? counter : bound + MARGIN;
+}
+
+/**
+ * Whether the clock is evidently behind, so that {@link firstRevision} may be too low: it shows a time before the counter's start, or more
+ * than an hour before a copy was written.
+ */
+export function isClockBehind(copies: KnownRevisions["copies"], nowMs: number): boolean {
+  return nowMs < COUNTER_START_MS || copies.some(({ writtenMs }) => writtenMs > nowMs + CLOCK_SKEW_MAX_MS);
 }
 
 /** The most revisions that a cluster is assumed to make between two Unix times (ms). */

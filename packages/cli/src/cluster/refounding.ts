@@ -7,7 +7,7 @@ import type { Copy, Founding, Roster, Sighting, Site } from "@quorate/server/rec
 import { givenDirectory } from "./access.ts";
 import { isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
 import type { ControlClient } from "./control.ts";
-import { firstRevision, revisionsBetween } from "./first-revision.ts";
+import { firstRevision, isClockBehind, revisionsBetween } from "./first-revision.ts";
 import { directoryFlag, ownCommand, shellWord } from "./own-command.ts";
 import type { Here } from "./recovery-here.ts";
 import { MUTE, memberName } from "./recovery-plan.ts";
@@ -91,6 +91,12 @@ export async function carryOut(here: Here, founding: Founding, lastLook: () => P
     );
   say(stepsText(steps));
   const askedMs = Date.now();
+  if (isClockBehind([copy, ...founding.others], askedMs)) {
+    say(
+      `Warning: this machine's clock shows ${new Date(askedMs).toISOString()}, which is before 2026 or before a copy was written. ` +
+        "If the clock is wrong, set it first: the new revision depends on it, and may be below those that clients have seen.",
+    );
+  }
   if (!(await isToBeDone(values))) return;
 
   // The old cluster may have gone on writing while the operator was reading the plan.
