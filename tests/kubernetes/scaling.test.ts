@@ -100,6 +100,15 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
       // Only a chart that sees the cluster has its hook. The pod of the hook needs a service account that exists.
       await type(`kubectl create serviceaccount quorate-replicas -n strict
         helm template quorate ${CHART} -n strict --dry-run=server > all.yaml; grep -q pre-rollback all.yaml; ${apply} all.yaml`);
+      const nodeSelectorTerms = [
+        { matchExpressions: [{ key: "kubernetes.io/arch", operator: "In", values: ["arm64"] }] },
+      ];
+      const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } };
+      const placement = JSON.stringify({ affinity: { nodeAffinity, podAntiAffinity: {} } });
+      const affinity = await type(`echo '${placement}' |
+        helm template quorate ${CHART} -n strict --dry-run=server -f - --show-only templates/replicas-hook.yaml > hook.yaml
+        ${apply} hook.yaml 2>/dev/null -o 'jsonpath={.items[?(@.kind=="Pod")].spec.affinity}'`);
+      assert.deepEqual(JSON.parse(affinity), { nodeAffinity });
     }
     await type(`${apply} packaging/kubernetes.yaml`);
   });

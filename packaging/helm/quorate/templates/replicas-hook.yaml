@@ -48,6 +48,10 @@ spec:
   {{ $key }}: {{ toJson . }}
   {{- end }}
   {{- end }}
+  {{- /* The image may run on some nodes only. The members' anti-affinity is left out, because it could exclude every node. */}}
+  {{- with get (.Values.affinity | default dict) "nodeAffinity" }}
+  affinity: { nodeAffinity: {{ toJson . }} }
+  {{- end }}
   securityContext: {{ include "quorate.podSecurityContext" . }}
   containers:
     - name: release-replicas
