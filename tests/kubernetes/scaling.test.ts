@@ -98,7 +98,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
     await type(`helm template quorate ${CHART} -n strict | ${apply} -`);
     if (!without("helm 4.0")) {
       // Only a chart that sees the cluster has its hook. The pod of the hook needs a service account that exists.
-      await type(`kubectl create serviceaccount quorate-replicas -n strict
+      await type(`kubectl create serviceaccount quorate.replicas -n strict
         helm template quorate ${CHART} -n strict --dry-run=server > all.yaml; grep -q pre-rollback all.yaml; ${apply} all.yaml`);
       const nodeSelectorTerms = [
         { matchExpressions: [{ key: "kubernetes.io/arch", operator: "In", values: ["arm64"] }] },
@@ -111,6 +111,18 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
       assert.deepEqual(JSON.parse(affinity), { nodeAffinity });
     }
     await type(`${apply} packaging/kubernetes.yaml`);
+  });
+
+  it("leaves the objects of a release named quorate-replicas alone when its hook runs", async () => {
+    // No member has to run for this.
+    for (const name of ["quorate-replicas-0", "quorate-0"]) kubernetes.kubelet.broken.add(name);
+    const install = `${CHART} --namespace pair --create-namespace --set replicas=1`;
+    await type(`helm install quorate ${install}; helm install quorate-replicas ${install}`);
+    await type("helm rollback quorate 1 --namespace pair");
+    await type("kubectl get --namespace pair serviceaccount,role,rolebinding quorate-replicas");
+    await type("helm uninstall --namespace pair quorate quorate-replicas");
+    await type("kubectl wait --for=delete --namespace pair --timeout=2m pod --all");
+    kubernetes.kubelet.broken.clear();
   });
 
   day(
@@ -160,7 +172,7 @@ describe("the Helm chart in Kubernetes", { skip: withoutKubernetes(), timeout: 4
   day("grows again by kubectl and a rollback, on the volumes of members that have left", 3, [1, 2], async () => {
     await scale(2);
     await type("helm rollback quorate");
-    assert.doesNotMatch(await type("kubectl get pods,serviceaccounts,roles,rolebindings"), /quorate-replicas/);
+    assert.doesNotMatch(await type("kubectl get pods,serviceaccounts,roles,rolebindings"), /quorate[.-]replicas/);
   });
 
   day("takes a pod back that was killed, at another address", 3, [], () =>

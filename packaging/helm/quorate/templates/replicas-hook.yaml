@@ -7,7 +7,8 @@ It is a pod of its own because the right to patch the StatefulSet, which could r
 {{- $events := include "quorate.replicasHookEvents" . -}}
 {{- if $events -}}
 {{- $name := include "quorate.name" . -}}
-{{- $hook := printf "%s-replicas" $name -}}
+{{- /* Helm deletes any object of this name. The dot keeps it apart from the objects of other releases, whose names have none. */ -}}
+{{- $hook := printf "%s.replicas" $name -}}
 {{- /* Without the label app.kubernetes.io/name, by which the Services and the disruption budget select members. */ -}}
 {{- $labels := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/managed-by" .Release.Service -}}
 {{- $annotations := dict "helm.sh/hook" $events "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" -}}
@@ -35,7 +36,7 @@ subjects:
 apiVersion: v1
 kind: Pod
 metadata:
-  name: {{ $hook }}
+  name: {{ $name }}-replicas
   labels: {{ toJson $labels }}
   {{- /* The sidecar of a service mesh would keep the pod from completing. */}}
   annotations: {{ merge (dict "helm.sh/hook-weight" "1" "sidecar.istio.io/inject" "false" "linkerd.io/inject" "disabled") $annotations | toJson }}
