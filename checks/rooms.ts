@@ -37,8 +37,9 @@ const ROOMS: Readonly<Record<string, string>> = {
   health: "",
   member:
     "world protobuf api raft wal mvcc auth lease membership health rpc node:crypto{createHash} node:crypto{createHmac}",
+  lifecycle: "world wal member node:path{posix}",
   server:
-    "world crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates gateway member bcryptjs jose koffi yaml node:*",
+    "world crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates gateway member lifecycle bcryptjs jose koffi yaml node:*",
   // The AWS SDK is compiled into one file with these, and into no other.
   "server/src/backups/bucket":
     "@aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
@@ -46,7 +47,7 @@ const ROOMS: Readonly<Record<string, string>> = {
   client: "world protobuf api rpc node:stream{Duplex}",
   "client/src/machine": "world api rpc certificates node:*",
   "etcd3-api": "world api rpc client node:events",
-  sim: "world api raft wal mvcc membership member health server node:crypto{createHash}",
+  sim: "world api raft wal mvcc membership member lifecycle health server node:crypto{createHash}",
   "sim/src/run.ts": "node:fs node:util",
   "local-cluster": "world server node:*",
   cli: "world api membership rpc health client local-cluster server node:*",

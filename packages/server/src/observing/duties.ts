@@ -6,6 +6,8 @@
  *   adopt   refuses a voter's data, and notes that the directory is an observer's (note.ts)
  *   start   keeps the note and the certificate fresh; while it has no leader, asks whether another cluster has replaced its own
  */
+
+import type { Resync } from "@quorate/lifecycle";
 import {
   type Bootstrap,
   BootstrapError,
@@ -26,7 +28,6 @@ import type { AuthorityConfig } from "../config/own-address.ts";
 import type { Decision } from "../gathering/founding.ts";
 import { makePrivate } from "../opening/data-directory.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
-import type { Obsolete } from "../recovery/watch.ts";
 import { beginAnew } from "./fresh-start.ts";
 import { takeLearnersPlace } from "./learner-place.ts";
 import { membersApiOf } from "./members-api.ts";
@@ -101,7 +102,7 @@ export class ObserverDuties {
       const keep = await obtain(invitation);
       // The data goes first, or a crash could leave it with the certificate of another cluster.
       if (hasLog)
-        await beginAnew(this.#config, { reason: "superseded", why: "it has a new certificate by --join" }, this.#world);
+        await beginAnew(this.#config, { cause: "superseded", why: "it has a new certificate by --join" }, this.#world);
       this.#note = { clusterId: "", peerUrls: [] };
       keep();
     } else if (invitation === null && gathering !== null && (holder === null || !hasLog)) {
@@ -168,19 +169,14 @@ export class ObserverDuties {
   }
 
   /** Call when the member has started. `obsolete` may be called more than once. */
-  start(
-    member: Member,
-    client: PeerClient,
-    intervals: Intervals,
-    obsolete: (news: Omit<Obsolete, "kind">) => void,
-  ): void {
+  start(member: Member, client: PeerClient, intervals: Intervals, obsolete: (news: Resync) => void): void {
     intervals.every(RENEW_EVERY_MS, () => void this.#certificate?.renewIfDue(this.seeds));
     intervals.every(LOOK_MS, () => {
       this.#keepMembersOf(member);
       if (member.upstream === null || member.consensus.leader !== NO_NODE || this.#isAsking) return;
       this.#isAsking = true;
       void this.#successorOf(member, client).then((why) => {
-        if (why !== null && !member.isStopping) obsolete({ reason: "superseded", why });
+        if (why !== null && !member.isStopping) obsolete({ cause: "superseded", why });
         else this.#isAsking = false;
       });
     });

@@ -3,28 +3,28 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import type { ResyncCause } from "@quorate/lifecycle";
 import { createLog, OwnerFile } from "@quorate/member";
 import { silentLog } from "@quorate/world";
-import type { Obsolete } from "../recovery/watch.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { MachineRandom } from "../world/random.ts";
 import { beginAnew } from "./fresh-start.ts";
 
-/** Each life ends for its reason, with a database that has its text. Resolves with the texts that are aside in the end, oldest first. */
-async function keptAfter(t: TestContext, lives: readonly (readonly [Obsolete["reason"], string])[]): Promise<string[]> {
+/** Each life ends for its cause, with a database that has its text. Resolves with the texts that are aside in the end, oldest first. */
+async function keptAfter(t: TestContext, lives: readonly (readonly [ResyncCause, string])[]): Promise<string[]> {
   const dataDirectory = mkdtempSync(join(tmpdir(), "fresh-start-"));
   t.after(() => rmSync(dataDirectory, { recursive: true }));
   const place = { dataDirectory, walDirectory: join(dataDirectory, "member/wal") };
   let nowMs = Date.now();
   const clock = { wallMs: () => nowMs, monotonicMs: () => 0 };
-  for (const [reason, text] of lives) {
+  for (const [cause, text] of lives) {
     nowMs += 3_600_000;
     mkdirSync(join(dataDirectory, "member/db"), { recursive: true });
     writeFileSync(join(dataDirectory, "member/db/records"), text);
     await beginAnew(
       place,
-      { reason, why: "" },
+      { cause, why: "" },
       { clock, disk: new NodeDisk(), log: silentLog, timers: new MachineTimers() },
     );
   }
@@ -58,9 +58,9 @@ test("a log at --wal-dir stays where it is, unless the observer has opened it be
   const world = { ...machine, disk: new NodeDisk(), log: silentLog, raftLog: silentLog, segmentBytes: 1024 * 1024 };
   createLog({ kind: "join", memberId: 1n, clusterId: 2n, members: [], token: "" }, place.walDirectory, world);
   const hasLog = (): boolean => readdirSync(place.walDirectory).some((name) => name.endsWith(".wal"));
-  await assert.rejects(beginAnew(place, { reason: "damaged", why: "" }, world), /may be a member's/);
+  await assert.rejects(beginAnew(place, { cause: "damaged", why: "" }, world), /may be a member's/);
   assert.ok(hasLog());
   new OwnerFile({ ...world, directory }).write(1n);
-  await beginAnew(place, { reason: "damaged", why: "" }, world);
+  await beginAnew(place, { cause: "damaged", why: "" }, world);
   assert.ok(!hasLog());
 });

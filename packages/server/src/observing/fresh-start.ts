@@ -7,13 +7,13 @@
  * and an observer that is damaged again and again waits longer each time: neither its disk nor the members are worn out.
  */
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import type { Resync, ResyncCause } from "@quorate/lifecycle";
+import { hasWalElsewhere, type MemberPaths } from "@quorate/lifecycle";
 import { DataDirectoryError, databasesIn, OwnerFile, type World } from "@quorate/member";
 import { Wal } from "@quorate/wal";
 import { sleep } from "../bootstrap/discovery-world.ts";
 import { holdDatabase } from "../opening/database-directories.ts";
 import { setAside } from "../recovery/directories.ts";
-import { hasLogElsewhere, type Place } from "../recovery/successors.ts";
-import type { Obsolete } from "../recovery/watch.ts";
 
 const SUFFIX = /-observer-[a-z]+$/;
 /** Damage so soon after the last is a sign of a bad disk. */
@@ -24,8 +24,8 @@ const WHOLE_KEPT = 3;
 
 /** Leaves the directory without a member. Rejects with DataDirectoryError, DirectoryLockError or the system's error. */
 export async function beginAnew(
-  place: Place,
-  { reason, why }: Omit<Obsolete, "kind">,
+  place: MemberPaths,
+  { cause, why }: Resync,
   world: Pick<World, "clock" | "disk" | "log" | "timers">,
 ): Promise<void> {
   const { clock, timers, log } = world;
@@ -36,17 +36,17 @@ export async function beginAnew(
   const earlier = names.sort().map((name) => `${aside}/${name}`);
   const lastMs = Math.max(0, ...earlier.map((path) => statSync(path).mtimeMs));
   const hasData = holdDatabase(`${place.dataDirectory}/member`);
-  await setAside(place, `observer-${reason}`, world);
-  for (const path of hasData ? displaced(earlier, reason, world.disk) : [])
+  await setAside(place, `observer-${cause}`, world);
+  for (const path of hasData ? displaced(earlier, cause, world.disk) : [])
     rmSync(path, { recursive: true, force: true });
   const sinceMs = clock.wallMs() - lastMs;
-  if (reason === "damaged" && sinceMs < AGAIN_MS) await sleep(timers, Math.min(Math.max(0, 2 * sinceMs), PAUSE_MS_MAX));
+  if (cause === "damaged" && sinceMs < AGAIN_MS) await sleep(timers, Math.min(Math.max(0, 2 * sinceMs), PAUSE_MS_MAX));
 }
 
 /** A directory that has never opened the log at --wal-dir cannot tell it from a member's. Throws {@link DataDirectoryError}. */
-function refuseUnknownLog(place: Place, { disk, log }: Pick<World, "disk" | "log">): void {
+function refuseUnknownLog(place: MemberPaths, { disk, log }: Pick<World, "disk" | "log">): void {
   const { dataDirectory, walDirectory } = place;
-  if (!hasLogElsewhere(place) || !Wal.exists({ disk, directory: walDirectory })) return;
+  if (!hasWalElsewhere(place) || !Wal.exists({ disk, directory: walDirectory })) return;
   if (new OwnerFile({ disk, directory: `${dataDirectory}/member`, log }).read() !== null) return;
   throw new DataDirectoryError(
     `${walDirectory} has a log of which the observer in ${dataDirectory} knows nothing, and which may be a member's: give the observer an empty --wal-dir`,
@@ -54,9 +54,9 @@ function refuseUnknownLog(place: Place, { disk, log }: Pick<World, "disk" | "log
 }
 
 /** Which of the `earlier` directories, oldest first, make room for one that is put aside for this reason. */
-function displaced(earlier: readonly string[], reason: Obsolete["reason"], disk: World["disk"]): string[] {
+function displaced(earlier: readonly string[], cause: ResyncCause, disk: World["disk"]): string[] {
   const isDamaged = (path: string): boolean => path.endsWith("-damaged");
-  if (reason === "damaged") return earlier.filter(isDamaged);
+  if (cause === "damaged") return earlier.filter(isDamaged);
   const whole = earlier.filter((path) => !isDamaged(path));
   const sizes = whole.map((path) => databaseBytes(`${path}/member`, disk));
   const largest = whole[sizes.indexOf(Math.max(...sizes))];

@@ -3,6 +3,7 @@
  * where the members were last. It lies beside `member/`, so it stays when that is moved aside.
  */
 import { existsSync, readFileSync, rmSync } from "node:fs";
+import { observerFilePath } from "@quorate/lifecycle";
 import { writePrivateFile } from "../world/private-file.ts";
 
 export interface ObserverNote {
@@ -12,13 +13,13 @@ export interface ObserverNote {
 }
 
 export function hasObserverNote(dataDirectory: string): boolean {
-  return existsSync(pathIn(dataDirectory));
+  return existsSync(observerFilePath(dataDirectory));
 }
 
 /** One that is missing or cannot be read says nothing. */
 export function readObserverNote(dataDirectory: string): ObserverNote {
   try {
-    const { clusterId, peerUrls } = JSON.parse(readFileSync(pathIn(dataDirectory), "utf8")) as ObserverNote;
+    const { clusterId, peerUrls } = JSON.parse(readFileSync(observerFilePath(dataDirectory), "utf8")) as ObserverNote;
     if ([clusterId, ...peerUrls].every((each) => typeof each === "string"))
       return { clusterId, peerUrls: [...peerUrls] };
   } catch {}
@@ -27,13 +28,9 @@ export function readObserverNote(dataDirectory: string): ObserverNote {
 
 /** Durably. Throws the system's error. */
 export function writeObserverNote(dataDirectory: string, note: ObserverNote): void {
-  writePrivateFile(pathIn(dataDirectory), `${JSON.stringify(note)}\n`);
+  writePrivateFile(observerFilePath(dataDirectory), `${JSON.stringify(note)}\n`);
 }
 
 export function removeObserverNote(dataDirectory: string): void {
-  rmSync(pathIn(dataDirectory), { force: true });
-}
-
-function pathIn(dataDirectory: string): string {
-  return `${dataDirectory}/observer.json`;
+  rmSync(observerFilePath(dataDirectory), { force: true });
 }

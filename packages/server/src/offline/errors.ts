@@ -1,9 +1,9 @@
 /** What `quorate utl` says to the operator: its log, and the errors, whose message it prints in one line before it exits with 1. */
+
+import { isCorruption, type MemberPaths } from "@quorate/lifecycle";
 import type { Log } from "@quorate/world";
 import { ZapLog } from "../log/zap-log.ts";
-import { isDamage } from "../opening/data-directory.ts";
 import { formatAdvice, salvageAdvice } from "../recovery/salvage-advice.ts";
-import type { Place } from "../recovery/successors.ts";
 import { MachineClock } from "../world/clock.ts";
 
 /** The tool cannot do what it was asked to with these files. Nothing was changed or left behind. */
@@ -61,12 +61,12 @@ export async function withSystemErrors<Result>(action: () => Promise<Result>): P
 }
 
 /** Runs `action`, and rejects with a {@link RefusedError} that names the way out if it fails because the member's files are corrupt. */
-export async function withSalvageAdvice<Result>(place: Place, action: () => Promise<Result>): Promise<Result> {
+export async function withSalvageAdvice<Result>(place: MemberPaths, action: () => Promise<Result>): Promise<Result> {
   try {
     return await action();
   } catch (error) {
     const advice =
-      isDamage(error) || isDamage((error as Error).cause) ? salvageAdvice(place) : formatAdvice(error, place);
+      isCorruption(error) || isCorruption((error as Error).cause) ? salvageAdvice(place) : formatAdvice(error, place);
     if (advice === null) throw error;
     throw new RefusedError(`${(error as Error).message}; ${advice}`, { cause: error });
   }

@@ -5,6 +5,7 @@
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { RaftOp } from "@quorate/api";
+import type { MemberPaths } from "@quorate/lifecycle";
 import { databasesIn } from "@quorate/member";
 import { effectsOf, type MemberFiles } from "@quorate/member/salvage";
 import { Backend, BboltStorage, noLeases, RecordSpan, RecordView, revisionsOf, Store } from "@quorate/mvcc";
@@ -13,7 +14,6 @@ import { EntryType } from "@quorate/raft";
 import { type Corruption, NO_BYTES, silentLog } from "@quorate/world";
 import { salvageAdvice } from "../recovery/salvage-advice.ts";
 import { filesOf, type SalvagedCopy, salvageCopy } from "../recovery/salvaged-copy.ts";
-import type { Place } from "../recovery/successors.ts";
 import { DirectoryLockError } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { lockedFiles } from "../world/lock-table.ts";
@@ -29,14 +29,14 @@ type DumpValue = string | number | bigint | boolean | Uint8Array;
 const OP_NAMES: ReadonlyMap<number, string> = new Map(Object.entries(RaftOp).map(([name, op]) => [op, name]));
 
 export class InspectedDirectory {
-  readonly #place: Place;
+  readonly #place: MemberPaths;
   readonly #files: MemberFiles;
 
   /**
    * Reads and verifies all files. `timeoutMs`: how long to wait for a member that runs; 0: for ever. Rejects with RefusedError,
    * DirectoryLockError, or DataDirectoryError for another member's WAL.
    */
-  static open(place: Place, timeoutMs: number): Promise<InspectedDirectory> {
+  static open(place: MemberPaths, timeoutMs: number): Promise<InspectedDirectory> {
     const { dataDirectory, walDirectory } = place;
     const memberDirectory = `${dataDirectory}/member`;
     return withSystemErrors(async () => {
@@ -56,7 +56,7 @@ export class InspectedDirectory {
     });
   }
 
-  private constructor(place: Place) {
+  private constructor(place: MemberPaths) {
     this.#place = place;
     this.#files = filesOf(place);
   }

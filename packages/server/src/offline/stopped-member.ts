@@ -3,6 +3,7 @@
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
+import type { MemberPaths } from "@quorate/lifecycle";
 import { compareVersions, parseVersion, VERSIONS, type Version } from "@quorate/membership";
 import type { Storage } from "@quorate/mvcc";
 import { Wal } from "@quorate/wal";
@@ -10,7 +11,6 @@ import type { Log } from "@quorate/world";
 import { etcdObstacle } from "../opening/data-directory.ts";
 import { DatabaseDirectories } from "../opening/database-directories.ts";
 import { salvageAdvice } from "../recovery/salvage-advice.ts";
-import type { Place } from "../recovery/successors.ts";
 import { DirectoryLock, DirectoryLockError } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { closeDatabase, commitRows } from "./database-steps.ts";
@@ -37,7 +37,7 @@ export function withStoppedMember<Result>(
   return withSalvageAdvice(placeOf(options), () => withDatabase(options, work));
 }
 
-function placeOf({ directory }: StoppedMemberOptions): Place {
+function placeOf({ directory }: StoppedMemberOptions): MemberPaths {
   return { dataDirectory: directory, walDirectory: `${directory}/member/wal` };
 }
 
@@ -134,7 +134,7 @@ export async function defragmentDirectory(options: StoppedMemberOptions): Promis
 }
 
 /** A defragmentation reads only the files that it rewrites, so its success would say nothing of the others. */
-async function refuseCorrupt(place: Place): Promise<void> {
+async function refuseCorrupt(place: MemberPaths): Promise<void> {
   const { readDatabaseFiles, readMemberFiles } = await import("@quorate/member/salvage");
   const paths = { memberDirectory: `${place.dataDirectory}/member`, walDirectory: place.walDirectory };
   const disk = new NodeDisk();

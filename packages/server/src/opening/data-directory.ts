@@ -53,14 +53,6 @@ export interface OpenedMember {
   readonly locks: readonly DirectoryLock[];
 }
 
-const DAMAGE: readonly unknown[] = ["WalCorrupt", "WalSnapshotMissing", "StorageDamaged", "RecordCorrupt"];
-
-/** Whether {@link openDataDirectory} has failed because files are damaged, rather than misplaced, in use or of another version. */
-export function isDamage(error: unknown): error is Error {
-  if (!(error instanceof Error)) return false;
-  return DAMAGE.includes((error as { kind?: unknown }).kind);
-}
-
 /** The directory for snapshot files while they are received or sent. */
 export function snapshotDirectoryOf(config: Config): string {
   return `${config.dataDirectory}/member/snap`;

@@ -11,6 +11,7 @@
  */
 
 import { hasMajority } from "@quorate/health";
+import type { RejoinCause } from "@quorate/lifecycle";
 import { BootstrapError, type World } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import { Authority } from "../authority/authority.ts";
@@ -23,8 +24,6 @@ import { setAside } from "./directories.ts";
 import { type Roster, readRoster } from "./roster.ts";
 import { rescueCommandFor } from "./salvage-advice.ts";
 
-export type Trouble = "damaged" | "superseded" | "removed";
-
 const ANSWER_MS = 2000;
 const INVITED_FOR_MS = 7 * 24 * 60 * 60 * 1000;
 
@@ -34,7 +33,7 @@ const INVITED_FOR_MS = 7 * 24 * 60 * 60 * 1000;
  */
 export async function comeBack(
   config: Config,
-  trouble: Trouble,
+  trouble: RejoinCause,
   world: World,
   free?: () => Promise<void>,
 ): Promise<Config | null> {
@@ -56,7 +55,7 @@ export async function comeBack(
 }
 
 /** What an operator can do for a member that {@link comeBack} has found no way for. */
-export function comebackAdvice(config: Config, trouble: Trouble): string {
+export function comebackAdvice(config: Config, trouble: RejoinCause): string {
   const { name, authority, dataDirectory } = config;
   const wayIn =
     authority === null

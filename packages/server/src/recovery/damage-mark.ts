@@ -1,19 +1,20 @@
-/** A member remembers across restarts that its database is damaged (directories.ts has the file). */
+/** A member remembers across restarts that its database is damaged (lifecycle/src/directory/layout.ts has the marker). */
 import { existsSync, readFileSync } from "node:fs";
+import { markerPath } from "@quorate/lifecycle";
 import type { Member } from "@quorate/member";
 import type { Log } from "@quorate/world";
 import type { Config } from "../config/config.ts";
-import { markPath, writeMark } from "./directories.ts";
+import { writeMarker } from "./directories.ts";
 import { rescueCommandFor } from "./salvage-advice.ts";
 
 export function noteDamage(text: string, config: Config, log: Log): void {
-  writeMark(config.dataDirectory, "damaged", text, log);
+  writeMarker(config.dataDirectory, "corrupt", text, log);
   advise(config, log);
 }
 
 /** Tells the member of damage that an earlier run has found, and that it might not come upon again for long. */
 export function recallDamage(member: Member, config: Config, log: Log): void {
-  const path = markPath(config.dataDirectory, "damaged");
+  const path = markerPath(config.dataDirectory, "corrupt");
   if (!existsSync(path)) return;
   const text = readFileSync(path, "utf8");
   member.state.damage.recall(text);

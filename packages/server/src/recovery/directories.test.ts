@@ -7,7 +7,7 @@ import { after, test } from "node:test";
 import { silentLog } from "@quorate/world";
 import { machineWorld } from "../offline/unfinished-member.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
-import { successorIn, takeOver, withdraw } from "./directories.ts";
+import { adoptStaged, stagedIn, withdraw } from "./directories.ts";
 
 const root = fs.mkdtempSync(join(tmpdir(), "directories-"));
 after(() => fs.rmSync(root, { recursive: true }));
@@ -51,7 +51,7 @@ async function takeOverUntil(count: number, at: ReturnType<typeof place>): Promi
   }
   syncBuiltinESMExports();
   try {
-    return await takeOver(at, world).then(
+    return await adoptStaged(at, world).then(
       () => true,
       (error) => error.message !== "crash" && assert.fail(error),
     );
@@ -66,8 +66,8 @@ for (const isLogElsewhere of [false, true]) {
     for (let count = 1, isDone = false; !isDone; count++) {
       const at = place(isLogElsewhere);
       isDone = await takeOverUntil(count, at);
-      await takeOver(at, world);
-      assert.equal(successorIn(at.dataDirectory), null);
+      await adoptStaged(at, world);
+      assert.equal(stagedIn(at.dataDirectory), null);
       assert.deepEqual(contents(`${at.dataDirectory}/member/db`), ["data new"], `step ${count}`);
       assert.deepEqual(contents(at.walDirectory), ["1.wal new"], `step ${count}`);
       const aside = contents(`${at.dataDirectory}/aside`).map((line) => line.replace(/^[\w-]+\//, ""));
@@ -79,17 +79,17 @@ for (const isLogElsewhere of [false, true]) {
 test("--force-new-cluster has done its work for the successor, too", async () => {
   const at = place(false);
   fs.writeFileSync(`${at.dataDirectory}/member/forced`, "");
-  await takeOver(at, world);
+  await adoptStaged(at, world);
   assert.ok(fs.existsSync(`${at.dataDirectory}/member/forced`));
 });
 
 test("a member that runs is not touched, and its successor can be withdrawn", async () => {
   const at = place(false);
   const lock = await DirectoryLock.acquire(`${at.dataDirectory}/member`);
-  await assert.rejects(takeOver(at, world), { kind: "DirectoryLock" });
+  await assert.rejects(adoptStaged(at, world), { kind: "DirectoryLock" });
   lock.release();
   assert.ok(withdraw(at.dataDirectory, "restored"));
   assert.ok(!withdraw(at.dataDirectory, "restored"));
-  await takeOver(at, world);
+  await adoptStaged(at, world);
   assert.deepEqual(contents(at.dataDirectory), ["member/db/data old", "member/wal/1.wal old", "member/wal/2.wal old"]);
 });

@@ -9,6 +9,7 @@
  * entry in the log. It counts only in the cluster that it names: a backup may be restored with any ids, those of the old cluster too.
  */
 import { compareEnds } from "@quorate/health";
+import type { Superseded } from "@quorate/lifecycle";
 import type { Member, MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
@@ -53,12 +54,6 @@ export function newsFor(member: MemberView, clusterId: string, memberId: string)
     .find(({ id, clientUrls }) => idText(id) === successor && clientUrls.length === 0);
   const { by, atMs, upTo } = lineage;
   return { clusterId: lineage.clusterId, by, atMs, upTo, memberId: awaited === undefined ? null : idText(awaited.id) };
-}
-
-export interface Superseded extends Supersession {
-  readonly kind: "superseded";
-  /** The address of the member that has told it. */
-  readonly peerUrl: string;
 }
 
 interface LineageInquiryOptions {

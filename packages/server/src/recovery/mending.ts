@@ -7,7 +7,7 @@ import { DatabaseDirectories } from "../opening/database-directories.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
 import { clientOf } from "./comeback.ts";
-import { successorIn } from "./directories.ts";
+import { stagedIn } from "./directories.ts";
 import { readRoster } from "./roster.ts";
 
 /**
@@ -22,7 +22,7 @@ export async function mend(config: Config, world: World, { canRun }: { readonly 
     return await withLog(config, world, async (log) => {
       // With a secret the machine has to tell newcomers that there is a cluster, which it does while it waits for an invitation.
       const waitsOn = !canRun && !config.forceNewCluster && !config.authority?.gathering;
-      const isCalledOff = (): boolean => successorIn(config.dataDirectory) !== null;
+      const isCalledOff = (): boolean => stagedIn(config.dataDirectory) !== null;
       const mending = mendingOf(config, world, log);
       const isFetched = await mending.fetch(giversAt(others, config, world, log), { canRun, waitsOn, isCalledOff });
       return isFetched ? mending.finish() : isCalledOff();

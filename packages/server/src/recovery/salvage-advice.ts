@@ -1,17 +1,18 @@
 /** The command that gets the data out of a corrupt data directory, for every message that has to name it. */
+
+import { hasWalElsewhere, type MemberPaths, stagedIn } from "@quorate/lifecycle";
 import { shellWord } from "@quorate/world";
 import { NodeDisk } from "../world/disk.ts";
-import { hasLogElsewhere, type Place, successorIn } from "./successors.ts";
 
 /** As it is typed in a shell. */
-export function rescueCommandFor(place: Place): string {
-  const wal = hasLogElsewhere(place) ? ` --wal-dir ${shellWord(place.walDirectory)}` : "";
+export function rescueCommandFor(place: MemberPaths): string {
+  const wal = hasWalElsewhere(place) ? ` --wal-dir ${shellWord(place.walDirectory)}` : "";
   return `quorate cluster rescue --data-dir ${shellWord(place.dataDirectory)}${wal}`;
 }
 
 /** For a tool that has found corruption, and does not know the rest of the cluster. It ends with the command, if one is needed. */
-export function salvageAdvice(place: Place): string {
-  if (successorIn(place.dataDirectory, new NodeDisk()) !== null) {
+export function salvageAdvice(place: MemberPaths): string {
+  if (stagedIn(place.dataDirectory, new NodeDisk()) !== null) {
     return "a rescue or a restore has prepared new data here: start the member once, and it puts the corrupt files aside";
   }
   return (
@@ -21,7 +22,7 @@ export function salvageAdvice(place: Place): string {
 }
 
 /** For an error that takes the files for another release's, which one flipped bit can make them look like; null for any other error. */
-export function formatAdvice(error: unknown, place: Place): string | null {
+export function formatAdvice(error: unknown, place: MemberPaths): string | null {
   const { kind } = (error ?? {}) as { kind?: unknown };
   if (kind === "WalVersion") return `if no later release has run here, the file is corrupt: ${rescueCommandFor(place)}`;
   if (kind !== "StorageVersion") return null;

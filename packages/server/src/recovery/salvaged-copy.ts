@@ -1,6 +1,7 @@
 /** Salvages a corrupt data directory on this machine's disk (member/src/salvage), and describes the result as a copy. The directory is only read. */
 import { randomBytes } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
+import type { MemberPaths } from "@quorate/lifecycle";
 import { decodeIdentity, type World } from "@quorate/member";
 import {
   type Loss,
@@ -16,7 +17,6 @@ import { genSaltSync, hashSync } from "bcryptjs";
 import { storageDisk } from "../storage/storage-disk.ts";
 import { type Copy, lastWrittenMs, readSnapshot } from "./copies.ts";
 import { type Roster, readRoster } from "./roster.ts";
-import type { Place } from "./successors.ts";
 
 export type { Loss };
 
@@ -46,7 +46,7 @@ const BCRYPT_COST = 10;
  * Throws SnapshotDamagedError for a corrupt backup, and the system's error.
  */
 export function salvageCopy(
-  place: Place,
+  place: MemberPaths,
   { scratch, files, ...sources }: SalvageSources & { scratch: string; files: MemberFiles },
   world: World,
 ): SalvagedCopy {
@@ -88,6 +88,6 @@ export function salvageCopy(
 }
 
 /** Throws StorageVersionError or WalVersionError for another release's files, and the system's error. */
-export function filesOf({ dataDirectory, walDirectory }: Place): MemberFiles {
+export function filesOf({ dataDirectory, walDirectory }: MemberPaths): MemberFiles {
   return readMemberFiles(storageDisk(false).disk, { memberDirectory: `${dataDirectory}/member`, walDirectory });
 }

@@ -14,6 +14,7 @@
  */
 import { existsSync, lchownSync, readdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { type MemberPaths, markerPath } from "@quorate/lifecycle";
 import type { Bootstrap, World } from "@quorate/member";
 import type { MemberFiles } from "@quorate/member/salvage";
 import { type Member, parseUrl } from "@quorate/membership";
@@ -40,11 +41,10 @@ import { DirectoryLock } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { clientOf } from "./comeback.ts";
 import { type Copy, readCopy } from "./copies.ts";
-import { buildFollower, discardFollower, markPath, offer, successorIn, withdraw } from "./directories.ts";
+import { buildFollower, discardFollower, stage, stagedIn, withdraw } from "./directories.ts";
 import { type NewClusterOptions, newCluster, type OldMember } from "./new-cluster.ts";
 import { type Roster, readRoster } from "./roster.ts";
 import type { Loss, SalvagedCopy, SalvageSources } from "./salvaged-copy.ts";
-import type { Place } from "./successors.ts";
 
 export type { Copy, Loss, Roster, SalvagedCopy, Sighting };
 export { readRoster };
@@ -208,12 +208,12 @@ export class Site {
 
   /** The member here has been shown to lack entries that it had confirmed, and does not start. */
   get isForgetful(): boolean {
-    return existsSync(markPath(this.config.dataDirectory, "forgetful"));
+    return existsSync(markerPath(this.config.dataDirectory, "rolledBack"));
   }
 
   /** The member here has heard of such a cluster. */
   get isSuperseded(): boolean {
-    return existsSync(markPath(this.config.dataDirectory, "superseded"));
+    return existsSync(markerPath(this.config.dataDirectory, "superseded"));
   }
 
   /** Listens in place of a member that does not run, for members that have joined while it was away. See `callerAt`. */
@@ -242,7 +242,7 @@ export class Site {
       );
       const followers = new Map<string, string>();
       try {
-        // Whatever needs space comes before the first offer, so that a full volume changes nothing.
+        // Whatever needs space comes before the first directory is staged, so that a full volume changes nothing.
         for (const { member, there } of stopped) {
           makeDurably(there, world);
           followers.set(there, buildFollower(there, { clusterId, memberId: successors.get(member)! }, world));
@@ -250,9 +250,9 @@ export class Site {
         makeDurably(dataDirectory, world);
         this.#provideAuthority(founding);
         const kind = by === "rescue" ? "rescued" : "restored";
-        offer(handedTo(dataDirectory, directory), dataDirectory, kind, world);
+        stage(handedTo(dataDirectory, directory), dataDirectory, kind, world);
         if (isRunning) await this.#untilTaken(kind, old);
-        for (const [there, follower] of followers) offer(handedTo(there, follower), there, "following", world);
+        for (const [there, follower] of followers) stage(handedTo(there, follower), there, "following", world);
       } finally {
         for (const { there } of stopped) discardFollower(there);
       }
@@ -263,7 +263,7 @@ export class Site {
   async #untilTaken(kind: "rescued" | "restored", old: Roster | null): Promise<void> {
     const { dataDirectory } = this.config;
     this.#offered = kind;
-    for (let waitedMs = 0; successorIn(dataDirectory) !== null; waitedMs += LOOK_EVERY_MS) {
+    for (let waitedMs = 0; stagedIn(dataDirectory) !== null; waitedMs += LOOK_EVERY_MS) {
       if (waitedMs >= TAKEN_WITHIN_MS && withdraw(dataDirectory, kind)) {
         throw new RefusedError(
           "the member here has not taken the new data, and goes on as it was: stop it, and try again",
@@ -319,7 +319,7 @@ export class Site {
 }
 
 /** A member whose database is lost altogether still has its log, and the note of whose database it was. */
-function holdsMember({ dataDirectory, walDirectory }: Place): boolean {
+function holdsMember({ dataDirectory, walDirectory }: MemberPaths): boolean {
   if (holdDatabase(`${dataDirectory}/member`)) return true;
   return existsSync(`${dataDirectory}/member/owner`) && Wal.exists({ disk: new NodeDisk(), directory: walDirectory });
 }

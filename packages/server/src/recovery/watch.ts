@@ -3,33 +3,15 @@
  * directory, and asks the members that it has no connection with whether another cluster has taken the place of theirs (lineage.ts).
  * If its database is damaged, it also asks the others whether one of them could give it a whole one (mending.ts).
  */
+import type { Interruption } from "@quorate/lifecycle";
 import { type Member, mayStopToMend } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/world";
 import type { PeerClient } from "../peers/peer-client.ts";
-import { successorIn, withdraw } from "./directories.ts";
-import { LineageInquiry, type Superseded } from "./lineage.ts";
+import { stagedIn, withdraw } from "./directories.ts";
+import { LineageInquiry } from "./lineage.ts";
 import { encodeRoster, rosterOf, writeRoster } from "./roster.ts";
-
-/** Why a member has to stop, and be opened anew. */
-export type Replacement =
-  | { readonly kind: "successor" }
-  /** Its database is damaged, and another member offers a whole one. */
-  | { readonly kind: "mendable" }
-  /** It cannot go on with its damaged database. */
-  | { readonly kind: "halted"; readonly error: Error }
-  | Obsolete
-  | Superseded;
-
-/** An observer's data is of no more use, so it begins anew (observing/fresh-start.ts). */
-export interface Obsolete {
-  readonly kind: "obsolete";
-  /** The directory into which its files are moved is named after this. */
-  readonly reason: "damaged" | "diverged" | "superseded" | "removed";
-  /** The cause as a sentence for the log. */
-  readonly why: string;
-}
 
 const LOOK_EVERY_MS = 500;
 
@@ -39,7 +21,7 @@ interface RecoveryWatchOptions {
   readonly dataDirectory: string;
   readonly log: Log;
   /** May be called more than once. */
-  readonly replaced: (replacement: Replacement) => void;
+  readonly replaced: (interruption: Interruption) => void;
 }
 
 /** What a member that is connected has said when it was asked for its database. */
@@ -86,7 +68,7 @@ export class RecoveryWatch {
         const connected = answers.filter((each) => member.network.activeSinceMs(each.id) !== null);
         const voters = membership.voters().map((each) => each.id);
         // The leader's snapshot may have replaced the database meanwhile.
-        if (damage.text !== null && mayStopToMend(member.id, voters, connected)) replaced({ kind: "mendable" });
+        if (damage.text !== null && mayStopToMend(member.id, voters, connected)) replaced({ kind: "repairOffered" });
       }),
     );
     this.#isSeeking = false;
@@ -112,12 +94,12 @@ export class RecoveryWatch {
 
   #lookForSuccessor(): void {
     const { member, dataDirectory, log, replaced } = this.#options;
-    const kind = successorIn(dataDirectory);
+    const kind = stagedIn(dataDirectory);
     if (kind === null) return;
     const { isLeader, leader } = member.consensus;
     // A learner remembers a leader that is gone.
     const isLed = isLeader || (leader !== NO_NODE && member.network.activeSinceMs(leader) !== null);
-    if (kind !== "rescued" || !isLed) return replaced({ kind: "successor" });
+    if (kind !== "rescued" || !isLed) return replaced({ kind: "staged" });
     // The others are back, and may have acknowledged writes that the rescued copy lacks.
     if (withdraw(dataDirectory, kind)) log.warn("the rescue is called off, because the cluster has a leader again");
   }

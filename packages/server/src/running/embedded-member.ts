@@ -15,15 +15,15 @@ import { refusing, type Settings } from "../config/settings.ts";
 import { openOutputs } from "../log/outputs.ts";
 import { ZapLog } from "../log/zap-log.ts";
 import { MachineClock } from "../world/clock.ts";
-import { endOnUncaught } from "./last-resort.ts";
-import type { LastingServer } from "./lasting-server.ts";
+import { endOnUncaught, withAdvice } from "./last-resort.ts";
 import { type Failure, failureOf, type MemberOrder, type MemberReport } from "./member-thread.ts";
+import type { SupervisedServer } from "./supervised-server.ts";
 
 class EmbeddedMember {
   readonly #order: MemberOrder;
   readonly #report: (report: MemberReport) => void;
   /** null until the member is open. */
-  #server: LastingServer | null = null;
+  #server: SupervisedServer | null = null;
   #phase: "starting" | "serving" | "stopping" = "starting";
 
   constructor(order: MemberOrder, report: (report: MemberReport) => void) {
@@ -56,30 +56,39 @@ class EmbeddedMember {
 
   async #serve(config: Config, log: ZapLog): Promise<void> {
     // Loaded here, so that a refused configuration does not wait for it.
-    const { LastingServer } = await import("./lasting-server.ts");
-    const server = await LastingServer.open(config, log);
-    this.#server = server;
-    server.onFailure = (error) => {
-      // serve() rejects with the same error, and the start is refused.
-      if (this.#phase === "starting") return;
+    const { SupervisedServer } = await import("./supervised-server.ts");
+    const failed = (error: Error): never => {
       log.fatal("server failed", { error });
       this.#fail(failureOf(`the member ${config.name} cannot go on: ${error.message}`, error));
     };
-    const end = (reason: string): void => {
-      // A member that leaves at its stop hears that it was removed.
-      if (this.#phase === "stopping") return;
-      log.warn(reason);
-      this.#stop(() => this.#fail(failureOf(reason, new Error(reason))));
+    const opened = (): void => {
+      this.#server = server;
     };
-    server.onSuperseded = (text) => end(`the member ${config.name} ends: ${text}`);
-    server.onRemoved = () => {
-      const reason = server.current.isRemoved
-        ? `the member ${config.name} was removed from its cluster, and its data directory is of no more use`
-        : `the member ${config.name} was removed from its cluster, as other members say; if one of them was started with ` +
-          "--force-new-cluster, keep this one's data directory: it may have writes that they lack";
-      end(reason);
-    };
-    if (!(await server.serve()) || this.#phase !== "starting") return;
+    const server: SupervisedServer = new SupervisedServer(
+      config,
+      log,
+      {},
+      { opened, serving: () => void this.#serving(server), failed },
+    );
+    const exit = await server.run().catch((error: Error) => {
+      if (this.#phase === "serving") failed(withAdvice(error));
+      throw error;
+    });
+    // A member that leaves at its stop hears that it was removed.
+    if (this.#phase === "stopping" || exit.kind === "stopped") return;
+    const reason =
+      exit.kind === "superseded"
+        ? `the member ${config.name} ends: ${exit.text}`
+        : server.current.isRemoved
+          ? `the member ${config.name} was removed from its cluster, and its data directory is of no more use`
+          : `the member ${config.name} was removed from its cluster, as other members say; if one of them was started with ` +
+            "--force-new-cluster, keep this one's data directory: it may have writes that they lack";
+    log.warn(reason);
+    this.#stop(() => this.#fail(failureOf(reason, new Error(reason))));
+  }
+
+  async #serving(server: SupervisedServer): Promise<void> {
+    if (this.#phase !== "starting") return;
     this.#phase = "serving";
     // The program is about to write, which a learner refuses.
     await server.current.untilVoter();

@@ -17,3 +17,9 @@ export function endOnUncaught(log: ZapLog, tell: (error: unknown) => void = () =
   process.on("uncaughtException", end);
   process.on("unhandledRejection", end);
 }
+
+/** The error with which a process exits that has served: one whose message is the advice, if `error` has any. */
+export function withAdvice(error: Error): Error {
+  const { advice } = error as { advice?: string };
+  return advice === undefined ? error : new Error(advice, { cause: error });
+}

@@ -42,7 +42,7 @@ import { askHashOf, askVersionsOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-hooks.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import { noteDamage, recallDamage } from "../recovery/damage-mark.ts";
-import { removeMark, writeMark } from "../recovery/directories.ts";
+import { removeMarker, writeMarker } from "../recovery/directories.ts";
 import { answerSuperseded } from "../recovery/lineage-requests.ts";
 import { logTls } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
@@ -192,7 +192,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
             tls: tls.peer,
             snapshotDirectory,
             checkpointPath,
-            hasForgotten: () => writeMark(config.dataDirectory, "forgetful", "", log.for("recovery")),
+            hasForgotten: () => writeMarker(config.dataDirectory, "rolledBack", "", log.for("recovery")),
             followed,
             localAddress: config.peerLocalAddress,
           });
@@ -204,7 +204,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
         failed: (error) => owner.failed(error),
         damaged: (error) =>
           isObserver ? owner.damaged(damageText(error)) : noteDamage(damageText(error), config, log.for("recovery")),
-        damageGone: () => removeMark(config.dataDirectory, "damaged", log.for("recovery")),
+        damageGone: () => removeMarker(config.dataDirectory, "corrupt", log.for("recovery")),
         removed: () => owner.removed(),
         flush: () => rpc.flush(),
         resting: hooks.resting ?? (() => {}),

@@ -7,13 +7,14 @@
  *
  * An opened server can be stopped at any time, even while it waits for a quorum.
  */
-import { checkBeforeServing, MemberHalted, ObserverDiverged, type World } from "@quorate/member";
+import type { Interruption, ResyncCause } from "@quorate/lifecycle";
+import { checkBeforeServing, MemberHalted, ObserverDiverged } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { Intervals } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 
 import type { ZapLog } from "../log/zap-log.ts";
-import { type Obsolete, RecoveryWatch, type Replacement } from "../recovery/watch.ts";
+import { RecoveryWatch } from "../recovery/watch.ts";
 import { watchDescriptors } from "../world/process-figures.ts";
 import { nowServing, type ServerHooks } from "./hooks.ts";
 import { type Opened, openServer } from "./open-server.ts";
@@ -34,10 +35,8 @@ const VOTE_LOOK_MS = 50;
 export class RunningServer {
   /** Called when the member cannot go on; the process must end. */
   onFailure: (error: Error) => void = () => {};
-  /** Called when the member was removed from the cluster; the process should end. */
-  onRemoved: () => void = () => {};
-  /** Called once when a rescue, a restore or damage has made this member obsolete; it should be stopped. */
-  onReplaced: (replacement: Replacement) => void = () => {};
+  /** Called at most once, when the member cannot go on as it is; it should be stopped. */
+  onInterrupted: (interruption: Interruption) => void = () => {};
   /** Called every now and then while the start waits, with a line for people that says for what. */
   onWaiting: (text: string) => void = () => {};
   readonly #opened: Opened;
@@ -72,7 +71,7 @@ export class RunningServer {
       client: opened.client,
       dataDirectory: opened.config.dataDirectory,
       log: opened.log.for("recovery"),
-      replaced: (replacement) => this.#end(() => this.onReplaced(replacement)),
+      replaced: (interruption) => this.#interrupt(interruption),
     });
     this.#ready = new Promise((resolve, reject) => {
       this.#becameReady = resolve;
@@ -85,13 +84,9 @@ export class RunningServer {
     return this.#opened.config;
   }
 
-  get world(): World {
-    return this.#opened.world;
-  }
-
-  /** Keeps the member from being stopped for mending before this monotonic time. */
-  set mendsFromMs(atMs: number) {
-    this.#watch.mendsFromMs = atMs;
+  /** Keeps the member from being stopped for a repair during this time. */
+  delayRepair(delayMs: number): void {
+    this.#watch.mendsFromMs = this.#opened.world.clock.monotonicMs() + delayMs;
   }
 
   /** Where the other members reach this one. Empty for an observer that is no learner. */
@@ -106,7 +101,7 @@ export class RunningServer {
     return state.membership.members().filter((each) => each.id !== id);
   }
 
-  /** Whether this member's own log says that it was removed; after `onRemoved` it may be that only others say so. */
+  /** Whether this member's own log says that it was removed; after the interruption "removed" it may be that only others say so. */
   get isRemoved(): boolean {
     const { id, state } = this.#opened.member;
     return state.membership.isRemoved(id);
@@ -143,7 +138,7 @@ export class RunningServer {
     if (config.authority?.gathering) this.#openToNewcomers();
     corruption.start();
     if (isMember) this.#watch.start(this.#intervals);
-    observing?.start(member, client, this.#intervals, ({ reason, why }) => this.#obsolete(reason, why));
+    observing?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
     const waiting = new StartWait(member, world.timers, log, (text) => this.onWaiting(text));
     await Promise.all([this.#ready, this.#warmUp()]).finally(() => waiting.end());
     // Members that return after a rescue may have elected a leader among themselves. No client must find them.
@@ -176,7 +171,7 @@ export class RunningServer {
   }
 
   /**
-   * Call before the last {@link stop}. Leaves the cluster if the member's StatefulSet has shrunk; `onRemoved` is called then. With
+   * Call before the last {@link stop}. Leaves the cluster if the member's StatefulSet has shrunk; that interrupts the member. With
    * --keep-quorum it resolves only when the quorum does not need this member, or `isUrgent` returns true.
    */
   async prepareStop(isUrgent: () => boolean): Promise<void> {
@@ -191,7 +186,7 @@ export class RunningServer {
     if (this.#isEnding || duties === null || !(await duties.leave())) return;
     log.info("this member has left the cluster");
     duties.removed();
-    this.#end(() => this.onRemoved());
+    this.#interrupt({ kind: "removed" });
   }
 
   /** Rejects if this member's keys differ from those of the other members. An observer begins anew instead. */
@@ -228,32 +223,30 @@ export class RunningServer {
     if (error instanceof MemberHalted) {
       // Its state may hold a part of an entry, which no client must read.
       this.#opened.listeners.abandon();
-      return this.#end(() => this.onReplaced({ kind: "halted", error }));
+      return this.#interrupt({ kind: "halted", error });
     }
     this.#failedStart(error);
     this.onFailure(error);
   }
 
   /** An observer's clients are cut off at once: what it has is not what its cluster has. */
-  #obsolete(reason: Obsolete["reason"], why: string): void {
+  #obsolete(cause: ResyncCause, why: string): void {
     this.#opened.listeners.abandon();
-    this.#end(() => this.onReplaced({ kind: "obsolete", reason, why }));
+    this.#interrupt({ kind: "obsolete", cause, why });
   }
 
   async #removed(): Promise<void> {
     // A cluster that has taken the place of this member's says "removed", too, and may expect it under another id.
     if (!this.isRemoved) await this.#watch.askOthers();
-    this.#end(() => {
-      if (this.isRemoved) this.#opened.duties?.removed();
-      this.onRemoved();
-    });
+    if (!this.#isEnding && this.isRemoved) this.#opened.duties?.removed();
+    this.#interrupt({ kind: "removed" });
   }
 
-  #end(tell: () => void): void {
+  #interrupt(interruption: Interruption): void {
     if (this.#isEnding) return;
     this.#isEnding = true;
     this.#becameReady();
-    tell();
+    this.onInterrupted(interruption);
   }
 
   /** Call after {@link stop}. Tells probes that the process lives for as long as `work` takes, so that it is not ended for being slow. */

@@ -22,8 +22,8 @@ import { collectForServing, releaseMemory } from "../world/memory.ts";
 import { ServiceManager } from "../world/service-manager.ts";
 import { removeUnpackedScripts } from "../world/worker-scripts.ts";
 import type { ServerHooks } from "./hooks.ts";
-import { endOnUncaught } from "./last-resort.ts";
-import type { LastingServer } from "./lasting-server.ts";
+import { endOnUncaught, withAdvice } from "./last-resort.ts";
+import type { ServerExit, ServerOwner, SupervisedServer } from "./supervised-server.ts";
 
 /**
  * Runs a member until the process should end. Resolves with the exit code; never resolves if a signal ends the process.
@@ -84,23 +84,15 @@ async function run(config: Config, args: readonly string[], log: ZapLog, hooks: 
   endOnUncaught(log);
   limitExposure(log.for("main"));
   const manager = await ServiceManager.find(process.env, new MachineTimers(), log.for("main"));
-  let server: LastingServer;
-  try {
-    // Loaded here, so that --help and a refused configuration do not wait for it.
-    const { LastingServer } = await import("./lasting-server.ts");
-    server = await LastingServer.open(config, log, {
-      resting: releaseMemory,
-      converting: (text) => manager.working(text),
-      waiting: (text) => manager.status(text),
-      ...hooks,
-    });
-  } catch (error) {
-    if (error instanceof BrokenInvariant) throw error;
-    const { logRefusal } = await import("./start-refusal.ts");
-    logRefusal(error, config, log);
-    return 1;
-  }
-  return new Lifetime(server, { config, log, manager }).ended;
+  // Loaded here, so that --help and a refused configuration do not wait for it.
+  const { SupervisedServer } = await import("./supervised-server.ts");
+  const allHooks: ServerHooks = {
+    resting: releaseMemory,
+    converting: (text) => manager.working(text),
+    waiting: (text) => manager.status(text),
+    ...hooks,
+  };
+  return new Lifetime((owner) => new SupervisedServer(config, log, allHooks, owner), { config, log, manager }).ended;
 }
 
 function refusedArguments(error: unknown, log: ZapLog): number {
@@ -129,64 +121,68 @@ interface LifetimeOptions {
 }
 
 /**
- * Takes an opened member from its start to the process's exit code:
+ * Takes a member from its start to the process's exit code:
  *
- *   starting ──▶ serving ──── SIGTERM, SIGINT, removal ──▶ stopping ──▶ ended: by the signal, or with 0
- *       └──────────── the same, at any moment ────────────────▲
+ *   opening ──▶ starting ──▶ serving ──── SIGTERM, SIGINT, removal ──▶ stopping ──▶ ended: by the signal, or with 0
+ *                  └──────────── the same, at any moment ─────────────────▲
  *
- * Before the member is open it has answered nobody and has nothing to put in order, so this class does not exist yet, and a
+ * Before the member is open it has answered nobody and has nothing to put in order, so no handler is installed yet, and a
  * signal ends the process at once, however busy it is (cli/src/main.ts sees to that for process 1). Further signals while it
  * stops change nothing, as with etcd, except that SIGINT ends the wait of --keep-quorum.
  */
-class Lifetime {
+class Lifetime implements ServerOwner {
   /** Resolves with the exit code; never resolves if a signal ends the process. */
   readonly ended: Promise<number>;
-  readonly #server: LastingServer;
+  readonly #server: SupervisedServer;
   readonly #options: LifetimeOptions;
   #end: (code: number) => void = () => {};
-  #phase: "starting" | "serving" | "stopping" = "starting";
+  #phase: "opening" | "starting" | "serving" | "stopping" = "opening";
   #isInterrupted = false;
 
-  /** Begins to serve. */
-  constructor(server: LastingServer, options: LifetimeOptions) {
-    this.#server = server;
+  /** Starts the member. */
+  constructor(serverFor: (owner: ServerOwner) => SupervisedServer, options: LifetimeOptions) {
+    this.#server = serverFor(this);
     this.#options = options;
     this.ended = new Promise((resolve) => {
       this.#end = resolve;
     });
-    const { log, manager } = options;
-    for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => this.#signalled(signal));
-    server.onWaiting = (text) => manager.status(text);
-    server.onRemoved = () => this.#removed();
-    server.onSuperseded = (text) => {
-      if (this.#phase === "stopping") return;
-      log.warn(`this member ends: ${text}`);
-      this.#stop(() => this.#end(0));
-    };
-    server.onFailure = (error) => {
-      // serve() rejects with the same error, and the start is refused.
-      if (this.#phase === "starting") return;
-      log.fatal("server failed", { error });
-      process.exit(1);
-    };
-    void this.#serve();
+    void this.#server.run().then(
+      (exit) => this.#exited(exit),
+      (error: unknown) => this.#refused(error),
+    );
   }
 
-  async #serve(): Promise<void> {
-    const { config, log, manager } = this.#options;
-    try {
-      if (!(await this.#server.serve())) return;
-    } catch (error) {
-      if (error instanceof BrokenInvariant) throw error;
-      const { logRefusal } = await import("./start-refusal.ts");
-      logRefusal(error, config, log);
-      this.#end(1);
-      return;
-    }
+  opened(): void {
+    if (this.#phase !== "opening") return;
+    this.#phase = "starting";
+    for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => this.#signalled(signal));
+  }
+
+  serving(): void {
     if (this.#phase !== "starting") return;
     this.#phase = "serving";
-    manager.ready();
+    this.#options.manager.ready();
     keepCompiledCode();
+  }
+
+  failed(error: Error): never {
+    this.#options.log.fatal("server failed", { error });
+    process.exit(1);
+  }
+
+  async #refused(error: unknown): Promise<void> {
+    if (error instanceof BrokenInvariant) throw error;
+    if (this.#phase === "serving") this.failed(withAdvice(error as Error));
+    const { logRefusal } = await import("./start-refusal.ts");
+    logRefusal(error, this.#options.config, this.#options.log);
+    this.#end(1);
+  }
+
+  #exited(exit: ServerExit): void {
+    if (this.#phase === "stopping" || exit.kind === "stopped") return;
+    if (exit.kind === "removed") this.#logRemoval();
+    else this.#options.log.warn(`this member ends: ${exit.text}`);
+    this.#stop(() => this.#end(0));
   }
 
   #signalled(signal: StopSignal): void {
@@ -199,15 +195,13 @@ class Lifetime {
     this.#stop(() => this.#endBySignal(signal));
   }
 
-  #removed(): void {
-    if (this.#phase === "stopping") return;
+  #logRemoval(): void {
     const { config, log } = this.#options;
     log.warn("server error", { error: "the member has been permanently removed from the cluster" });
     const { otherMembers, isRemoved, config: bound } = this.#server.current;
     if (isRemoved) log.warn("data-dir used by this member must be removed", { "data-dir": config.dataDirectory });
     const own = { name: config.name, peerUrls: bound.advertisePeerUrls, isInvited: config.authority !== null };
     log.warn(returnAdvice(own, otherMembers, isRemoved ? "its log" : "others"));
-    this.#stop(() => this.#end(0));
   }
 
   #stop(stopped: () => void): void {

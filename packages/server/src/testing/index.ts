@@ -3,7 +3,6 @@ export { encodeInvitation } from "../authority/invitation.ts";
 export { hostOf, type JoinAnswer, Reception } from "../authority/reception.ts";
 export { buildMember, type Contents } from "../offline/restored-member.ts";
 export type { Supersession } from "../peers/peer-client.ts";
-export { LineageInquiry, newsFor, type Superseded } from "../recovery/lineage.ts";
+export { LineageInquiry, newsFor } from "../recovery/lineage.ts";
 export { newCluster } from "../recovery/new-cluster.ts";
-export { type Files, offer, putInPlace, successorIn } from "../recovery/successors.ts";
 export { applyWholeLog, type CopyContents } from "../recovery/whole-log.ts";

@@ -1,5 +1,5 @@
 /**
- * Does for a member with a damaged database what its server does (server/src/running/lasting-server.ts, recovery/watch.ts), with the
+ * Does for a member with a damaged database what its server does (lifecycle/src/supervisor, recovery/watch.ts), with the
  * product's own Mending. The server goes on in the same process; here the process ends, and the next one mends before it opens.
  *
  *   damage is found ── mayStopToMend ──▶ clean stop ──┐

@@ -8,8 +8,9 @@
  * The oracle: a member that comes back takes no write, and ends, unless it does not know the address of the new cluster's first member,
  * or that one was down or too slow when it was asked. The product promises no more (docs/decisions/0011-recovery-makes-a-new-cluster.md).
  */
+import type { Superseded } from "@quorate/lifecycle";
 import { idText } from "@quorate/membership";
-import { LineageInquiry, newsFor, type Superseded, type Supersession } from "@quorate/server/testing";
+import { LineageInquiry, newsFor, type Supersession } from "@quorate/server/testing";
 import type { Actor, Awaited } from "../actor.ts";
 import { probe } from "../clients/probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";

@@ -1,12 +1,13 @@
 /**
- * A rescued member takes the survivor's place in its data directory, by the server's own steps (recovery/successors.ts), while the power
+ * A rescued member takes the survivor's place in its data directory, by the product's own steps (lifecycle/src/directory/staging.ts), while the power
  * fails or the process is killed between any two calls of the disk. Each time the next start goes on. In some worlds the log has a
  * directory of its own, as with --wal-dir.
  *
  * The oracle: in the end the successor's files are in place, and the survivor's are kept aside, both byte for byte.
  */
+
+import { adopt, type Files, stage, stagedIn } from "@quorate/lifecycle";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
-import { type Files, offer, putInPlace, successorIn } from "@quorate/server/testing";
 import { SimDisk } from "@quorate/wal/testing";
 import { silentLog } from "@quorate/world";
 import { ProcessEnded } from "../cluster/process.ts";
@@ -37,13 +38,13 @@ export function takeOver(world: World, dice: Dice, survivor: SimDisk, successor:
   const goOn = (): void => {
     // The operator calls the command again until it has said that it is done.
     if (!isOffered && disk.exists(BUILT)) {
-      offer(BUILT, DATA, "rescued", files);
+      stage(BUILT, DATA, "rescued", files);
       isOffered = true;
     }
-    const kind = successorIn(DATA, disk);
+    const kind = stagedIn(DATA, disk);
     // Every start does this, also one that finds no successor.
     files.makeDurably(MEMBER_DIRECTORY);
-    if (kind !== null) putInPlace({ dataDirectory: DATA, walDirectory }, kind, files);
+    if (kind !== null) adopt({ dataDirectory: DATA, walDirectory }, kind, files);
   };
   for (let attempt = 0; attempt < ATTEMPTS_CUT; attempt++) cutShort(world, dice, disk, goOn);
   goOn();

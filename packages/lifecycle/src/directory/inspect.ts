@@ -1,0 +1,72 @@
+/** Reads what a data directory holds as one value, by which the state machine decides what a start does. Nothing is changed. */
+import { databasesIn, isMendingUnfinished } from "@quorate/member";
+import { Wal } from "@quorate/wal";
+import { type Disk, throwIfBroken } from "@quorate/world";
+import { type MemberPaths, markerPath, observerFilePath } from "./layout.ts";
+import { type StagedKind, stagedIn } from "./staging.ts";
+
+/** If several kinds apply, the one that is listed first wins. */
+export type Contents =
+  /** The data directory does not exist. */
+  | { readonly kind: "absent" }
+  | { readonly kind: "staged"; readonly staged: StagedKind }
+  | { readonly kind: "superseded"; readonly text: string }
+  | { readonly kind: "removed" }
+  | { readonly kind: "rolledBack"; readonly markerPath: string }
+  | { readonly kind: "databaseWithoutWal" }
+  /** A crash has interrupted the repair of the database. */
+  | { readonly kind: "repairUnfinished" }
+  /** There is a WAL, which says who the member is. */
+  | { readonly kind: "member" }
+  /** No member has started here. */
+  | { readonly kind: "empty" }
+  /** Reading has failed, for example for lack of permission. Opening the member names the cause. */
+  | { readonly kind: "unreadable" };
+
+export type Inspection = Contents & { readonly isObserver: boolean };
+
+/** A marker's text is a few sentences. */
+const MARKER_BYTES_MAX = 4096;
+
+/** Takes no lock, and does not throw. */
+export function inspect(disk: Disk, paths: MemberPaths): Inspection {
+  try {
+    return { ...contentsOf(disk, paths), isObserver: disk.exists(observerFilePath(paths.dataDirectory)) };
+  } catch (error) {
+    throwIfBroken(error);
+    return { kind: "unreadable", isObserver: false };
+  }
+}
+
+function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): Contents {
+  if (!disk.exists(dataDirectory)) return { kind: "absent" };
+  const staged = stagedIn(dataDirectory, disk);
+  if (staged !== null) return { kind: "staged", staged };
+  const superseded = markerPath(dataDirectory, "superseded");
+  if (disk.exists(superseded)) return { kind: "superseded", text: markerText(disk, superseded) };
+  if (disk.exists(markerPath(dataDirectory, "removed"))) return { kind: "removed" };
+  const rolledBack = markerPath(dataDirectory, "rolledBack");
+  if (disk.exists(rolledBack)) return { kind: "rolledBack", markerPath: rolledBack };
+  const memberDirectory = `${dataDirectory}/member`;
+  if (Wal.exists({ disk, directory: walDirectory })) {
+    return { kind: isMendingUnfinished(disk, memberDirectory) ? "repairUnfinished" : "member" };
+  }
+  const hasDatabase = databasesIn(disk, memberDirectory).some((each) => disk.readDirectory(each).length > 0);
+  return { kind: hasDatabase ? "databaseWithoutWal" : "empty" };
+}
+
+/** The marker counts even if its text cannot be read: a superseded member must not start. */
+function markerText(disk: Disk, path: string): string {
+  try {
+    const file = disk.open(path, "read");
+    try {
+      const bytes = new Uint8Array(MARKER_BYTES_MAX);
+      return new TextDecoder().decode(bytes.subarray(0, file.read(bytes, bytes.length, 0)));
+    } finally {
+      file.close();
+    }
+  } catch (error) {
+    throwIfBroken(error);
+    return `another cluster has replaced this member's, as ${path} says`;
+  }
+}

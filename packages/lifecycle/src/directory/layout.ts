@@ -1,0 +1,38 @@
+/**
+ * The files in a data directory that decide what a start does. inspect.ts reads them.
+ *
+ *   <data-dir>/observer.json              the directory is an observer's
+ *              member/                    the member that starts
+ *                     superseded          marker: another cluster has replaced this member's; the text says when and which
+ *                     removed             marker: the member has heard that it was removed
+ *                     forgetful           marker: the WAL was rolled back, and lacks entries that the member had acknowledged
+ *                     damaged             marker: the database is corrupt; the text says where. The member serves until it is repaired
+ *              member.rescued/            a staged directory, complete and durable, which replaces member/ at the next start.
+ *              member.restored/             A running member restarts for it (staging.ts)
+ *              member.following/
+ *              aside/<time>-<why>/member/ a quarantined member with its WAL; `cluster restore` accepts it as a data directory
+ */
+
+/** Where a member's files are. */
+export interface MemberPaths {
+  readonly dataDirectory: string;
+  readonly walDirectory: string;
+}
+
+const MARKER_FILES = {
+  superseded: "superseded",
+  removed: "removed",
+  rolledBack: "forgetful",
+  corrupt: "damaged",
+} as const;
+
+/** A fact about the member that outlasts its process. */
+export type Marker = keyof typeof MARKER_FILES;
+
+export function markerPath(dataDirectory: string, marker: Marker): string {
+  return `${dataDirectory}/member/${MARKER_FILES[marker]}`;
+}
+
+export function observerFilePath(dataDirectory: string): string {
+  return `${dataDirectory}/observer.json`;
+}

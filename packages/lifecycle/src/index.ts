@@ -1,0 +1,25 @@
+/** Decides who a member is and what happens to its data directory. supervisor/state-machine.ts is the place to start reading. */
+export { type Inspection, inspect } from "./directory/inspect.ts";
+export { type Marker, type MemberPaths, markerPath, observerFilePath } from "./directory/layout.ts";
+export {
+  adopt,
+  type Files,
+  hasWalElsewhere,
+  quarantine,
+  type StagedKind,
+  stage,
+  stagedIn,
+  withdraw,
+} from "./directory/staging.ts";
+export type {
+  Action,
+  Exit,
+  Interruption,
+  Outcome,
+  RejoinCause,
+  Resync,
+  ResyncCause,
+  Superseded,
+} from "./supervisor/actions.ts";
+export { type Admission, isCorruption } from "./supervisor/state-machine.ts";
+export { type Host, Supervisor } from "./supervisor/supervisor.ts";

@@ -1,0 +1,90 @@
+/** What the state machine (state-machine.ts) can ask for, and what it is told. supervisor.ts passes both between it and a host. */
+import type { Inspection } from "../directory/inspect.ts";
+import type { Marker } from "../directory/layout.ts";
+import type { StagedKind } from "../directory/staging.ts";
+
+/** Why a member's files are of no more use. The quarantine directory is named after it. */
+export type RejoinCause = "damaged" | "superseded" | "removed";
+/** "diverged": an observer's history differs from its cluster's. */
+export type ResyncCause = RejoinCause | "diverged";
+
+export interface Resync {
+  readonly cause: ResyncCause;
+  /** The cause as a sentence for the log. */
+  readonly why: string;
+}
+
+export type Action =
+  /** Replace the member by the staged directory, unless that is a rescue and the old cluster has a quorum again. */
+  | { readonly kind: "adopt"; readonly staged: StagedKind }
+  /** Take the steps of a repair that a crash has left. */
+  | { readonly kind: "finishRepair" }
+  | { readonly kind: "open" }
+  /** Run the opened member until it is interrupted. It does not stop for a repair during the first `repairDelayMs`. */
+  | { readonly kind: "serve"; readonly repairDelayMs: number }
+  /** Stop the member and release its files. */
+  | { readonly kind: "close" }
+  /** Fetch an intact database from another member. `error`: why the member cannot serve with its own; null if it can. */
+  | { readonly kind: "repair"; readonly error: Error | null }
+  /** Stage an empty WAL with the identity under which a new cluster expects this member. */
+  | { readonly kind: "follow"; readonly clusterId: bigint; readonly memberId: bigint }
+  | { readonly kind: "mark"; readonly marker: Marker; readonly text: string }
+  /** If the cluster admits a new member at this address: close the member, and quarantine its files. Otherwise change nothing. */
+  | { readonly kind: "rejoin"; readonly cause: RejoinCause; readonly error: Error | null }
+  /** Quarantine an observer's files, so that it starts empty. */
+  | ({ readonly kind: "resync" } & Resync)
+  /** Delete the data directory, which this process has created and which has no member. */
+  | { readonly kind: "discard" }
+  | { readonly kind: "exit"; readonly exit: Exit };
+
+/** Why the process should exit. The member may still be open. */
+export type Exit =
+  /** The supervisor was told to stop. */
+  | { readonly kind: "stopped" }
+  | { readonly kind: "removed" }
+  | { readonly kind: "superseded"; readonly text: string }
+  /** The member cannot be opened, and its cluster does not admit a new one in its place. */
+  | { readonly kind: "cannotRejoin"; readonly cause: RejoinCause; readonly error: Error }
+  | { readonly kind: "failed"; readonly error: Error };
+
+/** What a member of a new cluster has told a member of the cluster that it replaces. */
+export interface Superseded {
+  readonly kind: "superseded";
+  readonly by: "rescue" | "restore";
+  /** Unix time. */
+  readonly atMs: number;
+  /** The member that has told it. */
+  readonly peerUrl: string;
+  /** The new cluster, hexadecimal. */
+  readonly clusterId: string;
+  /** The id under which the new cluster expects this member, hexadecimal; null if it does not. */
+  readonly memberId: string | null;
+}
+
+/** Why a running member cannot go on as it is. */
+export type Interruption =
+  /** A staged directory waits in its data directory. */
+  | { readonly kind: "staged" }
+  /** Its database is corrupt, and another member offers an intact one. */
+  | { readonly kind: "repairOffered" }
+  /** It cannot serve with its corrupt database. */
+  | { readonly kind: "halted"; readonly error: Error }
+  /** An observer's data is of no more use. */
+  | ({ readonly kind: "obsolete" } & Resync)
+  | { readonly kind: "removed" }
+  | Superseded;
+
+/** How an action has ended. */
+export type Outcome =
+  | { readonly kind: "done" }
+  /** Of `repair` and `rejoin`: it was not possible, and nothing has changed. */
+  | { readonly kind: "declined" }
+  /** Of `serve`. `hasServed`: the member had been opened to clients. */
+  | { readonly kind: "interrupted"; readonly interruption: Interruption; readonly hasServed: boolean }
+  | { readonly kind: "failed"; readonly error: Error };
+
+/** The outcome of the last action, and what the data directory holds after it. The first event of a process is "done". */
+export interface Event {
+  readonly outcome: Outcome;
+  readonly directory: Inspection;
+}

@@ -1,0 +1,191 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { BootstrapError } from "@quorate/member";
+import { property } from "@quorate/world/testing";
+import fc from "fast-check";
+import type { Contents } from "../directory/inspect.ts";
+import type { Action, Interruption, Outcome } from "./actions.ts";
+import { type Admission, initialState, next, type State } from "./state-machine.ts";
+
+const DONE: Outcome = { kind: "done" };
+const DECLINED: Outcome = { kind: "declined" };
+const MEMBER: Contents = { kind: "member" };
+const EMPTY: Contents = { kind: "empty" };
+const ROLLED_BACK: Contents = { kind: "rolledBack", markerPath: "/data/member/forgetful" };
+const NEWS = { kind: "superseded", by: "rescue", atMs: 0, peerUrl: "https://m1:2380", clusterId: "c2" } as const;
+
+const errorOf = (kind: string): Error => Object.assign(new Error(kind), { kind });
+const failed = (error: Error): Outcome => ({ kind: "failed", error });
+const interrupted = (interruption: Interruption, hasServed = true): Outcome => ({
+  kind: "interrupted",
+  interruption,
+  hasServed,
+});
+
+/** One process. `on` reports an outcome, with the directory's contents if they have changed, and names the next action. */
+class Process {
+  state: State;
+  #contents: Contents;
+  readonly #isObserver: boolean;
+
+  constructor(contents: Contents, { admission = "flags" as Admission, isObserver = false } = {}) {
+    this.state = initialState(admission);
+    this.#contents = contents;
+    this.#isObserver = isObserver;
+  }
+
+  static serving(options?: { isObserver: boolean }): Process {
+    const process = new Process(MEMBER, options);
+    assert.deepEqual(process.done(2), ["open", "serve"]);
+    return process;
+  }
+
+  on(outcome: Outcome, contents: Contents = this.#contents): string {
+    this.#contents = contents;
+    const step = next(this.state, { outcome, directory: { ...contents, isObserver: this.#isObserver } });
+    this.state = step;
+    return step.action.kind === "exit" ? `exit ${step.action.exit.kind}` : step.action.kind;
+  }
+
+  done(count: number, contents?: Contents): string[] {
+    return Array.from({ length: count }, () => this.on(DONE, contents));
+  }
+}
+
+test("a staged directory is adopted and an interrupted repair is finished before the member is opened", () => {
+  const process = new Process({ kind: "staged", staged: "restored" });
+  assert.equal(process.on(DONE), "adopt");
+  assert.equal(process.on(DONE, { kind: "repairUnfinished" }), "finishRepair");
+  assert.equal(process.on(DONE, MEMBER), "open");
+});
+
+test("a superseded or rolled-back member starts only as a new member, with its cluster's consent", () => {
+  for (const contents of [ROLLED_BACK, { kind: "superseded", text: "rescued" } as const]) {
+    const rejected = new Process(contents);
+    assert.deepEqual([rejected.on(DONE), rejected.on(DECLINED)], ["rejoin", "exit cannotRejoin"]);
+    const admitted = new Process(contents);
+    assert.deepEqual([admitted.on(DONE), admitted.on(DONE, EMPTY)], ["rejoin", "open"]);
+  }
+});
+
+test("a removed member that cannot rejoin is opened, and exits when it hears of its removal again", () => {
+  const process = new Process({ kind: "removed" });
+  assert.deepEqual([process.on(DONE), process.on(DECLINED), process.on(DONE)], ["rejoin", "open", "serve"]);
+  assert.equal(process.on(interrupted({ kind: "removed" }, false)), "mark");
+  assert.deepEqual([process.on(DONE), process.on(DECLINED)], ["rejoin", "exit removed"]);
+});
+
+test("a corrupt database is repaired once, then the member rejoins once, and then the start fails", () => {
+  const process = new Process(MEMBER);
+  const corrupt = failed(errorOf("StorageDamaged"));
+  assert.deepEqual([process.on(DONE), process.on(corrupt), process.on(DONE)], ["open", "repair", "open"]);
+  assert.deepEqual([process.on(corrupt), process.on(DONE), process.on(corrupt)], ["rejoin", "open", "exit failed"]);
+});
+
+test("another member's database does not repair a corrupt WAL, and other errors change no file", () => {
+  for (const [kind, action] of Object.entries({ WalCorrupt: "rejoin", DataDirectory: "exit failed" })) {
+    const process = new Process(MEMBER);
+    assert.deepEqual([process.on(DONE), process.on(failed(errorOf(kind)))], ["open", action]);
+  }
+});
+
+test("a member that can serve goes on after a repair that was not possible, and waits longer before each next one", () => {
+  const process = Process.serving();
+  const delayAfter = (outcome: Outcome): number => {
+    assert.deepEqual([process.on(interrupted({ kind: "repairOffered" })), process.on(DONE)], ["close", "repair"]);
+    assert.deepEqual([process.on(outcome), process.on(DONE)], ["open", "serve"]);
+    return (process.state.action as Extract<Action, { kind: "serve" }>).repairDelayMs;
+  };
+  assert.deepEqual([DECLINED, DECLINED, DONE, DECLINED].map(delayAfter), [5000, 10_000, 0, 5000]);
+});
+
+test("a halted member is not opened again unless it is repaired or replaced", () => {
+  const afterRepair = (outcome: Outcome, contents: Contents): Process => {
+    const process = Process.serving();
+    process.on(interrupted({ kind: "halted", error: new Error("corrupt") }));
+    assert.equal(process.on(DONE), "repair");
+    process.on(outcome, contents);
+    return process;
+  };
+  assert.equal(afterRepair(DONE, MEMBER).state.action?.kind, "open");
+  assert.equal(afterRepair(DECLINED, MEMBER).state.action?.kind, "rejoin");
+  assert.equal(afterRepair(DECLINED, { kind: "staged", staged: "restored" }).on(DONE, MEMBER), "open");
+});
+
+test("a member follows a new cluster that expects it, and otherwise records that it is superseded and exits", () => {
+  const expected = Process.serving();
+  assert.deepEqual([expected.on(interrupted({ ...NEWS, memberId: "a" })), expected.on(DONE)], ["close", "follow"]);
+  assert.deepEqual(expected.state.action, { kind: "follow", clusterId: 0xc2n, memberId: 0xan });
+  assert.equal(expected.on(DONE, { kind: "staged", staged: "following" }), "adopt");
+  const other = Process.serving();
+  assert.deepEqual([other.on(interrupted({ ...NEWS, memberId: null })), other.on(DONE)], ["mark", "exit superseded"]);
+});
+
+test("an observer resyncs wherever a member would repair, rejoin or exit", () => {
+  for (const contents of [ROLLED_BACK, { kind: "removed" } as const, { kind: "databaseWithoutWal" } as const]) {
+    assert.equal(new Process(contents, { isObserver: true }).on(DONE), "resync");
+  }
+  const opening = new Process(MEMBER, { isObserver: true });
+  assert.deepEqual([opening.on(DONE), opening.on(failed(errorOf("StorageDamaged")))], ["open", "resync"]);
+  const serving = Process.serving({ isObserver: true });
+  assert.deepEqual([serving.on(interrupted({ ...NEWS, memberId: null })), serving.on(DONE)], ["close", "resync"]);
+});
+
+test("a rejected join token leaves no data directory behind, unless that existed before or has a WAL", () => {
+  const afterRejection = (before: Contents, after: Contents, admission: Admission = "token"): string => {
+    const process = new Process(before, { admission });
+    process.on(DONE);
+    return process.on(failed(new BootstrapError("rejected")), after);
+  };
+  assert.equal(afterRejection({ kind: "absent" }, EMPTY), "discard");
+  assert.equal(afterRejection({ kind: "absent" }, MEMBER), "exit failed");
+  assert.equal(afterRejection({ kind: "absent" }, EMPTY, "secret"), "exit failed");
+  assert.equal(afterRejection(EMPTY, EMPTY), "exit failed");
+});
+
+test("a process that is told to stop opens no member, but records its removal", () => {
+  const leaving = Process.serving();
+  leaving.state = { ...leaving.state, isStopping: true };
+  assert.deepEqual([leaving.on(interrupted({ kind: "removed" })), leaving.on(DONE)], ["mark", "exit stopped"]);
+  const replaced = Process.serving();
+  assert.equal(replaced.on(interrupted({ kind: "staged" })), "close");
+  replaced.state = { ...replaced.state, isStopping: true };
+  assert.equal(replaced.on(DONE), "exit stopped");
+});
+
+property("no sequence of outcomes breaks an invariant, or has a start try a remedy twice", (round) => {
+  const contents = fc.constantFrom<Contents>(
+    ...(["absent", "empty", "member", "removed", "databaseWithoutWal", "repairUnfinished", "unreadable"] as const).map(
+      (kind) => ({ kind }),
+    ),
+    ROLLED_BACK,
+    { kind: "superseded", text: "restored" },
+  );
+  const errors = [errorOf("StorageDamaged"), errorOf("WalCorrupt"), new BootstrapError("no"), new Error("EIO")];
+  const interruptions: Interruption[] = [
+    ...(["staged", "repairOffered", "removed"] as const).map((kind) => ({ kind })),
+    ...[null, "a"].map((memberId) => ({ ...NEWS, memberId })),
+    { kind: "halted", error: errors[0]! },
+  ];
+  const outcomesOf = (action: Action | null): Outcome[] => {
+    if (action?.kind === "serve") return interruptions.flatMap((each) => [interrupted(each), interrupted(each, false)]);
+    if (action?.kind === "repair" || action?.kind === "rejoin") return [DONE, DECLINED];
+    return action?.kind === "open" ? [DONE, DONE, ...errors.map(failed)] : [DONE];
+  };
+  const admissions = fc.constantFrom<Admission>("flags", "token", "secret");
+  const events = fc.array(fc.tuple(fc.nat(), contents), { minLength: 30, maxLength: 60 });
+  const holds = fc.property(admissions, fc.boolean(), events, (admission, isObserver, choices) => {
+    const process = new Process(MEMBER, { admission, isObserver });
+    const tried: string[] = [];
+    for (const [choice, directory] of choices) {
+      const outcomes = outcomesOf(process.state.action);
+      const action = process.on(outcomes[choice % outcomes.length]!, directory);
+      if (action.startsWith("exit")) return;
+      if (action === "serve") tried.length = 0;
+      if (action !== "rejoin" && action !== "resync") continue;
+      assert.ok(!tried.includes(action), `${action} is tried again`);
+      tried.push(action);
+    }
+  });
+  fc.assert(holds, round.runs(2000));
+});

@@ -1,0 +1,235 @@
+/**
+ * Decides what happens next to the member of one data directory, from the start of its process to the exit. It is a function of state
+ * and event, and does nothing itself.
+ *
+ *           ┌───────────────────────────────────────────────────────────────────────────────┐
+ *           ▼                                                                               │
+ *   what the directory holds ─▶ open ─▶ serve ─┬─ a staged directory ─────────▶ close ──────┤
+ *     │ staged: adopt            │             ├─ a new cluster expects it ───▶ close, follow
+ *     │                          │ corrupt     ├─ its database is corrupt ────▶ close, repair
+ *     │ superseded, removed,     ▼             └─ superseded or removed ──────▶ mark, exit
+ *     │ rolled back            repair
+ *     ▼                          │ not possible
+ *   rejoin ◀─────────────────────┘              An observer has nothing that the members lack, so it
+ *     └─ admitted: open; otherwise exit         resyncs wherever a member would repair, rejoin or exit.
+ *
+ * Invariants, which {@link next} asserts for each action:
+ *  - no file is replaced or deleted while the member is open;
+ *  - a member that is superseded or rolled back is not opened. A rolled-back member's vote could elect a leader
+ *    that lacks acknowledged writes;
+ *  - a data directory is deleted only by the process that has created it, and only if it has no WAL.
+ */
+import { BootstrapError, isDatabaseDamage } from "@quorate/member";
+import { assert } from "@quorate/world";
+import type { Inspection } from "../directory/inspect.ts";
+import { timeText } from "../time-text.ts";
+import type { Action, Event, Exit, Interruption, RejoinCause, Superseded } from "./actions.ts";
+
+/** How this machine is admitted to a cluster: by etcd's flags or --address alone, by --join, or by --join-secret. */
+export type Admission = "flags" | "token" | "secret";
+
+export interface State {
+  readonly admission: Admission;
+  /** The action under way; null before the first. */
+  readonly action: Action | null;
+  /** Taken in order as long as each is done. After the last, the directory's contents decide. */
+  readonly queued: readonly Action[];
+  /** The member holds its files. */
+  readonly isOpen: boolean;
+  /** The process has been told to stop. */
+  readonly isStopping: boolean;
+  /** The data directory did not exist when the process started, and no member has been opened since. */
+  readonly isNewDirectory: boolean;
+  /** The last remedy since a member was open. Each is tried once, so a start cannot go round in circles. */
+  readonly remedy: "none" | "repair" | "rejoin";
+  /** Why the member cannot run with its files, though they show no marker; null if nothing is known. */
+  readonly corruption: Error | null;
+  /** How long the member serves before it stops for another repair. */
+  readonly repairBackoffMs: number;
+}
+
+export type Step = State & { readonly action: Action };
+
+const REPAIR_BACKOFF_MIN_MS = 5000;
+const REPAIR_BACKOFF_MAX_MS = 60 * 60_000;
+const CLOSE: Action = { kind: "close" };
+
+export function initialState(admission: Admission): State {
+  const flags = { isOpen: false, isStopping: false, isNewDirectory: false };
+  return { admission, action: null, queued: [], ...flags, remedy: "none", corruption: null, repairBackoffMs: 0 };
+}
+
+/** Returns the next state, whose `action` is to be carried out. Must not be called after the action "exit". */
+export function next(state: State, event: Event): Step {
+  assert(state.action?.kind !== "exit", "nothing follows the exit");
+  const step = decide(state, event);
+  const { action } = step;
+  // A member that leaves its cluster while it stops must remember that.
+  if (step.isStopping && action.kind !== "mark") return exit(step, { kind: "stopped" });
+  assertSafe(step, event.directory);
+  return step;
+}
+
+function decide(state: State, { outcome, directory }: Event): Step {
+  switch (outcome.kind) {
+    case "done":
+      return afterDone(state, directory);
+    case "declined":
+      return afterDeclined(state, directory);
+    case "interrupted":
+      assert(state.action?.kind === "serve", "only a running member is interrupted");
+      return afterInterruption(state, outcome.interruption, outcome.hasServed, directory);
+    case "failed":
+      return afterFailure(state, outcome.error, directory);
+  }
+}
+
+function afterDone(state: State, directory: Inspection): Step {
+  assert(state.action?.kind !== "serve", "a member serves until it is interrupted");
+  switch (state.action?.kind) {
+    case undefined:
+      return start({ ...state, isNewDirectory: directory.kind === "absent" }, directory);
+    case "open": {
+      const opened: State = { ...state, isOpen: true, isNewDirectory: false, remedy: "none", corruption: null };
+      return take(opened, { kind: "serve", repairDelayMs: state.repairBackoffMs });
+    }
+    case "close":
+      return proceed({ ...state, isOpen: false }, directory);
+    case "adopt":
+      return start({ ...state, remedy: "none", corruption: null }, directory);
+    case "repair":
+      return start({ ...state, remedy: "repair", corruption: null, repairBackoffMs: 0 }, directory);
+    case "rejoin":
+    case "resync":
+      return start({ ...state, isOpen: false, remedy: "rejoin", corruption: null }, directory);
+    default:
+      return proceed(state, directory);
+  }
+}
+
+function afterDeclined(state: State, directory: Inspection): Step {
+  const { action } = state;
+  if (action?.kind === "repair") {
+    const backoffMs = Math.min(Math.max(2 * state.repairBackoffMs, REPAIR_BACKOFF_MIN_MS), REPAIR_BACKOFF_MAX_MS);
+    return start({ ...state, repairBackoffMs: backoffMs }, directory);
+  }
+  assert(action?.kind === "rejoin", "only a repair and a rejoin may be declined");
+  if (state.queued.length > 0) return proceed(state, directory);
+  const { cause, error } = action;
+  if (error !== null) return exit(state, { kind: "cannotRejoin", cause, error });
+  return start({ ...state, remedy: "rejoin" }, directory);
+}
+
+/** Decides by the contents of the directory. The member is closed. */
+function start(state: State, directory: Inspection): Step {
+  if (directory.kind === "staged") return take(state, { kind: "adopt", staged: directory.staged });
+  if (directory.kind === "superseded") return giveUpFiles(state, directory, "superseded", new Error(directory.text));
+  // A removed member that cannot rejoin is opened. It hears of its removal again, and exits with advice that fits its cluster.
+  if (directory.kind === "removed" && state.remedy !== "rejoin") return giveUpFiles(state, directory, "removed", null);
+  if (directory.kind === "rolledBack") {
+    const text = `this member's log lacks entries that it had confirmed, as an old copy does (only if all members were put back, delete ${directory.markerPath})`;
+    return giveUpFiles(state, directory, "damaged", new Error(text));
+  }
+  if (state.corruption !== null) return giveUpFiles(state, directory, "damaged", state.corruption);
+  if (directory.kind === "databaseWithoutWal" && directory.isObserver) {
+    return giveUpFiles(state, directory, "damaged", new Error("it has a database but no log"));
+  }
+  return take(state, { kind: directory.kind === "repairUnfinished" ? "finishRepair" : "open" });
+}
+
+function giveUpFiles(state: State, { isObserver }: Inspection, cause: RejoinCause, error: Error | null): Step {
+  if (state.remedy === "rejoin") {
+    return exit(state, { kind: "failed", error: error ?? new Error("this member was removed from the cluster") });
+  }
+  if (!isObserver) return take(state, { kind: "rejoin", cause, error });
+  return take(state, { kind: "resync", cause, why: error?.message ?? "it was removed from the cluster" });
+}
+
+function afterInterruption(state: State, interruption: Interruption, hasServed: boolean, directory: Inspection): Step {
+  switch (interruption.kind) {
+    case "staged":
+      return take(state, CLOSE);
+    case "repairOffered":
+      return take(state, CLOSE, { kind: "repair", error: null });
+    case "halted":
+      return take({ ...state, corruption: interruption.error }, CLOSE, { kind: "repair", error: interruption.error });
+    case "obsolete":
+      return take(state, CLOSE, { kind: "resync", cause: interruption.cause, why: interruption.why });
+    case "removed":
+      return leftOut(state, { kind: "removed" }, hasServed);
+    case "superseded":
+      return afterSuperseded(state, interruption, hasServed, directory);
+  }
+}
+
+function afterSuperseded(state: State, news: Superseded, hasServed: boolean, { isObserver }: Inspection): Step {
+  if (news.memberId !== null) {
+    const ids = { clusterId: BigInt(`0x${news.clusterId}`), memberId: BigInt(`0x${news.memberId}`) };
+    return take(state, CLOSE, { kind: "follow", ...ids });
+  }
+  const why = `the cluster was ${news.by === "rescue" ? "rescued" : "restored"} at ${timeText(news.atMs)}`;
+  if (isObserver) return take(state, CLOSE, { kind: "resync", cause: "superseded", why });
+  const text =
+    `${why}, as ${news.peerUrl} says, and goes on without this member. ` +
+    "Keep its data directory, which may have writes that the cluster lacks";
+  return leftOut(state, { kind: "superseded", text }, hasServed);
+}
+
+/** A member that hears it before it has served may have been started in order to rejoin. */
+function leftOut(state: State, reason: Extract<Exit, { kind: "removed" | "superseded" }>, hasServed: boolean): Step {
+  const mark: Action = { kind: "mark", marker: reason.kind, text: reason.kind === "superseded" ? reason.text : "" };
+  const rejoin: Action[] = hasServed ? [] : [{ kind: "rejoin", cause: reason.kind, error: null }];
+  return take(state, mark, ...rejoin, { kind: "exit", exit: reason });
+}
+
+function afterFailure(state: State, error: Error, directory: Inspection): Step {
+  const failed: Exit = { kind: "failed", error };
+  const wasOpening = state.action?.kind === "open" || state.action?.kind === "finishRepair";
+  if (!wasOpening || state.remedy === "rejoin") return exit(state, failed);
+  if (error instanceof BootstrapError) {
+    // The member was removed before it had received any data.
+    const wasRemoved = (error as { wasRemoved?: boolean }).wasRemoved === true;
+    if (wasRemoved && (directory.kind === "member" || state.admission === "secret")) {
+      return giveUpFiles(state, directory, "removed", null);
+    }
+    // A machine whose join token is rejected keeps no key and no token, with which a later start would try again.
+    const isRejected = state.admission === "token" && state.isNewDirectory && directory.kind === "empty";
+    return isRejected ? take(state, { kind: "discard" }, { kind: "exit", exit: failed }) : exit(state, failed);
+  }
+  if (!isCorruption(error)) return exit(state, failed);
+  if (isDatabaseDamage(error) && state.remedy === "none" && !directory.isObserver) {
+    return take({ ...state, corruption: error }, { kind: "repair", error });
+  }
+  return giveUpFiles(state, directory, "damaged", error);
+}
+
+/** Whether opening a member has failed because files are corrupt, rather than misplaced, in use or of another version. */
+export function isCorruption(error: unknown): boolean {
+  return isDatabaseDamage(error) || (error as { kind?: unknown } | null)?.kind === "WalCorrupt";
+}
+
+function take(state: State, action: Action, ...queued: Action[]): Step {
+  return { ...state, action, queued };
+}
+
+function proceed(state: State, directory: Inspection): Step {
+  const [first, ...rest] = state.queued;
+  return first === undefined ? start(state, directory) : take(state, first, ...rest);
+}
+
+function exit(state: State, reason: Exit): Step {
+  return take(state, { kind: "exit", exit: reason });
+}
+
+function assertSafe({ action, isOpen, isNewDirectory }: Step, directory: Inspection): void {
+  const { kind } = action;
+  const mayBeOpen = kind === "serve" || kind === "close" || kind === "mark" || kind === "rejoin" || kind === "exit";
+  assert(mayBeOpen || !isOpen, "no file is replaced while the member is open");
+  assert(kind !== "serve" || isOpen, "only an open member serves");
+  const isBarred = directory.kind === "superseded" || directory.kind === "rolledBack";
+  assert(kind !== "open" || !isBarred, "a superseded or rolled-back member is not opened");
+  assert(
+    kind !== "discard" || (isNewDirectory && directory.kind === "empty"),
+    "only an empty, new directory is deleted",
+  );
+}

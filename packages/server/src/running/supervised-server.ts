@@ -1,0 +1,213 @@
+/**
+ * The member of one data directory, for as long as its process or thread lives. The supervisor of packages/lifecycle decides what
+ * happens to the member; this file carries the actions out, with the machine's files, locks and sockets.
+ */
+import { rmSync } from "node:fs";
+import { type Action, type Admission, type Exit, type Host, type Outcome, Supervisor } from "@quorate/lifecycle";
+import { BootstrapError, MemberHalted, type World } from "@quorate/member";
+import { assert, type Disk } from "@quorate/world";
+import type { Config } from "../config/config.ts";
+import type { ZapLog } from "../log/zap-log.ts";
+import { adoptStaged, buildFollower, stage, writeMarker } from "../recovery/directories.ts";
+import { MachineClock, MachineTimers } from "../world/clock.ts";
+import { NodeDisk } from "../world/disk.ts";
+import { MachineRandom } from "../world/random.ts";
+import type { ServerHooks } from "./hooks.ts";
+import { RunningServer } from "./running-server.ts";
+
+/** Hears how the member is doing. `opened` and `serving` are called again whenever another member has replaced it. */
+export interface ServerOwner {
+  /** From here on the member has files to put in order, so the process should exit by {@link SupervisedServer.stop}. */
+  opened(): void;
+  /** Clients may come. */
+  serving(): void;
+  /** The running member has failed, and the process must exit before it answers anything else. */
+  failed(error: Error): void;
+}
+
+/** Why the process should exit. A failed start is a rejection instead. */
+export type ServerExit = Extract<Exit, { kind: "stopped" | "removed" | "superseded" }>;
+
+type ActionOf<Kind extends Action["kind"]> = Extract<Action, { kind: Kind }>;
+
+const DONE: Outcome = { kind: "done" };
+const DECLINED: Outcome = { kind: "declined" };
+
+export class SupervisedServer implements Host {
+  readonly disk: Disk = new NodeDisk();
+  readonly #log: ZapLog;
+  readonly #hooks: ServerHooks;
+  readonly #owner: ServerOwner;
+  readonly #world: World;
+  readonly #supervisor: Supervisor;
+  /** With the ports that the system has chosen, once a member has been opened. */
+  #config: Config;
+  /** The member that was opened last; null before the first. */
+  #server: RunningServer | null = null;
+  /** Null until that member is told to stop. */
+  #closed: Promise<void> | null = null;
+
+  constructor(config: Config, log: ZapLog, hooks: ServerHooks, owner: ServerOwner) {
+    this.#config = config;
+    this.#log = log;
+    this.#hooks = hooks;
+    this.#owner = owner;
+    const machine = { clock: new MachineClock(), timers: new MachineTimers(), random: new MachineRandom() };
+    this.#world = { ...machine, disk: this.disk, log: log.for("recovery"), raftLog: log };
+    this.#supervisor = new Supervisor(this, admissionOf(config));
+  }
+
+  get paths(): Config {
+    return this.#config;
+  }
+
+  /** The member that was opened last. */
+  get current(): RunningServer {
+    assert(this.#server !== null, "a member has been opened");
+    return this.#server;
+  }
+
+  /**
+   * Call once. Resolves when the process should exit, which the caller does after {@link stop}; it need not settle once that has been
+   * called. Rejects with the reason if no member can be started.
+   */
+  async run(): Promise<ServerExit> {
+    const exit = await this.#supervisor.run();
+    if (exit.kind === "stopped" || exit.kind === "removed") return exit;
+    if (exit.kind === "failed") throw exit.error;
+    const { comebackAdvice } = await import("../recovery/comeback.ts");
+    if (exit.kind === "superseded")
+      return { ...exit, text: `${exit.text}; ${comebackAdvice(this.#config, exit.kind)}` };
+    const { error, cause } = exit;
+    const advice = `${error.message}; ${comebackAdvice(this.#config, cause)}`;
+    throw new BootstrapError(error.message, { cause: error, advice });
+  }
+
+  /**
+   * As {@link RunningServer.stop}. A member that is being opened is not waited for, because it has nothing to put in order.
+   * `isUrgent`: see {@link RunningServer.prepareStop}.
+   */
+  async stop(isUrgent: () => boolean = () => true): Promise<void> {
+    this.#supervisor.stop();
+    await this.#server?.prepareStop(isUrgent);
+    return this.#close();
+  }
+
+  async perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
+    const config = this.#config;
+    const world = this.#world;
+    switch (action.kind) {
+      case "serve":
+        return this.#serve(action);
+      case "repair":
+        return this.#repair(action);
+      case "rejoin":
+        return this.#rejoin(action);
+      case "open":
+        await this.#open();
+        break;
+      case "close":
+        await this.#close();
+        break;
+      case "adopt":
+        await this.#adopt(action);
+        break;
+      case "resync":
+        await this.#resync(action);
+        break;
+      case "finishRepair":
+        await (await import("../recovery/mending.ts")).finishMending(config, world);
+        break;
+      case "follow":
+        stage(buildFollower(config.dataDirectory, action, world), config.dataDirectory, "following", world);
+        break;
+      case "mark":
+        writeMarker(config.dataDirectory, action.marker, action.text, world.log);
+        break;
+      case "discard":
+        rmSync(config.dataDirectory, { recursive: true, force: true });
+        break;
+      default:
+        action satisfies never;
+    }
+    return DONE;
+  }
+
+  async #open(): Promise<void> {
+    this.#server = await RunningServer.open(this.#config, this.#log, this.#hooks);
+    this.#config = this.#server.config;
+    this.#closed = null;
+    this.#owner.opened();
+  }
+
+  #serve({ repairDelayMs }: ActionOf<"serve">): Promise<Outcome> {
+    const server = this.current;
+    let hasServed = false;
+    return new Promise((resolve, reject) => {
+      // During the start, serve() rejects with the same error.
+      server.onFailure = (error) => (hasServed ? this.#owner.failed(error) : reject(error));
+      server.onWaiting = (text) => this.#hooks.waiting?.(text);
+      server.onInterrupted = (interruption) => resolve({ kind: "interrupted", interruption, hasServed });
+      server.delayRepair(repairDelayMs);
+      server.serve().then((isServing) => {
+        hasServed = isServing;
+        if (isServing) this.#owner.serving();
+      }, reject);
+    });
+  }
+
+  #close(): Promise<void> {
+    if (this.#server === null) return Promise.resolve();
+    this.#closed ??= this.#server.stop();
+    return this.#closed;
+  }
+
+  async #adopt({ staged }: ActionOf<"adopt">): Promise<void> {
+    const config = this.#config;
+    if (this.#server !== null) {
+      this.#log.warn("a rescue or a restore has made a new cluster; this member starts again as one of that");
+      // The new cluster may have another CA than the join token by which this machine once came.
+      this.#config = { ...config, authority: config.authority && { ...config.authority, invitation: null } };
+    }
+    if (staged === "rescued") await (await import("../recovery/late-rescue.ts")).callOffIfObsolete(config, this.#world);
+    await adoptStaged(config, this.#world);
+  }
+
+  async #repair({ error }: ActionOf<"repair">): Promise<Outcome> {
+    const log = this.#log;
+    if (error === null) log.warn("this member stops for a moment, to get a whole database from another one");
+    else if (error instanceof MemberHalted) log.warn("this member cannot go on with its database", { error });
+    else this.#world.log.error("the database is damaged", { error });
+    const { mend } = await import("../recovery/mending.ts");
+    const repair = (): Promise<boolean> => mend(this.#config, this.#world, { canRun: error === null });
+    const isRepaired = await (this.#server?.answeringProbes(repair) ??
+      RunningServer.answeringProbes(this.#config, log, repair));
+    return isRepaired ? DONE : DECLINED;
+  }
+
+  async #rejoin({ cause, error }: ActionOf<"rejoin">): Promise<Outcome> {
+    const { log } = this.#world;
+    const { comeBack } = await import("../recovery/comeback.ts");
+    // With a secret the machine waits for its cluster instead of exiting, so this is the time to tell.
+    if (error !== null && this.#config.authority?.gathering) {
+      const text = `this member was ${cause}, and waits to be let in anew; if no cluster is left, "quorate cluster rescue" or "restore" makes one`;
+      log.warn(text, { error });
+    }
+    const admitted = await comeBack(this.#config, cause, this.#world, () => this.#close());
+    if (admitted === null) return DECLINED;
+    if (error !== null) log.warn("this member gets its data from the others", { error });
+    this.#config = admitted;
+    return DONE;
+  }
+
+  async #resync(action: ActionOf<"resync">): Promise<void> {
+    const { beginAnew } = await import("../observing/fresh-start.ts");
+    const resync = (): Promise<void> => beginAnew(this.#config, action, this.#world);
+    await (this.#server?.answeringProbes(resync) ?? resync());
+  }
+}
+
+function admissionOf({ authority }: Config): Admission {
+  if (authority?.gathering) return "secret";
+  return authority?.invitation ? "token" : "flags";
+}
