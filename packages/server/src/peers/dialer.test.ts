@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
+import { ManualWorld } from "@quorate/world/simulated";
 import { noCredentials } from "../testing/certificates.ts";
 import { MachineTimers } from "../world/clock.ts";
 import { PeerClient } from "./peer-client.ts";
@@ -24,4 +25,24 @@ test("other members are called from the address that is asked for", async (conte
   } finally {
     server.close();
   }
+});
+
+test("connecting and answering may each take the time limit, so a member on a slow link is not taken for down", async (t) => {
+  const timers = new ManualWorld();
+  let answerMs = 900;
+  const server = createServer((_, response) => {
+    timers.pass(answerMs);
+    response.end('{"etcdserver":"3.7.1"}');
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  t.after(() => server.close());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const ask = async (): Promise<string> => {
+    const asked = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers }).version([url], 1000);
+    timers.pass(900);
+    return (await asked).kind;
+  };
+  assert.equal(await ask(), "answered");
+  answerMs = 1100;
+  assert.equal(await ask(), "unreachable");
 });

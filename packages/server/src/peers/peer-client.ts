@@ -66,6 +66,18 @@ export interface Supersession {
   readonly upTo?: LogEnd | undefined;
 }
 
+/** Null unless `text` is a {@link Supersession} in JSON. */
+export function supersessionIn(text: string): Supersession | null {
+  try {
+    const news = JSON.parse(text) as Supersession;
+    const isId = (id: unknown): boolean => typeof id === "string" && idOf(id) !== null;
+    const hasIds = isId(news.clusterId) && (news.memberId === null || isId(news.memberId));
+    return hasIds && !Number.isNaN(new Date(news.atMs).getTime()) ? news : null;
+  } catch {
+    return null;
+  }
+}
+
 export type MembersOutcome =
   | { readonly kind: "answered"; readonly clusterId: bigint; readonly members: readonly Member[] }
   | Unreachable;
@@ -225,11 +237,8 @@ export class PeerClient {
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId) };
     const ask: Ask = { method: "GET", path: LINEAGE_PATH, headers, limitMs, limitBytes: REPORT_BYTES };
     return this.#ask(urls, ask, ({ status, body }) => {
-      const said = status === 200 ? objectIn(body) : null;
-      const isId = (text: unknown): boolean => typeof text === "string" && idOf(text) !== null;
-      if (said === null || !isId(said.clusterId) || !(said.memberId === null || isId(said.memberId))) return null;
-      if (Number.isNaN(new Date(said.atMs as number).getTime())) return null;
-      return { kind: "answered", news: said as unknown as Supersession } as const;
+      const news = status === 200 ? supersessionIn(body.toString("utf8")) : null;
+      return news === null ? null : ({ kind: "answered", news } as const);
     });
   }
 
@@ -462,7 +471,15 @@ export class PeerClient {
       const headers = { ...ask.headers, ...length };
       const agent = ask.isFrequent ? { agent: this.#agentFor(url) } : {};
       const request = this.dialer.request(url, { method, path, headers, ...agent });
-      const timer = this.timers.after(limitMs, () => request.destroy(new Error("request timed out")));
+      const timedOut = (): void => void request.destroy(new Error("request timed out"));
+      let timer = this.timers.after(limitMs, timedOut);
+      const restartTimer = (): void => {
+        timer.cancel();
+        timer = this.timers.after(limitMs, timedOut);
+      };
+      // Connecting, the handshake and the request take a round trip each. A member on a slow link must not be taken for one that is down.
+      if (!ask.isFrequent)
+        request.on("socket", (socket) => socket.once("connect", restartTimer).once("secureConnect", restartTimer));
       request.on("error", reject);
       request.on("close", () => {
         timer.cancel();

@@ -45,6 +45,8 @@ export interface PeerNews {
     form: SnapshotForm,
     done: (error: Error | null, snapshot: OutgoingSnapshot | null) => void,
   ): void;
+  /** This member has rejected our stream with 410. `supersession` is the header by which a new cluster says so, or "". */
+  streamRejected(by: NodeId, supersession: string): void;
   /** This member has told us that we were removed. */
   removedFromCluster(by: NodeId): void;
 }

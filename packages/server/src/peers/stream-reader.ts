@@ -14,7 +14,7 @@ import { idText } from "@quorate/membership";
 import { MalformedMessage, type NodeId } from "@quorate/raft";
 import type { Timer } from "@quorate/world";
 import type { AnswerSocket } from "./answer-socket.ts";
-import { headerOf, requestHeaders, servesStreams } from "./compatibility.ts";
+import { headerOf, requestHeaders, SUPERSEDED_HEADER, servesStreams } from "./compatibility.ts";
 import { readSmallBody } from "./dialer.ts";
 import { AppendDecoder, type FrameDecoder, isLinkHeartbeat, MalformedFrame, MessageDecoder } from "./frames.ts";
 import { DIAL_INTERVAL_MS, REMOVED_INTERVAL_MS } from "./limits.ts";
@@ -191,6 +191,7 @@ export class StreamReader {
           break;
         case 410:
           this.#failed(request, url, "the member has been permanently removed from the cluster");
+          news.streamRejected(this.#peer, headerOf(response.headers, SUPERSEDED_HEADER));
           news.removedFromCluster(this.#peer);
           this.#retryAfter(REMOVED_INTERVAL_MS);
           break;

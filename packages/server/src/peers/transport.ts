@@ -66,6 +66,8 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly followed?: FollowedRequests;
   /** Is called before the process ends because this member's log lacks entries that it has confirmed. Default: nothing. */
   readonly hasForgotten?: () => void;
+  /** See {@link PeerNews.streamRejected}. Default: nothing. */
+  readonly streamRejected?: PeerNews["streamRejected"];
   /** See {@link Dialer}. Default null. */
   readonly localAddress?: string | null;
 }
@@ -82,6 +84,7 @@ const SAID_BY_LEADERS: ReadonlySet<MessageType> = new Set([
 export class PeerTransport implements PeerNetwork, PeerNews {
   readonly #owner: PeerNetworkOwner;
   readonly #hasForgotten: (() => void) | undefined;
+  readonly #streamRejected: PeerNews["streamRejected"] | undefined;
   readonly #around: PeerSurroundings;
   readonly #handler: PeerHandler;
   readonly #followed: FollowedRequests | null;
@@ -108,6 +111,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       options;
     this.#owner = owner;
     this.#hasForgotten = options.hasForgotten;
+    this.#streamRejected = options.streamRejected;
     this.#followed = options.followed ?? null;
     this.#around = {
       timers,
@@ -326,6 +330,11 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       if (this.#isStopped) return;
       this.#owner.openSnapshot(message, done, form);
     });
+  }
+
+  /** @internal */
+  streamRejected(by: NodeId, supersession: string): void {
+    if (!this.#isStopped) this.#streamRejected?.(by, supersession);
   }
 
   /** @internal */

@@ -1,7 +1,7 @@
 /** Answers the members of a replaced cluster on the peer port. lineage.ts says what they are told. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { MemberView } from "@quorate/member";
-import { headerOf } from "../peers/compatibility.ts";
+import { headerOf, SUPERSEDED_HEADER } from "../peers/compatibility.ts";
 import { LINEAGE_PATH } from "../peers/peer-client.ts";
 import { newsFor } from "./lineage.ts";
 
@@ -15,7 +15,9 @@ export function answerSuperseded(member: MemberView, request: IncomingMessage, r
     response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(news));
   } else {
     const status = request.method === "GET" ? 410 : 403;
-    response.writeHead(status, { connection: "close" }).end("another cluster has taken the place of yours\n");
+    response
+      .writeHead(status, { connection: "close", [SUPERSEDED_HEADER]: JSON.stringify(news) })
+      .end("another cluster has taken the place of yours\n");
   }
   return true;
 }

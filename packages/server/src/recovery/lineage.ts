@@ -2,8 +2,9 @@
  * A cluster that `quorate cluster rescue` or `restore` has made knows whose place it has taken, and tells the members of that cluster
  * when they call. Otherwise those that return could elect a leader among themselves, and clients would find two truths.
  *
- *   an old member ── GET /members/lineage ──▶ 200: what happened, and the id by which it is expected in the new cluster, if any
- *                 ── raft's requests ───────▶ 410 or 403, "removed": on these etcd and earlier releases end
+ *   an old member ── raft's requests ───────▶ 410 or 403, "removed", on which etcd exits. A header says what happened, and the id by
+ *                                             which the member is expected in the new cluster, if any. So fencing has no timeout
+ *                 ── GET /members/lineage ──▶ 200: the same, for a member that is about to serve clients, and for commands
  *
  * The record is a row of the table "cluster", which nobody else reads. So it travels in snapshots to every later member, and needs no
  * entry in the log. It counts only in the cluster that it names: a backup may be restored with any ids, those of the old cluster too.
@@ -63,34 +64,52 @@ interface LineageInquiryOptions {
   readonly replaced: (news: Superseded) => void;
 }
 
-const ANSWER_MS = 1000;
+/** A question may take an election timeout for each round trip, and at least this long. */
+const ANSWER_MS_MIN = 1000;
 
-/** Asks the members that this one has no connection with whether another cluster has taken the place of theirs. */
+/** Finds out whether another cluster has replaced this member's. */
 export class LineageInquiry {
   readonly #options: LineageInquiryOptions;
-  /** The questions under way, by whom they go to. */
+  /** The questions under way, by the member that they go to. */
   readonly #asking = new Map<bigint, Promise<void>>();
 
   constructor(options: LineageInquiryOptions) {
     this.#options = options;
   }
 
-  /** Resolves when each member without a connection has answered or failed to, within a second. */
+  /** The process at a member's address has rejected a Raft request. Commit f942494b sends no `news` with that, and has to be asked. */
+  rejectedBy(id: bigint, news: Supersession | null): void {
+    const peerUrls = this.#options.member.state.membership.member(id)?.peerUrls;
+    if (peerUrls === undefined) return;
+    if (news === null) this.#ask(id, peerUrls);
+    else this.#heard(news, peerUrls);
+  }
+
+  /** Resolves when each member without a connection has answered or failed to. */
   async askOthers(): Promise<void> {
-    const { member, client, replaced } = this.#options;
-    const { membership } = member.state;
-    for (const { id, peerUrls } of membership.members()) {
-      if (id === member.id || member.network.activeSinceMs(id) !== null || this.#asking.has(id)) continue;
-      const asked = client.supersession(peerUrls, membership.clusterId, member.id, ANSWER_MS).then((answer) => {
-        this.#asking.delete(id);
-        if (answer.kind !== "answered") return;
-        const { upTo, memberId } = answer.news;
-        // The old cluster has gone on since the rescue was prepared. Following would bury those writes without anybody being told.
-        const hasMore = upTo !== undefined && compareEnds(member.consensus.lastEntry, upTo) > 0;
-        replaced({ ...answer.news, memberId: hasMore ? null : memberId, kind: "superseded", peerUrl: peerUrls[0]! });
-      });
-      this.#asking.set(id, asked);
+    const { member } = this.#options;
+    for (const { id, peerUrls } of member.state.membership.members()) {
+      if (id !== member.id && member.network.activeSinceMs(id) === null) this.#ask(id, peerUrls);
     }
     await Promise.all(this.#asking.values());
+  }
+
+  #ask(id: bigint, peerUrls: readonly string[]): void {
+    if (this.#asking.has(id)) return;
+    const { member, client } = this.#options;
+    const limitMs = Math.max(ANSWER_MS_MIN, member.options.heartbeatMs * member.options.electionTicks);
+    const asked = client.supersession(peerUrls, member.state.membership.clusterId, member.id, limitMs);
+    const answered = asked.then((answer) => {
+      this.#asking.delete(id);
+      if (answer.kind === "answered") this.#heard(answer.news, peerUrls);
+    });
+    this.#asking.set(id, answered);
+  }
+
+  #heard(news: Supersession, peerUrls: readonly string[]): void {
+    const { member, replaced } = this.#options;
+    // The old cluster has gone on since the rescue was prepared. Following would bury those writes without anybody being told.
+    const hasMore = news.upTo !== undefined && compareEnds(member.consensus.lastEntry, news.upTo) > 0;
+    replaced({ ...news, memberId: hasMore ? null : news.memberId, kind: "superseded", peerUrl: peerUrls[0]! });
   }
 }

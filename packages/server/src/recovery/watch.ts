@@ -1,6 +1,6 @@
 /**
- * A running member's part in a rescue or a restore. Twice a second it brings its roster up to date, looks for a successor in its data
- * directory, and asks the members that it has no connection with whether another cluster has taken the place of theirs (lineage.ts).
+ * A running member's part in a rescue or a restore. Twice a second it brings its roster up to date and looks for a staged directory. A
+ * cluster that has replaced its own says so when it rejects a stream (lineage.ts).
  * If its database is damaged, it also asks the others whether one of them could give it a whole one (mending.ts).
  */
 import type { Interruption } from "@quorate/lifecycle";
@@ -8,7 +8,7 @@ import { type Member, mayStopToMend } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/world";
-import type { PeerClient } from "../peers/peer-client.ts";
+import { type PeerClient, supersessionIn } from "../peers/peer-client.ts";
 import { stagedIn, withdraw } from "./directories.ts";
 import { LineageInquiry } from "./lineage.ts";
 import { encodeRoster, rosterOf, writeRoster } from "./roster.ts";
@@ -44,11 +44,9 @@ export class RecoveryWatch {
   }
 
   start(intervals: Intervals): void {
-    void this.askOthers();
     intervals.every(LOOK_EVERY_MS, () => {
       this.keepRoster();
       this.#lookForSuccessor();
-      void this.askOthers();
       void this.#seekDatabase();
     });
   }
@@ -72,6 +70,11 @@ export class RecoveryWatch {
       }),
     );
     this.#isSeeking = false;
+  }
+
+  /** See {@link LineageInquiry.rejectedBy}. */
+  streamRejected(by: bigint, supersession: string): void {
+    this.#inquiry.rejectedBy(by, supersessionIn(supersession));
   }
 
   /** See {@link LineageInquiry.askOthers}. */

@@ -89,6 +89,8 @@ export interface OpenedOwner {
   /** An observer's database is damaged. */
   damaged(text: string): void;
   removed(): void;
+  /** As PeerNews.streamRejected. */
+  streamRejected(by: bigint, supersession: string): void;
 }
 
 /** Rejects with the reason if the start is refused; ports and directories are free then. */
@@ -178,10 +180,10 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       {
         askVersions: askVersionsOf(client),
         upstream: upstreamLinkOf({ local, seeds, client, snapshotDirectory }),
-        network: (owner, view) => {
+        network: (networkOwner, view) => {
           transport = new PeerTransport({
             ...local,
-            owner,
+            owner: networkOwner,
             requests: peerRequestsOf(view, ofProcess),
             timers: world.timers,
             clock,
@@ -193,6 +195,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
             snapshotDirectory,
             checkpointPath,
             hasForgotten: () => writeMarker(config.dataDirectory, "rolledBack", "", log.for("recovery")),
+            streamRejected: owner.streamRejected,
             followed,
             localAddress: config.peerLocalAddress,
           });

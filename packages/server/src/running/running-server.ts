@@ -58,6 +58,7 @@ export class RunningServer {
       failed: (error) => server.#failed(error),
       damaged: (why) => server.#obsolete("damaged", why),
       removed: () => void server.#removed(),
+      streamRejected: (by, supersession) => server.#watch.streamRejected(by, supersession),
     });
     const server: RunningServer = new RunningServer(opened);
     return server;
