@@ -21,7 +21,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   certificates: "certificates/src/judge.property.test.ts",
   "tls-hello": "server/src/tls/client-hello.test.ts",
   jwt: "server/src/auth/jwt-tokens.property.test.ts",
-  invitations: "server/src/authority/invitation.test.ts",
+  invitations: "lifecycle/src/join/join-token.test.ts",
   // Bytes from disks.
   wal: "wal/src/damage.property.test.ts",
   "storage-files": "mvcc/src/storage/rot.property.test.ts",

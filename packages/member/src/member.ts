@@ -140,7 +140,7 @@ export class Member implements MemberView {
   #lastLeader: NodeId = NO_NODE;
   /**
    * The log had no entries at the start, and the cluster is not told that this member runs before it has some. So an empty log of a
-   * member that is known to have run is an old copy, and can be refused (server/src/bootstrap/discover-cluster.ts).
+   * member that is known to have run is an old copy, and can be refused (lifecycle/src/bootstrap/discover-cluster.ts).
    */
   #isUnknown = false;
   #isPublished = false;

@@ -79,7 +79,7 @@ export const MEMBERS: readonly KnownFault[] = [
     losesData: true,
     edits: [
       {
-        file: "server/src/bootstrap/configured-cluster.ts",
+        file: "lifecycle/src/bootstrap/configured-cluster.ts",
         find: "if (!isRunning(members, memberId)) return;",
         put: "return;",
       },
@@ -93,7 +93,7 @@ export const MEMBERS: readonly KnownFault[] = [
     losesData: false,
     edits: [
       {
-        file: "server/src/bootstrap/running-cluster.ts",
+        file: "lifecycle/src/bootstrap/running-cluster.ts",
         find: 'problem = "failed to get raft cluster member(s) from the given URLs";',
         put: "break;",
       },
@@ -105,13 +105,15 @@ export const MEMBERS: readonly KnownFault[] = [
     fault:
       "A new voter gives up joining when a member that lags answers first, although no leader can be elected without it.",
     losesData: false,
-    edits: [{ file: "server/src/bootstrap/running-cluster.ts", find: "mismatch ??= new", put: "throw new" }],
+    edits: [{ file: "lifecycle/src/bootstrap/running-cluster.ts", find: "mismatch ??= new", put: "throw new" }],
   },
   {
     id: "MB-08",
     fault: "A member takes messages from the members of another cluster.",
     losesData: true,
-    edits: [{ file: "server/src/peers/compatibility.ts", find: "clusterId !== idText(local.clusterId)", put: "false" }],
+    edits: [
+      { file: "lifecycle/src/identity/compatibility.ts", find: "clusterId !== idText(local.clusterId)", put: "false" },
+    ],
   },
   {
     id: "MB-09",

@@ -1,11 +1,11 @@
 /** Puts back the known faults of restoring, rescuing and joining a cluster. */
 import type { Edit, KnownFault } from "./mutant.ts";
 
-const RESTORED = "server/src/offline/restored-member.ts";
+const RESTORED = "lifecycle/src/disaster-recovery/restored-member.ts";
 const FORCED = "member/src/opening/forced-start.ts";
-const LINEAGE = "server/src/recovery/lineage.ts";
-const WHOLE_LOG = "server/src/recovery/whole-log.ts";
-const RECEPTION = "server/src/authority/reception.ts";
+const LINEAGE = "lifecycle/src/disaster-recovery/lineage.ts";
+const WHOLE_LOG = "lifecycle/src/disaster-recovery/wal-replay.ts";
+const RECEPTION = "lifecycle/src/join/join-service.ts";
 const CLIENT_SNAPSHOTS = "member/src/snapshots/client-snapshots.ts";
 
 const FORCES_AGAIN: Edit = { file: FORCED, find: "if (mark.exists()) {", put: "if (false) {" };

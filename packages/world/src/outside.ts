@@ -132,3 +132,11 @@ export const silentLog: Log = {
   warn: () => {},
   error: () => {},
 };
+
+/** Resolves after `delayMs`. */
+export function sleep(timers: Timers, delayMs: number): Promise<void> {
+  return new Promise((resolve) => timers.after(delayMs, resolve));
+}
+
+/** Stands for what is hidden. */
+export const HIDDEN = "(hidden)";

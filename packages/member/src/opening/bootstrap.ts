@@ -1,6 +1,6 @@
 /**
  * The entries by which a cluster begins, and the identity that a member's first log is made from: its own id, its cluster's id, and
- * the other members. server/src/bootstrap/discover-cluster.ts finds it out; open-member.ts writes the log.
+ * the other members. lifecycle/src/bootstrap/discover-cluster.ts finds it out; open-member.ts writes the log.
  *
  *   new        the log begins with one committed entry that adds each member, the same on all members
  *   join       the log begins empty: the leader sends its contents, as entries or as a snapshot

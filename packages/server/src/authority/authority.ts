@@ -24,12 +24,12 @@ import {
 } from "node:crypto";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { isIP } from "node:net";
+import { encodeJoinToken, FOR_OBSERVERS, fingerprintOf, peerOf } from "@quorate/lifecycle/join/join-token";
 import type { Clock } from "@quorate/world";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/own-address.ts";
 import { issue, KeyUsage, type Name, NEVER_MS, Purpose } from "../tls/issue.ts";
 import { commonNameOf } from "../tls/remote-check.ts";
 import { writePrivateFile } from "../world/private-file.ts";
-import { encodeInvitation, FOR_OBSERVERS, fingerprintOf, peerOf } from "./invitation.ts";
 import { isOfEarlierRelease, nextExpiryMs, type RenewalReason, renewalReason, type Validity } from "./renewal.ts";
 
 const ORGANIZATION = "quorate";
@@ -72,7 +72,7 @@ export class Authority {
     return this.#read("authority.key");
   }
 
-  /** See invitation.ts. */
+  /** See join-token.ts. */
   get fingerprint(): Buffer {
     return fingerprintOf(new X509Certificate(this.certificatePem).publicKey);
   }
@@ -88,17 +88,17 @@ export class Authority {
     return existsSync(this.#path("invitation")) ? this.#read("invitation") : null;
   }
 
-  /** The code for one new member. `peerUrls`: of voters that are well. `replaces`: see invitation.ts. */
+  /** The code for one new member. `peerUrls`: of voters that are well. `replaces`: see join-token.ts. */
   invite(peerUrls: readonly string[], untilMs: number, replaces = 0n): string {
     const memberId = randomId();
     const invitation = { memberId, replaces, untilMs, authority: this.fingerprint, peers: peerUrls.map(peerOf) };
-    return encodeInvitation(invitation, this.invitationSecret);
+    return encodeJoinToken(invitation, this.invitationSecret);
   }
 
   /** The code for any number of observers, and for no member. */
   inviteObservers(peerUrls: readonly string[], untilMs: number): string {
     const places = { authority: this.fingerprint, peers: peerUrls.map(peerOf) };
-    return encodeInvitation({ memberId: FOR_OBSERVERS, replaces: 0n, untilMs, ...places }, this.invitationSecret);
+    return encodeJoinToken({ memberId: FOR_OBSERVERS, replaces: 0n, untilMs, ...places }, this.invitationSecret);
   }
 
   /** This machine is to join by `invitation`, with the certificate that it has. */

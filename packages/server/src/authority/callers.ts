@@ -3,9 +3,9 @@
  * still know it, and call it several times a second.
  */
 import { createServer } from "node:net";
+import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import type { ServiceUrl } from "@quorate/membership";
 import { plainAddress, type Timers } from "@quorate/world";
-import { OBSERVER_MARK } from "../peers/compatibility.ts";
 
 /** A call to a machine that was switched off is repeated within this time. */
 const LISTEN_MS = 2000;

@@ -11,12 +11,13 @@ import type { X509Certificate } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { dirname } from "node:path";
 import type { TLSSocket } from "node:tls";
+import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
+import { hostOf } from "@quorate/lifecycle/join/join-service";
+import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { type Bootstrap, BootstrapError, type LogIdentity, type Member } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import { Wal } from "@quorate/wal";
-import { type Clock, type Disk, type Intervals, type Log, type Timers, throwIfBroken } from "@quorate/world";
-import { BY_INVITATION } from "../bootstrap/advice.ts";
-import { sleep } from "../bootstrap/discovery-world.ts";
+import { type Clock, type Disk, type Intervals, type Log, sleep, type Timers, throwIfBroken } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import type { GatheringConfig } from "../config/gathering.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
@@ -25,9 +26,8 @@ import type { Shrinking } from "../gathering/shrinking.ts";
 import { KEY_PATH, LEAVE_PATH, type PeerClient, RENEW_PATH } from "../peers/peer-client.ts";
 import { Authority, isFor, isObservers, randomId } from "./authority.ts";
 import { callerAt } from "./callers.ts";
-import { codeIn, decodeInvitation } from "./invitation.ts";
+import { JoinListener } from "./join-listener.ts";
 import { Newcomer } from "./newcomer.ts";
-import { hostOf, Reception } from "./reception.ts";
 
 /** A machine that has slept for months, or whose clock was set, has a good certificate again within this time. */
 const RENEW_EVERY_MS = 5_000;
@@ -93,7 +93,7 @@ export class AuthorityDuties {
     };
     if (hasBegun) {
       // The same command brings a member back, so an invitation by its own cluster is no mistake.
-      if (invitation !== null && !decodeInvitation(invitation).authority.equals(authority.fingerprint)) {
+      if (invitation !== null && !decodeJoinToken(invitation).authority.equals(authority.fingerprint)) {
         throw new BootstrapError(
           `the invitation is to another cluster than that of the member in ${dirname(config.directory)}: start it without --join, ` +
             "or give the new member another --data-dir",
@@ -147,15 +147,15 @@ export class AuthorityDuties {
       const own = { id: memberId, name, peerUrls: [this.#peerUrl], clientUrls: [], isLearner: false };
       return { kind: "new", memberId, clusterId, members: [own], token: "" };
     }
-    if (invitation === null || (stored !== null && stored.memberId !== decodeInvitation(invitation).memberId))
+    if (invitation === null || (stored !== null && stored.memberId !== decodeJoinToken(invitation).memberId))
       return null;
     return { ...(await this.#newcomer(invitation).enter()), ...stored };
   }
 
   /** Lets newcomers in, once the member serves. Before that it tells those who greet that a cluster exists. */
-  reception(member: Member, client: PeerClient): Reception {
+  reception(member: Member, client: PeerClient): JoinListener {
     const { clock, log } = this.#world;
-    return new Reception({
+    return new JoinListener({
       authority: this.#authority,
       host: hostOf(member),
       client,
@@ -256,7 +256,7 @@ export class AuthorityDuties {
     const { invitation } = this.#authority;
     try {
       // After a rescue or a restore this machine has another member than it was invited as, which votes already.
-      if (invitation !== null && decodeInvitation(invitation).memberId === member.id) {
+      if (invitation !== null && decodeJoinToken(invitation).memberId === member.id) {
         await new Newcomer(invitation, this.#peerUrl, {
           ...this.#world,
           isStopping: () => member.isStopping,

@@ -1,9 +1,9 @@
-/** A new member's side of the reception (reception.ts): it asks for a certificate, a place and a vote. */
+/** A new member's side of the join service (join-service.ts): it asks for a certificate, a place and a vote. */
 import { createPublicKey } from "node:crypto";
+import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { type Bootstrap, BootstrapError } from "@quorate/member";
 import { decodeMember, mayJoin, VERSIONS } from "@quorate/membership";
 import type { Authority } from "./authority.ts";
-import { codeIn, decodeInvitation } from "./invitation.ts";
 import { type CallerWorld, ReceptionCaller } from "./reception-caller.ts";
 
 export class Newcomer {
@@ -11,9 +11,9 @@ export class Newcomer {
   readonly #own: { readonly code: string; readonly peerUrl: string };
   readonly #caller: ReceptionCaller;
 
-  /** Throws BadInvitation. `peerUrl`: where the others will find this member. */
+  /** Throws BadJoinToken. `peerUrl`: where the others will find this member. */
   constructor(code: string, peerUrl: string, world: CallerWorld) {
-    const invitation = decodeInvitation(code);
+    const invitation = decodeJoinToken(code);
     this.#memberId = invitation.memberId;
     this.#own = { code: codeIn(code), peerUrl };
     this.#caller = new ReceptionCaller(invitation, world);

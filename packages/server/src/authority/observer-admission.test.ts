@@ -4,11 +4,12 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import type { ObserverRequest } from "@quorate/lifecycle/join/join-service";
+import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { silentLog } from "@quorate/world";
 import { MachineTimers } from "../world/clock.ts";
 import { Authority, isFor, isObservers } from "./authority.ts";
-import { decodeInvitation } from "./invitation.ts";
-import { admitObserver, type ObserverRequest, observerRequestOf, signatureOf } from "./observer-admission.ts";
+import { admitObserver, observerRequestOf, signatureOf } from "./observer-admission.ts";
 import { ObserverCertificate } from "./observer-certificate.ts";
 
 const NOW_MS = Date.UTC(2026, 5, 1);
@@ -54,7 +55,7 @@ test("an invitation of either kind lets observers in until it ends", () => {
 
 test("an invitation by which a member has come lets no observer in", () => {
   const code = authority.invite(VOTERS, NOW_MS);
-  const used = [decodeInvitation(code).memberId];
+  const used = [decodeJoinToken(code).memberId];
   for (const host of [hostWith(used, []), hostWith([], used)])
     assert.match(verdictOn({ code, publicKey }, NOW_MS, host), /was used by a member/);
 });

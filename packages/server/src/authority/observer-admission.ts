@@ -1,5 +1,5 @@
 /**
- * The reception's answer to an observer (reception.ts). It gets a certificate, and nothing changes in the cluster. It shows one of two things:
+ * The join service's answer to an observer (join-service.ts). It gets a certificate, and nothing changes in the cluster. It shows one of two things:
  *
  *   an invitation      of either kind, that has not ended, and by which no member has come
  *   its certificate    by this authority, ended or not, with a signature by its key over the hosts that it asks for
@@ -7,28 +7,13 @@
  * The second is asked here, and not with that certificate in a handshake, so that it works after the machine was switched off for a year.
  * Replaying such a request gains nothing: the new certificate is for the observer's key, which only the observer has.
  */
+
 import { createPublicKey, type KeyObject, sign, verify, X509Certificate } from "node:crypto";
+import type { ObserverAnswer, ObserverRequest } from "@quorate/lifecycle/join/join-service";
+import { clockProblem, decodeJoinToken, endedText, isGenuine, NOT_GENUINE } from "@quorate/lifecycle/join/join-token";
 import { type Clock, type Log, throwIfBroken } from "@quorate/world";
 import { hostIn } from "../config/gathering.ts";
 import { type Authority, isObservers, validityOf } from "./authority.ts";
-import { clockProblem, decodeInvitation, endedText, isGenuine, NOT_GENUINE } from "./invitation.ts";
-
-export interface ObserverRequest {
-  readonly wants: "observer";
-  /** The addresses and names at which clients reach it. */
-  readonly hosts: readonly string[];
-  /** Its clock, in milliseconds since 1970. */
-  readonly nowMs: number;
-  /** `publicKey` is SPKI and `certificate` X.509, both as PEM; `signature` is {@link signatureOf} the hosts. */
-  readonly proof:
-    | { readonly code: string; readonly publicKey: string }
-    | { readonly certificate: string; readonly signature: string };
-}
-
-export type ObserverAnswer =
-  /** PEM; the observer's certificate is followed by the authority's. */
-  | { readonly kind: "observer"; readonly certificate: string; readonly authority: string }
-  | { readonly kind: "refused"; readonly why: string };
 
 interface Admitting {
   readonly authority: Pick<Authority, "certificatePem" | "certifyObserver" | "invitationSecret">;
@@ -64,7 +49,7 @@ function invitedKey(
   { authority, host, clock }: Admitting,
 ): KeyObject | string {
   if (!isGenuine(code, authority.invitationSecret)) return NOT_GENUINE;
-  const { memberId, untilMs } = decodeInvitation(code);
+  const { memberId, untilMs } = decodeJoinToken(code);
   // People take a used code for worthless, and leave it in unit files and lists of processes.
   if (host.isRemoved(memberId) || host.members().some(({ id }) => id === memberId))
     return 'the invitation was used by a member: "quorate cluster invite --observer" makes one for observers';

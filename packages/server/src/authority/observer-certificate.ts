@@ -3,11 +3,10 @@
  * at first with an invitation, and when half of the time has passed with the certificate that it has.
  */
 import { createPublicKey, X509Certificate } from "node:crypto";
-
+import { codeIn, decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import { throwIfBroken } from "@quorate/world";
 import type { AuthorityConfig } from "../config/own-address.ts";
 import { Authority, isObservers } from "./authority.ts";
-import { codeIn, decodeInvitation, peerOf } from "./invitation.ts";
 import { signatureOf } from "./observer-admission.ts";
 import { type CallerWorld, ReceptionCaller } from "./reception-caller.ts";
 
@@ -51,13 +50,13 @@ export class ObserverCertificate {
 
   /** Whether the invitation is by the authority that this observer has its certificate from. */
   isBy(code: string): boolean {
-    return this.holder === "observer" && decodeInvitation(code).authority.equals(this.#files.fingerprint);
+    return this.holder === "observer" && decodeJoinToken(code).authority.equals(this.#files.fingerprint);
   }
 
   /** Resolves with the call that puts the new certificate into the directory, which must exist. Rejects with BootstrapError. */
   async obtain(code: string): Promise<() => void> {
     const publicKey = createPublicKey(this.#files.memberKey()).export({ type: "spki", format: "pem" }) as string;
-    const caller = new ReceptionCaller(decodeInvitation(code), this.#world);
+    const caller = new ReceptionCaller(decodeJoinToken(code), this.#world);
     const proof = { code: codeIn(code), publicKey };
     const { certificate, authority } = await caller.ask({ wants: "observer", hosts: this.#hosts, proof });
     return () => this.#files.accept(certificate, authority, null);

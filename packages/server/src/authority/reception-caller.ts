@@ -1,17 +1,16 @@
-/** Calls the reception of a cluster (reception.ts) without a certificate: asks whichever member can answer, until one has. */
+/** Calls the join service of a cluster (join-service.ts) without a certificate: asks whichever member can answer, until one has. */
 import type { ClientRequest } from "node:http";
 import { connect } from "node:net";
 import { Authorities, judge, readCertificate } from "@quorate/certificates";
 import { clientContext, connectVerified } from "@quorate/certificates/machine";
+import type { JoinAnswer, JoinRequest, ObserverRequest } from "@quorate/lifecycle/join/join-service";
+import { fingerprintOf, type JoinToken } from "@quorate/lifecycle/join/join-token";
 import { BootstrapError } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/world";
-import { sleep } from "../bootstrap/discovery-world.ts";
+import { sleep } from "@quorate/world";
 import { readSmallBody } from "../peers/dialer.ts";
 import { isObservers } from "./authority.ts";
-import { fingerprintOf, type Invitation } from "./invitation.ts";
-import type { ObserverRequest } from "./observer-admission.ts";
-import type { JoinAnswer, JoinRequest } from "./reception.ts";
 
 export interface CallerWorld {
   readonly clock: Clock;
@@ -42,13 +41,13 @@ type Question = Omit<JoinRequest, "nowMs"> | Omit<ObserverRequest, "nowMs">;
 type Wanted<Kind extends JoinAnswer["kind"]> = Extract<JoinAnswer, { readonly kind: Kind }>;
 
 export class ReceptionCaller {
-  readonly #invitation: Pick<Invitation, "authority" | "peers">;
+  readonly #invitation: Pick<JoinToken, "authority" | "peers">;
   readonly #world: CallerWorld;
   #peers: readonly string[];
   /** Why members have not answered the last question. */
   #problems: readonly string[] = [];
 
-  constructor(invitation: Pick<Invitation, "authority" | "peers">, world: CallerWorld) {
+  constructor(invitation: Pick<JoinToken, "authority" | "peers">, world: CallerWorld) {
     this.#invitation = invitation;
     this.#world = world;
     this.#peers = invitation.peers;

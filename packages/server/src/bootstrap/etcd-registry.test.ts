@@ -13,12 +13,12 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
+import type { Registry } from "@quorate/lifecycle/bootstrap/discovery-world";
 import { type Method, RpcServer, type ServerCall } from "@quorate/rpc";
 import type { Clock, Timers } from "@quorate/world";
 import { freePort } from "../../../local-cluster/src/ports.ts";
 import { BootstrapError } from "../../../member/src/opening/bootstrap.ts";
 import { configOf } from "../config/config.ts";
-import type { Registry } from "./discovery-world.ts";
 import { openRegistry } from "./etcd-registry.ts";
 
 const clock: Clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };

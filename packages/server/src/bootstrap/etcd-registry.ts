@@ -16,12 +16,12 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
+import type { Registry, RegistryRow, RegistryView, RegistryWatch } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { DiscoveryConfig } from "@quorate/lifecycle/bootstrap/initial-cluster";
 import { BootstrapError } from "@quorate/member";
 import { type ClientCall, type Metadata, RpcClient, RpcError, StatusCode } from "@quorate/rpc";
 import type { Clock, Timers } from "@quorate/world";
-import type { DiscoveryConfig } from "../config/bootstrap.ts";
 import { ClientTls, type ServerAddress } from "../tls/client-tls.ts";
-import type { Registry, RegistryRow, RegistryView, RegistryWatch } from "./discovery-world.ts";
 
 export interface RegistryWorld {
   readonly clock: Clock;

@@ -9,13 +9,13 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { connect } from "node:net";
 import type { SelfReport } from "@quorate/health";
+import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import type { Survivor } from "@quorate/member";
 import { isTls, type Member, type Membership, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/world";
+import { sleep } from "@quorate/world";
 import { WAITING_NAME } from "../config/own-address.ts";
-import { headerOf, idOf } from "../peers/compatibility.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
-import { sleep } from "./discovery-world.ts";
 
 /** After a power failure machines start within some seconds of each other. */
 const ROUNDS = 10;

@@ -3,13 +3,15 @@
  * configuration file, with etcd's names, defaults, refusals and texts. The rest of the server gets this object, and never reads
  * flags or the environment.
  */
+
+import type { BootstrapConfig, ClusterMember } from "@quorate/lifecycle/bootstrap/initial-cluster";
 import type { AutoCompaction, MemberOptions, MemberSettings, OpeningSettings, World } from "@quorate/member";
 import { isTls, VERSIONS } from "@quorate/membership";
 import { parseDurationMs } from "@quorate/world";
 import { type Addresses, addressesOf, localAddressIn, pageHostsOf, reusePortProblem } from "./addresses.ts";
 import { type AuthTokenConfig, parseAuthToken, refusalToIssue } from "./auth-token.ts";
 import { type BackupConfig, backupNotices, backupsOf } from "./backups.ts";
-import { type BootstrapConfig, bootstrapOf, type ClusterMember } from "./bootstrap.ts";
+import { bootstrapOf } from "./bootstrap.ts";
 import {
   type Feature,
   type FeatureGates,

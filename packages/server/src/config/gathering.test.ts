@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { decodeInvitation, encodeInvitation } from "../authority/invitation.ts";
+import { decodeJoinToken, encodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { configOf } from "./config.ts";
 import { parseArguments } from "./read-config.ts";
 import { shownArguments } from "./secrets.ts";
@@ -8,7 +8,7 @@ import { shownArguments } from "./secrets.ts";
 const SECRET = "--join-secret=0123456789abcdef";
 const configFrom = (...args: string[]) => configOf(parseArguments(args), false, () => "10.0.0.9");
 const codeFor = (peer: string): string =>
-  encodeInvitation(
+  encodeJoinToken(
     { memberId: 1n, replaces: 0n, untilMs: 0, authority: Buffer.alloc(16), peers: [peer] },
     Buffer.alloc(1),
   );
@@ -56,7 +56,7 @@ test("names, addresses and ports are read as people write them, and a secret wit
 
 test("an invitation stays one beside a secret, and has room for a long name", () => {
   const peer = `${"a.".repeat(100)}b:2380`;
-  assert.deepEqual(decodeInvitation(codeFor(peer)).peers, [peer]);
+  assert.deepEqual(decodeJoinToken(codeFor(peer)).peers, [peer]);
   assert.equal(configFrom(`--join=${codeFor("a:1")}`, SECRET).authority!.invitation, codeFor("a:1"));
 });
 

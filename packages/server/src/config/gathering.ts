@@ -1,6 +1,6 @@
 /** The flags by which identical copies find each other and become one cluster, with nobody passing invitations (gathering/). */
 import { isIP } from "node:net";
-import { decodeInvitation } from "../authority/invitation.ts";
+import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { ConfigError, refusing, type SettingValues } from "./settings.ts";
 
 export interface GatheringConfig {
@@ -91,7 +91,7 @@ export function guardedPodOf(values: SettingValues): Pod | null {
 /** What --join names, or the members that its invitation does. Throws {@link ConfigError}. */
 export function placesOf(values: SettingValues): Place[] {
   const code = invitationOf(values);
-  const texts = code === null ? listOf(values.text("join")) : refusing(() => decodeInvitation(code)).peers;
+  const texts = code === null ? listOf(values.text("join")) : refusing(() => decodeJoinToken(code)).peers;
   if (texts.length === 0) throw new ConfigError("--join has no value");
   return texts.map((text) => {
     const place = placeIn(text);

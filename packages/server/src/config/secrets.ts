@@ -1,5 +1,6 @@
 /** Hides passwords and discovery tokens where the configuration is shown: in the log and by --print-config. */
-import { HIDDEN, withoutUrlPasswords } from "../log/zap-log.ts";
+import { HIDDEN } from "@quorate/world";
+import { withoutUrlPasswords } from "../log/zap-log.ts";
 import { environmentName } from "./flags.ts";
 
 /** Flags whose whole value is secret. Whoever knows a discovery token or an invitation can join the cluster. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { encodeInvitation } from "../authority/invitation.ts";
+import { encodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { type Decision, Founding, type Round } from "./founding.ts";
 import { neededBy } from "./gather.ts";
 import type { Standing } from "./greeting.ts";
@@ -24,7 +24,7 @@ function settle(all: readonly Founding[], more: Partial<Round> = {}): Decision[]
 
 function member(authority: number): Standing {
   const invitation = { memberId: 1n, replaces: 0n, untilMs: 0, authority: Buffer.alloc(16, authority), peers: ["a:1"] };
-  return { kind: "cluster", invitation: encodeInvitation(invitation, Buffer.alloc(1)) };
+  return { kind: "cluster", invitation: encodeJoinToken(invitation, Buffer.alloc(1)) };
 }
 
 const kinds = (decisions: readonly Decision[]): string => decisions.map(({ kind }) => kind).join();

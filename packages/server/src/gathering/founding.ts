@@ -10,7 +10,7 @@
  *    given up is never taken up again. So two founders have no machine in common, however their views of DNS differ;
  *  - a machine that has once heard of a cluster neither backs nor begins one, and tells the others.
  */
-import { decodeInvitation, peerOf } from "../authority/invitation.ts";
+import { decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import type { Empty, Standing } from "./greeting.ts";
 
 /** What one round of questions has brought. */
@@ -111,7 +111,7 @@ export class Founding {
 /** What a machine does that knows of a cluster. */
 export function invitedBy({ standings, doubts }: Pick<Round, "standings" | "doubts">): Decision {
   const invitations = standings.flatMap((each) => (each.kind === "cluster" ? (each.invitation ?? []) : []));
-  const authorities = new Set(invitations.map((each) => decodeInvitation(each).authority.toString("hex")));
+  const authorities = new Set(invitations.map((each) => decodeJoinToken(each).authority.toString("hex")));
   if (authorities.size === 1) return { kind: "join", invitation: invitations[0]! };
   if (authorities.size > 1) return wait("the names of --join lead to members of different clusters");
   return wait(["a cluster exists, and none of its voters that knows a leader answers", ...doubts].join("; "));

@@ -6,12 +6,13 @@
  *         └──────────── founding.ts: wait ─────┘
  */
 import { randomUUID } from "node:crypto";
+import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { BootstrapError } from "@quorate/member";
 import type { Clock, Log, Timers } from "@quorate/world";
-import { decodeInvitation } from "../authority/invitation.ts";
-import { machineNames, sleep } from "../bootstrap/discovery-world.ts";
+import { sleep } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import type { GatheringConfig, Place } from "../config/gathering.ts";
+import { machineNames } from "../world/dns.ts";
 import { type Decision, Founding, invitedBy, type Round } from "./founding.ts";
 import { Greetings, type Standing } from "./greeting.ts";
 import { StatefulSet } from "./stateful-set.ts";
@@ -95,7 +96,7 @@ export async function wasRemoved(
   const { standings } = await greetAll(places, greetings, id);
   return standings.some((each) => {
     if (each.kind !== "cluster" || each.invitation === null || each.hasRemoved !== true) return false;
-    return decodeInvitation(each.invitation).authority.equals(authority);
+    return decodeJoinToken(each.invitation).authority.equals(authority);
   });
 }
 

@@ -12,10 +12,10 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { connect } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { clientContext, connectVerified } from "@quorate/certificates/machine";
+import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import { idText } from "@quorate/membership";
 import type { Timers } from "@quorate/world";
 import type { Place } from "../config/gathering.ts";
-import { headerOf, idOf } from "../peers/compatibility.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 
 /** How a machine stands. */

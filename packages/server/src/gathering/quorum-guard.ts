@@ -16,7 +16,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Member, World } from "@quorate/member";
 import { type Member as ClusterMember, idText } from "@quorate/membership";
-import { sleep } from "../bootstrap/discovery-world.ts";
+import { sleep } from "@quorate/world";
 import { type Pod, podOf } from "../config/gathering.ts";
 import { type PeerClient, STOP_STATE_PATH } from "../peers/peer-client.ts";
 import { StatefulSet } from "./stateful-set.ts";

@@ -9,12 +9,12 @@
  * start, at a stop, and by a leader that misses a member.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import { type Member, reshape } from "@quorate/member";
 import { type Member as ClusterMember, idText, parseUrl } from "@quorate/membership";
 import type { Clock, Intervals, Log, Timers } from "@quorate/world";
-import { sleep } from "../bootstrap/discovery-world.ts";
+import { sleep } from "@quorate/world";
 import { podOf } from "../config/gathering.ts";
-import { headerOf } from "../peers/compatibility.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { StatefulSet } from "./stateful-set.ts";
 

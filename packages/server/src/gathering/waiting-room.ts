@@ -6,14 +6,13 @@ import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import type { RequestListener, Server } from "node:http";
 import type { TLSSocket } from "node:tls";
+import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import { type Clock, plainAddress } from "@quorate/world";
 import type { Addresses } from "../config/addresses.ts";
-
 import { WAITING_NAME } from "../config/own-address.ts";
 import { ListenError } from "../http/listener.ts";
 import { answerProbe } from "../http/probes.ts";
-import { OBSERVER_MARK } from "../peers/compatibility.ts";
 import { issue, KeyUsage, NEVER_MS, Purpose } from "../tls/issue.ts";
 
 const SILENCE_MS = 5000;

@@ -7,7 +7,7 @@
  * second are written, and then every 100th, as zap does. A library for this would cost 10 MB of a 90 MB budget
  * (decision 0003).
  */
-import type { Clock, FieldsOf, Log, LogFields, LogLevel } from "@quorate/world";
+import { type Clock, type FieldsOf, HIDDEN, type Log, type LogFields, type LogLevel } from "@quorate/world";
 
 export type ZapLevel = LogLevel | "panic" | "fatal";
 
@@ -140,9 +140,6 @@ function plain(_name: string, value: unknown): unknown {
   if (value instanceof Error) return value.message;
   return value;
 }
-
-/** Stands for what is hidden. */
-export const HIDDEN = "(hidden)";
 
 /**
  * Hides the passwords of URLs (https://user:password@host) in what is shown. They stand in settings, and in errors about these.

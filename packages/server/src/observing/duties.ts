@@ -8,6 +8,8 @@
  */
 
 import type { Resync } from "@quorate/lifecycle";
+import { discoverAgain } from "@quorate/lifecycle/bootstrap/discover-cluster";
+import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
 import {
   type Bootstrap,
   BootstrapError,
@@ -21,13 +23,13 @@ import { NO_NODE } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { type Intervals, throwIfBroken } from "@quorate/world";
 import { ObserverCertificate } from "../authority/observer-certificate.ts";
-import { discoverAgain, discoveryWorldOf } from "../bootstrap/discover-cluster.ts";
-import { type MemberList, machineNames } from "../bootstrap/discovery-world.ts";
+import { discoveryWorldOf } from "../bootstrap/discover.ts";
 import type { Config } from "../config/config.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
 import type { Decision } from "../gathering/founding.ts";
 import { makePrivate } from "../opening/data-directory.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
+import { machineNames } from "../world/dns.ts";
 import { beginAnew } from "./fresh-start.ts";
 import { takeLearnersPlace } from "./learner-place.ts";
 import { membersApiOf } from "./members-api.ts";

@@ -11,7 +11,7 @@ import type { Resync, ResyncCause } from "@quorate/lifecycle";
 import { hasWalElsewhere, type MemberPaths } from "@quorate/lifecycle";
 import { DataDirectoryError, databasesIn, OwnerFile, type World } from "@quorate/member";
 import { Wal } from "@quorate/wal";
-import { sleep } from "../bootstrap/discovery-world.ts";
+import { sleep } from "@quorate/world";
 import { holdDatabase } from "../opening/database-directories.ts";
 import { setAside } from "../recovery/directories.ts";
 

@@ -3,11 +3,12 @@
  * for a vote. It takes the place that was added for its peer URL, or adds one through the members' client API. If it has been that
  * learner and has lost its data, the old one is removed first: a leader would take the empty log for lost entries.
  */
+
+import { learnerAdvice } from "@quorate/lifecycle/bootstrap/advice";
+import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
 import { type Bootstrap, BootstrapError } from "@quorate/member";
 import { idText, type Member, parseUrl } from "@quorate/membership";
 import { type Log, throwIfBroken } from "@quorate/world";
-import { learnerAdvice } from "../bootstrap/advice.ts";
-import type { MemberList } from "../bootstrap/discovery-world.ts";
 import { isLoopback } from "../config/addresses.ts";
 import type { Config } from "../config/config.ts";
 import { isPlaceOf } from "./observed-cluster.ts";

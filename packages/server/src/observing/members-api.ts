@@ -10,10 +10,10 @@ import {
   MemberRemoveResponse,
   type MessageType,
 } from "@quorate/api/messages";
+import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
 import { isTls, parseUrl } from "@quorate/membership";
 import { RpcClient } from "@quorate/rpc";
 import { type Clock, type Timers, throwIfBroken } from "@quorate/world";
-import type { MemberList } from "../bootstrap/discovery-world.ts";
 import type { Config } from "../config/config.ts";
 import { ClientTls } from "../tls/client-tls.ts";
 import type { MembersApi } from "./learner-place.ts";

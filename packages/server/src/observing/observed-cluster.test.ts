@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-world";
 import type { Member } from "@quorate/membership";
 import { silentLog } from "@quorate/world";
-import type { DiscoveryWorld } from "../bootstrap/discovery-world.ts";
 import { configOf } from "../config/config.ts";
 import { type MembersApi, takeLearnersPlace } from "./learner-place.ts";
 import { observeCluster, type Search } from "./observed-cluster.ts";

@@ -8,11 +8,12 @@
  *
  * Only the last changes the cluster, so it takes the word of every member.
  */
+
+import type { DiscoveryWorld, MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
+import { checkVersions } from "@quorate/lifecycle/bootstrap/running-cluster";
 import { type Bootstrap, BootstrapError } from "@quorate/member";
 import { idText, type Member, parseVersion, VERSIONS } from "@quorate/membership";
 import { randomId } from "../authority/authority.ts";
-import type { DiscoveryWorld, MemberList } from "../bootstrap/discovery-world.ts";
-import { checkVersions } from "../bootstrap/running-cluster.ts";
 import type { Config } from "../config/config.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 

@@ -1,11 +1,11 @@
 /** The peer URLs at which an observer looks for members, while it knows none that answers. */
 import { isIPv6 } from "node:net";
+import { isWrittenTheSame } from "@quorate/lifecycle/bootstrap/configured-cluster";
+import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-world";
+import { discoverByDns } from "@quorate/lifecycle/bootstrap/dns-discovery";
+import { parseClusterMap } from "@quorate/lifecycle/bootstrap/initial-cluster";
+import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { silentLog } from "@quorate/world";
-import { decodeInvitation } from "../authority/invitation.ts";
-import { isWrittenTheSame } from "../bootstrap/configured-cluster.ts";
-import type { NameService } from "../bootstrap/discovery-world.ts";
-import { discoverByDns } from "../bootstrap/dns-discovery.ts";
-import { parseClusterMap } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 
 export type SeedConfig = Pick<
@@ -21,7 +21,7 @@ export function givenSeeds({ authority, initialCluster, name, advertisePeerUrls 
     );
     return others.flatMap(({ peerUrls }) => peerUrls);
   }
-  const invited = authority.invitation === null ? [] : decodeInvitation(authority.invitation).peers;
+  const invited = authority.invitation === null ? [] : decodeJoinToken(authority.invitation).peers;
   const places = authority.gathering?.places ?? [];
   const named = places.map(({ host, port }) => `${isIPv6(host) ? `[${host}]` : host}:${port}`);
   return [...invited, ...named].map((peer) => `https://${peer}`);

@@ -1,6 +1,6 @@
 /** An observer that is started before its cluster waits for it, for as long as that takes, and says for what. */
 import type { Clock, Log, Timers } from "@quorate/world";
-import { sleep } from "../bootstrap/discovery-world.ts";
+import { sleep } from "@quorate/world";
 
 export interface Waiting {
   readonly clock: Clock;

@@ -1,15 +1,11 @@
 /** What `quorate utl` says to the operator: its log, and the errors, whose message it prints in one line before it exits with 1. */
 
 import { isCorruption, type MemberPaths } from "@quorate/lifecycle";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import type { Log } from "@quorate/world";
 import { ZapLog } from "../log/zap-log.ts";
 import { formatAdvice, salvageAdvice } from "../recovery/salvage-advice.ts";
 import { MachineClock } from "../world/clock.ts";
-
-/** The tool cannot do what it was asked to with these files. Nothing was changed or left behind. */
-export class RefusedError extends Error {
-  readonly kind = "Refused";
-}
 
 /** An etcd is running on the directory. */
 export class EtcdRunningError extends RefusedError {}

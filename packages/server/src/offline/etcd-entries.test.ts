@@ -3,6 +3,7 @@ import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { encodeRaftRequest, RaftOp, RaftRequestView } from "@quorate/api";
 import { ClusterMemberAttrSetRequest, ClusterVersionSetRequest } from "@quorate/api/messages";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { encodeChange } from "@quorate/membership";
 import { Writer } from "@quorate/protobuf";
 import { Entry, EntryType, encodeConfChange, index, term } from "@quorate/raft";
@@ -10,7 +11,6 @@ import { endlessPace, NO_BYTES } from "@quorate/world";
 import { MemberCounters } from "../../../member/src/counters/member-counters.ts";
 import { Applier, type ApplierOwner } from "../../../member/src/state/applier.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
-import { RefusedError } from "./errors.ts";
 import { lastUnknownIndex, withoutLegacy } from "./etcd-entries.ts";
 
 function entry(at: number, type: EntryType, data: Uint8Array): Entry {

@@ -8,10 +8,10 @@
  */
 import { RaftOp, RaftRequestView } from "@quorate/api";
 import { InternalRaftRequest } from "@quorate/api/messages";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { decodeChange, MalformedMember, parseVersion } from "@quorate/membership";
 import { MalformedMessage, Reader } from "@quorate/protobuf";
 import { decodeConfChange, Entry, EntryType, MalformedMessage as MalformedRaft } from "@quorate/raft";
-import { RefusedError } from "./errors.ts";
 
 /**
  * Index of the last unknown entry up to `appliedIndex`; 0: there is none. The database has applied these entries, but they must

@@ -10,6 +10,8 @@
  * directory is opened as a start would open it, which repairs what a crash has left, and is not changed otherwise.
  */
 import { writeEtcdLog, writeSnapFile } from "@quorate/etcd-wal";
+import { closeDatabase } from "@quorate/lifecycle/disaster-recovery/database-steps";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import type { StoredLog } from "@quorate/member";
 import { encodeV2Store } from "@quorate/membership";
 import type { DatabaseCut } from "@quorate/mvcc";
@@ -17,8 +19,7 @@ import { type Entry, type Index, index, nextIndex, type Term } from "@quorate/ra
 import { Wal } from "@quorate/wal";
 import { assert, type Disk, type Log } from "@quorate/world";
 import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";
-import { closeDatabase } from "./database-steps.ts";
-import { RefusedError, withSalvageAdvice, withSystemErrors } from "./errors.ts";
+import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import type { ExchangeSummary } from "./import-etcd.ts";
 import { isInUse, retryWhileBusy } from "./stopped-member.ts";
 import type { UnfinishedMember } from "./unfinished-member.ts";

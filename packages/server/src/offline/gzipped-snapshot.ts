@@ -3,8 +3,9 @@ import { closeSync, createReadStream, openSync, readSync, statSync, writeFileSyn
 import { dirname } from "node:path";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { freeBytes } from "../storage/storage-disk.ts";
-import { RefusedError, withFile, withSystemErrors } from "./errors.ts";
+import { withFile, withSystemErrors } from "./errors.ts";
 import { foreignFormatOf, HEAD_BYTES, isGzip } from "./foreign-formats.ts";
 
 const CHUNK_BYTES = 1024 * 1024;

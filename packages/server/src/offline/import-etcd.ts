@@ -16,6 +16,8 @@
 import { existsSync, readdirSync } from "node:fs";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
 import { type EtcdLog, EtcdLogDamagedError, readEtcdLog, readSnapFile, snapFileName } from "@quorate/etcd-wal";
+import { closeDatabase, commitRows, databaseFromSnapshot } from "@quorate/lifecycle/disaster-recovery/database-steps";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { AppliedState, CONF_STATE_KEY, confStateJson, createLog, type World } from "@quorate/member";
 import { ascending, idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
@@ -24,8 +26,7 @@ import { Wal } from "@quorate/wal";
 import { type Disk, type Log, silentLog } from "@quorate/world";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { lockedFiles } from "../world/lock-table.ts";
-import { closeDatabase, commitRows, databaseFromSnapshot } from "./database-steps.ts";
-import { EtcdRunningError, RefusedError, withSystemErrors } from "./errors.ts";
+import { EtcdRunningError, withSystemErrors } from "./errors.ts";
 import { lastUnknownIndex, withoutLegacy } from "./etcd-entries.ts";
 import { retryWhileBusy } from "./stopped-member.ts";
 import { configOfDirectory, machineWorld, unfinishedMember } from "./unfinished-member.ts";

@@ -6,6 +6,7 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { RaftOp } from "@quorate/api";
 import type { MemberPaths } from "@quorate/lifecycle";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { databasesIn } from "@quorate/member";
 import { effectsOf, type MemberFiles } from "@quorate/member/salvage";
 import { Backend, BboltStorage, noLeases, RecordSpan, RecordView, revisionsOf, Store } from "@quorate/mvcc";
@@ -17,7 +18,7 @@ import { filesOf, type SalvagedCopy, salvageCopy } from "../recovery/salvaged-co
 import { DirectoryLockError } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { lockedFiles } from "../world/lock-table.ts";
-import { RefusedError, withSalvageAdvice, withSystemErrors } from "./errors.ts";
+import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import { SnapshotSource } from "./snapshot-source.ts";
 import { isInUse, retryWhileBusy } from "./stopped-member.ts";
 import { machineWorld } from "./unfinished-member.ts";

@@ -18,19 +18,20 @@
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { configuredMember } from "@quorate/lifecycle/bootstrap/discover-cluster";
+import { parseClusterMap } from "@quorate/lifecycle/bootstrap/initial-cluster";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
+import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-member";
 import type { Bootstrap, World } from "@quorate/member";
 import { idText, parseUrls } from "@quorate/membership";
 import type { Log } from "@quorate/world";
-import { configuredMember } from "../bootstrap/discover-cluster.ts";
-import { machineNames } from "../bootstrap/discovery-world.ts";
-import { parseClusterMap } from "../config/bootstrap.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { NodeDisk } from "../world/disk.ts";
+import { machineNames } from "../world/dns.ts";
 import { MachineRandom } from "../world/random.ts";
-import { RefusedError, withFile } from "./errors.ts";
+import { withFile } from "./errors.ts";
 import { gunzipTo, isGzipped } from "./gzipped-snapshot.ts";
-import { buildMember } from "./restored-member.ts";
 import { SnapshotSource } from "./snapshot-source.ts";
 import { UnfinishedMember } from "./unfinished-member.ts";
 

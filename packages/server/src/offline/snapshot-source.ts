@@ -9,6 +9,7 @@ import { closeSync, fstatSync, openSync, readSync, statSync, unlinkSync } from "
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BboltDamagedError, type BboltSource } from "@quorate/bbolt";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import {
   Backend,
   BboltStorage,
@@ -19,7 +20,7 @@ import {
   statusOfSnapshot,
 } from "@quorate/mvcc";
 import { type Log, silentLog } from "@quorate/world";
-import { DigestError, IntegrityError, RefusedError, withFile } from "./errors.ts";
+import { DigestError, IntegrityError, withFile } from "./errors.ts";
 import { foreignFormatOf, HEAD_BYTES } from "./foreign-formats.ts";
 import { gunzipInto, isGzipped } from "./gzipped-snapshot.ts";
 import { withStoppedMember } from "./stopped-member.ts";

@@ -4,6 +4,8 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import type { MemberPaths } from "@quorate/lifecycle";
+import { closeDatabase, commitRows } from "@quorate/lifecycle/disaster-recovery/database-steps";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { compareVersions, parseVersion, VERSIONS, type Version } from "@quorate/membership";
 import type { Storage } from "@quorate/mvcc";
 import { Wal } from "@quorate/wal";
@@ -13,8 +15,7 @@ import { DatabaseDirectories } from "../opening/database-directories.ts";
 import { salvageAdvice } from "../recovery/salvage-advice.ts";
 import { DirectoryLock, DirectoryLockError } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
-import { closeDatabase, commitRows } from "./database-steps.ts";
-import { RefusedError, withSalvageAdvice } from "./errors.ts";
+import { withSalvageAdvice } from "./errors.ts";
 
 interface StoppedMemberOptions {
   /** The data directory. */

@@ -14,6 +14,7 @@
  */
 import { existsSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import type { World } from "@quorate/member";
 import { type Disk, type Log, silentLog } from "@quorate/world";
 import { type Config, configOf } from "../config/config.ts";
@@ -23,7 +24,6 @@ import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { MachineRandom } from "../world/random.ts";
-import { RefusedError } from "./errors.ts";
 
 const NAME = ".unfinished";
 /** The note's name. It holds the path of the renamed log, and the inode number of its directory. */

@@ -9,10 +9,10 @@
  */
 import { open } from "node:fs/promises";
 import type { ServerResponse } from "node:http";
+import { type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { ServiceUrl } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/world";
 import { type HttpResponse, text } from "../http/responses.ts";
-import { type LocalIdentity, requestHeaders } from "./compatibility.ts";
 import type { Dialer } from "./dialer.ts";
 import { OUTGOING_SNAPSHOTS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
 

@@ -12,12 +12,12 @@
 import { createReadStream, createWriteStream } from "node:fs";
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { crc32 } from "node:zlib";
+import { headerOf, idOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot, PeerRequests } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { decodeSnapshot, encodeSnapshot, NO_NODE, type NodeId, type SnapshotMetadata } from "@quorate/raft";
 import { NO_BYTES } from "@quorate/world";
 import { type HttpResponse, text } from "../http/responses.ts";
-import { headerOf, idOf, type LocalIdentity, requestHeaders } from "./compatibility.ts";
 import { OUTGOING_SNAPSHOTS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
 import type { PeerSurroundings } from "./peer-surroundings.ts";
 import { CHECKSUM_TRAILER, FILES_FORMAT } from "./snapshot-sender.ts";

@@ -7,13 +7,13 @@
  */
 import type { Agent, ClientRequest, IncomingMessage, OutgoingHttpHeaders, RequestOptions } from "node:http";
 import { connect, type OnReadOpts, type Socket } from "node:net";
+import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { Timer, Timers } from "@quorate/world";
 import type { Credentials } from "../tls/credentials.ts";
 import { dialMember } from "../tls/dial.ts";
 import { KEEP_ALIVE_MS, keepAlive } from "../world/sockets.ts";
 import { AnswerSocket } from "./answer-socket.ts";
-import { OBSERVER_MARK } from "./compatibility.ts";
 import { DIAL_EXTRA_MS, IDLE_CONNECTION_MS, SMALL_BODY_BYTES, TLS_HANDSHAKE_MS } from "./limits.ts";
 import type { FollowedRequests } from "./peer-hooks.ts";
 

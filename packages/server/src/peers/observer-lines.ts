@@ -9,9 +9,9 @@
  */
 import { rmSync } from "node:fs";
 import type { ClientRequest, IncomingMessage, ServerResponse } from "node:http";
+import { type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { Line, LineOwner, PeerRequests, UpstreamLink } from "@quorate/member";
 import { fetchCheckpoint } from "./checkpoint-transfer.ts";
-import { type LocalIdentity, requestHeaders } from "./compatibility.ts";
 import { readSmallBody, urlsOf } from "./dialer.ts";
 import { MESSAGE_BYTES } from "./limits.ts";
 import { OBSERVE_PATH, type PeerClient } from "./peer-client.ts";

@@ -14,7 +14,9 @@ import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
-import type { LogEnd, SelfReport } from "@quorate/health";
+import type { SelfReport } from "@quorate/health";
+import type { Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
+import { headerOf, idOf, type LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import {
   type AskHash,
   type AskVersions,
@@ -33,7 +35,6 @@ import { decodeMember, idText, type Member, parseUrls, type ServiceUrl } from "@
 import { type Timers, throwIfBroken } from "@quorate/world";
 import type { VoterState } from "../gathering/stop-decision.ts";
 import type { Credentials } from "../tls/credentials.ts";
-import { headerOf, idOf, type LocalIdentity } from "./compatibility.ts";
 import { BEHIND, DATABASE_PATH, databaseHeaders, type SavedDatabase, saveDatabase } from "./database-transfer.ts";
 import { Dialer, readSmallBody } from "./dialer.ts";
 import { furtherIn, LeaseRenewals, RENEWAL_CONNECTIONS, withFurther } from "./lease-renewals.ts";
@@ -51,20 +52,8 @@ export const LEAVE_PATH = "/members/leave";
 export const STOP_STATE_PATH = "/members/stop-state";
 /** An observer opens its line to a member here (observer-lines.ts). */
 export const OBSERVE_PATH = "/members/observe";
-/** A member asks here whether another cluster has taken the place of its own (recovery/lineage.ts). */
+/** A member asks here whether another cluster has taken the place of its own (disaster-recovery/lineage.ts). */
 export const LINEAGE_PATH = "/members/lineage";
-
-/** The answer to that. Ids are hexadecimal. */
-export interface Supersession {
-  readonly clusterId: string;
-  readonly by: "rescue" | "restore";
-  /** Milliseconds since 1970. */
-  readonly atMs: number;
-  /** The id by which the new cluster expects the member that asks; null: it goes on without it. */
-  readonly memberId: string | null;
-  /** After a rescue: the end of the log that was rescued. */
-  readonly upTo?: LogEnd | undefined;
-}
 
 /** Null unless `text` is a {@link Supersession} in JSON. */
 export function supersessionIn(text: string): Supersession | null {

@@ -11,6 +11,7 @@ import {
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
 import { forPeerPort } from "@quorate/health";
+import { headerOf, idOf, incompatibilityOf } from "@quorate/lifecycle/identity/compatibility";
 import { type HashKv, OBSERVERS_MAX, PEER_TEXTS, type PeerRequests, renewInTurn } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
 import { MalformedMessage as MalformedProto } from "@quorate/protobuf";
@@ -18,7 +19,6 @@ import { decodeMessage, MalformedMessage, type Message, type NodeId } from "@quo
 import { type HttpResponse, json, text } from "../http/responses.ts";
 import { UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
 import { CHECKPOINT_PATH, type CheckpointGiver } from "./checkpoint-transfer.ts";
-import { headerOf, idOf, incompatibilityOf } from "./compatibility.ts";
 import { DATABASE_PATH, DatabaseGiver } from "./database-transfer.ts";
 import { readSmallBody } from "./dialer.ts";
 import { furtherIn, withFurther } from "./lease-renewals.ts";

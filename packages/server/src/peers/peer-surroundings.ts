@@ -2,13 +2,14 @@
  * What all parts of one transport share: clock, timers and log, our identity, the dialer, time limits, metrics, and the
  * {@link PeerNews} to which they report what other members send and whether they can be reached.
  */
+
+import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot } from "@quorate/member";
 import { idText, type ServiceUrl } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
 import type { Message, NodeId } from "@quorate/raft";
 import type { Clock, Log, Timers } from "@quorate/world";
 import type { PeerMetrics, PeerSeries } from "../metrics/peer-metrics.ts";
-import type { LocalIdentity } from "./compatibility.ts";
 import type { Dialer } from "./dialer.ts";
 import type { LinkTimeouts } from "./limits.ts";
 

@@ -3,11 +3,11 @@
  * member (yet). Several requests are under way at once, so messages may arrive in another order, which raft allows.
  */
 import type { Agent, ClientRequest } from "node:http";
+import { headerOf, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { ServiceUrl } from "@quorate/membership";
 import { idText } from "@quorate/membership";
 import { encodeMessage, type Message, type NodeId } from "@quorate/raft";
 import type { PeerSeries } from "../metrics/peer-metrics.ts";
-import { headerOf, requestHeaders } from "./compatibility.ts";
 import { readSmallBody } from "./dialer.ts";
 import { PIPELINE_ANSWER_MS, PIPELINE_CONNECTIONS, PIPELINE_QUEUE_MESSAGES } from "./limits.ts";
 import type { PeerStatus, PeerSurroundings, UrlPicker } from "./peer-surroundings.ts";

@@ -14,6 +14,7 @@
 import { createReadStream } from "node:fs";
 import type { ClientRequest } from "node:http";
 import { crc32 } from "node:zlib";
+import { headerOf, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { idText } from "@quorate/membership";
@@ -21,7 +22,6 @@ import { FORMAT, type SnapshotForm } from "@quorate/mvcc";
 import type { Message, NodeId } from "@quorate/raft";
 import type { Timer } from "@quorate/world";
 import type { PeerSeries } from "../metrics/peer-metrics.ts";
-import { headerOf, requestHeaders } from "./compatibility.ts";
 import { readSmallBody } from "./dialer.ts";
 import { encodeFrame } from "./frames.ts";
 import { OUTGOING_SNAPSHOTS, SNAPSHOT_ANSWER_MS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";

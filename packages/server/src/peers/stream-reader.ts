@@ -8,13 +8,13 @@
  * Only status 410 says that we were removed from the cluster. All other refusals may pass.
  */
 import type { ClientRequest, IncomingMessage } from "node:http";
+import { headerOf, requestHeaders, SUPERSEDED_HEADER, servesStreams } from "@quorate/lifecycle/identity/compatibility";
 import type { Counter } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { idText } from "@quorate/membership";
 import { MalformedMessage, type NodeId } from "@quorate/raft";
 import type { Timer } from "@quorate/world";
 import type { AnswerSocket } from "./answer-socket.ts";
-import { headerOf, requestHeaders, SUPERSEDED_HEADER, servesStreams } from "./compatibility.ts";
 import { readSmallBody } from "./dialer.ts";
 import { AppendDecoder, type FrameDecoder, isLinkHeartbeat, MalformedFrame, MessageDecoder } from "./frames.ts";
 import { DIAL_INTERVAL_MS, REMOVED_INTERVAL_MS } from "./limits.ts";

@@ -13,6 +13,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Link } from "@quorate/health";
+import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner, PeerRequests } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
@@ -34,7 +35,6 @@ import { Intervals } from "@quorate/world";
 import type { PeerMetrics } from "../metrics/peer-metrics.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { CheckpointGiver } from "./checkpoint-transfer.ts";
-import type { LocalIdentity } from "./compatibility.ts";
 import { Dialer, urlsOf } from "./dialer.ts";
 import { EncodedEntries } from "./frames.ts";
 import { type LinkTimeouts, linkHeartbeatMs, REMOTES } from "./limits.ts";

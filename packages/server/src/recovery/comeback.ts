@@ -12,16 +12,17 @@
 
 import { hasMajority } from "@quorate/health";
 import type { RejoinCause } from "@quorate/lifecycle";
+import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
+import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { BootstrapError, type World } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import { Authority } from "../authority/authority.ts";
 import { Newcomer } from "../authority/newcomer.ts";
-import { BY_INVITATION } from "../bootstrap/advice.ts";
 import { type Config, electionMsOf } from "../config/config.ts";
 import { PeerClient } from "../peers/peer-client.ts";
 import { Credentials } from "../tls/credentials.ts";
 import { setAside } from "./directories.ts";
-import { type Roster, readRoster } from "./roster.ts";
+import { readRoster } from "./roster.ts";
 import { rescueCommandFor } from "./salvage-advice.ts";
 
 const ANSWER_MS = 2000;

@@ -2,28 +2,27 @@
  * Reads a copy of a cluster's data, to see how far it goes and to begin a new cluster with it: a snapshot file, or the data directory of
  * a member, ours or etcd's. The original is only read.
  *
- *   directory ─▶ copied into a scratch folder ─▶ every entry of its log is applied (whole-log.ts) ─▶ snapshot file
+ *   directory ─▶ copied into a scratch folder ─▶ every entry of its log is applied (wal-replay.ts) ─▶ snapshot file
  */
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { NoTokens } from "@quorate/auth";
+import { type Roster, rosterOf } from "@quorate/lifecycle/directory/roster";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
+import { applyWholeLog, type CopyContents, knownOf } from "@quorate/lifecycle/disaster-recovery/wal-replay";
 import { AppliedState, type World } from "@quorate/member";
 import { BboltStorage } from "@quorate/mvcc";
 import { Wal } from "@quorate/wal";
-import { throwIfBroken } from "@quorate/world";
+import { sleep, throwIfBroken } from "@quorate/world";
 import { backupOf } from "../backups/names.ts";
-import { sleep } from "../bootstrap/discovery-world.ts";
 import { type Config, memberOptionsOf } from "../config/config.ts";
-import { RefusedError } from "../offline/errors.ts";
 import { gunzipTo, isGzipped } from "../offline/gzipped-snapshot.ts";
 import { importEtcd } from "../offline/import-etcd.ts";
 import { SnapshotSource } from "../offline/snapshot-source.ts";
 import { configOfDirectory } from "../offline/unfinished-member.ts";
 import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";
 import { holdDatabase } from "../opening/database-directories.ts";
-import { type Roster, rosterOf } from "./roster.ts";
 import { formatAdvice } from "./salvage-advice.ts";
-import { applyWholeLog, type CopyContents, knownOf } from "./whole-log.ts";
 
 export interface Copy extends CopyContents {
   /** As it was given. */

@@ -1,9 +1,9 @@
 /** Answers the members of a replaced cluster on the peer port. lineage.ts says what they are told. */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { newsFor } from "@quorate/lifecycle/disaster-recovery/lineage";
+import { headerOf, SUPERSEDED_HEADER } from "@quorate/lifecycle/identity/compatibility";
 import type { MemberView } from "@quorate/member";
-import { headerOf, SUPERSEDED_HEADER } from "../peers/compatibility.ts";
 import { LINEAGE_PATH } from "../peers/peer-client.ts";
-import { newsFor } from "./lineage.ts";
 
 /** Answers a request to the peer port if it is by a member of a cluster that was replaced. False: it is not, and has no answer yet. */
 export function answerSuperseded(member: MemberView, request: IncomingMessage, response: ServerResponse): boolean {

@@ -3,8 +3,9 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { encodeRoster, type Roster } from "@quorate/lifecycle/directory/roster";
 import { property } from "@quorate/world/testing";
-import { encodeRoster, type Roster, readRoster, writeRoster } from "./roster.ts";
+import { readRoster, writeRoster } from "./roster.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "quorate-roster-"));
 mkdirSync(join(directory, "member"));

@@ -2,6 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
 import type { MemberPaths } from "@quorate/lifecycle";
+import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { decodeIdentity, type World } from "@quorate/member";
 import {
   type Loss,
@@ -16,7 +17,7 @@ import type { Corruption } from "@quorate/world";
 import { genSaltSync, hashSync } from "bcryptjs";
 import { storageDisk } from "../storage/storage-disk.ts";
 import { type Copy, lastWrittenMs, readSnapshot } from "./copies.ts";
-import { type Roster, readRoster } from "./roster.ts";
+import { readRoster } from "./roster.ts";
 
 export type { Loss };
 

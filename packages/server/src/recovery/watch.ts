@@ -4,14 +4,15 @@
  * If its database is damaged, it also asks the others whether one of them could give it a whole one (mending.ts).
  */
 import type { Interruption } from "@quorate/lifecycle";
+import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/roster";
+import { LineageInquiry } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { type Member, mayStopToMend } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/world";
 import { type PeerClient, supersessionIn } from "../peers/peer-client.ts";
 import { stagedIn, withdraw } from "./directories.ts";
-import { LineageInquiry } from "./lineage.ts";
-import { encodeRoster, rosterOf, writeRoster } from "./roster.ts";
+import { writeRoster } from "./roster.ts";
 
 const LOOK_EVERY_MS = 500;
 

@@ -7,6 +7,8 @@
  *                       ├─▶ Endpoints (/health, /metrics, /debug) ──▶ Member
  *                       └─▶ PeerTransport ◀── entries, votes, snapshots ──▶ Member
  */
+
+import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import {
   type AskHash,
   type Bootstrap,
@@ -36,7 +38,6 @@ import { ServerMetrics } from "../metrics/server-metrics.ts";
 import type { ObserverDuties } from "../observing/duties.ts";
 import { hasObserverNote } from "../observing/note.ts";
 import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } from "../opening/data-directory.ts";
-import type { LocalIdentity } from "../peers/compatibility.ts";
 import { upstreamLinkOf } from "../peers/observer-lines.ts";
 import { askHashOf, askVersionsOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-hooks.ts";
@@ -133,7 +134,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       if (observing !== null) return observing.enter(stored, client, () => bind(true));
       const entered = (await duties?.enter(stored, config.name)) ?? null;
       if (entered !== null) return entered;
-      const { discover } = await import("../bootstrap/discover-cluster.ts");
+      const { discover } = await import("../bootstrap/discover.ts");
       return discover(stored, config, world, client);
     };
     const askSurvivors: FindSurvivors = async (others, membership) => {

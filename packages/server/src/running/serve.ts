@@ -6,8 +6,9 @@
  * Only this file ends the process or writes to its standard streams. Signals that must not end it are ignored from the command's
  * first line on (cli/src/main.ts), before this file is loaded.
  */
+
+import { returnAdvice } from "@quorate/lifecycle/bootstrap/advice";
 import { BrokenInvariant } from "@quorate/world";
-import { returnAdvice } from "../bootstrap/advice.ts";
 import type { Config } from "../config/config.ts";
 import { flagList, USAGE, versionText } from "../config/help.ts";
 import { configFrom, findSettings, parseArguments } from "../config/read-config.ts";

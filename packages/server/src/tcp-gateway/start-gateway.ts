@@ -3,9 +3,9 @@
  * has no state, so a signal simply ends it. The package `gateway` is something else: a member's HTTP API.
  */
 import { networkInterfaces } from "node:os";
-import { machineNames } from "../bootstrap/discovery-world.ts";
 import { ZapLog } from "../log/zap-log.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
+import { machineNames } from "../world/dns.ts";
 import { descriptorLimit } from "../world/process-figures.ts";
 import { MachineRandom } from "../world/random.ts";
 import { ServiceManager } from "../world/service-manager.ts";

@@ -2,6 +2,8 @@
  * A member's end of the simulated network, in place of the transport over sockets. As there, a removed member that sends something is
  * told that it was removed, and messages for an unknown member are dropped.
  */
+
+import { incompatibilityOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "@quorate/member/testing";
 import { VERSIONS } from "@quorate/membership";
 import {
@@ -14,7 +16,6 @@ import {
   ProposalDropped,
   UnknownPeer,
 } from "@quorate/raft";
-import { incompatibilityOf, type LocalIdentity, requestHeaders } from "@quorate/server/compatibility";
 import { silentLog } from "@quorate/world";
 import type { SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";

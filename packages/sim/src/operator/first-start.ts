@@ -2,9 +2,11 @@
  * Lets a machine without a log find out who it is by the server's own discovery (server/src/bootstrap), whose questions the running
  * members answer over the simulated network. It is also the oracle that a member which has run does not begin again without its data.
  */
+
+import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/discover-cluster";
+import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-world";
 import { BootstrapError, type LogIdentity } from "@quorate/member";
 import type { Bootstrap, PeerRequests } from "@quorate/member/testing";
-import { type DiscoveryWorld, discoverAgain, discoverCluster } from "@quorate/server/bootstrap";
 import { silentLog } from "@quorate/world";
 import type { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";

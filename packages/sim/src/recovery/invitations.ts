@@ -1,11 +1,13 @@
 /**
  * Machines that ask to be let in by an invitation, and the oracle that a code is good once and only until it ends. The server's own
- * Reception answers them, at any member. Several machines have each code, as when somebody pastes it twice. They ask again and again,
+ * JoinService answers them, at any member. Several machines have each code, as when somebody pastes it twice. They ask again and again,
  * also after a refusal and after the code has ended. Certificates play no part here: every member has the secret that proves a code.
  *
  *   code ─▶ "place" at any member ─▶ a learner, whose machine operator/machines.ts starts ─▶ "vote" ─▶ a voter
  */
-import { encodeInvitation, hostOf, type JoinAnswer, Reception } from "@quorate/server/testing";
+
+import { hostOf, type JoinAnswer, JoinService } from "@quorate/lifecycle/join/join-service";
+import { encodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { silentLog } from "@quorate/world";
 import type { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
@@ -71,7 +73,7 @@ export class Invitations {
     const fields = { memberId, replaces: 0n, untilMs, authority: Buffer.alloc(16), peers: [`${at.name}:2380`] };
     const number = this.#invitations.length + 1;
     const holders = [operator.newName(), operator.newName()];
-    const code = encodeInvitation(fields, SECRET);
+    const code = encodeJoinToken(fields, SECRET);
     const invitation = { number, code, memberId, untilMs, holders, admitted: null, wasAskedInTime: false };
     this.#invitations.push(invitation);
     world.coverage.reach("an invitation is made");
@@ -86,7 +88,7 @@ export class Invitations {
     invitation.wasAskedInTime ||= process.wallMs() <= invitation.untilMs;
     world.trace.line(name, () => `asks ${at.name} for a ${wants}, with invitation ${invitation.number}`);
     world.time.wantMicrotasks();
-    this.#receptionAt(at)
+    this.#joinServiceAt(at)
       .answer({ code: invitation.code, peerUrl: peerUrlOf(name), wants })
       .then((answer) => process.deliver(() => this.#judge(at, name, invitation, answer)))
       .catch((cause) => world.verdict.broken("no-failure", "a newcomer is answered", `${cause}`, { cause }));
@@ -110,10 +112,10 @@ export class Invitations {
     if (!isListed) throw this.#broken("a machine that is given a place is a member", invitation, `has let in ${name}`);
   }
 
-  /** A reception keeps nothing between two questions. */
-  #receptionAt({ member, process }: SimNode): Reception {
+  /** A join service keeps nothing between two questions. */
+  #joinServiceAt({ member, process }: SimNode): JoinService {
     const { time, scenario } = this.#cluster.world;
-    // The reception is an asynchronous function, which goes on in the microtasks after an event.
+    // The join service is an asynchronous function, which goes on in the microtasks after an event.
     const thenGoOn =
       <Outcome>(done: (outcome: Outcome) => void) =>
       (outcome: Outcome): void => {
@@ -126,15 +128,14 @@ export class Invitations {
     };
     // A newcomer answers that it has not started yet.
     const notStarted = { kind: "unreachable", message: "has not started", isStranger: true } as const;
-    return new Reception({
+    return new JoinService({
       authority: {
         hasKey: true,
         invitationSecret: SECRET,
         certificatePem: "",
-        invite: absent,
         certify: absent,
-        certifyObserver: absent,
       },
+      admitObserver: absent,
       host: {
         ...host,
         add: (added, done) => host.add(added, thenGoOn(done)),

@@ -1,6 +1,6 @@
 /**
  * The members of a cluster that a rescue has replaced. The lost ones come back, and may be a majority. Each asks and is answered by the
- * server's own code (recovery/lineage.ts); this file does what the running server does around that, and carries the questions.
+ * server's own code (disaster-recovery/lineage.ts); this file does what the running server does around that, and carries the questions.
  *
  *   starts ─▶ ready ─▶ asks once more ─▶ open to clients          told at any time ─┬─ it is expected ─▶ starts in the new cluster
  *      └─ asks twice a second                                                       └─ it is not ──────▶ ends for good
@@ -9,8 +9,8 @@
  * or that one was down or too slow when it was asked. The product promises no more (docs/decisions/0011-recovery-makes-a-new-cluster.md).
  */
 import type { Superseded } from "@quorate/lifecycle";
+import { LineageInquiry, newsFor, type Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { idText } from "@quorate/membership";
-import { LineageInquiry, newsFor, type Supersession } from "@quorate/server/testing";
 import type { Actor, Awaited } from "../actor.ts";
 import { probe } from "../clients/probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";

@@ -7,7 +7,7 @@
  * The operator here stands in for the command, which asks members over sockets: it chooses the survivor and the first revision.
  */
 import { compareEnds } from "@quorate/health";
-import { newCluster } from "@quorate/server/testing";
+import { newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import { isSameKey, type KeyEvent, type KeyState } from "../oracles/ledger.ts";

@@ -1,8 +1,10 @@
 /** The machine on which the operator's tools work. It runs no member. Its disk takes time, and loses what was not synced. */
+
+import { buildMember, type Contents } from "@quorate/lifecycle/disaster-recovery/restored-member";
+import { applyWholeLog, type CopyContents } from "@quorate/lifecycle/disaster-recovery/wal-replay";
 import { type Bootstrap, type MemberOptions, openMember, type World as ToolWorld } from "@quorate/member";
 import { MEMBER_DIRECTORY, SimulatedMachine } from "@quorate/member/testing";
 import { inOneThread } from "@quorate/mvcc";
-import { applyWholeLog, buildMember, type Contents, type CopyContents } from "@quorate/server/testing";
 import type { SimDisk } from "@quorate/wal/testing";
 import { SimProcess } from "../cluster/process.ts";
 import type { Dice } from "../world/chance.ts";

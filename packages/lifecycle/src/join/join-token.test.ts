@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { property } from "@quorate/world/testing";
-import { BadInvitation, decodeInvitation, encodeInvitation, type Invitation, isGenuine } from "./invitation.ts";
+import { BadJoinToken, decodeJoinToken, encodeJoinToken, isGenuine, type JoinToken } from "./join-token.ts";
 
 const SECRET = randomBytes(32);
-const INVITATION: Invitation = {
+const INVITATION: JoinToken = {
   memberId: 0xdead_beef_0000_0001n,
   replaces: 0xfeedn,
   untilMs: Date.UTC(2100, 0, 1),
@@ -14,22 +14,22 @@ const INVITATION: Invitation = {
 };
 
 test("an invitation says what it was made of, also when it was pasted with blanks, line ends and quotes", () => {
-  const code = encodeInvitation(INVITATION, SECRET);
+  const code = encodeJoinToken(INVITATION, SECRET);
   assert.match(code, /^q1-[\w-]+$/);
   const wrapped = ` "${code.slice(0, 40)}\r\n  ${code.slice(40)}"\n`;
   const typographic = `\u201c${code.slice(0, 9)}\u200b${code.slice(9)}\u201d.`;
   for (const text of [code, wrapped, typographic, `quorate serve --join ${code}`])
-    assert.deepEqual(decodeInvitation(text), INVITATION);
+    assert.deepEqual(decodeJoinToken(text), INVITATION);
   assert.ok(isGenuine(code, SECRET));
 });
 
 test("no more than three members are named, so that the code stays short", () => {
   const peers = ["a:1", "b:2", "c:3", "d:4"];
-  assert.deepEqual(decodeInvitation(encodeInvitation({ ...INVITATION, peers }, SECRET)).peers, peers.slice(0, 3));
+  assert.deepEqual(decodeJoinToken(encodeJoinToken({ ...INVITATION, peers }, SECRET)).peers, peers.slice(0, 3));
 });
 
 test("whatever is changed, missing or added, the code is not genuine any more", () => {
-  const code = encodeInvitation(INVITATION, SECRET);
+  const code = encodeJoinToken(INVITATION, SECRET);
   const bytes = Buffer.from(code.slice(3), "base64url");
   const codeOf = (changed: Buffer): string => `q1-${changed.toString("base64url")}`;
   for (let i = 0; i < bytes.length; i++) {
@@ -45,16 +45,16 @@ test("whatever is changed, missing or added, the code is not genuine any more", 
 });
 
 test("what is no invitation, or only a part of one, is refused with a sentence that helps", () => {
-  const code = encodeInvitation(INVITATION, SECRET);
+  const code = encodeJoinToken(INVITATION, SECRET);
   for (const text of ["", "7KQ2", "https://10.0.0.1"]) {
-    assert.throws(() => decodeInvitation(text), /begins with q1-; "quorate cluster invite" prints one/);
+    assert.throws(() => decodeJoinToken(text), /begins with q1-; "quorate cluster invite" prints one/);
   }
   for (let length = 3; length < code.length - 1; length++) {
     try {
       // Cut between two addresses it still names one member, and the proof tells.
-      assert.equal(decodeInvitation(code.slice(0, length)).peers.length, 1);
+      assert.equal(decodeJoinToken(code.slice(0, length)).peers.length, 1);
     } catch (error) {
-      assert.ok(error instanceof BadInvitation, `${length} characters: ${error}`);
+      assert.ok(error instanceof BadJoinToken, `${length} characters: ${error}`);
     }
   }
 });
@@ -62,19 +62,19 @@ test("what is no invitation, or only a part of one, is refused with a sentence t
 property("any invitation is read as it was made, and a changed one is genuine only if it says the same", (round) => {
   for (const chance of round.cases(400)) {
     const secret = chance.bytes(32);
-    const invitation: Invitation = {
+    const invitation: JoinToken = {
       memberId: chance.bytes(8).readBigUInt64BE(),
       replaces: chance.bytes(8).readBigUInt64BE(),
       untilMs: chance.below(2 ** 32) * 1000,
       authority: chance.bytes(16),
       peers: chance.list(1 + chance.below(3), () => `${chance.pick(["a", "[::1]", "q1-b.c"])}:${chance.below(65_536)}`),
     };
-    const code = encodeInvitation(invitation, secret);
-    assert.deepEqual([decodeInvitation(code), isGenuine(code, secret)], [invitation, true]);
+    const code = encodeJoinToken(invitation, secret);
+    assert.deepEqual([decodeJoinToken(code), isGenuine(code, secret)], [invitation, true]);
     const changed = chance.oneIn(2)
       ? chance.mutatedText(code)
       : `q1-${chance.mutated(Buffer.from(code.slice(3), "base64url")).toString("base64url")}`;
-    const read = round.attempt(() => decodeInvitation(changed), BadInvitation);
+    const read = round.attempt(() => decodeJoinToken(changed), BadJoinToken);
     if (isGenuine(changed, secret)) assert.deepEqual(read, invitation);
   }
 });

@@ -13,9 +13,9 @@
 import { DiscoveryError } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { Log, Timers } from "@quorate/world";
-import { type ClusterMember, parseClusterMap } from "../config/bootstrap.ts";
-import { HIDDEN } from "../log/zap-log.ts";
-import { type Registry, type RegistryRow, sleep } from "./discovery-world.ts";
+import { HIDDEN, sleep } from "@quorate/world";
+import type { Registry, RegistryRow } from "./discovery-world.ts";
+import { type ClusterMember, parseClusterMap } from "./initial-cluster.ts";
 
 const PREFIX = "/_etcd/registry";
 /** Tries wait 2, 4, 8 … seconds, up to 2 to the power of this. */

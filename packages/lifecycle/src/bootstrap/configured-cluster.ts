@@ -1,32 +1,25 @@
 /** The configured members of a cluster, and the checks that a new cluster and a running one have in common. */
 
-import { isIP, isIPv6 } from "node:net";
+import { isIP } from "node:net";
 import { BootstrapError } from "@quorate/member";
 import { idText, type Member, parseUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/world";
-import { type ClusterMember, formatClusterMap, hasDuplicateUrl } from "../config/bootstrap.ts";
-import type { Config } from "../config/config.ts";
+import { sleep } from "@quorate/world";
 import { replaceAdvice } from "./advice.ts";
-import { type DiscoveryWorld, type MemberList, type NameService, sleep } from "./discovery-world.ts";
+import type { DiscoveryWorld, MemberList, NameService } from "./discovery-world.ts";
+import { type BootstrapConfig, type ClusterMember, formatClusterMap, hasDuplicateUrl } from "./initial-cluster.ts";
 
 /** How long a member may take to list the members if a start can do without its answer. */
 const LIST_TIMEOUT_MS = 1_000;
 
 /** The part of the configuration that says who the members are and how to find them. */
-export type ClusterConfig = Pick<
-  Config,
-  | "name"
-  | "advertisePeerUrls"
-  | "initialCluster"
-  | "initialClusterState"
-  | "initialClusterToken"
-  | "discoverySrv"
-  | "discoverySrvName"
-  | "discovery"
-  | "maxLearners"
-  | "heartbeatMs"
-  | "electionTicks"
->;
+export interface ClusterConfig extends BootstrapConfig {
+  readonly name: string;
+  readonly advertisePeerUrls: readonly string[];
+  readonly maxLearners: number;
+  readonly heartbeatMs: number;
+  readonly electionTicks: number;
+}
 
 /** This member in the list. Throws {@link BootstrapError} if the list does not have it. */
 export function ownMember(config: Pick<ClusterConfig, "name">, cluster: readonly ClusterMember[]): ClusterMember {
@@ -147,7 +140,7 @@ export class UrlComparison {
     for (;;) {
       const outcome = await this.#lookUp(url.host);
       if (!(outcome instanceof Error)) {
-        const address = `${isIPv6(outcome) ? `[${outcome}]` : outcome}:${url.port}`;
+        const address = `${isIP(outcome) === 6 ? `[${outcome}]` : outcome}:${url.port}`;
         this.#options.log.info("resolved URL Host", { url: text, host: url.host, "resolved-addr": address });
         return normalized(`${url.scheme}://${address}`);
       }
@@ -196,7 +189,7 @@ export function preferred(addresses: readonly string[]): string {
 /** The URL with an IPv6 address in its usual spelling; other URLs stay as they are. */
 function normalized(text: string): string {
   const url = parsed(text);
-  if (url === null || !isIPv6(url.host) || url.host.includes("%")) return text;
+  if (url === null || isIP(url.host) !== 6 || url.host.includes("%")) return text;
   return `${url.scheme}://${new URL(`http://[${url.host}]/`).hostname}:${url.port}`;
 }
 

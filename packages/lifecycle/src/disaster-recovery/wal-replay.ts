@@ -9,9 +9,9 @@ import type { LogEnd } from "@quorate/health";
 import { type AppliedState, Member, type MemberOptions, type MemberParts, type PeerNetwork } from "@quorate/member";
 import { EMPTY_HARD_STATE } from "@quorate/raft";
 import { assert } from "@quorate/world";
-import { closeDatabase } from "../offline/database-steps.ts";
+import { type Roster, rosterOf } from "../directory/roster.ts";
+import { closeDatabase } from "./database-steps.ts";
 import { storedLineage } from "./lineage.ts";
-import { type Roster, rosterOf } from "./roster.ts";
 
 /** What a copy of a cluster's data holds. */
 export interface CopyContents {

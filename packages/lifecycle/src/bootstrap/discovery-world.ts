@@ -2,10 +2,9 @@
  * The outside as discovery sees it, real or in a test: other members, DNS, and the cluster that v3 discovery keeps its keys in.
  */
 
-import { lookup, resolveSrv } from "node:dns/promises";
 import type { Member } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/world";
-import type { DiscoveryConfig } from "../config/bootstrap.ts";
+import type { DiscoveryConfig } from "./initial-cluster.ts";
 
 export interface DiscoveryWorld {
   readonly peers: PeerQueries;
@@ -77,21 +76,3 @@ export interface RegistryWatch {
   next(): Promise<readonly RegistryRow[]>;
   cancel(): void;
 }
-
-export function sleep(timers: Timers, delayMs: number): Promise<void> {
-  return new Promise((resolve) => timers.after(delayMs, resolve));
-}
-
-/** DNS through this machine's resolver. */
-export const machineNames: NameService = {
-  async services(name) {
-    const records = await resolveSrv(name);
-    return records
-      .sort((a, b) => a.priority - b.priority || b.weight - a.weight)
-      .map(({ name, port, priority, weight }) => ({ target: name, port, priority, weight }));
-  },
-  async addresses(host) {
-    const found = await lookup(host, { all: true, order: "ipv4first" });
-    return found.map((each) => each.address);
-  },
-};

@@ -4,7 +4,7 @@
  * word.
  */
 import { idText, type Member } from "@quorate/membership";
-import type { ClusterMember } from "../config/bootstrap.ts";
+import type { ClusterMember } from "./initial-cluster.ts";
 
 /** The way into a cluster with an authority of its own, whatever has happened to a machine. */
 export const BY_INVITATION =

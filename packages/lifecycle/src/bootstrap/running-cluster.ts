@@ -5,7 +5,6 @@
 
 import { type Bootstrap, BootstrapError } from "@quorate/member";
 import { idText, type Member, mayJoin, parseVersion, VERSIONS } from "@quorate/membership";
-import type { ClusterMember } from "../config/bootstrap.ts";
 import { addAdvice } from "./advice.ts";
 import {
   type ClusterConfig,
@@ -18,6 +17,7 @@ import {
   UrlComparison,
 } from "./configured-cluster.ts";
 import type { DiscoveryWorld } from "./discovery-world.ts";
+import type { ClusterMember } from "./initial-cluster.ts";
 
 /** How long a member may take to list the members. */
 const MEMBERS_TIMEOUT_MS = 10_000;

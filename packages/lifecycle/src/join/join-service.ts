@@ -1,6 +1,6 @@
 /**
  * Lets new members in. They have no certificate yet, so they are heard on the peer port before the check for one, and may say nothing
- * but POST /join with their invitation (invitation.ts). A newcomer asks three things, one after the other, each as often as it likes:
+ * but POST /join with their invitation (join-token.ts). A newcomer asks three things, one after the other, each as often as it likes:
  *
  *   "certificate"  signs its key                        ── it can bind its ports and speak to members
  *   "place"        adds it as a learner                 ── the leader sends it the data
@@ -10,35 +10,25 @@
  *
  * Before it has a place nothing has changed, so whatever is wrong with it is said before.
  *
- * An observer asks for a certificate and nothing else (observer-admission.ts).
- *
- * With --join-secret a machine may also greet (gathering/greeting.ts), and is given an invitation in return.
+ * An observer asks for a certificate and nothing else (server/src/authority/observer-admission.ts).
  */
-import { createPublicKey } from "node:crypto";
-import type { IncomingMessage, ServerResponse } from "node:http";
+import { createPublicKey, type KeyObject } from "node:crypto";
 import { isIP } from "node:net";
-import type { TLSSocket } from "node:tls";
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { Change } from "@quorate/health";
 import { Reconfiguration, type Reshaped, type Member as RunningMember, reshape } from "@quorate/member";
 import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
 import { type Clock, type Log, throwIfBroken } from "@quorate/world";
 import { BY_INVITATION } from "../bootstrap/advice.ts";
-import type { Greetings, Standing } from "../gathering/greeting.ts";
-import { MemberRequests } from "../http/member-requests.ts";
-import { readSmallBody } from "../peers/dialer.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
-import type { Authority } from "./authority.ts";
 import {
   clockProblem,
-  decodeInvitation,
+  decodeJoinToken,
   endedText,
   FOR_OBSERVERS,
   isGenuine,
   NOT_GENUINE,
   peerOf,
-} from "./invitation.ts";
-import { admitObserver, type ObserverAnswer, type ObserverRequest, observerRequestOf } from "./observer-admission.ts";
+} from "./join-token.ts";
 
 export interface JoinRequest {
   readonly code: string;
@@ -50,6 +40,23 @@ export interface JoinRequest {
   /** For "certificate": the newcomer's clock, in milliseconds since 1970. */
   readonly nowMs?: number;
 }
+
+export interface ObserverRequest {
+  readonly wants: "observer";
+  /** The addresses and names at which clients reach it. */
+  readonly hosts: readonly string[];
+  /** Its clock, in milliseconds since 1970. */
+  readonly nowMs: number;
+  /** `publicKey` is SPKI and `certificate` X.509, both as PEM; `signature` is {@link signatureOf} the hosts. */
+  readonly proof:
+    | { readonly code: string; readonly publicKey: string }
+    | { readonly certificate: string; readonly signature: string };
+}
+
+export type ObserverAnswer =
+  /** PEM; the observer's certificate is followed by the authority's. */
+  | { readonly kind: "observer"; readonly certificate: string; readonly authority: string }
+  | { readonly kind: "refused"; readonly why: string };
 
 export type JoinAnswer =
   /** PEM; the newcomer's certificate is followed by the authority's. */
@@ -65,8 +72,8 @@ export type JoinAnswer =
   /** For people, one sentence. Asking again is of no use. */
   | { readonly kind: "refused"; readonly why: string; readonly isRemoved?: boolean };
 
-/** What the reception needs of its member. */
-export interface Host {
+/** What the join service needs of its member. */
+export interface JoinHost {
   readonly clusterId: bigint;
   /** "not_decided": none yet. */
   clusterVersion(): string;
@@ -79,7 +86,7 @@ export interface Host {
   reshape(change: Change, done: (outcome: Reshaped) => void): void;
 }
 
-export function hostOf(member: RunningMember): Host {
+export function hostOf(member: RunningMember): JoinHost {
   const reconfiguration = new Reconfiguration(member);
   return {
     clusterId: member.state.membership.clusterId,
@@ -96,80 +103,54 @@ export function hostOf(member: RunningMember): Host {
   };
 }
 
-interface ReceptionOptions {
-  readonly authority: Pick<
-    Authority,
-    "hasKey" | "invitationSecret" | "invite" | "certify" | "certifyObserver" | "certificatePem"
-  >;
-  readonly host: Host;
-  readonly client: Pick<PeerClient, "members">;
+export interface JoinServiceOptions {
+  /** The cluster's CA. */
+  readonly authority: {
+    /** Whether this member has the CA's private key. Without it, the rest is not used. */
+    readonly hasKey: boolean;
+    readonly invitationSecret: Buffer;
+    readonly certificatePem: string;
+    /** Returns a member's certificate, followed by the CA's, as PEM. */
+    certify(publicKey: KeyObject, host: string, clock: Clock, names?: readonly string[]): string;
+  };
+  readonly admitObserver: (asked: ObserverRequest) => ObserverAnswer;
+  readonly host: JoinHost;
+  readonly client: {
+    /** GET /members. `isStranger`: something has answered, but not with a list of members. Never rejects. */
+    members(
+      urls: readonly string[],
+      limitMs: number,
+    ): Promise<
+      | { readonly kind: "answered" }
+      | { readonly kind: "unreachable"; readonly message: string; readonly isStranger?: boolean }
+    >;
+  };
   readonly clock: Clock;
   readonly log: Log;
   /** What members' certificates are good for besides their addresses. Default: nothing. */
   readonly names?: readonly string[];
-  /** Default: nobody is greeted. */
-  readonly greetings?: Greetings | null;
   /** False while the member starts, when it may know its cluster as it was long ago. Default: true. */
   readonly isServing?: () => boolean;
 }
 
-const SILENCE_MS = 5_000;
-const HEAD_MS = 5_000;
 const REACH_MS = 3_000;
-const INVITED_FOR_MS = 24 * 60 * 60_000;
 const NO_MAJORITY =
   'most members have to be connected for 5 seconds; if most are gone for good, "quorate cluster rescue" goes on without them';
 
-export class Reception {
-  readonly #options: ReceptionOptions;
-  readonly #http: MemberRequests;
+export class JoinService {
+  readonly #options: JoinServiceOptions;
 
-  constructor(options: ReceptionOptions) {
+  constructor(options: JoinServiceOptions) {
     this.#options = options;
-    this.#http = new MemberRequests({ raw: (request, response) => this.#serve(request, response) }, null, HEAD_MS);
-  }
-
-  /** Takes over a connection that has shown no certificate. */
-  accept(socket: TLSSocket): void {
-    this.#http.accept(socket, socket, Buffer.alloc(0));
-  }
-
-  #serve(request: IncomingMessage, response: ServerResponse): void {
-    const respond = (status: number, body: string): void => {
-      response.writeHead(status, { "content-type": "application/json", connection: "close" }).end(body);
-    };
-    request.on("error", () => {});
-    response.on("error", () => {});
-    const { greetings = null } = this.#options;
-    if (greetings !== null && request.url !== "/join")
-      return greetings.answer(request, response, (id) => this.#standing(id));
-    if (request.method !== "POST" || request.url !== "/join") return respond(403, "");
-    readSmallBody(request, { silenceMs: SILENCE_MS }, (body) => {
-      const asked = body === null ? null : joinRequestIn(body.toString("utf8"));
-      if (asked === null) return respond(400, "");
-      void this.answer(asked).then((answer) => respond(200, JSON.stringify(answer)));
-    });
-  }
-
-  #standing(asker: bigint): Standing {
-    const { host, authority, clock, isServing } = this.#options;
-    const voters = host.members().filter(({ id, isLearner }) => !isLearner && host.isConnected(id));
-    const urls = voters.flatMap(({ peerUrls }) => peerUrls);
-    const canInvite = isServing?.() !== false && authority.hasKey && host.leader() !== 0n && urls.length > 0;
-    return {
-      kind: "cluster",
-      invitation: canInvite ? authority.invite(urls, clock.wallMs() + INVITED_FOR_MS) : null,
-      hasRemoved: host.isRemoved(asker),
-    };
   }
 
   async answer(asked: JoinRequest | ObserverRequest): Promise<JoinAnswer> {
     const { host, authority, clock, log } = this.#options;
     if (this.#options.isServing?.() === false) return { kind: "later", why: "the member that was asked is starting" };
     if (!authority.hasKey) return this.#elsewhere((member) => !member.isLearner);
-    if (asked.wants === "observer") return admitObserver(asked, this.#options);
+    if (asked.wants === "observer") return this.#options.admitObserver(asked);
     if (!isGenuine(asked.code, authority.invitationSecret)) return refused(NOT_GENUINE);
-    const { memberId, replaces, untilMs } = decodeInvitation(asked.code);
+    const { memberId, replaces, untilMs } = decodeJoinToken(asked.code);
     if (memberId === FOR_OBSERVERS) {
       return refused(`this invitation is for observers: add --observer, or for a member that votes ${BY_INVITATION}`);
     }
@@ -277,26 +258,4 @@ function refused(why: string): JoinAnswer {
 
 function usedBy({ peerUrls }: Member): JoinAnswer {
   return refused(`the invitation was used by the member at ${peerUrls.join()}; make one for each`);
-}
-
-const WANTS: readonly unknown[] = ["certificate", "place", "vote"];
-
-/** Null if the text is no request. */
-function joinRequestIn(text: string): JoinRequest | ObserverRequest | null {
-  try {
-    const fields = JSON.parse(text) as Record<string, unknown>;
-    const { code, peerUrl, wants, publicKey, nowMs } = fields;
-    if (wants === "observer") return observerRequestOf(fields);
-    const isWhole = typeof code === "string" && typeof peerUrl === "string" && WANTS.includes(wants);
-    if (!isWhole || (publicKey !== undefined && typeof publicKey !== "string")) return null;
-    return {
-      code,
-      peerUrl: parseUrl(peerUrl).text,
-      wants: wants as JoinRequest["wants"],
-      ...(publicKey === undefined ? {} : { publicKey }),
-      ...(typeof nowMs === "number" ? { nowMs } : {}),
-    };
-  } catch {
-    return null;
-  }
 }

@@ -9,12 +9,23 @@
  * The record is a row of the table "cluster", which nobody else reads. So it travels in snapshots to every later member, and needs no
  * entry in the log. It counts only in the cluster that it names: a backup may be restored with any ids, those of the old cluster too.
  */
-import { compareEnds } from "@quorate/health";
-import type { Superseded } from "@quorate/lifecycle";
+import { compareEnds, type LogEnd } from "@quorate/health";
 import type { Member, MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
-import type { PeerClient, Supersession } from "../peers/peer-client.ts";
+import type { Superseded } from "../supervisor/actions.ts";
+
+/** What a member of a new cluster answers a member of the cluster that it replaces. Ids are hexadecimal. */
+export interface Supersession {
+  readonly clusterId: string;
+  readonly by: "rescue" | "restore";
+  /** Milliseconds since 1970. */
+  readonly atMs: number;
+  /** The id by which the new cluster expects the member that asks; null: it goes on without it. */
+  readonly memberId: string | null;
+  /** After a rescue: the end of the log that was rescued. */
+  readonly upTo?: LogEnd | undefined;
+}
 
 /** Ids are hexadecimal. */
 export interface Lineage extends Omit<Supersession, "memberId"> {
@@ -59,7 +70,15 @@ export function newsFor(member: MemberView, clusterId: string, memberId: string)
 
 interface LineageInquiryOptions {
   readonly member: Member;
-  readonly client: Pick<PeerClient, "supersession">;
+  readonly client: {
+    /** GET /members/lineage, as the member `memberId` of the cluster `clusterId`. Never rejects. */
+    supersession(
+      urls: readonly string[],
+      clusterId: bigint,
+      memberId: bigint,
+      limitMs: number,
+    ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | { readonly kind: "unreachable" }>;
+  };
   /** May be called more than once. */
   readonly replaced: (news: Superseded) => void;
 }

@@ -3,9 +3,11 @@
  * talk. Names, and the order of the checks, are etcd's. An etcd member ends when it reads a malformed
  * version; here that is an incompatible one.
  */
-import type { IncomingHttpHeaders } from "node:http";
 import { idText } from "@quorate/membership";
 import type { Log } from "@quorate/world";
+
+/** By their names in lower case. */
+type ReceivedHeaders = Readonly<Record<string, string | string[] | undefined>>;
 
 export interface LocalIdentity {
   readonly memberId: bigint;
@@ -42,11 +44,7 @@ export function requestHeaders(local: LocalIdentity): Record<string, string> {
 }
 
 /** Why the sender of a request and we may not talk, which is logged as well; null if we may. */
-export function incompatibilityOf(
-  local: LocalIdentity,
-  headers: IncomingHttpHeaders,
-  log: Log,
-): Incompatibility | null {
+export function incompatibilityOf(local: LocalIdentity, headers: ReceivedHeaders, log: Log): Incompatibility | null {
   const server = headerOf(headers, "x-server-version") || OLDEST_VERSION;
   const minCluster = headerOf(headers, "x-min-cluster-version") || OLDEST_VERSION;
   const clusterId = headerOf(headers, "x-etcd-cluster-id");
@@ -74,12 +72,12 @@ export function incompatibilityOf(
 }
 
 /** Whether the member that answered our dial can serve streams; all but the oldest etcd versions can. */
-export function servesStreams(headers: IncomingHttpHeaders): boolean {
+export function servesStreams(headers: ReceivedHeaders): boolean {
   return minorOf(headerOf(headers, "x-server-version") || OLDEST_VERSION) >= minorOf("2.1.0");
 }
 
 /** The first value of a header, "" if it is absent. */
-export function headerOf(headers: IncomingHttpHeaders, name: string): string {
+export function headerOf(headers: ReceivedHeaders, name: string): string {
   const value = headers[name];
   return (Array.isArray(value) ? value[0] : value) ?? "";
 }

@@ -16,12 +16,9 @@
  * The next start then has a log that says who the member is, with every vote that it has given, so nothing is forgotten, and it
  * goes on. It only asks again who the others are. Not before its log has entries does a member let the cluster know that it runs.
  */
-import { type Bootstrap, BootstrapError, type LogIdentity, type World } from "@quorate/member";
+import { type Bootstrap, BootstrapError, type LogIdentity } from "@quorate/member";
 import { clusterIdOf, type Member, memberIdOf } from "@quorate/membership";
 import { assert } from "@quorate/world";
-import { type ClusterMember, formatClusterMap, parseClusterMap } from "../config/bootstrap.ts";
-import type { Config } from "../config/config.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
 import {
   type ClusterConfig,
   checkDuplicates,
@@ -33,55 +30,11 @@ import {
   UrlComparison,
   type UrlComparisonOptions,
 } from "./configured-cluster.ts";
-import { type DiscoveryWorld, type MemberList, machineNames } from "./discovery-world.ts";
+import type { DiscoveryWorld, MemberList } from "./discovery-world.ts";
 import { discoverByDns } from "./dns-discovery.ts";
-import { openRegistry } from "./etcd-registry.ts";
+import { type ClusterMember, formatClusterMap, parseClusterMap } from "./initial-cluster.ts";
 import { joinRegistry } from "./registry-discovery.ts";
 import { joinCluster } from "./running-cluster.ts";
-
-export type { DiscoveryWorld };
-
-/** Finds out, while the log has no entries, who the others are; and which member this is, unless the log is there and says so. */
-export function discover(
-  stored: LogIdentity | null,
-  config: Config,
-  world: World,
-  client: PeerClient,
-): Promise<Bootstrap> {
-  const outside = discoveryWorldOf(world, client);
-  return stored === null ? discoverCluster(config, outside) : discoverAgain(stored, config, outside);
-}
-
-export function discoveryWorldOf(world: World, client: PeerClient): DiscoveryWorld {
-  return {
-    peers: peerQueriesOf(client),
-    names: machineNames,
-    openRegistry: (discovery) => openRegistry(discovery, world),
-    clock: world.clock,
-    timers: world.timers,
-    log: world.log,
-  };
-}
-
-function peerQueriesOf(client: PeerClient): DiscoveryWorld["peers"] {
-  return {
-    members: async (url, limitMs) => {
-      const answer = await client.members([url], limitMs);
-      if (answer.kind === "unreachable") throw new Error(answer.message);
-      return answer;
-    },
-    version: async (url, limitMs) => {
-      const answer = await client.version([url], limitMs);
-      if (answer.kind === "unreachable") throw new Error(answer.message);
-      return { server: answer.server, cluster: answer.cluster ?? "not_decided" };
-    },
-    downgradeEnabled: async (url, limitMs) => {
-      const answer = await client.downgradeEnabled([url], limitMs);
-      if (answer.kind !== "answered") throw new Error(answer.message);
-      return answer.isEnabled;
-    },
-  };
-}
 
 /** A member with an empty log asks so often who the others are, and then starts without an answer. */
 const LIST_ATTEMPTS = 10;

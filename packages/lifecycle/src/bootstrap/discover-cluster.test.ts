@@ -8,7 +8,7 @@ import {
   bootstrapEntries,
   bootstrapHardState,
 } from "../../../member/src/opening/bootstrap.ts";
-import { type Config, configOf } from "../config/config.ts";
+import { type Config, configOf } from "../../../server/src/config/config.ts";
 import { discoverAgain, discoverCluster } from "./discover-cluster.ts";
 import { FakeDiscoveryWorld } from "./testing/fake-discovery-world.ts";
 

@@ -17,7 +17,7 @@ import { EMPTY_CONF_STATE, index, type Term, term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { type Log, NO_BYTES, silentLog } from "@quorate/world";
 import { closeDatabase, commitRows, databaseFromSnapshot } from "./database-steps.ts";
-import { RefusedError } from "./errors.ts";
+import { RefusedError } from "./refused-error.ts";
 
 /** What the members of a new cluster begin with. */
 export interface Contents {

@@ -6,12 +6,12 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import type { Member } from "@quorate/membership";
 import { silentLog } from "@quorate/world";
-import type { MembersOutcome } from "../peers/peer-client.ts";
-import { Authority } from "./authority.ts";
-import { encodeInvitation } from "./invitation.ts";
-import { type Host, type JoinRequest, Reception } from "./reception.ts";
+import { Authority } from "../../../server/src/authority/authority.ts";
+import type { MembersOutcome } from "../../../server/src/peers/peer-client.ts";
+import { type JoinHost, type JoinRequest, JoinService } from "./join-service.ts";
+import { encodeJoinToken } from "./join-token.ts";
 
-const directory = mkdtempSync(join(tmpdir(), "reception-"));
+const directory = mkdtempSync(join(tmpdir(), "service-"));
 after(() => rmSync(directory, { recursive: true }));
 
 const NOW_MS = Date.UTC(2026, 5, 1);
@@ -31,9 +31,9 @@ const invitation = {
   authority: authority.fingerprint,
   peers: ["10.0.0.1:2380"],
 };
-const code = encodeInvitation(invitation, authority.invitationSecret);
+const code = encodeJoinToken(invitation, authority.invitationSecret);
 
-interface Scene extends Partial<Host> {
+interface Scene extends Partial<JoinHost> {
   readonly asked?: Partial<JoinRequest>;
   readonly known?: readonly Member[];
   readonly reached?: MembersOutcome;
@@ -42,7 +42,7 @@ interface Scene extends Partial<Host> {
 /** What a newcomer hears. Default: a leader that would take it in. */
 function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, ...host }: Scene = {}) {
   const members = [FIRST, ...known];
-  const defaults: Host = {
+  const defaults: JoinHost = {
     clusterId: 7n,
     clusterVersion: () => "3.7.0",
     members: () => members,
@@ -56,9 +56,16 @@ function answerTo(wants: JoinRequest["wants"], { asked, known = [], reached, ...
     reshape: (_change, done) => done({ kind: "done" }),
   };
   const client = { members: async () => reached ?? { kind: "unreachable" as const, message: "", isStranger: true } };
-  const reception = new Reception({ authority, host: { ...defaults, ...host }, client, clock, log: silentLog });
+  const service = new JoinService({
+    authority,
+    admitObserver: () => assert.fail("no observer asks"),
+    host: { ...defaults, ...host },
+    client,
+    clock,
+    log: silentLog,
+  });
   const publicKey = createPublicKey(authority.memberKey()).export({ type: "spki", format: "pem" }) as string;
-  return reception.answer({ code, peerUrl: URL, wants, publicKey, ...asked });
+  return service.answer({ code, peerUrl: URL, wants, publicKey, ...asked });
 }
 
 async function refusal(wants: JoinRequest["wants"], scene: Scene): Promise<string> {
@@ -84,8 +91,8 @@ test("a newcomer gets its certificate, its place and its vote", async () => {
 });
 
 test("an invitation that is not ours, or has ended, or was used, lets nobody in", async () => {
-  const foreign = encodeInvitation(invitation, Buffer.alloc(32));
-  const ended = encodeInvitation({ ...invitation, untilMs: NOW_MS - 1000 }, authority.invitationSecret);
+  const foreign = encodeJoinToken(invitation, Buffer.alloc(32));
+  const ended = encodeJoinToken({ ...invitation, untilMs: NOW_MS - 1000 }, authority.invitationSecret);
   for (const wants of ["certificate", "place", "vote"] as const) {
     assert.match(await refusal(wants, { asked: { code: foreign } }), /not by a member of this cluster, or was changed/);
     assert.match(await refusal(wants, { asked: { code: "" } }), /not by a member of this cluster/);
@@ -125,13 +132,13 @@ test("nothing is added that the cluster cannot reach, or that is there already",
 
 test("a newcomer takes the place of the member that had its address, or that its invitation names", async () => {
   const changes: unknown[] = [];
-  const reshape: Host["reshape"] = (change, done) => {
+  const reshape: JoinHost["reshape"] = (change, done) => {
     changes.push(change);
     done({ kind: "done" });
   };
   const lost = { ...NEW, id: 9n, clientUrls: ["https://10.0.0.2:2379"] };
   assert.equal((await answerTo("place", { known: [lost], reshape })).kind, "place");
-  const replacing = encodeInvitation({ ...invitation, replaces: 0xbn }, authority.invitationSecret);
+  const replacing = encodeJoinToken({ ...invitation, replaces: 0xbn }, authority.invitationSecret);
   assert.deepEqual(await answerTo("vote", { known: [NEW], asked: { code: replacing }, reshape }), { kind: "vote" });
   assert.deepEqual(changes, [
     { comes: [], goes: ["9"] },
@@ -148,7 +155,7 @@ test("of two machines that use one invitation at the same moment, one is refused
   const elsewhere = { ...NEW, peerUrls: ["https://10.0.0.3:2380"] };
   const known: Member[] = [];
   const members = (): readonly Member[] => known;
-  const add: Host["add"] = (_member, done) => {
+  const add: JoinHost["add"] = (_member, done) => {
     known.push(elsewhere);
     done("MemberExists");
   };
@@ -156,9 +163,9 @@ test("of two machines that use one invitation at the same moment, one is refused
 });
 
 test("who cannot answer says who can, or when", async () => {
-  const behind: Host["reshape"] = (_change, done) => done({ kind: "not yet", why: "wait" });
+  const behind: JoinHost["reshape"] = (_change, done) => done({ kind: "not yet", why: "wait" });
   assert.deepEqual(await answerTo("vote", { known: [NEW], reshape: behind }), { kind: "later", why: "wait" });
-  const reshape: Host["reshape"] = (_change, done) => done({ kind: "not leader" });
+  const reshape: JoinHost["reshape"] = (_change, done) => done({ kind: "not leader" });
   assert.deepEqual(await answerTo("vote", { known: [NEW], reshape }), { kind: "elsewhere", peers: ["10.0.0.1:2380"] });
   assert.equal((await answerTo("vote", { known: [NEW], reshape, leader: () => 0n })).kind, "later");
   assert.equal((await answerTo("place", { add: (_member, done) => done("TooManyLearners") })).kind, "later");

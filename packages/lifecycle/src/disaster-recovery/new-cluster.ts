@@ -1,10 +1,10 @@
 /** Decides who the members of a rescued or restored cluster are and what they begin with. site.ts lists the invariants. */
 import type { Bootstrap } from "@quorate/member";
 import { ascending, idText, type Member } from "@quorate/membership";
-import type { Contents } from "../offline/restored-member.ts";
+import type { Roster } from "../directory/roster.ts";
 import { type Lineage, lineageRow } from "./lineage.ts";
-import type { Roster } from "./roster.ts";
-import type { CopyContents } from "./whole-log.ts";
+import type { Contents } from "./restored-member.ts";
+import type { CopyContents } from "./wal-replay.ts";
 
 export type OldMember = Pick<Member, "id" | "name" | "peerUrls">;
 

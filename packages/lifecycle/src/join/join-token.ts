@@ -15,8 +15,9 @@
  * add a member 0.
  */
 import { createHash, createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
+import { timeText } from "../time-text.ts";
 
-export interface Invitation {
+export interface JoinToken {
   /** The id that the new member will have; {@link FOR_OBSERVERS} if no member may come by it. */
   readonly memberId: bigint;
   /** The id of a member that is down, and is removed when the new one has caught up; 0n: none. */
@@ -30,8 +31,8 @@ export interface Invitation {
 }
 
 /** The text is no invitation, or not all of one. */
-export class BadInvitation extends Error {
-  readonly kind = "BadInvitation";
+export class BadJoinToken extends Error {
+  readonly kind = "BadJoinToken";
 }
 
 export const FOR_OBSERVERS = 0n;
@@ -53,10 +54,7 @@ export function fingerprintOf(publicKey: KeyObject): Buffer {
 }
 
 /** `secret`: the voters' key for proofs. Of `peers` the first three are named. */
-export function encodeInvitation(
-  { memberId, replaces, untilMs, authority, peers }: Invitation,
-  secret: Buffer,
-): string {
+export function encodeJoinToken({ memberId, replaces, untilMs, authority, peers }: JoinToken, secret: Buffer): string {
   const head = Buffer.alloc(AUTHORITY_AT);
   head.writeBigUInt64BE(memberId, 0);
   head.writeBigUInt64BE(replaces, 8);
@@ -74,11 +72,11 @@ export function codeIn(text: string): string {
   return characters.slice(Math.max(0, characters.indexOf(PREFIX)));
 }
 
-/** `text`: as {@link codeIn} takes it. Throws {@link BadInvitation}. */
-export function decodeInvitation(text: string): Invitation {
+/** `text`: as {@link codeIn} takes it. Throws {@link BadJoinToken}. */
+export function decodeJoinToken(text: string): JoinToken {
   const code = codeIn(text);
   if (!code.startsWith(PREFIX)) {
-    throw new BadInvitation(`an invitation begins with ${PREFIX}; "quorate cluster invite" prints one`);
+    throw new BadJoinToken(`an invitation begins with ${PREFIX}; "quorate cluster invite" prints one`);
   }
   const bytes = Buffer.from(code.slice(PREFIX.length), "base64url");
   const peers: string[] = [];
@@ -99,7 +97,7 @@ export function decodeInvitation(text: string): Invitation {
 
 /** Whether a voter of this cluster has made the code, and nobody has changed it. False for anything else. */
 export function isGenuine(code: string, secret: Buffer): boolean {
-  // Node reads other spellings of the same bytes, which decodeInvitation() does not take.
+  // Node reads other spellings of the same bytes, which decodeJoinToken() does not take.
   if (!/^q1-[\w-]+$/.test(code)) return false;
   const bytes = Buffer.from(code.slice(PREFIX.length), "base64url");
   if (bytes.length <= PEERS_AT) return false;
@@ -110,7 +108,7 @@ export function isGenuine(code: string, secret: Buffer): boolean {
 export const NOT_GENUINE = "the invitation is not by a member of this cluster, or was changed on its way";
 
 export function endedText(untilMs: number): string {
-  return `the invitation was good until ${new Date(untilMs).toISOString()}; make a new one`;
+  return `the invitation was good until ${timeText(untilMs)}; make a new one`;
 }
 
 /** Why a machine whose clock says `theirsMs` is not let in, for people; null if it is near enough to the voter's `ownMs`. */
@@ -118,7 +116,7 @@ export function clockProblem(theirsMs: number, ownMs: number): string | null {
   if (Math.abs(theirsMs - ownMs) <= CLOCKS_APART_MS) return null;
   const minutes = Math.round(Math.abs(theirsMs - ownMs) / 60_000);
   const apart = minutes < 48 * 60 ? `${minutes} minutes` : `${Math.round(minutes / (24 * 60))} days`;
-  const time = new Date(ownMs).toISOString();
+  const time = timeText(ownMs);
   return `this machine's clock is ${apart} off the cluster's, which says ${time}: set the one that is wrong`;
 }
 
@@ -133,8 +131,6 @@ function proofOf(contents: Buffer, secret: Buffer): Buffer {
   return createHmac("sha256", key).update(contents).digest().subarray(0, PROOF_BYTES);
 }
 
-function incomplete(): BadInvitation {
-  return new BadInvitation(
-    'the invitation is not complete: copy all of the line that "quorate cluster invite" printed',
-  );
+function incomplete(): BadJoinToken {
+  return new BadJoinToken('the invitation is not complete: copy all of the line that "quorate cluster invite" printed');
 }
