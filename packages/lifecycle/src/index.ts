@@ -11,6 +11,7 @@ export {
   stagedIn,
   withdraw,
 } from "./directory/staging.ts";
+export { type LockAnswer, RecoveryLock, takeRecoveryLocks } from "./disaster-recovery/recovery-lock.ts";
 export type {
   Action,
   Exit,

@@ -103,6 +103,9 @@ export async function carryOut(here: Here, founding: Founding, lastLook: () => P
   const raised = values.yes === true ? revision : revision + revisionsBetween(askedMs, Date.now());
   if (raised > revision) say(`The revision is raised to ${raised}, because time has passed since the plan was made.`);
   const putInPlace = await site.build({ ...founding, revision: raised });
+  const obstacle = await site.lockMembers(founding, isRunning);
+  if (obstacle !== null)
+    throw new Refusal(`${obstacle}. Nothing was changed here; see "${ownCommand()} cluster status"`);
   await lastLook();
   const founded = await putInPlace(isRunning);
   if (!isRunning && left.length > 0) {

@@ -30,7 +30,8 @@ export async function restore(here: Here, [given]: readonly string[]): Promise<v
   const latest = Math.max(known?.revision ?? 0, ...running.map(({ report }) => report?.revision ?? 0));
   if (latest > copy.revision)
     say(`The cluster has come to revision ${latest}. What it has beyond the backup is given up.`);
-  await carryOut(here, founding, () => Promise.resolve());
+  // Another restore may have finished while the operator was reading the plan.
+  await carryOut(here, founding, () => refuseSecondSuccessor(site, old));
 }
 
 async function readBackup({ site, values, local }: Here, given: string): Promise<Copy> {

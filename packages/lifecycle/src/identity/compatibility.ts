@@ -29,6 +29,8 @@ export const OBSERVER_MARK = "quorate-observer";
 
 /** A cluster that has replaced the caller's says so in this header of its rejection, with a Supersession in JSON (peer-client.ts). */
 export const SUPERSEDED_HEADER = "x-quorate-superseded";
+/** The body of that rejection. */
+export const SUPERSEDED_TEXT = "another cluster has taken the place of yours";
 
 /** Stands for an absent version: the sender is from a time before the header existed. */
 const OLDEST_VERSION = "2.0.0";

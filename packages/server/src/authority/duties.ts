@@ -23,7 +23,7 @@ import type { GatheringConfig } from "../config/gathering.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
 import type { Greetings } from "../gathering/greeting.ts";
 import type { Shrinking } from "../gathering/shrinking.ts";
-import { KEY_PATH, LEAVE_PATH, type PeerClient, RENEW_PATH } from "../peers/peer-client.ts";
+import { KEY_PATH, LEAVE_PATH, type PeerClient, RECOVERY_LOCK_PATH, RENEW_PATH } from "../peers/peer-client.ts";
 import { Authority, isFor, isObservers, randomId } from "./authority.ts";
 import { callerAt } from "./callers.ts";
 import { JoinListener } from "./join-listener.ts";
@@ -285,7 +285,7 @@ export class AuthorityDuties {
 
 /** An observer may have a voter's address, so only the name in its certificate keeps it from the key, and from raft's messages. */
 function isForMembers(target: string): boolean {
-  return target.startsWith("/raft") || [KEY_PATH, LEAVE_PATH, RENEW_PATH].includes(target);
+  return target.startsWith("/raft") || [KEY_PATH, LEAVE_PATH, RECOVERY_LOCK_PATH, RENEW_PATH].includes(target);
 }
 
 function isByObserver(request: IncomingMessage): boolean {

@@ -15,8 +15,9 @@ import {
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
 import type { SelfReport } from "@quorate/health";
+import type { LockAnswer } from "@quorate/lifecycle";
 import type { Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
-import { headerOf, idOf, type LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
+import { headerOf, idOf, type LocalIdentity, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
 import {
   type AskHash,
   type AskVersions,
@@ -36,7 +37,7 @@ import { type Timers, throwIfBroken } from "@quorate/world";
 import type { VoterState } from "../gathering/stop-decision.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { BEHIND, DATABASE_PATH, databaseHeaders, type SavedDatabase, saveDatabase } from "./database-transfer.ts";
-import { Dialer, readSmallBody } from "./dialer.ts";
+import { Dialer, readSmallBody, urlsOf } from "./dialer.ts";
 import { furtherIn, LeaseRenewals, RENEWAL_CONNECTIONS, withFurther } from "./lease-renewals.ts";
 import { SNAPSHOT_ANSWER_MS } from "./limits.ts";
 import type { FollowedRequests } from "./peer-hooks.ts";
@@ -54,6 +55,8 @@ export const STOP_STATE_PATH = "/members/stop-state";
 export const OBSERVE_PATH = "/members/observe";
 /** A member asks here whether another cluster has taken the place of its own (disaster-recovery/lineage.ts). */
 export const LINEAGE_PATH = "/members/lineage";
+/** A rescue or a restore takes a member's lock here (recovery/recovery-lock-route.ts). */
+export const RECOVERY_LOCK_PATH = "/members/recovery-lock";
 
 /** Null unless `text` is a {@link Supersession} in JSON. */
 export function supersessionIn(text: string): Supersession | null {
@@ -228,6 +231,25 @@ export class PeerClient {
     return this.#ask(urls, ask, ({ status, body }) => {
       const news = status === 200 ? supersessionIn(body.toString("utf8")) : null;
       return news === null ? null : ({ kind: "answered", news } as const);
+    });
+  }
+
+  /** Takes a member's recovery lock for the command that runs beside the member at `holderUrl`. */
+  recoveryLock(
+    peerUrls: readonly string[],
+    clusterId: bigint,
+    holderUrl: string,
+    limitMs: number,
+  ): Promise<LockAnswer> {
+    const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-PeerURLs": holderUrl };
+    const ask: Ask = { method: "POST", path: RECOVERY_LOCK_PATH, headers, limitMs };
+    return this.#ask(peerUrls, ask, ({ status, body }): LockAnswer | null => {
+      // A member of commit f942494b has no lock.
+      if (status === 200 || status === 404) return { kind: "granted" };
+      if (status === 412 || (status === 403 && textOf(body) === SUPERSEDED_TEXT)) return { kind: "replaced" };
+      const { holder, remainingMs } = (status === 409 ? objectIn(body) : null) ?? {};
+      if (typeof remainingMs !== "number") return null;
+      return { kind: "held", holder: urlsOf([String(holder)])?.[0]?.text ?? null, remainingMs };
     });
   }
 

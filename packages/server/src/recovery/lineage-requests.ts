@@ -1,7 +1,7 @@
 /** Answers the members of a replaced cluster on the peer port. lineage.ts says what they are told. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { newsFor } from "@quorate/lifecycle/disaster-recovery/lineage";
-import { headerOf, SUPERSEDED_HEADER } from "@quorate/lifecycle/identity/compatibility";
+import { headerOf, SUPERSEDED_HEADER, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
 import type { MemberView } from "@quorate/member";
 import { LINEAGE_PATH } from "../peers/peer-client.ts";
 
@@ -17,7 +17,7 @@ export function answerSuperseded(member: MemberView, request: IncomingMessage, r
     const status = request.method === "GET" ? 410 : 403;
     response
       .writeHead(status, { connection: "close", [SUPERSEDED_HEADER]: JSON.stringify(news) })
-      .end("another cluster has taken the place of yours\n");
+      .end(`${SUPERSEDED_TEXT}\n`);
   }
   return true;
 }

@@ -14,7 +14,7 @@
  */
 import { existsSync, lchownSync, readdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { type MemberPaths, markerPath } from "@quorate/lifecycle";
+import { type MemberPaths, markerPath, takeRecoveryLocks } from "@quorate/lifecycle";
 import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { type NewClusterOptions, newCluster, type OldMember } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
@@ -196,6 +196,15 @@ export class Site {
     };
     const answers = await Promise.all(members.map(goesOn));
     return members[answers.indexOf(true)]?.peerUrls[0] ?? null;
+  }
+
+  /** Takes the recovery locks of the running members of the new cluster. Resolves with null, or with why the command must not go on. */
+  async lockMembers({ old, own, along }: Founding, isRunning: boolean): Promise<string | null> {
+    if (old === null) return null;
+    const running = [...(isRunning ? [own] : []), ...along.filter(({ dataDirectory }) => dataDirectory === undefined)];
+    return takeRecoveryLocks(running, ({ peerUrls }) =>
+      this.#client.recoveryLock(peerUrls, old.clusterId, own.peerUrls[0]!, ANSWER_MS),
+    );
   }
 
   /** Whether the new cluster gets an authority that no client knows. A voter that is taken along would hand the old one's key over. */

@@ -45,6 +45,7 @@ import { PeerTransport } from "../peers/transport.ts";
 import { noteDamage, recallDamage } from "../recovery/damage-mark.ts";
 import { removeMarker, writeMarker } from "../recovery/directories.ts";
 import { answerSuperseded } from "../recovery/lineage-requests.ts";
+import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
 import { logTls } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import type { DirectoryLock } from "../world/directory-lock.ts";
@@ -230,10 +231,11 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     const serviceParts = { config, log, world, member, client, metrics, backups, guard, tracing, hooks, ofProcess };
     const { rpc, endpoints, web, findingLog } = servicesOf(serviceParts);
     metrics.watch(member, { rpc, doors: Object.values(doors), features: config.features });
+    const answerRecoveryLock = recoveryLockRoute(member, clock);
     const peers = (...[request, response]: Parameters<PeerTransport["handle"]>): void => {
       assert(transport !== null, "a member has its transport before its peer port opens");
       if (answerSuperseded(member, request, response) || duties?.answer(member, request, response)) return;
-      if (guard?.answer(request, response)) return;
+      if (guard?.answer(request, response) || answerRecoveryLock(request, response)) return;
       transport.handle(request, response);
     };
     const handlers = trafficHandlers(

@@ -1,0 +1,66 @@
+/**
+ * Lets one rescue or restore at a time take the running members of a cluster along. Two that ran at once would each expect the other's
+ * member in their new cluster, and neither would get a quorum.
+ *
+ * Just before a command stages its directory, it takes a lock at each member that it takes along, in the order of their ids. So of two
+ * commands that see the same members exactly one goes on, and of two that have any member in common at most one. A lock is never
+ * released: its member restarts in the new cluster, or the lock expires. In the new cluster the lock stays held until the other members
+ * have arrived, for the same time at most.
+ */
+import { assert } from "@quorate/world";
+
+/** Longer than a running member may take to adopt a staged directory. */
+export const RECOVERY_LOCK_MS = 30_000;
+
+export type LockAnswer =
+  | { readonly kind: "granted" }
+  /** `holder` is the peer URL of the member on whose machine the other command runs; null if that is not known. */
+  | { readonly kind: "held"; readonly holder: string | null; readonly remainingMs: number }
+  /** The member belongs to a new cluster by now. */
+  | { readonly kind: "replaced" }
+  | { readonly kind: "unreachable"; readonly message: string };
+
+/** A member's lock. It is kept in memory. */
+export class RecoveryLock {
+  #holder = "";
+  #expiresMs = Number.NEGATIVE_INFINITY;
+  readonly #openedMs: number;
+
+  /** `openedMs`: when the member was opened. All times are monotonic. */
+  constructor(openedMs: number) {
+    this.#openedMs = openedMs;
+  }
+
+  /**
+   * The holder may take the lock again, since its data directory admits one command at a time. `isForming`: the member's cluster still
+   * expects a member that a rescue or a restore has taken along.
+   */
+  take(holder: string, nowMs: number, isForming: boolean): Extract<LockAnswer, { kind: "granted" | "held" }> {
+    assert(holder !== "", "a lock has a holder");
+    const formingMs = isForming ? this.#openedMs + RECOVERY_LOCK_MS - nowMs : 0;
+    if (formingMs > 0) return { kind: "held", holder: null, remainingMs: formingMs };
+    if (holder !== this.#holder && nowMs < this.#expiresMs) {
+      return { kind: "held", holder: this.#holder, remainingMs: this.#expiresMs - nowMs };
+    }
+    this.#holder = holder;
+    this.#expiresMs = nowMs + RECOVERY_LOCK_MS;
+    return { kind: "granted" };
+  }
+}
+
+/** Takes the locks of all `members`. Resolves with null, or with a sentence that says why the command must not go on. */
+export async function takeRecoveryLocks<Member extends { readonly id: bigint; readonly name: string }>(
+  members: readonly Member[],
+  take: (member: Member) => Promise<LockAnswer>,
+): Promise<string | null> {
+  for (const member of members.toSorted((a, b) => (a.id < b.id ? -1 : 1))) {
+    const answer = await take(member);
+    if (answer.kind === "granted") continue;
+    if (answer.kind === "replaced") return `another rescue or restore has just taken ${member.name} into a new cluster`;
+    if (answer.kind === "unreachable") return `${member.name} no longer answers (${answer.message})`;
+    const seconds = Math.ceil(answer.remainingMs / 1000);
+    const where = answer.holder === null ? "" : ` at ${answer.holder}`;
+    return `another rescue or restore is under way${where}; if that one was interrupted, try again in ${seconds} s`;
+  }
+  return null;
+}
