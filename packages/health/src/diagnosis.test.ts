@@ -254,3 +254,25 @@ test("what is for root is left out of a report for others, wherever it stands", 
   assert.match(reportText(report, true), /alice/);
   assert.match(reportText(report, false), /"later":\[\{"count":1\}\]/);
 });
+
+test("a timeout or a rejected certificate is named, and is no reason to replace a member or to rescue a cluster", () => {
+  const problems = [
+    "no answer within 2 s",
+    "https://m2:2380/members/report: request timed out",
+    "https://m2:2380/members/report: x509: certificate signed by unknown authority",
+    "tls: tlsv1 alert unknown ca",
+    "connection closed",
+    "it runs, and logs nobody in",
+    "connect ECONNREFUSED 10.0.0.2:2379; no answer within 2 s",
+  ];
+  for (const problem of problems) {
+    const doubted = silent(2, { problem });
+    for (const third of [member(3), silent(3), silent(3, { problem })]) {
+      const { findings } = judge([member(1), doubted, third]);
+      assert.ok(findings.some(({ title }) => title.includes(problem)));
+      assert.doesNotMatch(JSON.stringify(findings), /rescue|restore|replace/);
+    }
+  }
+  assert.equal(judge([member(1), member(2), silent(3)]).findings[0]!.clusterCommand, "replace m3");
+  assert.equal(judge([member(1), silent(2), silent(3)]).findings[0]!.clusterCommand, "rescue");
+});

@@ -5,6 +5,7 @@ export { endsSoon, remainingText, timeText } from "./findings/certificates.ts";
 export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
 export { aboutItself, conditionText, observersText, shortened } from "./findings/observers.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";
+export { doubtAbout, isQuorumKnownLost } from "./findings/quorum.ts";
 export { ROUNDED_FROM_REVISION } from "./findings/revision.ts";
 export {
   type Fullness,
@@ -40,6 +41,7 @@ export {
   entriesBehind,
   type FollowerProgress,
   type GreedyClient,
+  hasOwnCa,
   isObserving,
   type Link,
   type LogEnd,

@@ -191,6 +191,11 @@ export function isObserving({ isLearner, report }: ReportedMember): boolean {
   return isLearner && report?.isObserver === true;
 }
 
+/** Whether the cluster has its own CA, as one that began with --address or --join-secret does. */
+export function hasOwnCa(members: readonly ReportedMember[]): boolean {
+  return members.some(({ report }) => report?.certificates.some(({ renewer }) => renewer === "member"));
+}
+
 /** The leader that members name in the highest term. undefined: they know none, or it is not in the list. */
 export function leaderOf({ members }: ClusterReport): ReportedMember | undefined {
   const [latest] = members

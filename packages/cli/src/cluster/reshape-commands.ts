@@ -1,6 +1,6 @@
 /** `quorate cluster replace` and `resize`: read what is wished, and say what has to be run on the new machines. reshaping.ts does the rest. */
 import { isIP } from "node:net";
-import { type Change, placeOf, planOf } from "@quorate/health";
+import { type Change, hasOwnCa, placeOf, planOf } from "@quorate/health";
 import { parseUrl } from "@quorate/membership";
 import { invite, isOfAuthority } from "@quorate/server/authority";
 import { ACCESS_OPTIONS, accessOf, authorityFileOf } from "./access.ts";
@@ -11,7 +11,7 @@ import { type LocalView, type LocalWish, localDirectoryOf, notRunning, reshapeLo
 import { replacingLocally, resizingLocally } from "./local-wishes.ts";
 import { directoryHere, HERE_OPTIONS } from "./member-here.ts";
 import { ownCommand, shellWord } from "./own-command.ts";
-import { type Arrivals, corruptIdsIn, Reshaping, seatsIn } from "./reshaping.ts";
+import { type Arrivals, corruptIdsIn, Reshaping, requireMajority, seatsIn } from "./reshaping.ts";
 import type { SurveyReport } from "./survey-report.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptionsAndNames, textOf, UsageError } from "./usage.ts";
 import { hostOf, replacing, resizing } from "./wishes.ts";
@@ -106,11 +106,11 @@ async function run(
   const report = await reshaping.look().catch((error: Refusal) => {
     throw local === null ? error : new Refusal(`${error.message} And ${notRunning(local).message}`, { cause: error });
   });
+  requireMajority(report);
   const change = wishOf(report);
   const authorityFile = authorityFileOf(values);
   const isInvited =
-    authorityFile !== null &&
-    isOfAuthority(authorityFile) &&
+    (authorityFile === null ? hasOwnCa(report.members) : isOfAuthority(authorityFile)) &&
     report.members.every(({ peerUrls }) => peerUrls[0]!.startsWith("https:"));
   const arrivals = isInvited ? byInvitation(change, report, values, waitMs) : byFlags(report);
   await reshaping.make(change, report, arrivals, values, waitMs);

@@ -22,8 +22,12 @@ import {
 import {
   arithmetic,
   type Change,
+  doubtAbout,
   hasMajority,
+  hasOwnCa,
+  isQuorumKnownLost,
   leaderOf,
+  nameOf,
   nextStep,
   planOf,
   type Seat,
@@ -33,7 +37,7 @@ import {
 } from "@quorate/health";
 import { type Access, ASKING } from "./access.ts";
 import { isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
-import { type Address, addressText, Endpoint, parseAddress } from "./endpoint.ts";
+import { type Address, addressText, adviceFor, Endpoint, parseAddress } from "./endpoint.ts";
 import { ownCommand } from "./own-command.ts";
 import { diagnoseSurvey, survey } from "./survey.ts";
 import type { SurveyReport } from "./survey-report.ts";
@@ -105,14 +109,10 @@ export class Reshaping {
     values: OptionValues,
     waitMs: number,
   ): Promise<boolean> {
+    requireMajority(report);
     const seats = seatsIn(report);
     const { steps, refusal } = planOf(seats, change);
-    if (!hasMajority(seats)) {
-      const rescue = `if the others are gone for good, "${ownCommand()} cluster rescue" goes on without them`;
-      throw new Refusal(
-        `${arithmetic(seats)}, so no member can be added or removed: start those that are down; ${rescue}`,
-      );
-    }
+    for (const line of steps.length > 0 ? rejectionsIn(report) : []) say(`${line} It counts as down in this plan.`);
     if (steps.length > 0) say(`Now ${arithmetic(seats)}.\n${stepsText(steps.map(({ text }) => text))}`);
     if (refusal !== null) throw new Refusal(refusal);
     if (steps.length > 0) {
@@ -225,6 +225,37 @@ export class Reshaping {
       endpoint.close();
     }
   }
+}
+
+/** Throws {@link Refusal}, which names the cause, unless most voters have answered. */
+export function requireMajority(report: SurveyReport): void {
+  const seats = seatsIn(report);
+  if (hasMajority(seats)) return;
+  const { members } = report;
+  if (isQuorumKnownLost(members)) {
+    const rescue = `if the others are gone for good, "${ownCommand()} cluster rescue" goes on without them`;
+    throw new Refusal(
+      `${arithmetic(seats)}, so no member can be added or removed: start those that are down; ${rescue}`,
+    );
+  }
+  const silent = members.filter(({ kind }) => kind === "silent");
+  const lines = [
+    "nothing was changed, because this command cannot tell the state of most voters.",
+    ...rejectionsIn(report),
+    ...silent.map((each) => `${nameOf(each)} does not answer: ${each.problem}.`),
+    ...(silent.length > 0 ? [doubtAbout(silent)] : []),
+  ];
+  if (hasOwnCa(members) && members.some(({ kind }) => kind === "refusing")) {
+    lines.push("This command needs a member's certificates: run it as the member's user, with --data-dir DIR.");
+  }
+  throw new Refusal(lines.join("\n"));
+}
+
+/** A sentence or two about each member that runs, and with which the TLS handshake or the log-in has failed. */
+function rejectionsIn({ members }: SurveyReport): string[] {
+  return members
+    .filter(({ kind }) => kind === "refusing")
+    .map((each) => `${nameOf(each)} runs, but cannot be asked: ${each.problem}. ${adviceFor(each.problem!)}.`);
 }
 
 export function seatsIn(report: SurveyReport): Seat[] {

@@ -33,6 +33,34 @@ export function aboutVouched(vouched: readonly ReportedMember[]): Finding[] {
   return [finding("note", "observer-cut-off", title, { advice, isAboutObserver: true })];
 }
 
+/** The system has said that nothing is at the address, or somebody else has answered there. */
+const ABSENCE = /ECONNREFUSED|connection refused|EHOSTUNREACH|ENOTFOUND|is answered by member|and nothing of use/;
+const TIMEOUT = /no answer within|timed out|ETIMEDOUT/;
+
+/**
+ * Whether there is evidence that the member does not run. A timeout, a rejected certificate and missing credentials are none: they
+ * also occur with a healthy member. Only such evidence justifies advice to replace a member or to rescue a cluster.
+ */
+function isKnownDown({ kind, problem, clientUrls }: ReportedMember): boolean {
+  if (kind !== "silent") return false;
+  // A member has one problem for each of its URLs.
+  return clientUrls.length === 0 || (problem ?? "").split("; ").every((each) => ABSENCE.test(each));
+}
+
+/** Whether so many voters are known to be down that the others are no majority. */
+export function isQuorumKnownLost(members: readonly ReportedMember[]): boolean {
+  return members.filter((each) => !each.isLearner && !isKnownDown(each)).length < quorumOf(members).needed;
+}
+
+/** What to check first for members that neither answer nor are known to be down. */
+export function doubtAbout(members: readonly ReportedMember[]): string {
+  const hasTimedOut = members.some((each) => each.kind === "silent" && TIMEOUT.test(each.problem ?? ""));
+  return hasTimedOut
+    ? "A timeout does not show whether a machine is down, slow or cut off from here: check the machine and the network. " +
+        'For a machine that turns out to be lost, see "quorate cluster help".'
+    : "That error does not show that a member is down: correct its cause first.";
+}
+
 export function aboutQuorum(report: ClusterReport, { voters, needed, reachable }: Quorum): Finding[] {
   const { members, isSeenByObserver = false } = report;
   if (reachable >= needed) return [];
@@ -52,11 +80,12 @@ export function aboutQuorum(report: ClusterReport, { voters, needed, reachable }
   }
   const missing = needed - reachable;
   const hears = members.some(({ report }) => report !== null && report.leader !== null);
+  const isLost = isQuorumKnownLost(members);
   const advice =
     "Nothing can be written, and only serializable reads are answered, until " +
-    `${missing} more ${missing === 1 ? "is" : "are"} back.${hears ? FOLLOWING : ""} ${RESCUE}`;
+    `${missing} more ${missing === 1 ? "is" : "are"} back.${hears ? FOLLOWING : ""} ${isLost ? RESCUE : doubtAbout(members)}`;
   const title = `Only ${reachable} of ${voters} voting members answer; ${needed} are needed.`;
-  return [finding("down", "no-quorum", title, { advice, clusterCommand: "rescue" })];
+  return [finding("down", "no-quorum", title, { advice, ...(isLost ? { clusterCommand: "rescue" } : {}) })];
 }
 
 const RESCUE =
@@ -91,6 +120,10 @@ export function aboutSilent(report: ClusterReport, { needed, reachable, survives
         const title = `${name} at ${place} does not answer: ${problem}.`;
         // Without a majority no member can be replaced.
         if (!hasQuorum) return finding("degraded", "unreachable", title, { advice: "", memberId });
+        if (!isKnownDown(member)) {
+          const advice = `${without(member)} ${doubtAbout([member])}`.trim();
+          return finding("degraded", "unreachable", title, { advice, memberId });
+        }
         const advice = `${without(member)} ${REPLACE}`.trim();
         return finding("degraded", "unreachable", title, {
           advice,

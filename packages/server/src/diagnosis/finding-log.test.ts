@@ -46,13 +46,15 @@ class Watched {
 
 test("a finding is logged with its command when two looks have it, once a day while it lasts, and when it has ended", async () => {
   const watched = new Watched();
-  assert.deepEqual(await watched.sees(WELL, down("refused")), []);
-  assert.deepEqual(await watched.sees(down("refused")), ["the diagnosis has a finding"]);
+  assert.deepEqual(await watched.sees(WELL, down("connection refused")), []);
+  assert.deepEqual(await watched.sees(down("connection refused")), ["the diagnosis has a finding"]);
   assert.deepEqual(watched.lines[0]![1]!.commands, ["quorate cluster replace m3"]);
-  assert.deepEqual(await watched.sees(down("other words"), down("timeout"), down("refused")), []);
+  assert.deepEqual(await watched.sees(down("other words"), down("timeout"), down("connection refused")), []);
   assert.deepEqual([watched.log.findings.length, watched.next!.delayMs], [1, 30_000]);
   watched.nowMs += 86_400_000;
-  assert.deepEqual(await watched.sees(down("refused"), down("refused")), ["the diagnosis has a finding"]);
+  assert.deepEqual(await watched.sees(down("connection refused"), down("connection refused")), [
+    "the diagnosis has a finding",
+  ]);
   assert.deepEqual(await watched.sees(WELL, WELL, WELL), ["a finding has ended"]);
   assert.deepEqual(watched.log.findings, []);
 });
