@@ -84,6 +84,11 @@ function inFull(words: string[]): string[] {
   return SHORT_COMMANDS.includes(first) && !isOffline ? ["ctl", ...words] : words;
 }
 
+/** Loads parts of the server, so only commands that need these certificates pay for that. */
+async function certificatesFor(endpoints: readonly string[]): Promise<string[]> {
+  return (await import("./ctl/own-certificates.ts")).ownCertificateFlags(endpoints);
+}
+
 const [command, ...args] = wordsTyped();
 if (process.platform === "win32") {
   const refusal = (await import("./windows.ts")).refusalOnWindows(command, args);
@@ -120,14 +125,14 @@ switch (command) {
   }
   case "ctl": {
     const { startCtl } = await import("./ctl/ctl.ts");
-    process.exitCode = await startCtl(args, IS_ETCDCTL ? "etcdctl" : "quorate ctl");
+    process.exitCode = await startCtl(args, IS_ETCDCTL ? "etcdctl" : "quorate ctl", { certificatesFor });
     break;
   }
   case "exec": {
     const { exec } = await import("./exec/command.ts");
     const { terminal } = await import("./ctl/terminal.ts");
     // Nothing else has its output, so everybody is told what helps.
-    process.exitCode = await exec(args, terminal({ isAdvised: true }));
+    process.exitCode = await exec(args, { ...terminal({ isAdvised: true }), certificatesFor });
     break;
   }
   case "utl": {
@@ -164,7 +169,10 @@ switch (command) {
     if (OPERATING_COMMANDS.includes(command as OperatingCommand)) {
       const { operate } = await import("./operating/command.ts");
       const { terminal } = await import("./ctl/terminal.ts");
-      process.exitCode = await operate(command as OperatingCommand, args, terminal({ isAdvised: true }));
+      process.exitCode = await operate(command as OperatingCommand, args, {
+        ...terminal({ isAdvised: true }),
+        certificatesFor,
+      });
       break;
     }
     const { suggestionFor } = await import("./suggestion.ts");

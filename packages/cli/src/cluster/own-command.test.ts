@@ -73,3 +73,10 @@ test("a command that is advised has the flags of the one that was typed, and no 
     "quorate ctl --endpoints=https://a:1,https://b:1 --cacert='my ca.pem' --user=root --insecure-skip-tls-verify defrag --cluster",
   );
 });
+
+test("a command that names its own endpoint gets no other, from a flag or from the variable", () => {
+  const words = "move-leader a2 --endpoints=https://a:1";
+  assert.equal(followUp(words, { endpoints: "b:1" }, null, "quorate", {}), `quorate ctl ${words}`);
+  const environment = { ETCDCTL_ENDPOINTS: "b:1" };
+  assert.equal(followUp(words, {}, null, "quorate", environment), `env -u ETCDCTL_ENDPOINTS quorate ctl ${words}`);
+});

@@ -92,8 +92,14 @@ export function followUp(
   values: OptionValues,
   endpoints: string | null,
   program: string = ownCommand(),
+  environment: Invocation["environment"] = process.env,
 ): string {
-  return [program, "ctl", ...accessFlags(values, endpoints), words].join(" ");
+  const hasOwnEndpoints = words.includes(" --endpoints=");
+  const flags = accessFlags(values, endpoints).filter((flag) => !(hasOwnEndpoints && flag.startsWith("--endpoints=")));
+  const command = [program, "ctl", ...flags, words].join(" ");
+  // Like etcdctl, the command rejects a flag whose variable is set as well.
+  const isShadowed = environment.ETCDCTL_ENDPOINTS !== undefined && command.includes(" --endpoints=");
+  return isShadowed ? `env -u ETCDCTL_ENDPOINTS ${command}` : command;
 }
 
 /** The flags of {@link followUp}. */

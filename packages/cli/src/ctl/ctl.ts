@@ -68,9 +68,13 @@ export function ctl(args: readonly string[], path: string, surroundings: Surroun
 }
 
 /** Runs the command that was typed; `args` are the process's last. Resolves with the exit code. `path`: the words before them. */
-export function startCtl(args: readonly string[], path: string): Promise<number> {
+export function startCtl(
+  args: readonly string[],
+  path: string,
+  more: Pick<Surroundings, "certificatesFor"> = {},
+): Promise<number> {
   // Under the name etcdctl the output is etcdctl's at a terminal, too.
-  return ctl(exactArguments(args), path, terminal({ isExact: path === "etcdctl" }));
+  return ctl(exactArguments(args), path, { ...terminal({ isExact: path === "etcdctl" }), ...more });
 }
 
 function options(globalFlags: readonly Flag[]): CtlCommand {

@@ -33,6 +33,8 @@ export interface Surroundings {
   askPassword(prompt: string): Promise<string>;
   /** Flags that lead to the cluster of this machine, for a run in which nothing names endpoints or certificates. Default: none. */
   accessHere?(): Promise<readonly string[]>;
+  /** Flags with the certificates of this machine's member, for https endpoints when nothing names certificates. Default: none. */
+  certificatesFor?(endpoints: readonly string[]): Promise<readonly string[]>;
 }
 
 /** For pages of help, refusals and what shells ask, which need no session. */
@@ -42,6 +44,8 @@ export function outputOf({ out, err }: Surroundings): Output {
 
 /** Commands with a time limit end within this much after it, with an error of their own. */
 const SPARE_MS = 1_000;
+
+const TLS_FLAGS: readonly string[] = ["cacert", "cert", "key", "insecure-skip-tls-verify"];
 
 export class Session {
   readonly surroundings: Surroundings;
@@ -84,7 +88,7 @@ export class Session {
     if (this.#values.isTrue("debug")) err(variablesOf(SHARED_FLAGS, this.#values));
     const printer = new Printer(this.#values.text("write-out"), this.#values.isTrue("hex"), out);
     this.#user = await this.#askUser();
-    const cluster = this.#clusterAt(this.#values.text("endpoints"), timeoutMs);
+    const cluster = await this.#clusterAt(this.#values.text("endpoints"), timeoutMs);
     this.#endLooks = tellOfWaits(cluster, parseDurationMs(this.#values.text("command-timeout"))! + SPARE_MS, err);
     this.#connection = new Connection(cluster, printer);
     return this.#connection;
@@ -121,7 +125,7 @@ export class Session {
   /** A connection to one member, which the caller closes. Only after `connect`. */
   async connectTo(endpoint: string): Promise<Connection> {
     const { printer } = await this.connect();
-    return new Connection(this.#clusterAt(endpoint), printer);
+    return new Connection(await this.#clusterAt(endpoint), printer);
   }
 
   /** Fills in the flags that were not given, from variables and from the client file. */
@@ -141,8 +145,22 @@ export class Session {
     this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, await accessHere()).values);
   }
 
-  #clusterAt(endpoints: string, timeoutMs: number = parseDurationMs(this.#values.text("command-timeout"))!): Cluster {
-    return clusterAt(endpoints, this.#values, {
+  async #valuesFor(endpoints: string): Promise<FlagValues> {
+    const values = this.#values;
+    const { certificatesFor } = this.surroundings;
+    const urls = endpoints.split(",").map((each) => each.trim());
+    const isChosen = this.#clientFile !== null || TLS_FLAGS.some((name) => values.isSet(name));
+    // Certificates would turn an endpoint without a scheme into an https one.
+    const wantsTls = urls.some((url) => url.startsWith("https://")) && urls.every((url) => url.includes("://"));
+    if (certificatesFor === undefined || isChosen || !wantsTls) return values;
+    return values.withDefaults(readFlags(SHARED_FLAGS, await certificatesFor(urls)).values);
+  }
+
+  async #clusterAt(
+    endpoints: string,
+    timeoutMs: number = parseDurationMs(this.#values.text("command-timeout"))!,
+  ): Promise<Cluster> {
+    return clusterAt(endpoints, await this.#valuesFor(endpoints), {
       flagPrefix: "",
       user: this.#user,
       timeoutMs,

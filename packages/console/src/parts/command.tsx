@@ -2,7 +2,7 @@
  * Commands for a shell that reach members as this page does: with the authority that vouches for them where they have TLS, and with
  * the user where the cluster asks for one. Words in capitals are for the operator to fill in.
  */
-import type { ReportedMember } from "@quorate/health";
+import { hasOwnCa, type ReportedMember } from "@quorate/health";
 import type { LogInState } from "../member/member.ts";
 
 /**
@@ -20,7 +20,8 @@ export function ownCommand(members: readonly ReportedMember[], words: string, us
 
 function accessFlags(members: readonly ReportedMember[], user: string | null): string {
   const urls = members.flatMap(({ clientUrls, isLearner }) => (isLearner ? [] : clientUrls.slice(0, 1)));
-  const authority = urls.some(isSecure) ? " --cacert=CA-FILE" : "";
+  // With a built-in CA the command finds the certificates on a member's machine, and a CA without a certificate would be rejected.
+  const authority = urls.some(isSecure) && !hasOwnCa(members) ? " --cacert=CA-FILE" : "";
   const caller = user === null ? "" : ` --user=${quoted(user)}`;
   return `--endpoints=${urls.map(quoted).join(",")}${authority}${caller}`;
 }
