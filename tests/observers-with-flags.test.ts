@@ -175,7 +175,7 @@ describe("an observer with etcd's flags", { timeout: 240_000 }, () => {
       const backup = join(member.directory, "backup.db");
       await ctl(member, `snapshot save ${backup}`);
       const said = await quorate("cluster", "restore", backup, `--data-dir=${join(member.directory, "data")}`, "--yes");
-      assert.match(said, /Done: 1 of 1 voter answers.*\nClients find the cluster at \S+\n$/);
+      assert.match(said, /Done: 1 of 1 voter answers.*\nClients find the cluster at \S+\n/);
       await untilLogged(learner, /this observer begins anew.*the cluster was restored at.*ready to serve/s);
       assert.match(await ctl(learner, "put key value"), /OK/);
     }));

@@ -27,6 +27,7 @@ export {
   type Plan,
   placeOf,
   planOf,
+  removesLastKnownVoter,
   type Seat,
   type Step,
   seatsOf,

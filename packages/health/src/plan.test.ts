@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Change, planOf, type Seat } from "./plan.ts";
+import { type Change, planOf, removesLastKnownVoter, type Seat } from "./plan.ts";
 
 /** A letter for each of a, b, c …: L leads, v votes, d votes and is down, l learns and has caught up, s learns and has not started. */
 function seats(word: string): Seat[] {
@@ -86,4 +86,14 @@ test("for every cluster of up to five and every change: a majority answers after
     }
   }
   assert.ok(made > 5000);
+});
+
+test("clients need time only before the last running voter that they know goes", () => {
+  const isLast = (now: string, before: string): boolean =>
+    removesLastKnownVoter({ kind: "remove", seat: seats(now)[0]! }, seats(now), seats(before));
+  assert.ok(isLast("vL", "L"));
+  assert.ok(isLast("vL", "Ll"));
+  assert.ok(isLast("vdLv", "Lv"));
+  assert.ok(!isLast("vLv", "Lv"));
+  assert.ok(!isLast("dLv", "dL"));
 });

@@ -109,6 +109,15 @@ export function planOf(seats: readonly Seat[], change: Change): Plan {
   }
 }
 
+/** Whether `step` removes the last running voter whose address clients knew when the members were `before`. */
+export function removesLastKnownVoter(step: Step, seats: readonly Seat[], before: readonly Seat[]): boolean {
+  const knownUrls = before.flatMap(({ isLearner, peerUrls }) => (isLearner ? [] : peerUrls));
+  const known = seats.filter(
+    ({ isLearner, answers, peerUrls }) => !isLearner && answers && peerUrls.some((url) => knownUrls.includes(url)),
+  );
+  return step.kind === "remove" && known.length === 1 && known[0]!.id === step.seat.id;
+}
+
 export function stepText(step: Step): string {
   switch (step.kind) {
     case "add":

@@ -30,6 +30,7 @@ import {
   nameOf,
   nextStep,
   planOf,
+  removesLastKnownVoter,
   type Seat,
   type Step,
   seatsOf,
@@ -63,6 +64,9 @@ const CALL_MS = 10_000;
 const STEP_MS = 60_000;
 /** Members refuse changes until they have been connected for 5 seconds. One that refuses for longer will not take this one. */
 const SETTLING_MS = 7_000;
+
+/** Running clients read the list of members every 5 seconds (client/src/cluster/members.ts), and then need a moment to grant a lease. */
+const CLIENTS_FOLLOW_MS = 7_000;
 
 export class Reshaping {
   readonly #access: Access;
@@ -119,18 +123,23 @@ export class Reshaping {
       arrivals.remarks?.forEach(say);
       if (!(await isToBeDone(values))) return false;
       await arrivals.expect?.(change, report);
-      await this.#carryOut(change, arrivals, waitMs);
+      await this.#carryOut(change, seats, arrivals, waitMs);
     }
     const after = steps.length > 0 ? await this.look() : report;
     const urls = after.members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);
     say(`${steps.length > 0 ? "Done" : "Nothing is left to do"}: ${arithmetic(seatsIn(after))}.`);
     say(`Clients find the cluster at ${urls.join()}`);
+    const before = report.members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);
+    const gone = before.filter((url) => !urls.includes(url));
+    if (gone.length > 0) say(clientAdvice(gone, hasOwnCa(after.members)));
     return true;
   }
 
-  async #carryOut(wanted: Change, arrivals: Arrivals, waitMs: number): Promise<void> {
+  /** `before`: the members at the start. */
+  async #carryOut(wanted: Change, before: readonly Seat[], arrivals: Arrivals, waitMs: number): Promise<void> {
     const started = new Set<string>();
     let change = wanted;
+    let haveClientsFollowed = false;
     let doing = { text: "", sinceMs: performance.now(), limitMs: STEP_MS };
     for (let problem = ""; ; ) {
       const report = await this.look().catch((error: Refusal) => error);
@@ -139,7 +148,12 @@ export class Reshaping {
       await arrivals.follow?.().catch((error: Error) => this.#goBack(change, error.message));
       if (step === null) problem = (report as Error).message;
       else if (step.kind === "refused") problem = step.why;
-      else {
+      else if (!haveClientsFollowed && removesLastKnownVoter(step, seatsIn(report as SurveyReport), before)) {
+        say(`... wait ${CLIENTS_FOLLOW_MS / 1000} s, so that running clients learn the new members' addresses`);
+        await pause(CLIENTS_FOLLOW_MS);
+        haveClientsFollowed = true;
+        continue;
+      } else {
         const isAwaited = step.kind === "wait" || (arrivals.areInvited && isOfNewcomer(step, change));
         const text = isAwaited && step.kind !== "wait" ? "wait for a new machine to join" : stepText(step);
         if (text !== doing.text) {
@@ -225,6 +239,13 @@ export class Reshaping {
       endpoint.close();
     }
   }
+}
+
+/** `gone`: client URLs that no voter has any more. */
+function clientAdvice(gone: readonly string[], hasClientFiles: boolean): string {
+  const advice = `Running clients of Quorate's library follow by themselves. Replace ${gone.join()} in the settings of all clients before they restart.`;
+  if (!hasClientFiles) return advice;
+  return `${advice}\nClient files contain addresses too. To update one, on the machine of a voter:  ${ownCommand()} cluster certificates --renew FILE`;
 }
 
 /** Throws {@link Refusal}, which names the cause, unless most voters have answered. */

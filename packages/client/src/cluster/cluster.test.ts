@@ -475,13 +475,13 @@ test("members that were not given are learned, and used when the given one has g
   assert.ok(other.calls.includes("Put"));
 });
 
-test("the list of members is kept up to date while a member serves", async () => {
+test("a new member is known within five seconds, while another one serves", async () => {
   const setup = setUp({ urls: [A], discovers: true });
   setup.first.answers.set("MemberList", memberList([setup.first]));
   await serving(setup);
   const other = new FakeMember(setup.world, B);
   setup.first.answers.set("MemberList", memberList([setup.first, other]));
-  await setup.world.passes(61_000);
+  await setup.world.passes(5100);
   await setup.first.kill();
   const outcome = call(setup);
   await setup.world.passes(1000);
@@ -642,6 +642,22 @@ test("a client that nobody uses goes on to the next member at once, as long as i
   await second.kill();
   await setup.world.passes(1000);
   assert.equal(third.connectionCount, 1);
+});
+
+test("an idle client that was given all members follows when all of them are exchanged", async () => {
+  const setup = setUp({ urls: [A, B], discovers: true });
+  for (const { answers } of setup.members) answers.set("MemberList", memberList(setup.members));
+  await serving(setup);
+  const [first, second] = [...setup.members].sort((a, b) => b.calls.length - a.calls.length);
+  await first!.kill();
+  await setup.world.passes(1000);
+  const third = new FakeMember(setup.world, C);
+  second!.answers.set("MemberList", memberList([second!, third]));
+  await setup.world.passes(5100);
+  await second!.kill();
+  const outcome = call(setup);
+  await setup.world.passes(1000);
+  assert.ok(outcome.value !== undefined, String(outcome.error));
 });
 
 test("a client that was given all members leaves nothing in the store", async () => {

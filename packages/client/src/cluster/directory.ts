@@ -116,8 +116,9 @@ function shuffled<T>(items: readonly T[], random: Random): T[] {
   return result;
 }
 
-/** It is renewed with the list of members, every minute. After that, a client that is cut off has another minute to find its store. */
+/** After a renewal was due, a client that is cut off has another minute to find its store. */
 const TTL_SECONDS = 120;
+const RENEWAL_MS = 55_000;
 /**
  * After this time another lease takes its place. A store that was made from a backup has the leases that were in it, and they live anew
  * when it starts, so it would know a mark that never changes.
@@ -136,6 +137,7 @@ export class Mark {
   /** 0n: none was granted yet. */
   #lease = 0n;
   #grantedMs = 0;
+  #renewedMs = Number.NEGATIVE_INFINITY;
 
   constructor({ clock, random }: ClientWorld, credentials: Credentials) {
     this.#clock = clock;
@@ -143,8 +145,15 @@ export class Mark {
     this.#credentials = credentials;
   }
 
-  /** Leaves the mark in the store of `member`, for another two minutes if it is there. Rejects with RpcError. */
-  async leave(member: Member): Promise<void> {
+  /** Leaves the mark in the store of `member`, or renews it if that is due. Rejects with RpcError. */
+  async keep(member: Member): Promise<void> {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#renewedMs < RENEWAL_MS) return;
+    await this.#leave(member);
+    this.#renewedMs = nowMs;
+  }
+
+  async #leave(member: Member): Promise<void> {
     const credentials = this.#credentials;
     const isThere = this.#lease !== 0n && (await credentials.ask(member, leaseKeepAlive, { ID: this.#lease })).TTL > 0;
     if (isThere && this.#clock.monotonicMs() - this.#grantedMs < AGE_MS) return;

@@ -26,10 +26,11 @@ import { Search, type SearchOwner } from "./search.ts";
 import { pauseWithin } from "./waits.ts";
 import type { ClientWorld } from "./world.ts";
 
-/** How old the list of members may become while one serves. */
-const LIST_AGE_MS = 60_000;
-/** The pause after the list could not be had. It doubles with each failure, up to the above. */
+/** How old the list of members may become while one serves. `quorate cluster resize` keeps the last old member for longer than this. */
+const LIST_AGE_MS = 5_000;
+/** The pause after the list could not be had. It doubles with each failure, up to the maximum. */
 const LIST_AGAIN_MS = 1_000;
+const LIST_AGAIN_MS_MAX = 60_000;
 /** A member that is left sooner counts as one that could not serve, so that no client runs from member to member without a pause. */
 const HASTY_MS = 1_000;
 /** How often the connection of a member that was left is looked at, to be closed after its last call. */
@@ -160,8 +161,8 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
       if (refusal !== undefined && (isBehind(refusal) || isAloneOnly(refusal))) this.#standIn = member;
       else this.#retire(member);
     }
-    // Without a member nobody renews the mark, and a client that comes back later would know the given addresses alone.
-    if (this.isNeeded || this.#directory.hasLearned) this.#look();
+    // Without a member an idle client neither renews its mark nor learns of new members, and would later know the given addresses alone.
+    if (this.isNeeded || this.#directory.hasLearned || (this.#discovers && this.addressCount > 1)) this.#look();
   }
 
   /** A member has refused the token in `metadata`. Calls wait until there is another token. */
@@ -335,10 +336,10 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
       if (!this.#isServing(member)) return;
       const learned = this.#directory.sift(told, member);
       this.#directory.learn(learned, random);
-      if (learned.length > 0) await mark.leave(member);
+      if (learned.length > 0) await mark.keep(member);
     } catch {
       // The addresses that are known still hold. After another member was found at a given address, there are none.
-      [nextFailures, pauseMs] = [failures + 1, Math.min(LIST_AGAIN_MS * 2 ** failures, LIST_AGE_MS)];
+      [nextFailures, pauseMs] = [failures + 1, Math.min(LIST_AGAIN_MS * 2 ** failures, LIST_AGAIN_MS_MAX)];
     }
     if (!this.#isServing(member)) return;
     this.#listing = timers.after(pauseMs, () => void this.#learn(member, nextFailures));
