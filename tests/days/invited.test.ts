@@ -162,8 +162,8 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
         /has been a member, and its data is gone/,
       );
       renameSync(old, member);
-      assert.match(await machine.serve(flags).untilEnded(), /a commit index beyond the log/);
-      await machine.serve().untilLogged(VOTES);
+      await machine.serve(flags).untilLogged(VOTES);
+      assert.match(machine.member.log, /has acknowledged and no longer has/);
     },
   );
 

@@ -22,5 +22,6 @@ export type {
   ResyncCause,
   Superseded,
 } from "./supervisor/actions.ts";
+export { whenToRejoin } from "./supervisor/rejoin.ts";
 export { type Admission, isCorruption } from "./supervisor/state-machine.ts";
 export { type Host, Supervisor } from "./supervisor/supervisor.ts";

@@ -64,7 +64,7 @@ export interface MemberOwner {
   /** Sends the answers that were given since the last call. */
   flush(): void;
   /**
-   * The member cannot go on: end the process. After {@link MemberHalted} or ObserverDiverged it is enough to cut all connections at once
+   * The member cannot go on: end the process. After {@link MemberHalted}, EntriesForgotten or ObserverDiverged it is enough to cut all connections at once
    * and to stop the member.
    */
   failed(error: Error): void;
@@ -266,6 +266,7 @@ export class Member implements MemberView {
         snapshotFailed: () => {
           if (state.damage.text !== null) this.#succession.makeWay(electionMs);
         },
+        logRefuted: (error) => this.#withdraw(error),
         removed: () => owner.removed(),
       },
     );
@@ -383,7 +384,7 @@ export class Member implements MemberView {
    */
   prepareStop(limitMs: number, done: () => void): void {
     this.upstream?.sayGoodbye();
-    if (this.#isHalted) done();
+    if (this.#isStopping) done();
     else this.#succession.handOver(limitMs, done);
   }
 
@@ -419,6 +420,12 @@ export class Member implements MemberView {
     this.consensus.stop();
     this.proposals.stop();
     this.#owner.flush();
+  }
+
+  /** From this call on the member sends no vote, acknowledgement or answer. */
+  #withdraw(error: Error): void {
+    this.#stopWork();
+    this.#owner.failed(error);
   }
 
   /** As {@link StateMachine.apply}. An entry that needs a damaged record can be neither completed nor taken back. */

@@ -18,7 +18,7 @@
 import { ERRORS, RaftOp } from "@quorate/api";
 import { ClusterMemberAttrSetRequest } from "@quorate/api/messages";
 import { type Member as ClusterMember, idText, type Membership, type MembershipChange } from "@quorate/membership";
-import { type NodeId, Role } from "@quorate/raft";
+import { EntriesForgotten, type NodeId, Role } from "@quorate/raft";
 import type { Reach } from "./leading/leadership.ts";
 import type { MemberOptions } from "./member-options.ts";
 import { checkForwarded } from "./proposals/forwarded-proposals.ts";
@@ -51,6 +51,8 @@ interface OtherMembersOwner {
   unreachable(id: NodeId): void;
   /** The snapshot that a follower needs could not be written. */
   snapshotFailed(): void;
+  /** A leader's message has shown that this member's log is not the cluster's. The member must take no further part. */
+  logRefuted(error: EntriesForgotten): void;
   /** This member was removed from the cluster, a second ago: its process should end. */
   removed(): void;
 }
@@ -178,7 +180,12 @@ export class OtherMembers {
       step: (message) => {
         if (state.membership.isRemoved(message.from)) return;
         checkForwarded(message);
-        consensus.step(message);
+        try {
+          consensus.step(message);
+        } catch (error) {
+          if (!(error instanceof EntriesForgotten)) throw error;
+          this.#owner.logRefuted(error);
+        }
       },
       receiveSnapshot: (message, path, done, checkpoint) => installation.receive(message, path, done, checkpoint),
       peerGone: (id) => this.#owner.gone(id, "has ended"),

@@ -4,6 +4,7 @@
  * constructor arguments, so that the simulator can run the real code in a simulated world. This package imports no other.
  */
 export { plainAddress } from "./address.ts";
+export { Backoff } from "./backoff.ts";
 export { compareBytes, copyBytes, NO_BYTES } from "./bytes.ts";
 export {
   type Corruption,

@@ -13,13 +13,12 @@
 import { DiscoveryError } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { Log, Timers } from "@quorate/world";
-import { HIDDEN, sleep } from "@quorate/world";
+import { Backoff, HIDDEN, sleep } from "@quorate/world";
 import type { Registry, RegistryRow } from "./discovery-world.ts";
 import { type ClusterMember, parseClusterMap } from "./initial-cluster.ts";
 
 const PREFIX = "/_etcd/registry";
-/** Tries wait 2, 4, 8 … seconds, up to 2 to the power of this. */
-const BACKOFF_EXPONENT_MAX = 8;
+const BACKOFF = new Backoff({ minMs: 2000, maxMs: 256_000 });
 
 export interface RegistryDiscoveryOptions {
   readonly registry: Registry;
@@ -154,7 +153,7 @@ class RegistryDiscovery {
 
   async #backOff(step: string, error: unknown): Promise<void> {
     this.#retries++;
-    const seconds = 2 ** Math.min(this.#retries, BACKOFF_EXPONENT_MAX);
+    const seconds = BACKOFF.delayMs(this.#retries) / 1000;
     const fields = { reason: step, backoff: `${seconds}s`, error };
     this.#options.log.warn("retry connecting to discovery service", fields);
     await sleep(this.#options.timers, seconds * 1000);

@@ -31,6 +31,8 @@ export type Action =
   | { readonly kind: "mark"; readonly marker: Marker; readonly text: string }
   /** If the cluster admits a new member at this address: close the member, and quarantine its files. Otherwise change nothing. */
   | { readonly kind: "rejoin"; readonly cause: RejoinCause; readonly error: Error | null }
+  /** Let this time pass, and answer probes meanwhile. `why`: a sentence for the log that says what the member waits for. */
+  | { readonly kind: "wait"; readonly delayMs: number; readonly why: string }
   /** Quarantine an observer's files, so that it starts empty. */
   | ({ readonly kind: "resync" } & Resync)
   /** Delete the data directory, which this process has created and which has no member. */
@@ -69,6 +71,8 @@ export type Interruption =
   | { readonly kind: "repairOffered" }
   /** It cannot serve with its corrupt database. */
   | { readonly kind: "halted"; readonly error: Error }
+  /** The leader counts on entries that this member has acknowledged, and its WAL lacks them. It has stopped all work. */
+  | { readonly kind: "rolledBack" }
   /** An observer's data is of no more use. */
   | ({ readonly kind: "obsolete" } & Resync)
   | { readonly kind: "removed" }
@@ -79,6 +83,8 @@ export type Outcome =
   | { readonly kind: "done" }
   /** Of `repair` and `rejoin`: it was not possible, and nothing has changed. */
   | { readonly kind: "declined" }
+  /** Of `rejoin`: nothing has changed, and it will be possible once the other members have a leader. */
+  | { readonly kind: "leaderless" }
   /** Of `serve`. `hasServed`: the member had been opened to clients. */
   | { readonly kind: "interrupted"; readonly interruption: Interruption; readonly hasServed: boolean }
   | { readonly kind: "failed"; readonly error: Error };

@@ -68,6 +68,31 @@ test("a superseded or rolled-back member starts only as a new member, with its c
   }
 });
 
+test("a member that finds its WAL rolled back rejoins in the same process, even if the marker cannot be written", () => {
+  for (const contents of [ROLLED_BACK, MEMBER]) {
+    const process = Process.serving();
+    assert.equal(process.on(interrupted({ kind: "rolledBack" }, false)), "mark");
+    assert.deepEqual([...process.done(2, contents), process.on(DONE, EMPTY)], ["close", "rejoin", "open"]);
+  }
+});
+
+test("a member with a corrupt WAL waits with backoff until the others have a leader, or a directory is staged", () => {
+  const process = new Process(MEMBER);
+  assert.deepEqual([process.on(DONE), process.on(failed(errorOf("WalCorrupt")))], ["open", "rejoin"]);
+  const delays = Array.from({ length: 6 }, () => {
+    process.on({ kind: "leaderless" });
+    const { delayMs } = process.state.action as Extract<Action, { kind: "wait" }>;
+    assert.equal(process.on(DONE), "rejoin");
+    return delayMs;
+  });
+  assert.deepEqual(delays, [250, 500, 1000, 2000, 4000, 4000]);
+  assert.equal(process.on({ kind: "leaderless" }), "wait");
+  assert.deepEqual(
+    [process.on(DONE, { kind: "staged", staged: "rescued" }), process.on(DONE, MEMBER)],
+    ["adopt", "open"],
+  );
+});
+
 test("a removed member that cannot rejoin is opened, and exits when it hears of its removal again", () => {
   const process = new Process({ kind: "removed" });
   assert.deepEqual([process.on(DONE), process.on(DECLINED), process.on(DONE)], ["rejoin", "open", "serve"]);
@@ -163,7 +188,7 @@ property("no sequence of outcomes breaks an invariant, or has a start try a reme
   );
   const errors = [errorOf("StorageDamaged"), errorOf("WalCorrupt"), new BootstrapError("no"), new Error("EIO")];
   const interruptions: Interruption[] = [
-    ...(["staged", "repairOffered", "removed"] as const).map((kind) => ({ kind })),
+    ...(["staged", "repairOffered", "removed", "rolledBack"] as const).map((kind) => ({ kind })),
     ...[null, "a"].map((memberId) => ({ ...NEWS, memberId })),
     { kind: "halted", error: errors[0]! },
   ];

@@ -7,11 +7,13 @@
  *   what the directory holds ─▶ open ─▶ serve ─┬─ a staged directory ─────────▶ close ──────┤
  *     │ staged: adopt            │             ├─ a new cluster expects it ───▶ close, follow
  *     │                          │ corrupt     ├─ its database is corrupt ────▶ close, repair
- *     │ superseded, removed,     ▼             └─ superseded or removed ──────▶ mark, exit
- *     │ rolled back            repair
+ *     │ superseded, removed,     ▼             ├─ its WAL was rolled back ────▶ mark, close
+ *     │ rolled back            repair          └─ superseded or removed ──────▶ mark, exit
  *     ▼                          │ not possible
  *   rejoin ◀─────────────────────┘              An observer has nothing that the members lack, so it
- *     └─ admitted: open; otherwise exit         resyncs wherever a member would repair, rejoin or exit.
+ *     ├─ admitted: open                         resyncs wherever a member would repair, rejoin or exit.
+ *     ├─ the others have no leader: wait, and decide again
+ *     └─ otherwise: exit
  *
  * Invariants, which {@link next} asserts for each action:
  *  - no file is replaced or deleted while the member is open;
@@ -20,7 +22,7 @@
  *  - a data directory is deleted only by the process that has created it, and only if it has no WAL.
  */
 import { BootstrapError, isDatabaseDamage } from "@quorate/member";
-import { assert } from "@quorate/world";
+import { assert, Backoff } from "@quorate/world";
 import type { Inspection } from "../directory/inspect.ts";
 import { timeText } from "../time-text.ts";
 import type { Action, Event, Exit, Interruption, RejoinCause, Superseded } from "./actions.ts";
@@ -44,19 +46,33 @@ export interface State {
   readonly remedy: "none" | "repair" | "rejoin";
   /** Why the member cannot run with its files, though they show no marker; null if nothing is known. */
   readonly corruption: Error | null;
-  /** How long the member serves before it stops for another repair. */
-  readonly repairBackoffMs: number;
+  /** Repairs in a row that were not possible. */
+  readonly failedRepairCount: number;
+  /** Waits since a member was open. */
+  readonly waitCount: number;
 }
 
 export type Step = State & { readonly action: Action };
 
-const REPAIR_BACKOFF_MIN_MS = 5000;
-const REPAIR_BACKOFF_MAX_MS = 60 * 60_000;
+/** How long a member serves before it stops for another repair. */
+const REPAIR_BACKOFF = new Backoff({ minMs: 5000, maxMs: 60 * 60_000 });
+/** The maximum is also how long a staged directory may go unnoticed. */
+const WAIT_BACKOFF = new Backoff({ minMs: 250, maxMs: 4000 });
+const ROLLED_BACK = "this member's log lacks entries that it had confirmed, as an old copy does";
 const CLOSE: Action = { kind: "close" };
 
 export function initialState(admission: Admission): State {
   const flags = { isOpen: false, isStopping: false, isNewDirectory: false };
-  return { admission, action: null, queued: [], ...flags, remedy: "none", corruption: null, repairBackoffMs: 0 };
+  return {
+    admission,
+    action: null,
+    queued: [],
+    ...flags,
+    remedy: "none",
+    corruption: null,
+    failedRepairCount: 0,
+    waitCount: 0,
+  };
 }
 
 /** Returns the next state, whose `action` is to be carried out. Must not be called after the action "exit". */
@@ -76,6 +92,8 @@ function decide(state: State, { outcome, directory }: Event): Step {
       return afterDone(state, directory);
     case "declined":
       return afterDeclined(state, directory);
+    case "leaderless":
+      return afterLeaderless(state);
     case "interrupted":
       assert(state.action?.kind === "serve", "only a running member is interrupted");
       return afterInterruption(state, outcome.interruption, outcome.hasServed, directory);
@@ -91,14 +109,17 @@ function afterDone(state: State, directory: Inspection): Step {
       return start({ ...state, isNewDirectory: directory.kind === "absent" }, directory);
     case "open": {
       const opened: State = { ...state, isOpen: true, isNewDirectory: false, remedy: "none", corruption: null };
-      return take(opened, { kind: "serve", repairDelayMs: state.repairBackoffMs });
+      return take(
+        { ...opened, waitCount: 0 },
+        { kind: "serve", repairDelayMs: REPAIR_BACKOFF.delayMs(state.failedRepairCount) },
+      );
     }
     case "close":
       return proceed({ ...state, isOpen: false }, directory);
     case "adopt":
       return start({ ...state, remedy: "none", corruption: null }, directory);
     case "repair":
-      return start({ ...state, remedy: "repair", corruption: null, repairBackoffMs: 0 }, directory);
+      return start({ ...state, remedy: "repair", corruption: null, failedRepairCount: 0 }, directory);
     case "rejoin":
     case "resync":
       return start({ ...state, isOpen: false, remedy: "rejoin", corruption: null }, directory);
@@ -110,14 +131,28 @@ function afterDone(state: State, directory: Inspection): Step {
 function afterDeclined(state: State, directory: Inspection): Step {
   const { action } = state;
   if (action?.kind === "repair") {
-    const backoffMs = Math.min(Math.max(2 * state.repairBackoffMs, REPAIR_BACKOFF_MIN_MS), REPAIR_BACKOFF_MAX_MS);
-    return start({ ...state, repairBackoffMs: backoffMs }, directory);
+    return start({ ...state, failedRepairCount: state.failedRepairCount + 1 }, directory);
   }
   assert(action?.kind === "rejoin", "only a repair and a rejoin may be declined");
   if (state.queued.length > 0) return proceed(state, directory);
   const { cause, error } = action;
   if (error !== null) return exit(state, { kind: "cannotRejoin", cause, error });
   return start({ ...state, remedy: "rejoin" }, directory);
+}
+
+function afterLeaderless(state: State): Step {
+  const { action } = state;
+  assert(action?.kind === "rejoin" && action.error !== null, "only a member that cannot run waits for a leader");
+  const why =
+    `waiting for the other members to elect a leader, to get this member's data from them: ${action.error.message}. ` +
+    'Start them. If most of them are gone for good, run "quorate cluster rescue" or "quorate cluster restore"';
+  return wait(state, why);
+}
+
+/** Afterwards the directory's contents decide again: a rescue or a restore may have staged a directory. */
+function wait(state: State, why: string): Step {
+  const waitCount = state.waitCount + 1;
+  return take({ ...state, waitCount }, { kind: "wait", delayMs: WAIT_BACKOFF.delayMs(waitCount), why });
 }
 
 /** Decides by the contents of the directory. The member is closed. */
@@ -127,7 +162,7 @@ function start(state: State, directory: Inspection): Step {
   // A removed member that cannot rejoin is opened. It hears of its removal again, and exits with advice that fits its cluster.
   if (directory.kind === "removed" && state.remedy !== "rejoin") return giveUpFiles(state, directory, "removed", null);
   if (directory.kind === "rolledBack") {
-    const text = `this member's log lacks entries that it had confirmed, as an old copy does (only if all members were put back, delete ${directory.markerPath})`;
+    const text = `${ROLLED_BACK} (only if all members were put back, delete ${directory.markerPath})`;
     return giveUpFiles(state, directory, "damaged", new Error(text));
   }
   if (state.corruption !== null) return giveUpFiles(state, directory, "damaged", state.corruption);
@@ -153,6 +188,11 @@ function afterInterruption(state: State, interruption: Interruption, hasServed: 
       return take(state, CLOSE, { kind: "repair", error: null });
     case "halted":
       return take({ ...state, corruption: interruption.error }, CLOSE, { kind: "repair", error: interruption.error });
+    case "rolledBack": {
+      // The state keeps the member from being opened even if the marker cannot be written.
+      const barred: State = { ...state, corruption: new Error(ROLLED_BACK) };
+      return take(barred, { kind: "mark", marker: "rolledBack", text: "" }, CLOSE);
+    }
     case "obsolete":
       return take(state, CLOSE, { kind: "resync", cause: interruption.cause, why: interruption.why });
     case "removed":
@@ -200,7 +240,7 @@ function afterFailure(state: State, error: Error, directory: Inspection): Step {
   if (isDatabaseDamage(error) && state.remedy === "none" && !directory.isObserver) {
     return take({ ...state, corruption: error }, { kind: "repair", error });
   }
-  return giveUpFiles(state, directory, "damaged", error);
+  return giveUpFiles({ ...state, corruption: error }, directory, "damaged", error);
 }
 
 /** Whether opening a member has failed because files are corrupt, rather than misplaced, in use or of another version. */

@@ -109,7 +109,14 @@ async function withOldCopy(): Promise<{ member: JoiningMember; heartbeat: Messag
 
 test("a member finds out that it is an old copy if a leader whose term it does not know counts on its entries", async () => {
   const { member, heartbeat } = await withOldCopy();
-  assert.throws(() => member.answersTo(heartbeat), EntriesForgotten);
+  assert.deepEqual(member.answersTo(heartbeat), []);
+  assert.ok(member.machine.failure instanceof EntriesForgotten);
+  const vote = Object.assign(new Message(MessageType.Vote, 3n, 1n), {
+    term: term(9),
+    logTerm: term(9),
+    index: index(9),
+  });
+  assert.deepEqual(member.answersTo(vote), []);
   assert.equal(member.machine.member.consensus.commitIndex, 0);
 });
 

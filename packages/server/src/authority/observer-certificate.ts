@@ -4,7 +4,7 @@
  */
 import { createPublicKey, X509Certificate } from "node:crypto";
 import { codeIn, decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
-import { throwIfBroken } from "@quorate/world";
+import { Backoff, throwIfBroken } from "@quorate/world";
 import type { AuthorityConfig } from "../config/own-address.ts";
 import { Authority, isObservers } from "./authority.ts";
 import { signatureOf } from "./observer-admission.ts";
@@ -14,8 +14,7 @@ import { type CallerWorld, ReceptionCaller } from "./reception-caller.ts";
  * The backoff after a renewal whose certificate is due at once: it is by a voter of an earlier release, or a clock is months off. It doubles
  * with each such renewal.
  */
-const BACKOFF_MS_MIN = 1000;
-const BACKOFF_MS_MAX = 10 * 60_000;
+const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10 * 60_000 });
 
 export class ObserverCertificate {
   readonly #files: Authority;
@@ -23,7 +22,7 @@ export class ObserverCertificate {
   readonly #world: CallerWorld;
   #isRenewing = false;
   #restsUntilMs = 0;
-  #backoffMs = BACKOFF_MS_MIN;
+  #failureCount = 0;
   #problem = "";
 
   constructor({ directory, host, givenNames }: AuthorityConfig, world: CallerWorld) {
@@ -70,13 +69,12 @@ export class ObserverCertificate {
     try {
       const reason = this.#files.renewalReason(this.#hosts, clock);
       if (reason === null) {
-        this.#backoffMs = BACKOFF_MS_MIN;
+        this.#failureCount = 0;
         return;
       }
       await this.#renew(peerUrls);
       log.info("a voter has renewed this observer's certificate", { directory: this.#files.directory, reason });
-      this.#restsUntilMs = clock.monotonicMs() + this.#backoffMs;
-      this.#backoffMs = Math.min(2 * this.#backoffMs, BACKOFF_MS_MAX);
+      this.#restsUntilMs = clock.monotonicMs() + BACKOFF.delayMs(++this.#failureCount);
       this.#problem = "";
     } catch (error) {
       throwIfBroken(error);

@@ -1,6 +1,6 @@
 /** An observer that is started before its cluster waits for it, for as long as that takes, and says for what. */
 import type { Clock, Log, Timers } from "@quorate/world";
-import { sleep } from "@quorate/world";
+import { Backoff, sleep } from "@quorate/world";
 
 export interface Waiting {
   readonly clock: Clock;
@@ -10,9 +10,7 @@ export interface Waiting {
   readonly tell: (text: string) => void;
 }
 
-/** The pause between two attempts grows from the first to the second. */
-const PAUSE_MS = 250;
-const PAUSE_MS_MAX = 3000;
+const BACKOFF = new Backoff({ minMs: 250, maxMs: 3000, factor: 1.2 });
 const REPEAT_MS = 30_000;
 
 /** Repeats `attempt` while it resolves with a text, which says for people why it has to. Rejects as it does. */
@@ -21,7 +19,7 @@ export async function untilDone<T extends object>(
   { clock, timers, log, tell }: Waiting,
 ): Promise<T> {
   let told = { text: "", atMs: 0 };
-  for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(1.2 * pauseMs, PAUSE_MS_MAX)) {
+  for (let failureCount = 1; ; failureCount++) {
     const text = await attempt();
     if (typeof text !== "string") return text;
     if (text !== told.text || clock.monotonicMs() - told.atMs >= REPEAT_MS) {
@@ -29,6 +27,6 @@ export async function untilDone<T extends object>(
       tell(text);
       told = { text, atMs: clock.monotonicMs() };
     }
-    await sleep(timers, pauseMs);
+    await sleep(timers, BACKOFF.delayMs(failureCount));
   }
 }

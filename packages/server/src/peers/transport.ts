@@ -18,7 +18,6 @@ import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner, PeerRequests } fr
 import { idText } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
 import {
-  EntriesForgotten,
   isLocalType,
   LocalMessageFromPeer,
   MalformedMessage,
@@ -64,8 +63,6 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly checkpointPath?: string;
   /** Is told of every request between members. Default: none is followed. */
   readonly followed?: FollowedRequests;
-  /** Is called before the process ends because this member's log lacks entries that it has confirmed. Default: nothing. */
-  readonly hasForgotten?: () => void;
   /** See {@link PeerNews.streamRejected}. Default: nothing. */
   readonly streamRejected?: PeerNews["streamRejected"];
   /** See {@link Dialer}. Default null. */
@@ -83,7 +80,6 @@ const SAID_BY_LEADERS: ReadonlySet<MessageType> = new Set([
 
 export class PeerTransport implements PeerNetwork, PeerNews {
   readonly #owner: PeerNetworkOwner;
-  readonly #hasForgotten: (() => void) | undefined;
   readonly #streamRejected: PeerNews["streamRejected"] | undefined;
   readonly #around: PeerSurroundings;
   readonly #handler: PeerHandler;
@@ -110,7 +106,6 @@ export class PeerTransport implements PeerNetwork, PeerNews {
     const { owner, requests, timers, clock, log, metrics, electionTimeoutMs, timeouts, tls, snapshotDirectory } =
       options;
     this.#owner = owner;
-    this.#hasForgotten = options.hasForgotten;
     this.#streamRejected = options.streamRejected;
     this.#followed = options.followed ?? null;
     this.#around = {
@@ -360,7 +355,6 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       ) {
         return error.message;
       }
-      if (error instanceof EntriesForgotten) this.#hasForgotten?.();
       throw error;
     }
   }

@@ -4,16 +4,16 @@
  * Where only the database is damaged, mending.ts is tried first.
  *
  *   what is wrong           with --address or --join                          with etcd's flags
- *   damaged files           invites itself, if most of the others are well    ┐ once the cluster awaits a new member
+ *   damaged files           invites itself, once the others have a leader     ┐ once the cluster awaits a new member
  *   superseded, removed     takes the new invitation of --join                ┘ at its address: `cluster replace`
  *
  * With --join-secret it waits in each case until a voter gives it an invitation, and its files stay where they are until then.
  */
 
-import { hasMajority } from "@quorate/health";
-import type { RejoinCause } from "@quorate/lifecycle";
+import { type RejoinCause, whenToRejoin } from "@quorate/lifecycle";
 import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
 import type { Roster } from "@quorate/lifecycle/directory/roster";
+import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { BootstrapError, type World } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import { Authority } from "../authority/authority.ts";
@@ -29,23 +29,26 @@ const ANSWER_MS = 2000;
 const INVITED_FOR_MS = 7 * 24 * 60 * 60 * 1000;
 
 /**
- * Resolves with the configuration to open the emptied directory with, or with null if there is no way back yet: nothing has changed
- * then. `free` is awaited before files are moved, for a member that has them open. Rejects with DirectoryLockError or the system's error.
+ * Resolves with the configuration to open the emptied directory with, or else nothing has changed: with "leaderless" if the member
+ * can rejoin once the others have a leader, and with null if it needs an operator. `free` is awaited before files are moved, for a member that has them open.
+ * Rejects with DirectoryLockError or the system's error.
  */
 export async function comeBack(
   config: Config,
   trouble: RejoinCause,
   world: World,
   free?: () => Promise<void>,
-): Promise<Config | null> {
+): Promise<Config | "leaderless" | null> {
   const roster = readRoster(config.dataDirectory);
   // The wait for an invitation needs the peer port, and ends only with one.
   if (config.authority?.gathering) await free?.();
+  const when = config.authority !== null && trouble === "damaged" ? await inviteItself(config, roster, world) : "never";
+  if (when === "later" && !config.authority?.gathering && !hasUnusedToken(config, roster)) return "leaderless";
   const isWelcome =
     config.authority === null
       ? await isAwaited(config, roster, world)
-      : (trouble === "damaged" && (await invitesItself(config, roster, world))) || (await isInvited(config, world));
-  if (!isWelcome) return null;
+      : when === "now" || (await isInvited(config, world));
+  if (!isWelcome) return when === "later" ? "leaderless" : null;
   await free?.();
   await setAside(config, trouble, world);
   // The directory has the invitation now. That of --join may be the one by which this machine came long ago.
@@ -85,27 +88,39 @@ async function isAwaited(config: Config, roster: Roster | null, world: World): P
   return lists.some((list) => list.kind === "answered" && list.members.some(isSuccessor));
 }
 
-async function invitesItself(config: Config, roster: Roster | null, world: World): Promise<boolean> {
+/** False for the token by which this member came, which a unit file keeps. */
+function hasUnusedToken({ authority }: Config, roster: Roster | null): boolean {
+  const code = authority?.invitation ?? null;
+  return code !== null && decodeJoinToken(code).memberId !== roster?.memberId;
+}
+
+/** With "now", the directory has a join token. */
+async function inviteItself(
+  config: Config,
+  roster: Roster | null,
+  world: World,
+): Promise<ReturnType<typeof whenToRejoin>> {
   const authority = new Authority(config.authority!.directory);
-  if (roster === null || !authority.hasKey) return false;
+  if (roster === null || !authority.hasKey) return "never";
   const others = roster.members.filter(({ id }) => id !== roster.memberId);
   const client = clientOf(config, world);
   const list = await client.members(
     others.flatMap(({ peerUrls }) => peerUrls),
     ANSWER_MS,
   );
-  // One that was removed meanwhile is not wanted back.
-  if (list.kind !== "answered" || !list.members.some(({ id }) => id === roster.memberId)) return false;
+  const isAnswered = list.kind === "answered";
   const seats = await Promise.all(
-    list.members.map(async (member) => {
-      const outcome = member.id === roster.memberId ? null : await client.report(member, roster.clusterId, ANSWER_MS);
-      return { ...member, answers: outcome?.kind === "reported" && outcome.report.leader !== null };
+    (isAnswered ? list : roster).members.map(async (member) => {
+      const outcome =
+        member.id === roster.memberId || !isAnswered ? null : await client.report(member, roster.clusterId, ANSWER_MS);
+      return { ...member, hasLeader: outcome?.kind === "reported" && outcome.report.leader !== null };
     }),
   );
-  if (!hasMajority(seats)) return false;
-  const well = seats.filter(({ answers }) => answers).flatMap(({ peerUrls }) => peerUrls);
+  const when = whenToRejoin(roster.memberId, seats);
+  if (when !== "now") return when;
+  const well = seats.filter(({ hasLeader }) => hasLeader).flatMap(({ peerUrls }) => peerUrls);
   authority.keepInvitation(authority.invite(well, world.clock.wallMs() + INVITED_FOR_MS));
-  return true;
+  return when;
 }
 
 async function isInvited(config: Config, world: World): Promise<boolean> {

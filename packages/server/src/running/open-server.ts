@@ -43,7 +43,7 @@ import { askHashOf, askVersionsOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-hooks.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import { noteDamage, recallDamage } from "../recovery/damage-mark.ts";
-import { removeMarker, writeMarker } from "../recovery/directories.ts";
+import { removeMarker } from "../recovery/directories.ts";
 import { answerSuperseded } from "../recovery/lineage-requests.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
 import { logTls } from "../tls/credentials.ts";
@@ -196,7 +196,6 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
             tls: tls.peer,
             snapshotDirectory,
             checkpointPath,
-            hasForgotten: () => writeMarker(config.dataDirectory, "rolledBack", "", log.for("recovery")),
             streamRejected: owner.streamRejected,
             followed,
             localAddress: config.peerLocalAddress,

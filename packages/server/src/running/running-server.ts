@@ -10,6 +10,7 @@
 import type { Interruption, ResyncCause } from "@quorate/lifecycle";
 import { checkBeforeServing, MemberHalted, ObserverDiverged } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
+import { EntriesForgotten } from "@quorate/raft";
 import { Intervals } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 
@@ -225,6 +226,13 @@ export class RunningServer {
       // Its state may hold a part of an entry, which no client must read.
       this.#opened.listeners.abandon();
       return this.#interrupt({ kind: "halted", error });
+    }
+    if (error instanceof EntriesForgotten) {
+      this.#opened.listeners.abandon();
+      this.#opened.log.warn(
+        "the leader counts on entries that this member has acknowledged and no longer has, as after a revert of its VM or disk; it stops taking part",
+      );
+      return this.#interrupt({ kind: "rolledBack" });
     }
     this.#failedStart(error);
     this.onFailure(error);

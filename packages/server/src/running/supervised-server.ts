@@ -12,6 +12,7 @@ import { adoptStaged, buildFollower, stage, writeMarker } from "../recovery/dire
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { MachineRandom } from "../world/random.ts";
+import { ClosedWait } from "./closed-wait.ts";
 import type { ServerHooks } from "./hooks.ts";
 import { RunningServer } from "./running-server.ts";
 
@@ -40,6 +41,7 @@ export class SupervisedServer implements Host {
   readonly #owner: ServerOwner;
   readonly #world: World;
   readonly #supervisor: Supervisor;
+  readonly #wait: ClosedWait;
   /** With the ports that the system has chosen, once a member has been opened. */
   #config: Config;
   /** The member that was opened last; null before the first. */
@@ -54,6 +56,11 @@ export class SupervisedServer implements Host {
     this.#owner = owner;
     const machine = { clock: new MachineClock(), timers: new MachineTimers(), random: new MachineRandom() };
     this.#world = { ...machine, disk: this.disk, log: log.for("recovery"), raftLog: log };
+    this.#wait = new ClosedWait(
+      this.#world,
+      (text) => hooks.waiting?.(text),
+      (work) => this.#answeringProbes(work),
+    );
     this.#supervisor = new Supervisor(this, admissionOf(config));
   }
 
@@ -72,7 +79,7 @@ export class SupervisedServer implements Host {
    * called. Rejects with the reason if no member can be started.
    */
   async run(): Promise<ServerExit> {
-    const exit = await this.#supervisor.run();
+    const exit = await this.#supervisor.run().finally(() => this.#wait.end());
     if (exit.kind === "stopped" || exit.kind === "removed") return exit;
     if (exit.kind === "failed") throw exit.error;
     const { comebackAdvice } = await import("../recovery/comeback.ts");
@@ -89,6 +96,7 @@ export class SupervisedServer implements Host {
    */
   async stop(isUrgent: () => boolean = () => true): Promise<void> {
     this.#supervisor.stop();
+    await this.#wait.end();
     await this.#server?.prepareStop(isUrgent);
     return this.#close();
   }
@@ -96,6 +104,7 @@ export class SupervisedServer implements Host {
   async perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
     const config = this.#config;
     const world = this.#world;
+    if (action.kind !== "wait" && action.kind !== "rejoin") await this.#wait.end();
     switch (action.kind) {
       case "serve":
         return this.#serve(action);
@@ -103,6 +112,9 @@ export class SupervisedServer implements Host {
         return this.#repair(action);
       case "rejoin":
         return this.#rejoin(action);
+      case "wait":
+        await this.#wait.pause(action);
+        break;
       case "open":
         await this.#open();
         break;
@@ -180,9 +192,12 @@ export class SupervisedServer implements Host {
     else this.#world.log.error("the database is damaged", { error });
     const { mend } = await import("../recovery/mending.ts");
     const repair = (): Promise<boolean> => mend(this.#config, this.#world, { canRun: error === null });
-    const isRepaired = await (this.#server?.answeringProbes(repair) ??
-      RunningServer.answeringProbes(this.#config, log, repair));
+    const isRepaired = await this.#answeringProbes(repair);
     return isRepaired ? DONE : DECLINED;
+  }
+
+  #answeringProbes<T>(work: () => Promise<T>): Promise<T> {
+    return this.#server?.answeringProbes(work) ?? RunningServer.answeringProbes(this.#config, this.#log, work);
   }
 
   async #rejoin({ cause, error }: ActionOf<"rejoin">): Promise<Outcome> {
@@ -193,8 +208,11 @@ export class SupervisedServer implements Host {
       const text = `this member was ${cause}, and waits to be let in anew; if no cluster is left, "quorate cluster rescue" or "restore" makes one`;
       log.warn(text, { error });
     }
+    // Asking the others may take long. With a secret, the wait for a join token has its own listeners.
+    if (error !== null && !this.#config.authority?.gathering) await this.#wait.begin();
     const admitted = await comeBack(this.#config, cause, this.#world, () => this.#close());
     if (admitted === null) return DECLINED;
+    if (admitted === "leaderless") return { kind: admitted };
     if (error !== null) log.warn("this member gets its data from the others", { error });
     this.#config = admitted;
     return DONE;

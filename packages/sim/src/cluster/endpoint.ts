@@ -7,7 +7,6 @@ import { incompatibilityOf, type LocalIdentity, requestHeaders } from "@quorate/
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "@quorate/member/testing";
 import { VERSIONS } from "@quorate/membership";
 import {
-  EntriesForgotten,
   LocalMessageFromPeer,
   MalformedMessage,
   type Message,
@@ -125,8 +124,7 @@ export class SimEndpoint implements PeerNetwork {
       try {
         this.#owner.step(message);
       } catch (error) {
-        if (error instanceof EntriesForgotten) this.node.machine.failure ??= error;
-        else if (!isRefusal(error)) throw error;
+        if (!isRefusal(error)) throw error;
       }
     }, from.id);
   }

@@ -1,0 +1,22 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { whenToRejoin } from "./rejoin.ts";
+
+/** The members 1, 2, …: "L" follows a leader, "-" does not, "l" is a learner that does. */
+function when(members: string, memberId = 1n): string {
+  const views = [...members].map((each, i) => ({
+    id: BigInt(i + 1),
+    isLearner: each === "l",
+    hasLeader: each !== "-",
+  }));
+  return whenToRejoin(memberId, views);
+}
+
+test("a member rejoins once a quorum of the other voters has a leader, and waits until then", () => {
+  assert.deepEqual([when("-LL"), when("--LLL")], ["now", "now"]);
+  assert.deepEqual([when("---"), when("--L"), when("--Ll")], ["later", "later", "later"]);
+});
+
+test("a removed member, and one without which there is no quorum, does not wait", () => {
+  assert.deepEqual([when("LLL", 9n), when("-"), when("-l"), when("-L")], ["never", "never", "never", "never"]);
+});

@@ -1,0 +1,70 @@
+/** The time in which a process has no open member and waits for its cluster: probes are answered, and the log says what it waits for. */
+import type { World } from "@quorate/member";
+
+/** An unchanged reason is logged again after this time. */
+const REPEAT_MS = 30_000;
+
+type WaitWorld = Pick<World, "clock" | "log" | "timers">;
+type AnsweringProbes = (work: () => Promise<void>) => Promise<void>;
+
+export class ClosedWait {
+  readonly #world: WaitWorld;
+  readonly #tell: (text: string) => void;
+  readonly #answeringProbes: AnsweringProbes;
+  /** Settles when the probes' listeners are closed; null outside of a wait. */
+  #probes: Promise<void> | null = null;
+  #stopProbes: () => void = () => {};
+  #wake: () => void = () => {};
+  #logged = { why: "", atMs: 0 };
+
+  /** `tell` gets each line that is logged, for the service manager. */
+  constructor(world: WaitWorld, tell: (text: string) => void, answeringProbes: AnsweringProbes) {
+    this.#world = world;
+    this.#tell = tell;
+    this.#answeringProbes = answeringProbes;
+  }
+
+  /** Answers probes until {@link end}. May be called again. Rejects with ListenError. */
+  begin(): Promise<void> {
+    if (this.#probes !== null) return Promise.resolve();
+    const stopped = new Promise<void>((resolve) => {
+      this.#stopProbes = resolve;
+    });
+    return new Promise((listening, failed) => {
+      const work = (): Promise<void> => {
+        listening();
+        return stopped;
+      };
+      this.#probes = this.#answeringProbes(work).catch(failed);
+    });
+  }
+
+  /** Resolves after the delay, or at {@link end}. Rejects as {@link begin} does. */
+  async pause({ delayMs, why }: { readonly delayMs: number; readonly why: string }): Promise<void> {
+    const { clock, log, timers } = this.#world;
+    await this.begin();
+    if (this.#probes === null) return;
+    const nowMs = clock.monotonicMs();
+    if (why !== this.#logged.why || nowMs - this.#logged.atMs >= REPEAT_MS) {
+      this.#logged = { why, atMs: nowMs };
+      log.warn(why);
+      this.#tell(why);
+    }
+    await new Promise<void>((resolve) => {
+      const timer = timers.after(delayMs, resolve);
+      this.#wake = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
+  }
+
+  /** Frees the probes' ports. */
+  async end(): Promise<void> {
+    const probes = this.#probes;
+    this.#probes = null;
+    this.#wake();
+    this.#stopProbes();
+    await probes;
+  }
+}

@@ -1,0 +1,26 @@
+/** Exponential backoff. The caller counts the failures, so one policy can be shared, and can be used by a pure state machine. */
+import { assert } from "./errors.ts";
+
+export interface BackoffOptions {
+  /** The delay after the first failure. */
+  readonly minMs: number;
+  /** No delay is longer. */
+  readonly maxMs: number;
+  /** Each further failure multiplies the delay by this. Default 2. */
+  readonly factor?: number;
+}
+
+export class Backoff {
+  readonly #options: Required<BackoffOptions>;
+
+  constructor({ minMs, maxMs, factor = 2 }: BackoffOptions) {
+    assert(minMs > 0 && minMs <= maxMs && factor >= 1, "a backoff grows from a positive delay");
+    this.#options = { minMs, maxMs, factor };
+  }
+
+  /** The delay in milliseconds after this many failures in a row; 0 after none. */
+  delayMs(failureCount: number): number {
+    const { minMs, maxMs, factor } = this.#options;
+    return failureCount === 0 ? 0 : Math.min(minMs * factor ** (failureCount - 1), maxMs);
+  }
+}
