@@ -40,7 +40,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /x509: (certificate is (not )?valid for|cannot validate)/,
-    "Its certificate must name the address at which it is asked, which is the one that it advertises",
+    "Its certificate must name the address at which it is asked, which is the one that it advertises; a member with --address takes further addresses with --certificate-names",
   ],
   [
     /x509: certificate has expired or is not yet valid: current time \S+ is before/,

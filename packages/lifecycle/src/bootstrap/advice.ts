@@ -110,3 +110,6 @@ function tlsNote(members: readonly Member[]): string {
 function word(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
+
+/** How a member begins its answer to a new member that it cannot call back. The new member adds advice about its own flags. */
+export const UNREACHABLE_NEWCOMER = "the cluster cannot reach this machine at";

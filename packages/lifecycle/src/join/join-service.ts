@@ -19,7 +19,7 @@ import type { Change } from "@quorate/health";
 import { Reconfiguration, type Reshaped, type Member as RunningMember, reshape } from "@quorate/member";
 import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
 import { type Clock, type Log, throwIfBroken } from "@quorate/world";
-import { BY_INVITATION } from "../bootstrap/advice.ts";
+import { BY_INVITATION, UNREACHABLE_NEWCOMER } from "../bootstrap/advice.ts";
 import {
   clockProblem,
   decodeJoinToken,
@@ -207,7 +207,7 @@ export class JoinService {
     if (known === undefined) {
       const reached = await client.members([peerUrl], REACH_MS);
       if (reached.kind === "unreachable" && reached.isStranger !== true) {
-        const why = `the cluster cannot reach this machine at ${peerUrl}: ${reached.message}`;
+        const why = `${UNREACHABLE_NEWCOMER} ${peerUrl}: ${reached.message}`;
         // A new name, or its new address, takes a while to get around.
         return isIP(parseUrl(peerUrl).host) === 0 ? { kind: "later", why } : refused(why);
       }

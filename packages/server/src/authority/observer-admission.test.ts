@@ -69,6 +69,7 @@ test("an observer that has crashed between a new authority and its certificate b
     names: [],
     givenNames: [],
     invitation: null,
+    impliedFlags: [],
     gathering: null,
   };
   const certificate = new ObserverCertificate(config, { clock, timers: new MachineTimers(), log: silentLog });

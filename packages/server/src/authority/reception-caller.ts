@@ -28,6 +28,9 @@ const ANSWER_MS = 10_000;
 const SILENCE_MS = 10_000;
 const PATIENT_SILENCE_MS = 120_000;
 
+const SILENCE_ADVICE =
+  "If the members run, open their peer port in the firewall, or start them with an --address that this machine can reach, and make a new join token";
+
 /** The member of the invitation was removed before it had any data. */
 export class RemovedNewcomer extends BootstrapError {
   readonly wasRemoved = true;
@@ -73,7 +76,7 @@ export class ReceptionCaller {
       const why = "why" in answer ? answer.why : `only ${this.#peers.join()} can tell. ${this.#problems.join("; ")}`;
       if (answer.kind !== "silence") heardMs = clock.monotonicMs();
       else if (clock.monotonicMs() - heardMs >= silenceMs)
-        throw new BootstrapError(`no member of the invitation answers: ${why}`);
+        throw new BootstrapError(`no member of the invitation answers: ${why}. ${SILENCE_ADVICE}`);
       // The next one may answer at once.
       isRedirected = isNews && !isRedirected;
       if (isRedirected) continue;

@@ -33,6 +33,8 @@ export interface AuthorityConfig {
   readonly givenNames: readonly string[];
   /** The code of --join; null: not given. */
   readonly invitation: string | null;
+  /** The flags that were not given and follow from the address, and "address" itself if it was detected. Errors do not blame them. */
+  readonly impliedFlags: readonly string[];
   /** Null without --join-secret. */
   readonly gathering: GatheringConfig | null;
 }
@@ -117,7 +119,11 @@ export function withAddress(
   ] as [string, string][]);
   const found = invitation === null ? (gathering?.places ?? []).map((place) => hostIn(place.host)!) : [];
   const names = [...found.filter((each) => isIP(each) === 0), ...more];
-  return { settings: filled, authority: { directory, host, names, givenNames: more, invitation, gathering } };
+  const impliedFlags = ["address", ...filled.keys()].filter((flag) => !settings.has(flag));
+  return {
+    settings: filled,
+    authority: { directory, host, names, givenNames: more, invitation, impliedFlags, gathering },
+  };
 }
 
 function ownHostFor(values: SettingValues, ownAddress: (towards: string) => string | null): string {

@@ -52,6 +52,8 @@ export async function serve(args: readonly string[], hooks: ServerHooks = {}): P
     const found = await findSettings(settings, log);
     if (found === null) return 1;
     config = configFrom(found);
+    if (config.authority !== null && !found.settings.get("data-dir") && !found.settings.has("name"))
+      config = (await import("./default-directory.ts")).withChosenDirectory(config, found);
     if (isPrinting) {
       const { printedConfig } = await import("../config/printed-config.ts");
       process.stdout.write(printedConfig(config, found));

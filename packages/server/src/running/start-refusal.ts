@@ -3,6 +3,7 @@
  * reason was. The line before it tells the operator what is wrong and what to do.
  */
 import { networkInterfaces } from "node:os";
+import { UNREACHABLE_NEWCOMER } from "@quorate/lifecycle/bootstrap/advice";
 import type { ServiceUrl } from "@quorate/membership";
 import { lacksSpace } from "@quorate/world";
 import type { Config } from "../config/config.ts";
@@ -26,13 +27,15 @@ export function explain(error: unknown, config: Config): string {
   if (error instanceof ListenError) return explainListen(error, config);
   const { message, advice, code, path } = error as NodeJS.ErrnoException & { advice?: string };
   if (advice !== undefined) return advice;
+  if (config.authority !== null && message.startsWith(UNREACHABLE_NEWCOMER))
+    return `${message}. ${reachAdvice(config)}`;
   const ifCorrupt = formatAdvice(error, config);
   if (ifCorrupt !== null) return `${message}; ${ifCorrupt}`;
   if (lacksSpace(error)) return `${message}. ${spaceAdvice(config)}`;
   if (code !== undefined && path?.startsWith(config.dataDirectory) === true)
     return `the data directory cannot be used (--data-dir=${config.dataDirectory}): ${message}`;
   const flag = flagOfFileIn(message, config);
-  return flag === null ? message : `${message} (--${flag})`;
+  return flag === null || isImplied(flag, config) ? message : `${message} (--${flag})`;
 }
 
 function spaceAdvice({ dataDirectory, walDirectory }: Config): string {
@@ -44,12 +47,53 @@ function spaceAdvice({ dataDirectory, walDirectory }: Config): string {
   );
 }
 
+function isImplied(flag: string, { authority }: Config): boolean {
+  return authority?.impliedFlags.includes(flag) === true;
+}
+
+/** The flags with which a member listens on all of its addresses, and still advertises the one of --address. */
+function natFlags(config: Config): string {
+  const flags = {
+    "listen-peer-urls": config.listenPeerUrls,
+    "listen-client-urls": config.listenClientUrls,
+  };
+  const { host } = config.authority!;
+  const everywhere = (url: ServiceUrl): string =>
+    url.host === host ? `${url.scheme}://${host.includes(":") ? "[::]" : "0.0.0.0"}:${url.port}` : url.text;
+  return Object.entries(flags)
+    .filter(([, urls]) => urls.some((url) => url.host === host))
+    .map(([flag, urls]) => `--${flag} ${urls.map(everywhere).join()}`)
+    .join(" ");
+}
+
+/** For a new member that reaches the cluster, but which the cluster does not reach. */
+function reachAdvice(config: Config): string {
+  const { host } = config.authority!;
+  const chosen = isImplied("address", config) ? `The address ${host} was detected` : `--address is ${host}`;
+  const listen = natFlags(config);
+  return (
+    `${chosen}, and this machine has ${ownAddresses()}. Open the port in the firewall, or give --address the address at which the members ` +
+    `reach this machine${listen === "" ? "" : `; if NAT forwards that address to this machine, also add ${listen}`}`
+  );
+}
+
 function explainListen({ url, code, message }: ListenError, config: Config): string {
-  const where = `${url.path === "" ? `port ${url.port}` : url.path} (--${flagOfUrl(url, config)}=${url.text})`;
+  const flag = flagOfUrl(url, config);
+  const isGiven = !isImplied(flag, config);
+  const where = `${url.path === "" ? `port ${url.port}` : url.path} (${isGiven ? `--${flag}=` : ""}${url.text})`;
   switch (code) {
-    case "EADDRINUSE":
-      return `${where} is taken by ${takerOf(url, config)}`;
+    case "EADDRINUSE": {
+      const advertise = flag === "listen-peer-urls" ? "initial-advertise-peer-urls" : "advertise-client-urls";
+      const how = isGiven ? "" : ` (--${flag} and --${advertise} choose other ports)`;
+      return `${where} is taken by ${takerOf(url, config)}${how}`;
+    }
     case "EADDRNOTAVAIL":
+      if (!isGiven && url.host === config.authority?.host) {
+        return (
+          `this machine does not have the address of --address=${url.host}; it has ${ownAddresses()}. Give --address the one at which the ` +
+          `others reach this machine. If NAT forwards ${url.host} to this machine, keep it and add ${natFlags(config)}`
+        );
+      }
       return `this machine does not have the address of --${flagOfUrl(url, config)}=${url.text}; it has ${ownAddresses()}`;
     case "EACCES":
       return `this user may not listen on ${where}${

@@ -1,0 +1,62 @@
+/**
+ * Chooses the data directory of a member that has neither --data-dir nor --name. The default is named after the member's address, so
+ * after a change of address it is empty, and the data is in a sibling directory.
+ *
+ * Invariants:
+ *  - the directory of a running member is never chosen;
+ *  - no cluster is founded beside a stopped member that was started with --address or --join.
+ */
+import { assert } from "@quorate/world";
+import type { Admission } from "../supervisor/state-machine.ts";
+
+/** Another `*.etcd` of the working directory that holds a member. */
+export interface Sibling {
+  readonly path: string;
+  /** Null if it is not known. */
+  readonly memberId: bigint | null;
+  readonly isRunning: boolean;
+  /**
+   * The address in its member list. "same": the one of this start. "gone": an IP address that this machine does not have. "other": any
+   * other, or unknown. "none": the member was started with etcd's flags.
+   */
+  readonly address: "same" | "gone" | "other" | "none";
+}
+
+export type DirectoryChoice =
+  /** `beside`: the siblings, which the log should name. */
+  | { readonly kind: "default"; readonly beside: readonly Sibling[] }
+  | { readonly kind: "sibling"; readonly sibling: Sibling }
+  /** Only the operator knows whether one of `candidates` is meant, or a new cluster. */
+  | { readonly kind: "ambiguous"; readonly candidates: readonly Sibling[] };
+
+/** Call if the default directory holds no member. `tokenMemberId`: the member that the join token of --join admits; null without one. */
+export function chooseDirectory(
+  siblings: readonly Sibling[],
+  admission: Admission,
+  tokenMemberId: bigint | null,
+): DirectoryChoice {
+  const choice = choose(siblings, admission, tokenMemberId);
+  assert(choice.kind !== "sibling" || !choice.sibling.isRunning, "a running member keeps its directory");
+  return choice;
+}
+
+function choose(siblings: readonly Sibling[], admission: Admission, tokenMemberId: bigint | null): DirectoryChoice {
+  const addressed = siblings.filter(({ address }) => address !== "none");
+  const stopped = addressed.filter(({ isRunning }) => !isRunning);
+  const same = stopped.filter(({ address }) => address === "same");
+  if (same.length > 1) return { kind: "ambiguous", candidates: same };
+  if (same.length === 1) return { kind: "sibling", sibling: same[0]! };
+  if (admission === "token") {
+    // A join token founds no cluster. An unused one asks for a new member.
+    const own = stopped.find(
+      ({ address, memberId }) => address === "gone" && memberId !== null && memberId === tokenMemberId,
+    );
+    return own === undefined ? { kind: "default", beside: siblings } : { kind: "sibling", sibling: own };
+  }
+  if (addressed.length === 1 && stopped[0]?.address === "gone") return { kind: "sibling", sibling: stopped[0] };
+  // A machine with a join secret joins the members that run.
+  const joins = admission === "secret" && stopped.length < addressed.length;
+  return stopped.length === 0 || joins
+    ? { kind: "default", beside: siblings }
+    : { kind: "ambiguous", candidates: stopped };
+}
