@@ -64,11 +64,14 @@ const NO_GRPC_PROXY = `quorate: there is no gRPC proxy. Use one of these:
 `;
 
 /** The first is the name of a file to which this one is linked, the second that of Node in the archive for machines without it. */
-const IS_ETCDCTL = [process.argv[1] ?? "", process.argv0].some((path) => basename(path) === "etcdctl");
+const NAMES = [process.argv[1] ?? "", process.argv0].map((path) => basename(path));
+const IS_ETCDCTL = NAMES.includes("etcdctl");
+const IS_ETCD = NAMES.includes("etcd");
 
 function wordsTyped(): string[] {
   const words = process.argv.slice(2);
   if (IS_ETCDCTL) return ["ctl", ...words];
+  if (IS_ETCD && words[0] !== OFFER && (words[0] ?? "-").startsWith("-")) return ["serve", ...words];
   if (words[0] !== OFFER) return inFull(words);
   // The part of the program that is typed tells what may follow in it.
   const [part, ...rest] = inFull(words.slice(1)) as [string, ...string[]];
@@ -109,7 +112,7 @@ switch (command) {
     const npmFlags = process.env.npm_package_name === undefined ? null : await import("./commands/flags.ts");
     const complaint = npmFlags?.complaintOfKeptFlag(FLAG_BY_NAME.keys()) ?? null;
     if (complaint !== null) process.stderr.write(`quorate serve: ${complaint}\n`);
-    process.exitCode = complaint === null ? await serve(args) : 2;
+    process.exitCode = complaint === null ? await serve(args, {}, IS_ETCD) : 2;
     break;
   }
   case "cluster": {

@@ -33,6 +33,8 @@ export interface MemberFlags {
   readonly dataDir?: string | undefined;
   /** Path to a dedicated directory for the log. */
   readonly walDir?: string | undefined;
+  /** Convert a data directory of etcd in place. True under the name etcd. Default: `false`. */
+  readonly importEtcd?: boolean | undefined;
   /** Entries applied before old ones leave the log. Default: `10000`. */
   readonly snapshotCount?: number | undefined;
   /** Old entries that stay in the log for slow followers. Default: `5000`. */

@@ -1,5 +1,14 @@
 /** Decides who a member is and what happens to its data directory. supervisor/state-machine.ts is the place to start reading. */
 export { chooseDirectory, type Sibling } from "./address/default-directory.ts";
+export {
+  beginConversion,
+  commitConversion,
+  FENCE_NAME,
+  finishConversion,
+  hasEtcdSnapshot,
+  hasEtcdWal,
+  isConversionUnfinished,
+} from "./directory/conversion.ts";
 export { type Inspection, inspect } from "./directory/inspect.ts";
 export { type Marker, type MemberPaths, markerPath, observerFilePath } from "./directory/layout.ts";
 export {

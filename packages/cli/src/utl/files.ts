@@ -4,6 +4,7 @@ import {
   defragmentDirectory,
   type ExchangeSummary,
   exportEtcd,
+  exportInPlace,
   FileError,
   importEtcd,
   keysHashOf,
@@ -238,9 +239,8 @@ function targetVersionOf(text: string): string {
 }
 
 /** Those of the commands that carry a stopped member from etcd to Quorate and back, with its identity. */
-function exchangeFlags(theirs: string, ours: string): readonly Flag[] {
+function walFlags(theirs: string, ours: string): readonly Flag[] {
   return [
-    { ...flag("data-dir", "string", `Required. Path to the data directory of ${theirs} to be made`), isRequired: true },
     flag("wal-dir", "string", `Where ${theirs}'s log goes, if not into its data directory`),
     flag("from-wal-dir", "string", `Where ${ours}'s log is, if not in its data directory`),
   ];
@@ -250,7 +250,10 @@ export const importEtcdCommand: Command = {
   name: "import-etcd",
   operands: "<etcd data dir> --data-dir {output dir}",
   summary: "Makes a data directory of Quorate out of a stopped etcd member's",
-  flags: exchangeFlags("Quorate", "etcd"),
+  flags: [
+    { ...flag("data-dir", "string", "Required. Path to the data directory of Quorate to be made"), isRequired: true },
+    ...walFlags("Quorate", "etcd"),
+  ],
   operandCount: 1,
   async run(values, [from]) {
     print("imported", await importEtcd(optionsOf(values, from!)));
@@ -259,14 +262,49 @@ export const importEtcdCommand: Command = {
 
 export const exportEtcdCommand: Command = {
   name: "export-etcd",
-  operands: "<data dir> --data-dir {output dir}",
+  operands: "<data dir> (--in-place | --data-dir {output dir})",
   summary: "Makes a data directory of etcd out of a stopped Quorate member's",
-  flags: exchangeFlags("etcd", "Quorate"),
+  flags: [
+    flag("data-dir", "string", "Path to the data directory of etcd to be made"),
+    flag("in-place", "bool", "Convert the data directory itself, and move Quorate's files aside"),
+    ...walFlags("etcd", "Quorate"),
+  ],
   operandCount: 1,
   async run(values, [from]) {
+    if (values.isTrue("in-place")) return exportHere(values, from!);
+    if (!values.isSet("data-dir")) {
+      throw new CommandError(
+        EXIT.error,
+        'required flag(s) "data-dir" not set; --in-place converts the directory itself',
+      );
+    }
     print("exported", await exportEtcd(optionsOf(values, from!)));
   },
 };
+
+async function exportHere(values: FlagValues, dataDirectory: string): Promise<void> {
+  const walDirectories = new Set([values.text("wal-dir"), values.text("from-wal-dir")].filter((each) => each !== ""));
+  if (values.isSet("data-dir") || walDirectories.size > 1) {
+    throw new CommandError(
+      EXIT.badArguments,
+      "--in-place keeps the directories: leave out --data-dir, and give one --wal-dir at most",
+    );
+  }
+  const [walDirectory] = walDirectories;
+  const converted = await exportInPlace({
+    dataDirectory,
+    ...(walDirectory === undefined ? {} : { walDirectory }),
+    timeoutMs: timeoutOf(values),
+    log: consoleLog(TERMINAL.stderr),
+  });
+  if (converted === null) process.stdout.write(`${dataDirectory} is etcd's data directory now: start etcd on it\n`);
+  else
+    print(
+      "exported",
+      converted.summary,
+      `start etcd on it; Quorate's files were moved to ${converted.aside}, and can be deleted`,
+    );
+}
 
 function optionsOf(values: FlagValues, from: string): Parameters<typeof importEtcd>[0] {
   const walDirectory = values.text("wal-dir");
@@ -281,11 +319,14 @@ function optionsOf(values: FlagValues, from: string): Parameters<typeof importEt
   };
 }
 
-function print(done: string, { memberId, clusterId, revision, appliedIndex, lastIndex }: ExchangeSummary): void {
+function print(
+  done: string,
+  { memberId, clusterId, revision, appliedIndex, lastIndex }: ExchangeSummary,
+  advice = "never start both: two members of one identity break the cluster",
+): void {
   process.stdout.write(
     `${done} member ${memberId.toString(16)} of cluster ${clusterId.toString(16)}: revision ${revision}, ` +
-      `applied up to entry ${appliedIndex} of ${lastIndex}\n` +
-      "never start both: two members of one identity break the cluster\n",
+      `applied up to entry ${appliedIndex} of ${lastIndex}\n${advice}\n`,
   );
 }
 

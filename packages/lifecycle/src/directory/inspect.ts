@@ -2,6 +2,7 @@
 import { databasesIn, isMendingUnfinished } from "@quorate/member";
 import { Wal } from "@quorate/wal";
 import { type Disk, throwIfBroken } from "@quorate/world";
+import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "./conversion.ts";
 import { type MemberPaths, markerPath, observerFilePath } from "./layout.ts";
 import { type StagedKind, stagedIn } from "./staging.ts";
 
@@ -9,6 +10,8 @@ import { type StagedKind, stagedIn } from "./staging.ts";
 export type Contents =
   /** The data directory does not exist. */
   | { readonly kind: "absent" }
+  /** A conversion from or to etcd's format was interrupted, or another process is at it. */
+  | { readonly kind: "conversionUnfinished" }
   | { readonly kind: "staged"; readonly staged: StagedKind }
   | { readonly kind: "superseded"; readonly text: string }
   | { readonly kind: "removed" }
@@ -18,6 +21,8 @@ export type Contents =
   | { readonly kind: "repairUnfinished" }
   /** There is a WAL, which says who the member is. */
   | { readonly kind: "member" }
+  /** There are files of etcd, and none of ours. */
+  | { readonly kind: "etcd" }
   /** No member has started here. */
   | { readonly kind: "empty" }
   /** Reading has failed, for example for lack of permission. Opening the member names the cause. */
@@ -40,6 +45,7 @@ export function inspect(disk: Disk, paths: MemberPaths): Inspection {
 
 function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): Contents {
   if (!disk.exists(dataDirectory)) return { kind: "absent" };
+  if (isConversionUnfinished(disk, dataDirectory)) return { kind: "conversionUnfinished" };
   const staged = stagedIn(dataDirectory, disk);
   if (staged !== null) return { kind: "staged", staged };
   const superseded = markerPath(dataDirectory, "superseded");
@@ -52,7 +58,9 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
     return { kind: isMendingUnfinished(disk, memberDirectory) ? "repairUnfinished" : "member" };
   }
   const hasDatabase = databasesIn(disk, memberDirectory).some((each) => disk.readDirectory(each).length > 0);
-  return { kind: hasDatabase ? "databaseWithoutWal" : "empty" };
+  if (hasDatabase) return { kind: "databaseWithoutWal" };
+  const hasEtcdState = disk.exists(`${memberDirectory}/snap/db`) || hasEtcdSnapshot(disk, memberDirectory);
+  return { kind: hasEtcdState || hasEtcdWal(disk, walDirectory) ? "etcd" : "empty" };
 }
 
 /** The marker counts even if its text cannot be read: a superseded member must not start. */

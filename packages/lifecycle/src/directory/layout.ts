@@ -7,6 +7,8 @@
  *                     removed             marker: the member has heard that it was removed
  *                     forgetful           marker: the WAL was rolled back, and lacks entries that the member had acknowledged
  *                     damaged             marker: the database is corrupt; the text says where. The member serves until it is repaired
+ *                     conversion/         the directory is being converted from or to etcd's format (conversion.ts)
+ *                     snap/db             etcd's database
  *              member.rescued/            a staged directory, complete and durable, which replaces member/ at the next start.
  *              member.restored/             A running member restarts for it (staging.ts)
  *              member.following/

@@ -17,6 +17,10 @@ export interface Resync {
 export type Action =
   /** Replace the member by the staged directory, unless that is a rescue and the old cluster has a quorum again. */
   | { readonly kind: "adopt"; readonly staged: StagedKind }
+  /** Convert etcd's files to ours in place. If that is refused, nothing has changed. */
+  | { readonly kind: "convert" }
+  /** Complete an interrupted conversion, of either direction, or undo it if it was not committed. */
+  | { readonly kind: "finishConversion" }
   /** Take the steps of a repair that a crash has left. */
   | { readonly kind: "finishRepair" }
   | { readonly kind: "open" }

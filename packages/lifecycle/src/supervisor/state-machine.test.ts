@@ -28,8 +28,8 @@ class Process {
   #contents: Contents;
   readonly #isObserver: boolean;
 
-  constructor(contents: Contents, { admission = "flags" as Admission, isObserver = false } = {}) {
-    this.state = initialState(admission);
+  constructor(contents: Contents, { admission = "flags" as Admission, isObserver = false, mayConvert = false } = {}) {
+    this.state = initialState(admission, mayConvert);
     this.#contents = contents;
     this.#isObserver = isObserver;
   }
@@ -57,6 +57,19 @@ test("a staged directory is adopted and an interrupted repair is finished before
   assert.equal(process.on(DONE), "adopt");
   assert.equal(process.on(DONE, { kind: "repairUnfinished" }), "finishRepair");
   assert.equal(process.on(DONE, MEMBER), "open");
+});
+
+test("etcd's directory is converted only with consent, and an interrupted conversion is always finished first", () => {
+  const allowed = new Process({ kind: "conversionUnfinished" }, { mayConvert: true });
+  assert.equal(allowed.on(DONE), "finishConversion");
+  assert.equal(allowed.on(DONE, { kind: "etcd" }), "convert");
+  assert.equal(allowed.on(DONE, MEMBER), "open");
+  const plain = new Process({ kind: "conversionUnfinished" });
+  assert.equal(plain.on(DONE), "finishConversion");
+  assert.equal(plain.on(DONE, { kind: "etcd" }), "open");
+  const refused = new Process({ kind: "etcd" }, { mayConvert: true });
+  assert.equal(refused.on(DONE), "convert");
+  assert.equal(refused.on(failed(errorOf("StorageDamaged"))), "exit failed");
 });
 
 test("a superseded or rolled-back member starts only as a new member, with its cluster's consent", () => {
@@ -183,6 +196,8 @@ property("no sequence of outcomes breaks an invariant, or has a start try a reme
     ...(["absent", "empty", "member", "removed", "databaseWithoutWal", "repairUnfinished", "unreadable"] as const).map(
       (kind) => ({ kind }),
     ),
+    { kind: "etcd" },
+    { kind: "conversionUnfinished" },
     ROLLED_BACK,
     { kind: "superseded", text: "restored" },
   );
@@ -200,7 +215,7 @@ property("no sequence of outcomes breaks an invariant, or has a start try a reme
   const admissions = fc.constantFrom<Admission>("flags", "token", "secret");
   const events = fc.array(fc.tuple(fc.nat(), contents), { minLength: 30, maxLength: 60 });
   const holds = fc.property(admissions, fc.boolean(), events, (admission, isObserver, choices) => {
-    const process = new Process(MEMBER, { admission, isObserver });
+    const process = new Process(MEMBER, { admission, isObserver, mayConvert: admission === "flags" });
     const tried: string[] = [];
     for (const [choice, directory] of choices) {
       const outcomes = outcomesOf(process.state.action);

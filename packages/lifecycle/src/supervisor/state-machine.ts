@@ -6,7 +6,7 @@
  *           ▼                                                                               │
  *   what the directory holds ─▶ open ─▶ serve ─┬─ a staged directory ─────────▶ close ──────┤
  *     │ staged: adopt            │             ├─ a new cluster expects it ───▶ close, follow
- *     │                          │ corrupt     ├─ its database is corrupt ────▶ close, repair
+ *     │ etcd's: convert          │ corrupt     ├─ its database is corrupt ────▶ close, repair
  *     │ superseded, removed,     ▼             ├─ its WAL was rolled back ────▶ mark, close
  *     │ rolled back            repair          └─ superseded or removed ──────▶ mark, exit
  *     ▼                          │ not possible
@@ -19,6 +19,7 @@
  *  - no file is replaced or deleted while the member is open;
  *  - a member that is superseded or rolled back is not opened. A rolled-back member's vote could elect a leader
  *    that lacks acknowledged writes;
+ *  - only a directory that holds nothing but etcd's files is converted, and no member is opened on a half-converted one;
  *  - a data directory is deleted only by the process that has created it, and only if it has no WAL.
  */
 import { BootstrapError, isDatabaseDamage } from "@quorate/member";
@@ -32,6 +33,8 @@ export type Admission = "flags" | "token" | "secret";
 
 export interface State {
   readonly admission: Admission;
+  /** The operator has allowed converting etcd's files, and this process has not converted any yet. */
+  readonly mayConvert: boolean;
   /** The action under way; null before the first. */
   readonly action: Action | null;
   /** Taken in order as long as each is done. After the last, the directory's contents decide. */
@@ -61,8 +64,8 @@ const WAIT_BACKOFF = new Backoff({ minMs: 250, maxMs: 4000 });
 const ROLLED_BACK = "this member's log lacks entries that it had confirmed, as an old copy does";
 const CLOSE: Action = { kind: "close" };
 
-export function initialState(admission: Admission): State {
-  const flags = { isOpen: false, isStopping: false, isNewDirectory: false };
+export function initialState(admission: Admission, mayConvert = false): State {
+  const flags = { mayConvert, isOpen: false, isStopping: false, isNewDirectory: false };
   return {
     admission,
     action: null,
@@ -116,6 +119,8 @@ function afterDone(state: State, directory: Inspection): Step {
     }
     case "close":
       return proceed({ ...state, isOpen: false }, directory);
+    case "convert":
+      return start({ ...state, mayConvert: false }, directory);
     case "adopt":
       return start({ ...state, remedy: "none", corruption: null }, directory);
     case "repair":
@@ -157,6 +162,9 @@ function wait(state: State, why: string): Step {
 
 /** Decides by the contents of the directory. The member is closed. */
 function start(state: State, directory: Inspection): Step {
+  if (directory.kind === "conversionUnfinished") return take(state, { kind: "finishConversion" });
+  // Without the operator's consent, opening the member refuses the directory and says how to give it.
+  if (directory.kind === "etcd" && state.mayConvert) return take(state, { kind: "convert" });
   if (directory.kind === "staged") return take(state, { kind: "adopt", staged: directory.staged });
   if (directory.kind === "superseded") return giveUpFiles(state, directory, "superseded", new Error(directory.text));
   // A removed member that cannot rejoin is opened. It hears of its removal again, and exits with advice that fits its cluster.
@@ -266,6 +274,8 @@ function assertSafe({ action, isOpen, isNewDirectory }: Step, directory: Inspect
   const mayBeOpen = kind === "serve" || kind === "close" || kind === "mark" || kind === "rejoin" || kind === "exit";
   assert(mayBeOpen || !isOpen, "no file is replaced while the member is open");
   assert(kind !== "serve" || isOpen, "only an open member serves");
+  assert(kind !== "convert" || directory.kind === "etcd", "only etcd's files are converted");
+  assert(kind !== "open" || directory.kind !== "conversionUnfinished", "a half-converted member is not opened");
   const isBarred = directory.kind === "superseded" || directory.kind === "rolledBack";
   assert(kind !== "open" || !isBarred, "a superseded or rolled-back member is not opened");
   assert(

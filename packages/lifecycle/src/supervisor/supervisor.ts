@@ -9,6 +9,8 @@ import { type Admission, initialState, next, type State } from "./state-machine.
 export interface Host {
   readonly disk: Disk;
   readonly paths: MemberPaths;
+  /** Whether a data directory of etcd is converted in place. Default: false, and it is refused. */
+  readonly importsEtcd?: boolean;
   /** Carries out one action; the next is not asked for before it has settled. A rejection counts as the outcome "failed". */
   perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome>;
 }
@@ -19,7 +21,7 @@ export class Supervisor {
 
   constructor(host: Host, admission: Admission) {
     this.#host = host;
-    this.#state = initialState(admission);
+    this.#state = initialState(admission, host.importsEtcd);
   }
 
   /** Call once. Resolves with the reason to exit; the caller closes the member. Rejects only with a broken invariant. */

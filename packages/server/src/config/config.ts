@@ -81,6 +81,8 @@ export interface Config extends MemberSettings, OpeningSettings, Addresses, Boot
   readonly stopsServingOnDefrag: boolean;
   /** Warnings for the log about settings that have no effect or are dangerous. */
   readonly notices: readonly string[];
+  /** A data directory of etcd is converted in place instead of being refused. */
+  readonly importsEtcd: boolean;
   /** With --keep-quorum, the pod that this member is; else null. */
   readonly guardedPod: Pod | null;
   /** A member that starts compares its keys with the others' before it serves. */
@@ -176,6 +178,7 @@ export function configOf(
     forceNewCluster: values.truth("force-new-cluster"),
     strictReconfigCheck: values.truth("strict-reconfig-check"),
     observes: values.truth("observer"),
+    importsEtcd: values.truth("import-etcd"),
     guardedPod: guardedPodOf(values),
     maxLearners: values.number("max-learners"),
     leaseCheckpointMs: gates.LeaseCheckpoint ? LEASE_CHECKPOINT_MS : null,

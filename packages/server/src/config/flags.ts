@@ -76,6 +76,7 @@ export const FLAGS: readonly Flag[] = [
   flag("name", "string", "default", "Human-readable name for this member."),
   flag("data-dir", "string", "", "Directory of all data; <name>.etcd if empty."),
   flag("wal-dir", "string", "", "Path to a dedicated directory for the log."),
+  own("import-etcd", "boolean", "false", "Convert a data directory of etcd in place. True under the name etcd."),
   flag("snapshot-count", "unsigned", "10000", "Entries applied before old ones leave the log."),
   flag("snapshot-catchup-entries", "unsigned", "5000", "Old entries that stay in the log for slow followers."),
   flag("heartbeat-interval", "unsigned", "100", "Milliseconds between heartbeats."),

@@ -1,6 +1,6 @@
 /**
  * Makes an etcd data directory out of ours, on which an etcd starts as the same member. Called by `quorate utl export-etcd` while
- * neither of the two runs.
+ * neither of the two runs, and by in-place.ts.
  *
  *   member/db, as it is            ─▶ member/snap/db            at our applied index, which becomes consistent_index
  *   member/wal, behind that index  ─▶ member/wal/*.wal          a mark there, entries, the hard state
@@ -12,17 +12,17 @@
 import { writeEtcdLog, writeSnapFile } from "@quorate/etcd-wal";
 import { closeDatabase } from "@quorate/lifecycle/disaster-recovery/database-steps";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
-import type { StoredLog } from "@quorate/member";
+import type { StoredLog, World } from "@quorate/member";
 import { encodeV2Store } from "@quorate/membership";
 import type { DatabaseCut } from "@quorate/mvcc";
 import { type Entry, type Index, index, nextIndex, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { assert, type Disk, type Log } from "@quorate/world";
+import type { Config } from "../config/config.ts";
 import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import type { ExchangeSummary } from "./import-etcd.ts";
 import { isInUse, retryWhileBusy } from "./stopped-member.ts";
-import type { UnfinishedMember } from "./unfinished-member.ts";
 import { configOfDirectory, machineWorld, unfinishedMember } from "./unfinished-member.ts";
 
 export interface ExportOptions {
@@ -49,28 +49,16 @@ export function exportEtcd(options: ExportOptions): Promise<ExchangeSummary> {
 }
 
 async function exportMember(options: ExportOptions): Promise<ExchangeSummary> {
-  const { from, to, walDirectory, timeoutMs, log } = options;
-  const world = machineWorld(log);
-  const config = configOfDirectory(from, options.fromWalDirectory);
-  if (!Wal.exists({ disk: world.disk, directory: config.walDirectory })) {
-    throw new RefusedError(
-      `${from} is not the data directory of a member of ours: there is no log in ${config.walDirectory}`,
-    );
-  }
-  const member = await retryWhileBusy(timeoutMs, isInUse, () => {
-    return openDataDirectory(config, world, () => {
-      throw new RefusedError(`${from} has no entries: this member has not begun, start a new one instead`);
-    });
-  });
+  const world = machineWorld(options.log);
+  const member = await openForExport(
+    configOfDirectory(options.from, options.fromWalDirectory),
+    options.timeoutMs,
+    world,
+  );
   try {
-    if (member.parts.isObserver) {
-      throw new RefusedError(
-        `${from} is an observer's, and etcd has no observers: export a member's, or give etcd a snapshot by "quorate ctl snapshot save"`,
-      );
-    }
-    const theirs = await unfinishedMember(to, walDirectory, world.disk);
+    const theirs = await unfinishedMember(options.to, options.walDirectory, world.disk);
     try {
-      const summary = await fill(theirs, member, world.disk);
+      const summary = await writeEtcdMember(member, `${theirs.directory}/member`, theirs.walDirectory, world.disk);
       theirs.putInPlace();
       return summary;
     } catch (error) {
@@ -82,11 +70,41 @@ async function exportMember(options: ExportOptions): Promise<ExchangeSummary> {
   }
 }
 
-async function fill(theirs: UnfinishedMember, member: OpenedMember, disk: Disk): Promise<ExchangeSummary> {
+/** Rejects as {@link exportEtcd}. The caller closes the member's files and releases its locks. */
+export async function openForExport(
+  config: Config,
+  timeoutMs: number | undefined,
+  world: World,
+): Promise<OpenedMember> {
+  const from = config.dataDirectory;
+  if (!Wal.exists({ disk: world.disk, directory: config.walDirectory })) {
+    throw new RefusedError(
+      `${from} is not the data directory of a member of ours: there is no log in ${config.walDirectory}`,
+    );
+  }
+  const member = await retryWhileBusy(timeoutMs, isInUse, () => {
+    return openDataDirectory(config, world, () => {
+      throw new RefusedError(`${from} has no entries: this member has not begun, start a new one instead`);
+    });
+  });
+  if (!member.parts.isObserver) return member;
+  await close(member);
+  throw new RefusedError(
+    `${from} is an observer's, and etcd has no observers: export a member's, or give etcd a snapshot by "quorate ctl snapshot save"`,
+  );
+}
+
+/** Writes etcd's files into the two directories, which must exist. The caller syncs the directories themselves. */
+export async function writeEtcdMember(
+  member: OpenedMember,
+  memberDirectory: string,
+  walDirectory: string,
+  disk: Disk,
+): Promise<ExchangeSummary> {
   const { id: memberId, state, logStorage } = member.parts;
   const { membership, confState } = state;
   const { clusterId } = membership;
-  const snapDirectory = `${theirs.directory}/member/snap`;
+  const snapDirectory = `${memberDirectory}/snap`;
   disk.makeDirectory(snapDirectory);
   const { appliedIndex, appliedTerm, revision } = await writeDatabase(member, `${snapDirectory}/db`);
   const start = { index: index(appliedIndex), term: appliedTerm as Term, confState };
@@ -95,7 +113,7 @@ async function fill(theirs: UnfinishedMember, member: OpenedMember, disk: Disk):
   const lastIndex = logStorage.lastIndex();
   writeEtcdLog({
     disk,
-    directory: theirs.walDirectory,
+    directory: walDirectory,
     identity: { memberId, clusterId },
     start,
     entries: entriesBetween(logStorage, start.index, lastIndex),
@@ -118,8 +136,13 @@ function writeDatabase({ parts }: OpenedMember, path: string): Promise<DatabaseC
   });
 }
 
-async function close({ parts, locks }: OpenedMember): Promise<void> {
+/** Closes the WAL and the database, and keeps the locks. */
+export function closeFiles({ parts }: OpenedMember): Promise<void> {
   parts.wal.close();
-  await closeDatabase(parts.state.backend.storage);
-  for (const lock of locks) lock.release();
+  return closeDatabase(parts.state.backend.storage);
+}
+
+async function close(member: OpenedMember): Promise<void> {
+  await closeFiles(member);
+  for (const lock of member.locks) lock.release();
 }

@@ -1,6 +1,6 @@
 /**
  * Makes a data directory of ours out of an etcd member's: the same member of the same cluster, with the same votes, entries and
- * state. Called by `quorate utl import-etcd` while neither of the two runs. etcd's directory is only read.
+ * state. Called by `quorate utl import-etcd` while neither of the two runs, and by in-place.ts. etcd's directory is only read.
  *
  *   member/snap/db, at its consistent_index ─▶ member/db          applied state, as it is
  *   member/wal, from etcd's newest mark on  ─▶ member/wal         entries, applied or not, and the hard state
@@ -16,6 +16,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
 import { type EtcdLog, EtcdLogDamagedError, readEtcdLog, readSnapFile, snapFileName } from "@quorate/etcd-wal";
+import { FENCE_NAME } from "@quorate/lifecycle";
 import { closeDatabase, commitRows, databaseFromSnapshot } from "@quorate/lifecycle/disaster-recovery/database-steps";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { AppliedState, CONF_STATE_KEY, confStateJson, createLog, type World } from "@quorate/member";
@@ -75,17 +76,28 @@ async function importMember(options: ImportOptions): Promise<ExchangeSummary> {
   const source = readSource(etcd, world.disk, log);
   const ours = await unfinishedMember(to, walDirectory, world.disk);
   try {
-    const { revision, confState } = await importDatabase(source, `${ours.directory}/member/db`, world);
-    await importLog(source, confState, ours.walDirectory, world);
+    const summary = await writeMember(source, `${ours.directory}/member`, ours.walDirectory, world);
     // An etcd may have been started meanwhile.
     refuseWhileInUse(etcd, silentLog);
     ours.putInPlace();
-    const { memberId, clusterId } = source.log.identity;
-    return { memberId, clusterId, revision, appliedIndex: source.appliedIndex, lastIndex: source.lastIndex };
+    return summary;
   } catch (error) {
     ours.discard();
     throw error;
   }
+}
+
+/** Writes our database and WAL into the two directories, which must exist. The caller syncs the directories themselves. */
+export async function writeMember(
+  source: Source,
+  memberDirectory: string,
+  walDirectory: string,
+  world: World,
+): Promise<ExchangeSummary> {
+  const { revision, confState } = await importDatabase(source, `${memberDirectory}/db`, world);
+  await importLog(source, confState, walDirectory, world);
+  const { memberId, clusterId } = source.log.identity;
+  return { memberId, clusterId, revision, appliedIndex: source.appliedIndex, lastIndex: source.lastIndex };
 }
 
 /** The contents of etcd's directory, checked except for the rows of the database. */
@@ -102,7 +114,14 @@ interface Source {
   readonly lastIndex: number;
 }
 
-function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
+/** Throws the errors of {@link importEtcd}. */
+export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
+  const fence = `${etcd.walDirectory}/${FENCE_NAME}`;
+  if (existsSync(fence)) {
+    throw new RefusedError(
+      `${etcd.dataDirectory} has the files that a conversion has moved aside, which lack all later writes; only if no newer data is left, remove ${fence} to use them`,
+    );
+  }
   const etcdLog = readEtcdLog({ disk, directory: etcd.walDirectory });
   const { start, hardState, torn } = etcdLog;
   const entries = etcdLog.entries.map(withoutLegacy);
@@ -275,7 +294,7 @@ interface EtcdDirectory {
  *                     snap/<index>.snap.db           a database received from the leader and not yet put in place
  *                     wal/<sequence>-<index>.wal     the log (or where --wal-dir said), each segment in use locked
  */
-function etcdDirectoryOf(dataDirectory: string, walDirectory: string | undefined): EtcdDirectory {
+export function etcdDirectoryOf(dataDirectory: string, walDirectory: string | undefined): EtcdDirectory {
   const member = `${dataDirectory}/member`;
   return {
     dataDirectory,
@@ -305,8 +324,8 @@ function refuseUnlessEtcds(directory: EtcdDirectory, disk: Disk): void {
 }
 
 /** Warns if the system does not tell which files are locked. @throws EtcdRunningError */
-function refuseWhileInUse({ databasePath, walDirectory }: EtcdDirectory, log: Log): void {
-  const segments = readdirSync(walDirectory).map((name) => `${walDirectory}/${name}`);
+export function refuseWhileInUse({ databasePath, walDirectory }: EtcdDirectory, log: Log): void {
+  const segments = (existsSync(walDirectory) ? readdirSync(walDirectory) : []).map((name) => `${walDirectory}/${name}`);
   const locked = lockedFiles([databasePath, ...segments]);
   if (locked === null) {
     log.warn("cannot tell whether an etcd is running on the directory: make sure that none is", { path: databasePath });

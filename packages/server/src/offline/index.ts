@@ -8,6 +8,7 @@ export { parseDurationMs } from "@quorate/world";
 export { consoleLog, FileError } from "./errors.ts";
 export { exportEtcd } from "./export-etcd.ts";
 export { type ExchangeSummary, importEtcd } from "./import-etcd.ts";
+export { exportInPlace } from "./in-place.ts";
 export { type DumpRow, InspectedDirectory } from "./inspect-directory.ts";
 export { restoreSnapshot } from "./restore-snapshot.ts";
 export { visitSnapshotRecords } from "./snapshot-records.ts";

@@ -24,9 +24,10 @@
  *
  * A directory with data of etcd, of another version, in use, or not writable is refused, and nothing in it is touched.
  */
-import { constants, existsSync, mkdirSync, readdirSync, realpathSync, statSync } from "node:fs";
+import { constants, existsSync, mkdirSync, realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
+import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "@quorate/lifecycle";
 import {
   type Bootstrap,
   createLog,
@@ -191,8 +192,8 @@ interface MemberPlace {
   readonly disk: Disk;
 }
 
-const SNAPSHOT_NAME = /^[0-9a-f]{16}-[0-9a-f]{16}\.snap$/;
-const SEGMENT_NAME = /^[0-9a-f]{16}-[0-9a-f]{16}\.wal$/;
+const IMPORT_ADVICE =
+  'start with --import-etcd to convert it in place ("import-etcd: true" in a configuration file), or convert a copy with "quorate utl import-etcd"';
 const META = Buffer.from("meta");
 const APPLIED_INDEX = Buffer.from("consistent_index");
 
@@ -209,7 +210,7 @@ const APPLIED_INDEX = Buffer.from("consistent_index");
  *
  * The empty database that an etcd has left beside our member's data; null if there is none.
  */
-function etcdLeftover({ memberDirectory, disk }: MemberPlace): string | null {
+export function etcdLeftover({ memberDirectory, disk }: MemberPlace): string | null {
   const path = `${memberDirectory}/snap/db`;
   return existsSync(path) && contentsOf(path, disk) === "nothing" ? path : null;
 }
@@ -222,15 +223,18 @@ export function etcdObstacle(place: MemberPlace): string | null {
   const { memberDirectory, walDirectory, disk } = place;
   const snapDirectory = `${memberDirectory}/snap`;
   const path = `${snapDirectory}/db`;
-  const hasSnapshot = existsSync(snapDirectory) && readdirSync(snapDirectory).some((name) => SNAPSHOT_NAME.test(name));
+  const hasSnapshot = hasEtcdSnapshot(disk, memberDirectory);
   const wasHere = hasSnapshot || existsSync(path);
   const isOurs =
     holdDatabase(memberDirectory) || (walDirectory !== null && Wal.exists({ disk, directory: walDirectory }));
-  if (wasHere && !isOurs) {
-    return `${memberDirectory} is the data directory of an etcd member: it was not touched, choose another --data-dir, or carry it over with "quorate utl import-etcd"`;
+  if (isConversionUnfinished(disk, dirname(memberDirectory))) {
+    return `${memberDirectory} is being converted from or to etcd's format, or that was interrupted: "quorate serve" and "quorate utl export-etcd --in-place" finish it`;
   }
-  if (walDirectory !== null && existsSync(walDirectory) && readdirSync(walDirectory).some(isSegment)) {
-    return `${walDirectory} has the log of an etcd member: it was not touched, choose another --data-dir or --wal-dir, or carry that member over with "quorate utl import-etcd"`;
+  if (wasHere && !isOurs) {
+    return `${memberDirectory} is the data directory of an etcd member: it was not touched; ${IMPORT_ADVICE}`;
+  }
+  if (walDirectory !== null && hasEtcdWal(disk, walDirectory)) {
+    return `${walDirectory} has the log of an etcd member: it was not touched; check --data-dir and --wal-dir, and if they are that member's, ${IMPORT_ADVICE}`;
   }
   if (!wasHere) return null;
   switch (hasSnapshot ? "data" : contentsOf(path, disk)) {
@@ -244,10 +248,6 @@ export function etcdObstacle(place: MemberPlace): string | null {
     case "data":
       return `${memberDirectory} has the data of two members, ours and an etcd that was started there: neither was touched; to go on with ours, move etcd's, all of ${snapDirectory}, to a safe place outside of the directory`;
   }
-}
-
-function isSegment(name: string): boolean {
-  return SEGMENT_NAME.test(name);
 }
 
 /** "nothing": no entry was ever applied to the database, and it has no rows but those that describe itself. */

@@ -88,7 +88,8 @@ async function whileLocked({ dataDirectory }: MemberPaths, world: FileWorld, wor
   }
 }
 
-function filesOf(world: FileWorld): lifecycle.Files {
+/** The machine's disk, as the steps of packages/lifecycle use it. */
+export function filesOf(world: FileWorld): lifecycle.Files {
   const { clock, disk, log } = world;
   return {
     clock,

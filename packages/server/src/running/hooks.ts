@@ -18,7 +18,7 @@ export interface ServerHooks {
   readonly peers?: PeerHooks;
   /** Called when nothing has been written for a while: a good moment to release memory. */
   readonly resting?: () => void;
-  /** Called every few seconds while a start converts the database of an earlier release, with a line for people. */
+  /** Called every few seconds while a start converts the database of an earlier release or of etcd, with a line for people. */
   readonly converting?: (text: string) => void;
   /** Called now and then while an observer without data waits for its cluster, with a line for people. */
   readonly waiting?: (text: string) => void;

@@ -28,9 +28,10 @@ import type { ServerExit, ServerOwner, SupervisedServer } from "./supervised-ser
 
 /**
  * Runs a member until the process should end. Resolves with the exit code; never resolves if a signal ends the process.
- * `hooks` see every request of clients and of other members.
+ * `hooks` see every request of clients and of other members. `isNamedEtcd`: the program was started under the name `etcd`, which makes
+ * --import-etcd the default.
  */
-export async function serve(args: readonly string[], hooks: ServerHooks = {}): Promise<number> {
+export async function serve(args: readonly string[], hooks: ServerHooks = {}, isNamedEtcd = false): Promise<number> {
   let settings: Settings;
   const clock = new MachineClock();
   // Lines go to standard error, as etcd's first ones do, until the configuration is known.
@@ -51,6 +52,10 @@ export async function serve(args: readonly string[], hooks: ServerHooks = {}): P
   try {
     const found = await findSettings(settings, log);
     if (found === null) return 1;
+    // The flag also counts beside a configuration file that does not mention it, so that one file can serve etcd and Quorate.
+    const importsEtcd =
+      found.settings.get("import-etcd") ?? settings.get("import-etcd") ?? (isNamedEtcd ? "true" : null);
+    if (importsEtcd !== null) found.settings.set("import-etcd", importsEtcd);
     config = configFrom(found);
     if (config.authority !== null && !found.settings.get("data-dir") && !found.settings.has("name"))
       config = (await import("./default-directory.ts")).withChosenDirectory(config, found);

@@ -68,6 +68,10 @@ export class SupervisedServer implements Host {
     return this.#config;
   }
 
+  get importsEtcd(): boolean {
+    return this.#config.importsEtcd;
+  }
+
   /** The member that was opened last. */
   get current(): RunningServer {
     assert(this.#server !== null, "a member has been opened");
@@ -127,6 +131,10 @@ export class SupervisedServer implements Host {
       case "resync":
         await this.#resync(action);
         break;
+      case "convert":
+      case "finishConversion":
+        await this.#convert(action);
+        break;
       case "finishRepair":
         await (await import("../recovery/mending.ts")).finishMending(config, world);
         break;
@@ -183,6 +191,20 @@ export class SupervisedServer implements Host {
     }
     if (staged === "rescued") await (await import("../recovery/late-rescue.ts")).callOffIfObsolete(config, this.#world);
     await adoptStaged(config, this.#world);
+  }
+
+  async #convert({ kind }: ActionOf<"convert" | "finishConversion">): Promise<void> {
+    const config = this.#config;
+    const log = this.#log.for("conversion");
+    const { checkImport, finishInPlace, importInPlace } = await import("../offline/in-place.ts");
+    if (kind === "finishConversion") return finishInPlace(config, log);
+    checkImport(config, log);
+    const onProgress = (text: string): void => this.#hooks.converting?.(text);
+    // Manifests that were written for etcd also probe its client port.
+    const listenMetricsUrls = [...config.listenMetricsUrls, ...config.listenClientUrls, ...config.listenClientHttpUrls];
+    await RunningServer.answeringProbes({ ...config, listenMetricsUrls }, this.#log, () =>
+      importInPlace(config, log, onProgress),
+    );
   }
 
   async #repair({ error }: ActionOf<"repair">): Promise<Outcome> {

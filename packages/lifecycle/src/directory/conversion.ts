@@ -1,0 +1,214 @@
+/**
+ * The steps by which a data directory changes between etcd's format and ours in place, in either direction, on a real disk or a
+ * simulated one. The server builds the new files; this file decides the order in which they replace the old ones.
+ *
+ *   <conversion>/built/             the new contents of member/ are built here, the WAL in wal/. A crash discards them
+ *   <wal-dir>/<fence>               is made. From here on neither etcd nor a release of ours opens the WAL
+ *   <conversion>/outgoing.<name>/   renamed from built/: the commit point. The old files move to aside/<name>/member/
+ *   <conversion>/incoming/          renamed again. The new files move into member/ and the WAL directory
+ *                                   incoming/, the fence and <conversion> are removed, in this order
+ *
+ * <conversion> is the directory "conversion" in member/.
+ * Files move one by one, and member/, member/snap/ and the WAL directory stay, because each may be a mount point or a link.
+ *
+ * Invariants:
+ *  - without the fence, the directory holds all of the old files or all of the new ones;
+ *  - the WAL directory always has a name that ends in ".wal". etcd bootstraps an empty member where it finds none;
+ *  - new files that were not committed are never used, since the old program may have run after they were built;
+ *  - no old file is deleted. The old files get a fence of their own, so that nothing starts on stale data.
+ */
+import { posix } from "node:path";
+import { databasesIn } from "@quorate/member";
+import { assert, type Disk } from "@quorate/world";
+import { timeText } from "../time-text.ts";
+import type { MemberPaths } from "./layout.ts";
+import type { Files } from "./staging.ts";
+
+/** A directory with the name of etcd's last possible WAL segment. etcd always selects that segment, fails to read it, and exits. */
+export const FENCE_NAME = "ffffffffffffffff-0000000000000000.wal";
+
+const ETCD_SEGMENT = /^[0-9a-f]{16}-[0-9a-f]{16}\.wal$/;
+const ETCD_SNAPSHOT = /^[0-9a-f]{16}-[0-9a-f]{16}\.snap$/;
+/** The segments of both programs, and the files that they preallocate or keep after a repair. */
+const WAL_FILE = /\.(wal|tmp|broken)($|\.)/;
+const OUTGOING = "outgoing.";
+const INCOMING = "incoming";
+
+/** The paths that were given are not those with which the conversion began. Nothing has changed. */
+export class ConversionPathError extends Error {
+  readonly kind = "ConversionPath";
+}
+
+/** Whether etcd has WAL segments in the directory, which may be missing. A fence counts as one. */
+export function hasEtcdWal(disk: Disk, walDirectory: string): boolean {
+  return namesIn(disk, walDirectory).some((name) => ETCD_SEGMENT.test(name));
+}
+
+/** Whether etcd has written a .snap file in member/. */
+export function hasEtcdSnapshot(disk: Disk, memberDirectory: string): boolean {
+  return namesIn(disk, `${memberDirectory}/snap`).some((name) => ETCD_SNAPSHOT.test(name));
+}
+
+/** Whether a conversion has begun, and {@link finishConversion} has not run to its end since. */
+export function isConversionUnfinished(disk: Disk, dataDirectory: string): boolean {
+  return disk.exists(conversionPath(dataDirectory));
+}
+
+/** Returns the directory in which the caller builds the new contents of member/, with an empty wal/ in it. The caller holds the lock. */
+export function beginConversion({ dataDirectory }: MemberPaths, files: Files): string {
+  assert(!isConversionUnfinished(files.disk, dataDirectory), "a directory has one conversion at a time");
+  const built = builtPath(dataDirectory);
+  for (const directory of [conversionPath(dataDirectory), built, `${built}/wal`]) files.makeDurably(directory);
+  return built;
+}
+
+/**
+ * Commits the built files, which must be durable, and returns the directory to which {@link finishConversion} moves the old ones.
+ * `verify` runs behind the fence, and throws if the old program has used the old files since they were read.
+ */
+export function commitConversion(
+  paths: MemberPaths,
+  from: "etcd" | "quorate",
+  files: Files,
+  verify: () => void,
+): string {
+  const { dataDirectory, walDirectory } = paths;
+  const { disk } = files;
+  const built = builtPath(dataDirectory);
+  for (const directory of [`${built}/wal`, built]) disk.syncDirectory(directory);
+  files.makeDurably(`${walDirectory}/${FENCE_NAME}`);
+  verify();
+  const stem = `${timeText(files.clock.wallMs()).replaceAll(/[:-]/g, "")}-${from}`;
+  let name = stem;
+  for (let count = 2; disk.exists(asidePath(dataDirectory, name)); count++) name = `${stem}-${count}`;
+  // A data directory that cannot take the old files fails here, before the commit.
+  files.makeDurably(asidePath(dataDirectory, name));
+  disk.rename(built, `${conversionPath(dataDirectory)}/${OUTGOING}${name}`);
+  return asidePath(dataDirectory, name);
+}
+
+/**
+ * Completes a conversion that was committed, and undoes one that was not. Does nothing if none has begun. The caller holds the lock.
+ * Throws {@link ConversionPathError} or the system's error; another call takes the remaining steps.
+ */
+export function finishConversion(paths: MemberPaths, files: Files): void {
+  const { dataDirectory, walDirectory } = paths;
+  const { disk } = files;
+  const conversion = conversionPath(dataDirectory);
+  if (!disk.exists(conversion)) return;
+  const fence = `${walDirectory}/${FENCE_NAME}`;
+  const incoming = `${conversion}/${INCOMING}`;
+  const outgoing = disk.readDirectory(conversion).find((name) => name.startsWith(OUTGOING));
+  const isCommitted = outgoing !== undefined || disk.exists(incoming);
+  if (isCommitted && !disk.exists(fence)) throw wrongWalDirectory(paths);
+  // Before the commit and after the last move, too, the fence may stand in another directory, where it would stay for ever.
+  const hasWal = namesIn(disk, walDirectory).some((name) => name.endsWith(".wal"));
+  if (!hasWal && hasDatabase(disk, `${dataDirectory}/member`)) throw wrongWalDirectory(paths);
+  // A killed process may have left a rename that is not durable yet.
+  disk.syncDirectory(conversion);
+  if (outgoing !== undefined) {
+    moveOut(paths, `${asidePath(dataDirectory, outgoing.slice(OUTGOING.length))}/member`, files);
+    disk.rename(`${conversion}/${outgoing}`, incoming);
+    disk.syncDirectory(conversion);
+  }
+  if (disk.exists(incoming)) {
+    if (disk.exists(`${incoming}/wal`)) move(`${incoming}/wal`, walDirectory, "replace", files);
+    move(incoming, `${dataDirectory}/member`, "replace", files);
+    disk.syncDirectory(conversion);
+  }
+  if (disk.exists(fence)) disk.remove(fence);
+  if (disk.exists(walDirectory)) disk.syncDirectory(walDirectory);
+  files.removeAll(conversion);
+  disk.syncDirectory(`${dataDirectory}/member`);
+}
+
+function hasDatabase(disk: Disk, member: string): boolean {
+  return disk.exists(`${member}/snap/db`) || databasesIn(disk, member).length > 0;
+}
+
+function wrongWalDirectory({ dataDirectory, walDirectory }: MemberPaths): ConversionPathError {
+  return new ConversionPathError(
+    `the conversion of ${dataDirectory} was interrupted, and its WAL is not in ${walDirectory}: give the --wal-dir with which it began`,
+  );
+}
+
+function moveOut({ dataDirectory, walDirectory }: MemberPaths, aside: string, files: Files): void {
+  const { disk } = files;
+  const member = `${dataDirectory}/member`;
+  for (const directory of [aside, `${aside}/wal`, `${aside}/wal/${FENCE_NAME}`]) files.makeDurably(directory);
+  for (const name of disk.readDirectory(walDirectory)) {
+    if (name !== FENCE_NAME && WAL_FILE.test(name))
+      move(`${walDirectory}/${name}`, `${aside}/wal/${name}`, "keep", files);
+  }
+  const holdsWal = (name: string): boolean =>
+    `${posix.resolve(walDirectory)}/`.startsWith(`${posix.resolve(member, name)}/`);
+  for (const name of disk.readDirectory(member)) {
+    if (["conversion", "wal", "lost+found"].includes(name) || files.isLockName(name) || holdsWal(name)) continue;
+    if (name === "snap") moveContents(`${member}/snap`, `${aside}/snap`, "keep", files);
+    else move(`${member}/${name}`, `${aside}/${name}`, "keep", files);
+  }
+  for (const directory of [`${aside}/wal`, aside, walDirectory, member]) disk.syncDirectory(directory);
+}
+
+/**
+ * What to do if the destination exists. An etcd that is started meanwhile creates an empty snap/db before it meets the fence, and that
+ * file must replace neither the old database ("keep") nor the new one ("replace").
+ */
+type IfExists = "keep" | "replace";
+
+/** Moves a file, or merges a directory into `to`, also across file systems. The caller syncs the two parents. */
+function move(from: string, to: string, ifExists: IfExists, files: Files): void {
+  const { disk } = files;
+  if (isDirectory(disk, from)) {
+    moveContents(from, to, ifExists, files);
+    // An empty mount point stays.
+    succeeds(() => disk.remove(from), "EBUSY");
+    return;
+  }
+  if (ifExists === "replace" || !disk.exists(to)) {
+    if (succeeds(() => disk.rename(from, to), "EXDEV")) return;
+    files.copyFile(from, `${to}.partial`);
+    disk.rename(`${to}.partial`, to);
+  }
+  disk.syncDirectory(posix.dirname(to));
+  disk.remove(from);
+}
+
+function moveContents(from: string, to: string, ifExists: IfExists, files: Files): void {
+  files.makeDurably(to);
+  for (const name of files.disk.readDirectory(from)) {
+    if (name !== "lost+found") move(`${from}/${name}`, `${to}/${name}`, ifExists, files);
+  }
+  for (const directory of [to, from]) files.disk.syncDirectory(directory);
+}
+
+function isDirectory(disk: Disk, path: string): boolean {
+  return succeeds(() => disk.readDirectory(path), "ENOTDIR", "ENOENT");
+}
+
+/** False if `call` fails with one of the codes; other errors are thrown. */
+function succeeds(call: () => unknown, ...codes: string[]): boolean {
+  try {
+    call();
+    return true;
+  } catch (error) {
+    if (codes.includes((error as NodeJS.ErrnoException).code ?? "")) return false;
+    throw error;
+  }
+}
+
+function namesIn(disk: Disk, directory: string): string[] {
+  return disk.exists(directory) ? disk.readDirectory(directory) : [];
+}
+
+function conversionPath(dataDirectory: string): string {
+  return `${dataDirectory}/member/conversion`;
+}
+
+function builtPath(dataDirectory: string): string {
+  return `${conversionPath(dataDirectory)}/built`;
+}
+
+function asidePath(dataDirectory: string, name: string): string {
+  return `${dataDirectory}/aside/${name}`;
+}
