@@ -3,7 +3,9 @@ import assert from "node:assert/strict";
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
+import { readRoster } from "@quorate/server/recovery";
 import { withoutNamespaces } from "../harness/network.ts";
+import { until } from "../harness/processes.ts";
 import { addressesOf, ended, type Machine, Machines, Writer } from "./machines.ts";
 
 const VOTES = /this member votes now/;
@@ -27,6 +29,12 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 24
     const resize = a.type("cluster", "resize", ...addressesOf([a, b, c]), "--yes");
     await Promise.all([b.serveAsTold(resize), c.serveAsTold(resize)]);
     await ended(resize);
+    await Promise.all([b.untilLogged(VOTES), c.untilLogged(VOTES)]);
+    // A member whose WAL is corrupt knows the voters from this file alone.
+    await until(
+      "c has recorded the voters",
+      () => readRoster(c.dataDirectory)?.members.filter(({ isLearner }) => !isLearner).length === 3,
+    );
   });
   after(async () => {
     await writer?.stop();
