@@ -14,6 +14,7 @@ import { type Finding, findingAt, type Repository } from "./repository.ts";
 const ELSEWHERE: ReadonlySet<string> = new Set([
   "cluster.json", // `quorate cluster up` writes it.
   "control.json", // The same, while it runs.
+  "unmerged.json", // A member writes it into its data directory.
   "member/roster.json", // A member writes it into its data directory.
   "roster.json",
   "observer.json", // An observer writes it into its data directory.

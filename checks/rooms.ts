@@ -53,7 +53,7 @@ const ROOMS: Readonly<Record<string, string>> = {
   sim: "world api raft wal mvcc membership member lifecycle health node:crypto{createHash}",
   "sim/src/run.ts": "node:fs node:util",
   "local-cluster": "world server node:*",
-  cli: "world api membership rpc health client local-cluster server node:*",
+  cli: "world api membership rpc health lifecycle client local-cluster server node:*",
   library: "world membership local-cluster server node:*",
 };
 

@@ -174,6 +174,9 @@ export const METHODS: readonly MethodRow[] = [
 export const OWN_METHODS: readonly MethodRow[] = [
   row("quorate.Backups", "BackupList", ["/v3/quorate/backups/list"], "root", { learner: "served" }),
   row("quorate.Diagnosis", "Report", ["/v3/quorate/diagnosis/report"], "identity", { learner: "served" }),
+  row("quorate.Diagnosis", "DismissUnmerged", ["/v3/quorate/diagnosis/dismiss-unmerged"], "root", {
+    learner: "served",
+  }),
   row("quorate.History", "Stamps", ["/v3/quorate/history/stamps"], "identity", { learner: "served" }),
   row("quorate.History", "Moment", ["/v3/quorate/history/moment"], "identity"),
   row("quorate.History", "Versions", ["/v3/quorate/history/versions"], "keys"),

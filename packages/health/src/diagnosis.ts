@@ -25,6 +25,7 @@ import { aboutResources } from "./findings/resources.ts";
 import { aboutRevision } from "./findings/revision.ts";
 import { aboutShape } from "./findings/shape.ts";
 import { aboutSpace } from "./findings/space.ts";
+import { aboutUnmerged } from "./findings/unmerged.ts";
 import { aboutVolumes } from "./findings/volumes.ts";
 import { type ClusterReport, isObserving, leaderOf, nameOf, type ReportedMember } from "./report.ts";
 
@@ -66,6 +67,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...aboutData(members),
     ...report.alarms.map((alarm) => aboutAlarm(alarm, report)),
     ...aboutDamage(members),
+    ...aboutUnmerged(members),
     ...others,
     ...aboutDisks(report),
     ...aboutCuts(report),

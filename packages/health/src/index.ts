@@ -49,7 +49,9 @@ export {
   leaderOf,
   nameOf,
   type ReportedMember,
+  type RescueRevisions,
   reportText,
   type SelfReport,
+  type UnmergedWrites,
   type WriteTimes,
 } from "./report.ts";

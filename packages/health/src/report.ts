@@ -94,6 +94,28 @@ export interface SelfReport {
   readonly upstream?: UpstreamReport;
   /** Present at every member that observers can follow. */
   readonly observers?: ObserversReport;
+  /** Present if old members have called it after a rescue, and hold writes that this cluster lacks. */
+  readonly unmerged?: readonly UnmergedWrites[];
+}
+
+/** A member of a cluster that a rescue has replaced, and that went on taking writes. */
+export interface UnmergedWrites {
+  /** The old cluster. */
+  readonly clusterId: string;
+  readonly peerUrl: string;
+  /** The old member's revision when it called. */
+  readonly revision: number;
+  readonly rescue: RescueRevisions;
+}
+
+/** Where a rescued cluster has left the old one. */
+export interface RescueRevisions {
+  /** Up to this revision both have the same history for certain. */
+  readonly shared: number;
+  /** The revision of the rescued data, with the entries that its member did not know to be committed. */
+  readonly rescued: number;
+  /** The first revision of the new cluster. */
+  readonly first: number;
 }
 
 /** A member's or a cluster's report as JSON. For anybody but root, every property named `forRoot` is left out, at any depth. */

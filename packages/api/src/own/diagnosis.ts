@@ -1,6 +1,6 @@
 /** The messages of quorate.Diagnosis, by which a member tells more of itself than etcd's Status has room for. */
 import { ResponseHeader } from "../messages/cluster.ts";
-import { bool, embedded, type MessageType, message, string } from "../messages/message-type.ts";
+import { bool, embedded, int64, type MessageType, message, string } from "../messages/message-type.ts";
 
 export interface ReportRequest {
   /** Asks for a ClusterReport instead, for which the others are asked at their peer ports. Earlier releases ignore it. */
@@ -22,3 +22,24 @@ export const ReportResponse: MessageType<ReportResponse> = message("quorate.Repo
   json: string(2),
   isWhole: bool(3, "is_whole"),
 });
+
+export interface DismissUnmergedRequest {
+  /** The cluster that a rescue has replaced, hexadecimal. */
+  readonly clusterId: string;
+  /** Its members that have come further than this are still reported. */
+  readonly revision: number;
+}
+export const DismissUnmergedRequest: MessageType<DismissUnmergedRequest> = message("quorate.DismissUnmergedRequest", {
+  clusterId: string(1, "cluster_id"),
+  revision: int64(2),
+});
+
+export interface DismissUnmergedResponse {
+  readonly header: ResponseHeader | undefined;
+}
+export const DismissUnmergedResponse: MessageType<DismissUnmergedResponse> = message(
+  "quorate.DismissUnmergedResponse",
+  {
+    header: embedded(1, () => ResponseHeader),
+  },
+);

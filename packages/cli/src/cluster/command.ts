@@ -79,6 +79,11 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
     does: "Go back to a backup, on all members.",
     load: async () => (await import("./recovery-commands.ts")).restoreCommand,
   },
+  merge: {
+    operands: " [COPY] [flags]",
+    does: "Apply the writes that the old cluster took beside a rescued one.",
+    load: async () => (await import("./merge-command.ts")).mergeCommand,
+  },
   roll: {
     operands: " --run COMMAND [flags]",
     does: "Restart or upgrade all members, one after the other.",

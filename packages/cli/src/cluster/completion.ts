@@ -1,4 +1,5 @@
 /** Completes `quorate cluster`, by the options of its commands. */
+
 import { type Output, TERMINAL } from "../commands/command-tree.ts";
 import type { Flag } from "../commands/flags.ts";
 import { answersShell, type Offered } from "../completion/offers.ts";
@@ -8,6 +9,7 @@ import { CERTIFICATES_OPTIONS } from "./certificates-command.ts";
 import { CLIENT_OPTIONS } from "./client-command.ts";
 import { INVITE_OPTIONS } from "./invite-command.ts";
 import { ADD_OPTIONS, REMOVE_OPTIONS, START_OPTIONS, STOP_OPTIONS } from "./member-commands.ts";
+import { MERGE_OPTIONS } from "./merge-command.ts";
 import { RECOVERY_OPTIONS, RESTORE_OPTIONS } from "./recovery-commands.ts";
 import { REPLACE_OPTIONS, RESIZE_OPTIONS } from "./reshape-commands.ts";
 import { ROLL_OPTIONS } from "./roll-command.ts";
@@ -29,6 +31,7 @@ export type ClusterCommand =
   | "resize"
   | "rescue"
   | "restore"
+  | "merge"
   | "roll";
 
 const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
@@ -45,6 +48,7 @@ const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
   resize: RESIZE_OPTIONS,
   rescue: RECOVERY_OPTIONS,
   restore: RESTORE_OPTIONS,
+  merge: MERGE_OPTIONS,
   roll: ROLL_OPTIONS,
 };
 

@@ -45,6 +45,7 @@ export type FindingKind =
   | "silent-endpoint"
   | "slow"
   | "slow-disk"
+  | "unmerged-writes"
   | "unreachable"
   | "unsynced"
   | "version-skew"

@@ -9,11 +9,12 @@
  * The record is a row of the table "cluster", which nobody else reads. So it travels in snapshots to every later member, and needs no
  * entry in the log. It counts only in the cluster that it names: a backup may be restored with any ids, those of the old cluster too.
  */
-import { compareEnds, type LogEnd } from "@quorate/health";
+import { compareEnds, type LogEnd, type RescueRevisions } from "@quorate/health";
 import type { Member, MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
 import type { Superseded } from "../supervisor/actions.ts";
+import { positionText } from "./unmerged-writes.ts";
 
 /** What a member of a new cluster answers a member of the cluster that it replaces. Ids are hexadecimal. */
 export interface Supersession {
@@ -29,6 +30,8 @@ export interface Supersession {
 
 /** Ids are hexadecimal. */
 export interface Lineage extends Omit<Supersession, "memberId"> {
+  /** After a rescue, unless commit f942494b has made it. */
+  readonly revisions?: RescueRevisions | undefined;
   /** The latest first. */
   readonly replaces: readonly string[];
   /** The new ids of the members that were taken along, by their old ones. */
@@ -77,6 +80,7 @@ interface LineageInquiryOptions {
       clusterId: bigint,
       memberId: bigint,
       limitMs: number,
+      caller: { readonly peerUrls: readonly string[]; readonly position: string },
     ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | { readonly kind: "unreachable" }>;
   };
   /** May be called more than once. */
@@ -100,8 +104,9 @@ export class LineageInquiry {
   rejectedBy(id: bigint, news: Supersession | null): void {
     const peerUrls = this.#options.member.state.membership.member(id)?.peerUrls;
     if (peerUrls === undefined) return;
-    if (news === null) this.#ask(id, peerUrls);
-    else this.#heard(news, peerUrls);
+    // The question also brings the position up to date, which is as old as the dial of the rejected request.
+    this.#ask(id, peerUrls);
+    if (news !== null) this.#heard(news, peerUrls);
   }
 
   /** Resolves when each member without a connection has answered or failed to. */
@@ -117,7 +122,9 @@ export class LineageInquiry {
     if (this.#asking.has(id)) return;
     const { member, client } = this.#options;
     const limitMs = Math.max(ANSWER_MS_MIN, member.options.heartbeatMs * member.options.electionTicks);
-    const asked = client.supersession(peerUrls, member.state.membership.clusterId, member.id, limitMs);
+    const { membership } = member.state;
+    const caller = { peerUrls: membership.member(member.id)?.peerUrls ?? [], position: positionText(member) };
+    const asked = client.supersession(peerUrls, membership.clusterId, member.id, limitMs, caller);
     const answered = asked.then((answer) => {
       this.#asking.delete(id);
       if (answer.kind === "answered") this.#heard(answer.news, peerUrls);

@@ -41,11 +41,13 @@ export function newCluster(options: NewClusterOptions, newId: () => bigint, wall
     .sort((a, b) => ascending(a.id, b.id));
   const clusterId = newId();
   const bootstrap: Bootstrap = { kind: "new", clusterId, memberId: successors.get(own)!, members, token: "" };
+  const revisions = { shared: copy.committedRevision ?? copy.revision, rescued: copy.revision, first: revision };
   const lineage: Lineage = {
     clusterId: idText(clusterId),
     by,
     atMs: wallMs,
     upTo: by === "rescue" ? copy.lastEntry : undefined,
+    revisions: by === "rescue" ? revisions : undefined,
     replaces: old === null ? [] : [idText(old.clusterId), ...old.replaces].slice(0, REPLACED_MAX),
     successors: Object.fromEntries(along.map((member) => [idText(member.id), idText(successors.get(member)!)])),
   };

@@ -27,6 +27,8 @@ export interface CopyContents {
   readonly foundedAs: string | null;
   readonly lastEntry: LogEnd;
   readonly revision: number;
+  /** Up to here its entries are known to be committed. Default: `revision`. */
+  readonly committedRevision?: number;
   readonly isAuthEnabled: boolean;
 }
 
@@ -41,7 +43,10 @@ export async function applyWholeLog(
   options: MemberOptions,
   snapshotPath: string,
 ): Promise<CopyContents> {
-  const lastEntry = await commitAll(await open());
+  const stopped = await open();
+  // A database has committed entries only.
+  const committedRevision = stopped.parts.state.store.revision;
+  const lastEntry = await commitAll(stopped);
   const { parts, locks } = await open();
   try {
     const member = await new Promise<Member>((resolve, reject) => {
@@ -60,7 +65,7 @@ export async function applyWholeLog(
     const known = { roster: rosterOf(member), isObservers: parts.isObserver, ...knownOf(state) };
     await settled((done) => state.backend.storage.writeSnapshot(snapshotPath, done));
     await settled((done) => member.stop(done));
-    return { snapshotPath, lastEntry, ...known };
+    return { snapshotPath, lastEntry, committedRevision, ...known };
   } finally {
     for (const lock of locks) lock.release();
   }

@@ -19,6 +19,7 @@ import { clusterMethods } from "./members/cluster.ts";
 import { spaceMethods } from "./space/space.ts";
 import { trafficMethods } from "./traffic/top.ts";
 import { backupListMethod, type ListBackups } from "./upkeep/backup-list.ts";
+import { type DismissUnmerged, dismissUnmergedMethod } from "./upkeep/dismiss-unmerged.ts";
 import { Health, healthMethods } from "./upkeep/health.ts";
 import { maintenanceMethods } from "./upkeep/maintenance.ts";
 import { type AskCluster, type ProcessReport, reportMethod } from "./upkeep/self-report.ts";
@@ -29,6 +30,8 @@ import { watchMethods } from "./watch/watch.ts";
 export interface ServiceOptions extends AdmissionOptions {
   /** Default: the member makes no backups. */
   readonly listBackups?: ListBackups | undefined;
+  /** Default: the member records no unmerged writes. */
+  readonly dismissUnmerged?: DismissUnmerged;
   readonly leaderLink: LeaderLink;
   /** Gives the process's part of the member's report. Default: nothing. */
   readonly ofProcess?: () => ProcessReport;
@@ -49,6 +52,7 @@ export function allMethods(member: MemberView, options: ServiceOptions): [string
     ...authMethods(member),
     ...healthMethods(health),
     reportMethod(member, options.ofProcess, options.askCluster),
+    dismissUnmergedMethod(member, options.dismissUnmerged),
     ...historyMethods(member),
     ...spaceMethods(member),
     ...trafficMethods(member),

@@ -17,6 +17,7 @@ import {
 import type { SelfReport } from "@quorate/health";
 import type { LockAnswer } from "@quorate/lifecycle";
 import type { Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
+import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, idOf, type LocalIdentity, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
 import {
   type AskHash,
@@ -225,8 +226,10 @@ export class PeerClient {
     clusterId: bigint,
     memberId: bigint,
     limitMs: number,
+    caller?: { readonly peerUrls: readonly string[]; readonly position: string },
   ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | Unreachable> {
-    const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId) };
+    const own = caller && { "X-PeerURLs": caller.peerUrls.join(","), [POSITION_HEADER]: caller.position };
+    const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId), ...own };
     const ask: Ask = { method: "GET", path: LINEAGE_PATH, headers, limitMs, limitBytes: REPORT_BYTES };
     return this.#ask(urls, ask, ({ status, body }) => {
       const news = status === 200 ? supersessionIn(body.toString("utf8")) : null;

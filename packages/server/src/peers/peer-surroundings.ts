@@ -22,6 +22,8 @@ export interface PeerSurroundings {
   readonly timeouts: LinkTimeouts;
   readonly metrics: PeerMetrics;
   readonly news: PeerNews;
+  /** How far this member has come, for a cluster that has replaced its own (unmerged-writes.ts). Default: it does not say. */
+  readonly position?: (() => string) | undefined;
 }
 
 /** What became of a message that came in. `mismatched`: it was addressed to another member. */

@@ -7,7 +7,9 @@
  *
  * Only status 410 says that we were removed from the cluster. All other refusals may pass.
  */
+
 import type { ClientRequest, IncomingMessage } from "node:http";
+import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, requestHeaders, SUPERSEDED_HEADER, servesStreams } from "@quorate/lifecycle/identity/compatibility";
 import type { Counter } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
@@ -75,7 +77,7 @@ export class StreamReader {
   #wasRead = false;
 
   #dial(): void {
-    const { clock, dialer, local, log } = this.#around;
+    const { clock, dialer, local, log, position } = this.#around;
     const url = this.#picker.pick();
     this.#dialled = url;
     this.#dialledMs = clock.monotonicMs();
@@ -85,7 +87,11 @@ export class StreamReader {
     const { request, answer } = dialer.stream(url, {
       method: "GET",
       path: PATHS[this.#kind] + idText(local.memberId),
-      headers: { ...requestHeaders(local), "X-Raft-To": idText(this.#peer) },
+      headers: {
+        ...requestHeaders(local),
+        "X-Raft-To": idText(this.#peer),
+        ...(position && { [POSITION_HEADER]: position() }),
+      },
     });
     this.#request = request;
     // Silence counts from the dial on: a member may accept the connection and never answer.

@@ -65,6 +65,8 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly followed?: FollowedRequests;
   /** See {@link PeerNews.streamRejected}. Default: nothing. */
   readonly streamRejected?: PeerNews["streamRejected"];
+  /** See {@link PeerSurroundings.position}. */
+  readonly position?: () => string;
   /** See {@link Dialer}. Default null. */
   readonly localAddress?: string | null;
 }
@@ -117,6 +119,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       timeouts,
       metrics,
       news: this,
+      position: options.position,
     };
     this.#snapshots = new SnapshotSender(this.#around);
     const receiver = new SnapshotReceiver(this.#around, {

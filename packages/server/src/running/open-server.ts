@@ -8,6 +8,7 @@
  *                       └─▶ PeerTransport ◀── entries, votes, snapshots ──▶ Member
  */
 
+import { positionText } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import {
   type AskHash,
@@ -46,6 +47,7 @@ import { noteDamage, recallDamage } from "../recovery/damage-mark.ts";
 import { removeMarker } from "../recovery/directories.ts";
 import { answerSuperseded } from "../recovery/lineage-requests.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
+import { UnmergedFile } from "../recovery/unmerged-file.ts";
 import { logTls } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import type { DirectoryLock } from "../world/directory-lock.ts";
@@ -162,9 +164,11 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     const passwords = passwordsOf(config, { ...world, log: log.for("auth/passwords") });
     // The member makes it while it is built.
     let transport: PeerTransport | null = null;
+    const unmerged = new UnmergedFile(config.dataDirectory, log.for("recovery"));
     const ofProcess = (): ProcessReport => ({
       ...processReportOf({ config, tls, clientDoor: doors.client, links: transport?.links ?? [] }),
       ...(backups === null ? {} : { backups: backups.report() }),
+      ...(unmerged.records.length === 0 ? {} : { unmerged: unmerged.records }),
     });
     const local: LocalIdentity = {
       memberId,
@@ -196,6 +200,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
             tls: tls.peer,
             snapshotDirectory,
             checkpointPath,
+            position: () => positionText(view),
             streamRejected: owner.streamRejected,
             followed,
             localAddress: config.peerLocalAddress,
@@ -228,12 +233,12 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     const corruption = new CorruptionMonitor(member, { ...config, askHash, log: log.for("corruption") });
 
     const serviceParts = { config, log, world, member, client, metrics, backups, guard, tracing, hooks, ofProcess };
-    const { rpc, endpoints, web, findingLog } = servicesOf(serviceParts);
+    const { rpc, endpoints, web, findingLog } = servicesOf({ ...serviceParts, unmerged });
     metrics.watch(member, { rpc, doors: Object.values(doors), features: config.features });
     const answerRecoveryLock = recoveryLockRoute(member, clock);
     const peers = (...[request, response]: Parameters<PeerTransport["handle"]>): void => {
       assert(transport !== null, "a member has its transport before its peer port opens");
-      if (answerSuperseded(member, request, response) || duties?.answer(member, request, response)) return;
+      if (answerSuperseded(member, unmerged, request, response) || duties?.answer(member, request, response)) return;
       if (guard?.answer(request, response) || answerRecoveryLock(request, response)) return;
       transport.handle(request, response);
     };

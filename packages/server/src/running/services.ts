@@ -1,4 +1,5 @@
 /** Puts together what answers a member's clients: the methods of all services, the HTTP endpoints and the web. */
+
 import {
   type AdmissionOptions,
   allMethods,
@@ -21,6 +22,7 @@ import { Endpoints } from "../http/endpoints.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { leaderLinkOf, type PeerClient } from "../peers/peer-client.ts";
+import type { UnmergedFile } from "../recovery/unmerged-file.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import { loadFaces } from "../web/faces.ts";
 import { Web } from "../web/web.ts";
@@ -43,6 +45,7 @@ export interface ServiceParts {
   readonly guard: QuorumGuard | null;
   readonly tracing: Tracing | null;
   readonly hooks: ServerHooks;
+  readonly unmerged: UnmergedFile;
   readonly ofProcess: () => ProcessReport;
 }
 
@@ -73,6 +76,7 @@ export function servicesOf(parts: ServiceParts): Services {
   const methods = allMethods(member, {
     ...counting,
     leaderLink,
+    dismissUnmerged: parts.unmerged.dismiss,
     listBackups: backups?.list,
     ofProcess,
     askCluster: (done) => void clusterReport().then(done),

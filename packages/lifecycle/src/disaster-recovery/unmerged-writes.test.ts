@@ -1,0 +1,42 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { UnmergedWrites } from "@quorate/health";
+import { positionIn, UNMERGED_MAX, withCaller, withoutMerged } from "./unmerged-writes.ts";
+
+const revisions = { shared: 100, rescued: 103, first: 5000 };
+const LINEAGE = { replaces: ["c1", "c0"], upTo: { term: 2, index: 110 }, revisions };
+const CALLER = { clusterId: "c1", peerUrl: "https://m2:2380", revision: 900, lastEntry: { term: 3, index: 920 } };
+
+test("a member that has gone on beyond the rescued WAL is recorded, also if its revision is below the rescued one", () => {
+  const record = { clusterId: "c1", peerUrl: CALLER.peerUrl, rescue: revisions };
+  assert.deepEqual(withCaller([], LINEAGE, CALLER), [{ ...record, revision: 900 }]);
+  const diverged = { ...CALLER, revision: 101, lastEntry: { term: 3, index: 109 } };
+  assert.deepEqual(withCaller([], LINEAGE, diverged), [{ ...record, revision: 101 }]);
+});
+
+test("nothing is recorded of a member that has no more, of an earlier cluster, or after a restore", () => {
+  assert.deepEqual(withCaller([], LINEAGE, { ...CALLER, revision: 103, lastEntry: LINEAGE.upTo }), []);
+  assert.deepEqual(withCaller([], LINEAGE, { ...CALLER, revision: 100 }), []);
+  assert.deepEqual(withCaller([], LINEAGE, { ...CALLER, clusterId: "c0" }), []);
+  assert.deepEqual(withCaller([], { replaces: ["c1"] }, CALLER), []);
+});
+
+test("each holder has one record with its highest revision, until a merge has reached that", () => {
+  const first = withCaller([], LINEAGE, CALLER);
+  assert.equal(withCaller(first, LINEAGE, { ...CALLER, revision: 800 }), first);
+  const later = withCaller(first, LINEAGE, { ...CALLER, revision: 950 });
+  const both = withCaller(later, LINEAGE, { ...CALLER, peerUrl: "https://m3:2380" });
+  const revisionsOf = (known: readonly UnmergedWrites[]): number[] => known.map(({ revision }) => revision);
+  assert.deepEqual(revisionsOf(both), [950, 900]);
+  assert.deepEqual(revisionsOf(withoutMerged(both, "c1", 900)), [950]);
+  assert.deepEqual(revisionsOf(withoutMerged(both, "c0", 2000)), [950, 900]);
+});
+
+test("callers cannot make the list grow without limit, nor pass off other text as a position", () => {
+  let known: readonly UnmergedWrites[] = [];
+  for (let i = 0; i < 2 * UNMERGED_MAX; i++) known = withCaller(known, LINEAGE, { ...CALLER, peerUrl: `m${i}` });
+  assert.equal(known.length, UNMERGED_MAX);
+  assert.deepEqual(positionIn("900,3,920"), { revision: 900, lastEntry: { term: 3, index: 920 } });
+  for (const text of ["", "1,2", "1,2,3,4", "-1,2,3", "1e3,2,3", "9007199254740993,2,3"])
+    assert.equal(positionIn(text), null);
+});

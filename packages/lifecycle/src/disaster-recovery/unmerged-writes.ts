@@ -1,0 +1,70 @@
+/**
+ * A rescue on the small side of a network partition leaves two clusters that both acknowledge writes until they meet. Then the old
+ * members are fenced, and their writes are in their data directories only. The new cluster must not forget that.
+ *
+ * So each request by which a member can learn that it is superseded says how far that member has come. The member of the new cluster
+ * records it before it answers, and reports it until an operator has merged the writes (merge-plan.ts) or dismissed them.
+ */
+import { compareEnds, type LogEnd, type RescueRevisions, type UnmergedWrites } from "@quorate/health";
+import type { MemberView } from "@quorate/member";
+import { assert } from "@quorate/world";
+
+/** Carries a {@link Position} as "revision,term,index". */
+export const POSITION_HEADER = "x-quorate-position";
+
+/** How far a member has come. */
+export interface Position {
+  readonly revision: number;
+  readonly lastEntry: LogEnd;
+}
+
+/** A member of a replaced cluster that has called. Ids are hexadecimal. */
+export interface OldCaller extends Position {
+  readonly clusterId: string;
+  readonly peerUrl: string;
+}
+
+/** These fields of the new cluster's Lineage (lineage.ts). */
+interface Rescue {
+  readonly replaces: readonly string[];
+  readonly upTo?: LogEnd | undefined;
+  readonly revisions?: RescueRevisions | undefined;
+}
+
+/** Far more than the members of one cluster. */
+export const UNMERGED_MAX = 32;
+
+export function positionText({ state, consensus }: Pick<MemberView, "consensus" | "state">): string {
+  const { term, index } = consensus.lastEntry;
+  return `${state.store.revision},${term},${index}`;
+}
+
+/** Null unless `text` is what {@link positionText} returns. */
+export function positionIn(text: string): Position | null {
+  const numbers = /^(\d{1,16}),(\d{1,16}),(\d{1,16})$/.exec(text)?.slice(1).map(Number);
+  if (numbers === undefined || !numbers.every(Number.isSafeInteger)) return null;
+  const [revision, term, index] = numbers as [number, number, number];
+  return { revision, lastEntry: { term, index } };
+}
+
+/** `known` with what the caller holds beyond the rescued data. Returns `known` itself if there is nothing new. */
+export function withCaller(
+  known: readonly UnmergedWrites[],
+  lineage: Rescue,
+  { clusterId, peerUrl, revision, lastEntry }: OldCaller,
+): readonly UnmergedWrites[] {
+  const { replaces, revisions, upTo } = lineage;
+  // A restore gives later writes up on purpose, and the revisions say nothing of an earlier cluster than the rescued one.
+  if (revisions === undefined || upTo === undefined || clusterId !== replaces[0]) return known;
+  assert(revisions.shared <= revisions.rescued && revisions.rescued < revisions.first, "a rescue only adds revisions");
+  // By Raft's election rule, a WAL that is at least as up to date as the caller's has all that the caller has committed.
+  if (compareEnds(lastEntry, upTo) <= 0 || revision <= revisions.shared) return known;
+  const earlier = known.find((each) => each.clusterId === clusterId && each.peerUrl === peerUrl);
+  if (earlier === undefined ? known.length >= UNMERGED_MAX : earlier.revision >= revision) return known;
+  return [...known.filter((each) => each !== earlier), { clusterId, peerUrl, revision, rescue: revisions }];
+}
+
+/** `known` without the holders that have nothing beyond `revision` of the cluster `clusterId`. */
+export function withoutMerged(known: readonly UnmergedWrites[], clusterId: string, revision: number): UnmergedWrites[] {
+  return known.filter((each) => each.clusterId !== clusterId || each.revision > revision);
+}
