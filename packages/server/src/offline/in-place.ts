@@ -182,7 +182,7 @@ async function exportMember(
     });
   } finally {
     await (closed ?? closeFiles(member));
-    release(member.locks, config, world, [`${dataDirectory}/member`, config.walDirectory]);
+    release(member.locks, config, world);
   }
 }
 
@@ -257,17 +257,13 @@ async function whileLocked(paths: MemberPaths, world: World, work: () => Promise
   try {
     await work();
   } finally {
-    release([lock], paths, world, [member]);
+    release([lock], paths, world);
   }
 }
 
 /** A directory of etcd's keeps no lock files of ours. */
-function release(
-  locks: readonly DirectoryLock[],
-  paths: MemberPaths,
-  { disk }: World,
-  locked: readonly string[],
-): void {
+function release(locks: readonly DirectoryLock[], paths: MemberPaths, { disk }: World): void {
+  const locked = [paths.walDirectory, `${paths.dataDirectory}/member`].filter((each) => disk.exists(each));
   try {
     for (const directory of inspect(disk, paths).kind === "etcd" ? locked : []) {
       // The last of them is the lock itself.
