@@ -232,7 +232,7 @@ describe("a start on etcd's data directory", { skip: without("etcd 3.6", "etcdut
   test("answers probes on the client port meanwhile", async (context) => {
     const machine = await Machine.make(context);
     await machine.run("etcd", [], "a");
-    // The thread that copies the database waits for the file, so the conversion lasts until the probes have been answered.
+    // The threads that check and copy the database wait for the file, so the conversion lasts until the probes have been answered.
     const gate = join(machine.directory, "gate");
     const preload = join(machine.directory, "hold.cjs");
     writeFileSync(

@@ -76,21 +76,21 @@ export async function importInPlace(paths: MemberPaths, log: Log, onProgress: (t
     const reports = new Intervals(world.timers);
     const { summary, aside } = await convert(paths, "etcd", filesOf(world), {
       async build(directory) {
-        const source = readSource(etcd, world.disk, log);
-        log.info("checked etcd's WAL and database", { "last-index": source.lastIndex, took: took() });
         reports.every(REPORT_MS, () => {
           const written = megabytes(bytesOf(filesBelow(directory)));
           log.info("converting etcd's database", { "db-size": size, written, took: took() });
           onProgress(`converting etcd's database of ${size}: ${written} written`);
         });
-        return writeMember(source, directory, `${directory}/wal`, world).finally(() => reports.stop());
+        const source = await readSource(etcd, world.disk, log);
+        log.info("checked etcd's WAL and database", { "last-index": source.lastIndex, took: took() });
+        return writeMember(source, directory, `${directory}/wal`, world);
       },
       verify() {
         refuseWhileInUse(etcd, silentLog);
         if (JSON.stringify(etcdFiles()) === JSON.stringify(before)) return;
         throw new EtcdRunningError(`an etcd has written to ${dataDirectory} during the conversion: stop it first`);
       },
-    });
+    }).finally(() => reports.stop());
     log.info("converted etcd's data directory; etcd's files were moved aside, and can be deleted", {
       "local-member-id": idText(summary.memberId),
       revision: summary.revision,
