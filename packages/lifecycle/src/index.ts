@@ -9,18 +9,18 @@ export {
   hasEtcdWal,
   isConversionUnfinished,
 } from "./directory/conversion.ts";
+export type { Files } from "./directory/files.ts";
 export { type Inspection, inspect } from "./directory/inspect.ts";
-export { type Marker, type MemberPaths, markerPath, observerFilePath } from "./directory/layout.ts";
+export { hasWalElsewhere, type Marker, type MemberPaths, markerPath, observerFilePath } from "./directory/layout.ts";
 export {
   adopt,
-  type Files,
-  hasWalElsewhere,
   quarantine,
   type StagedKind,
   stage,
   stagedIn,
   withdraw,
 } from "./directory/staging.ts";
+export { asideDirectoryOf, layoutProblem, needsSwap } from "./directory/swap.ts";
 export { type LockAnswer, RecoveryLock, takeRecoveryLocks } from "./disaster-recovery/recovery-lock.ts";
 export type {
   Action,

@@ -9,11 +9,14 @@
  *                     damaged             marker: the database is corrupt; the text says where. The member serves until it is repaired
  *                     conversion/         the directory is being converted from or to etcd's format (conversion.ts)
  *                     snap/db             etcd's database
+ *                     swap/               journal of a replacement in place, if member/ or member/wal is a mount point or link (swap.ts)
+ *                     aside/              as below, if member/ is a mount point or link
  *              member.rescued/            a staged directory, complete and durable, which replaces member/ at the next start.
  *              member.restored/             A running member restarts for it (staging.ts)
  *              member.following/
  *              aside/<time>-<why>/member/ a quarantined member with its WAL; `cluster restore` accepts it as a data directory
  */
+import { posix } from "node:path";
 
 /** Where a member's files are. */
 export interface MemberPaths {
@@ -37,4 +40,9 @@ export function markerPath(dataDirectory: string, marker: Marker): string {
 
 export function observerFilePath(dataDirectory: string): string {
   return `${dataDirectory}/observer.json`;
+}
+
+/** Whether --wal-dir puts the WAL outside of member/. */
+export function hasWalElsewhere({ dataDirectory, walDirectory }: MemberPaths): boolean {
+  return posix.resolve(walDirectory) !== posix.resolve(dataDirectory, "member/wal");
 }

@@ -3,24 +3,15 @@
  *
  *   staged ─▶ claimed ─▶ the member, with its WAL, is quarantined ─▶ the new WAL is copied to --wal-dir ─▶ renamed to member/
  *
- * A crash between any two steps is harmless: the next start takes the rest of them.
+ * A crash between any two steps is harmless: the next start takes the rest of them. swap.ts has the steps for a member/ that cannot be renamed.
  */
 import { posix } from "node:path";
-import { ForcedMark, type World } from "@quorate/member";
+import { ForcedMark } from "@quorate/member";
 import type { Disk } from "@quorate/world";
 import { timeText } from "../time-text.ts";
-import type { MemberPaths } from "./layout.ts";
-
-/** The disk, and what is done to files beyond it. All of these throw the system's error. */
-export interface Files extends Pick<World, "clock" | "disk" | "log"> {
-  /** Makes the directory and those missing above it, durably. It may exist. */
-  makeDurably(directory: string): void;
-  /** Removes a directory with all that is in it. It may be missing. */
-  removeAll(directory: string): void;
-  /** Replaces the file `to` if it exists, and syncs it. */
-  copyFile(from: string, to: string): void;
-  isLockName(name: string): boolean;
-}
+import { copyWal, type Files, keptAside } from "./files.ts";
+import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
+import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./swap.ts";
 
 /** "following": an empty WAL with the identity by which a member is expected in a new cluster. */
 export type StagedKind = "rescued" | "restored" | "following";
@@ -32,7 +23,9 @@ function stagedPath(dataDirectory: string, kind: StagedKind): string {
 
 /** The staged directory that waits in the data directory; null if none does. */
 export function stagedIn(dataDirectory: string, disk: Disk): StagedKind | null {
-  return STAGED_KINDS.find((kind) => disk.exists(stagedPath(dataDirectory, kind))) ?? null;
+  const found = STAGED_KINDS.find((kind) => disk.exists(stagedPath(dataDirectory, kind))) ?? null;
+  // The journal appears before the staged directory goes, so in this order another process never misses both.
+  return isSwapUnfinished(dataDirectory, disk) ? "following" : found;
 }
 
 /** Removes a staged directory in one step. False if it is not there, perhaps because it has been adopted. */
@@ -45,6 +38,8 @@ export function withdraw(dataDirectory: string, kind: StagedKind, files: Pick<Fi
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return false;
     throw error;
   }
+  // Otherwise a power failure could bring the staged directory back, without the files that are deleted next.
+  files.disk.syncDirectory(dataDirectory);
   files.removeAll(withdrawn);
   return true;
 }
@@ -56,22 +51,33 @@ export function stage(directory: string, dataDirectory: string, kind: StagedKind
   files.disk.syncDirectory(dataDirectory);
 }
 
-/** The caller has made member/ if it was missing, and holds its lock. Does nothing if the staged directory has been withdrawn. */
+/**
+ * The caller has made member/ if it was missing, and holds its lock. Does nothing if the staged directory has been withdrawn. If a swap
+ * is unfinished, it only finishes that, and a staged directory may remain.
+ */
 export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void {
   const { dataDirectory, walDirectory } = paths;
   const { disk } = files;
   const staged = stagedPath(dataDirectory, kind);
+  if (isSwapUnfinished(dataDirectory, disk)) {
+    disk.syncDirectory(dataDirectory);
+    finishSwap(paths, files);
+    return;
+  }
   if (!disk.exists(staged)) return;
   // The staged directory is claimed first, so that it is not withdrawn when the member is gone already.
   const claimed = stagedPath(dataDirectory, "following");
   if (staged !== claimed) disk.rename(staged, claimed);
   // A --force-new-cluster that was forgotten in a unit file stays disarmed.
   if (new ForcedMark(`${dataDirectory}/member`, files).exists()) new ForcedMark(claimed, files).write();
-  quarantine(
-    paths,
-    kind === "rescued" ? "before-rescue" : kind === "restored" ? "before-restore" : "superseded",
-    files,
-  );
+  const why = kind === "rescued" ? "before-rescue" : kind === "restored" ? "before-restore" : "superseded";
+  if (needsSwap(paths, files)) {
+    beginSwap(paths, claimed, asideName(why, files), files);
+    withdraw(dataDirectory, "following", files);
+    finishSwap(paths, files);
+    return;
+  }
+  quarantine(paths, why, files);
   if (hasWalElsewhere(paths) && disk.exists(`${claimed}/wal`)) {
     files.makeDurably(walDirectory);
     copyWal(`${claimed}/wal`, walDirectory, files);
@@ -87,6 +93,10 @@ export function quarantine(paths: MemberPaths, why: string, files: Files): void 
   const { dataDirectory, walDirectory } = paths;
   const { disk } = files;
   const member = `${dataDirectory}/member`;
+  if (needsSwap(paths, files)) {
+    beginSwap(paths, null, asideName(why, files), files);
+    return finishSwap(paths, files);
+  }
   if (disk.readDirectory(member).every(files.isLockName)) return files.removeAll(member);
   if (hasWalElsewhere(paths) && disk.exists(walDirectory)) {
     files.makeDurably(`${member}/wal`);
@@ -94,25 +104,13 @@ export function quarantine(paths: MemberPaths, why: string, files: Files): void 
     for (const name of copyWal(walDirectory, `${member}/wal`, files)) disk.remove(posix.join(walDirectory, name));
     disk.syncDirectory(walDirectory);
   }
-  const time = timeText(files.clock.wallMs()).replaceAll(/[:-]/g, "");
-  const aside = `${dataDirectory}/aside/${time}-${why}`;
+  const aside = `${dataDirectory}/aside/${asideName(why, files)}`;
   files.makeDurably(aside);
   disk.rename(member, `${aside}/member`);
   for (const directory of [aside, posix.dirname(member)]) disk.syncDirectory(directory);
-  files.log.warn("the files of the member that was here are kept aside; delete them when they are not needed", {
-    directory: aside,
-  });
+  keptAside(aside, files.log);
 }
 
-/** Whether --wal-dir puts the WAL outside of member/. */
-export function hasWalElsewhere({ dataDirectory, walDirectory }: MemberPaths): boolean {
-  return posix.resolve(walDirectory) !== posix.resolve(dataDirectory, "member/wal");
-}
-
-/** Copies durably, since the two may be different disks, and returns the files' names in order. */
-function copyWal(from: string, to: string, files: Files): string[] {
-  const names = files.disk.readDirectory(from).filter((name) => name.endsWith(".wal"));
-  for (const name of names) files.copyFile(posix.join(from, name), posix.join(to, name));
-  files.disk.syncDirectory(to);
-  return names;
+function asideName(why: string, { clock }: Files): string {
+  return `${timeText(clock.wallMs()).replaceAll(/[:-]/g, "")}-${why}`;
 }

@@ -13,7 +13,7 @@ import { DataDirectoryError, databasesIn, OwnerFile, type World } from "@quorate
 import { Wal } from "@quorate/wal";
 import { sleep } from "@quorate/world";
 import { holdDatabase } from "../opening/database-directories.ts";
-import { setAside } from "../recovery/directories.ts";
+import { asideDirectoryOf, setAside } from "../recovery/directories.ts";
 
 const SUFFIX = /-observer-[a-z]+$/;
 /** Damage so soon after the last is a sign of a bad disk. */
@@ -31,7 +31,7 @@ export async function beginAnew(
   const { clock, timers, log } = world;
   refuseUnknownLog(place, world);
   log.warn("this observer begins anew, and gets its data from the members", { why });
-  const aside = `${place.dataDirectory}/aside`;
+  const aside = asideDirectoryOf(place.dataDirectory);
   const names = (existsSync(aside) ? readdirSync(aside) : []).filter((name) => SUFFIX.test(name));
   const earlier = names.sort().map((name) => `${aside}/${name}`);
   const lastMs = Math.max(0, ...earlier.map((path) => statSync(path).mtimeMs));

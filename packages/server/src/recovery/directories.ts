@@ -1,5 +1,5 @@
 /** Writes markers, and stages, adopts and quarantines members (lifecycle/src/directory), on the machine's disk and under the member's lock. */
-import { closeSync, copyFileSync, fsyncSync, openSync, rmSync } from "node:fs";
+import { closeSync, copyFileSync, existsSync, fsyncSync, openSync, readdirSync, rmSync, statSync } from "node:fs";
 import * as lifecycle from "@quorate/lifecycle";
 import { type Marker, type MemberPaths, markerPath, type StagedKind } from "@quorate/lifecycle";
 import { createLog, type LogIdentity, type World } from "@quorate/member";
@@ -7,11 +7,17 @@ import { type Log, silentLog } from "@quorate/world";
 import { makeDurably } from "../opening/data-directory.ts";
 import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
+import { mountKindOf } from "../world/mounts.ts";
 import { writePrivateFile } from "../world/private-file.ts";
+import { volumeSpace } from "../world/volume-space.ts";
 
 type FileWorld = Pick<World, "clock" | "disk" | "log">;
 
 const UNFINISHED = "member.unfinished";
+const MOUNTS: NonNullable<lifecycle.Files["mounts"]> = {
+  kindOf: mountKindOf,
+  isDirectory: (path) => statSync(path, { throwIfNoEntry: false })?.isDirectory() === true,
+};
 
 /** Durably. A failure is a warning, because the member is about to end anyway, or finds it out again. */
 export function writeMarker(dataDirectory: string, marker: Marker, text: string, log: Log): void {
@@ -78,6 +84,44 @@ export function setAside(place: MemberPaths, why: string, world: FileWorld): Pro
   return whileLocked(place, world, () => lifecycle.quarantine(place, why, filesOf(world)));
 }
 
+/** Where {@link setAside} keeps members. */
+export function asideDirectoryOf(dataDirectory: string): string {
+  return lifecycle.asideDirectoryOf(dataDirectory, { mounts: MOUNTS });
+}
+
+/** Why mount points or links keep the member's files from being replaced; null if nothing does. */
+export function layoutProblem(place: MemberPaths, world: FileWorld): string | null {
+  return lifecycle.layoutProblem(place, filesOf(world));
+}
+
+/**
+ * Throws ENOSPC unless the volume of member/ has room for what adopting `directory` copies there: itself, and a WAL that has a directory
+ * of its own. A member that found this out at its start could not start until there is room.
+ */
+export function requireRoomToAdopt(place: MemberPaths, directory: string): void {
+  if (!lifecycle.needsSwap(place, { mounts: MOUNTS })) return;
+  const member = `${place.dataDirectory}/member`;
+  const isWalCopied = lifecycle.hasWalElsewhere(place) || mountKindOf(place.walDirectory) !== null;
+  const neededBytes = bytesIn(directory) + (isWalCopied ? bytesIn(place.walDirectory) : 0) + SPARE_BYTES;
+  const { freeBytes } = volumeSpace(member);
+  if (freeBytes >= neededBytes) return;
+  throw Object.assign(new Error(`${member} has ${freeBytes} bytes free, and needs ${neededBytes}`), { code: "ENOSPC" });
+}
+
+/** For directories, and for the last blocks of files. */
+const SPARE_BYTES = 1024 * 1024;
+
+function bytesIn(directory: string): number {
+  const entries = existsSync(directory) ? readdirSync(directory, { withFileTypes: true }) : [];
+  // Only root may look into lost+found.
+  return entries
+    .filter(({ name }) => name !== "lost+found")
+    .reduce((sum, entry) => {
+      const path = `${directory}/${entry.name}`;
+      return sum + (entry.isDirectory() ? bytesIn(path) : (statSync(path, { throwIfNoEntry: false })?.size ?? 0));
+    }, 0);
+}
+
 async function whileLocked({ dataDirectory }: MemberPaths, world: FileWorld, work: () => void): Promise<void> {
   makeDurably(`${dataDirectory}/member`, world);
   const lock = await DirectoryLock.acquire(`${dataDirectory}/member`);
@@ -96,6 +140,7 @@ export function filesOf(world: FileWorld): lifecycle.Files {
     disk,
     log,
     isLockName,
+    mounts: MOUNTS,
     removeAll,
     copyFile,
     makeDurably: (directory) => makeDurably(directory, world),

@@ -42,7 +42,15 @@ import { DirectoryLock } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { clientOf } from "./comeback.ts";
 import { type Copy, readCopy } from "./copies.ts";
-import { buildFollower, discardFollower, stage, stagedIn, withdraw } from "./directories.ts";
+import {
+  buildFollower,
+  discardFollower,
+  layoutProblem,
+  requireRoomToAdopt,
+  stage,
+  stagedIn,
+  withdraw,
+} from "./directories.ts";
 import { readRoster } from "./roster.ts";
 import type { Loss, SalvagedCopy, SalvageSources } from "./salvaged-copy.ts";
 
@@ -91,7 +99,10 @@ export class Site {
     const site = new Site(options);
     refuseForeign(site.config, site.#world.disk);
     const { dataDirectory, walDirectory } = site.config;
-    const problem = newDirectoryProblem("data-dir", dataDirectory) ?? newDirectoryProblem("wal-dir", walDirectory);
+    const problem =
+      newDirectoryProblem("data-dir", dataDirectory) ??
+      newDirectoryProblem("wal-dir", walDirectory) ??
+      layoutProblem(site.config, site.#world);
     if (problem !== null) throw new RefusedError(problem);
     if (hasObserverNote(dataDirectory)) {
       throw new RefusedError(
@@ -256,6 +267,7 @@ export class Site {
           makeDurably(there, world);
           followers.set(there, buildFollower(there, { clusterId, memberId: successors.get(member)! }, world));
         }
+        requireRoomToAdopt(this.config, directory);
         makeDurably(dataDirectory, world);
         this.#provideAuthority(founding);
         const kind = by === "rescue" ? "rescued" : "restored";

@@ -1,0 +1,157 @@
+/**
+ * Replaces or quarantines a member whose member/ or member/wal is a mount point or a symbolic link. staging.ts renames member/ as a
+ * whole, which fails for a mount point and would take the data or the WAL off its disk. Here both directories stay, and their contents
+ * are swapped through a journal on the member's own volume:
+ *
+ *   member/swap/new/                     the contents to come; empty for a quarantine
+ *               old/<time>-<why>/member/ the contents that go, with a copy of the WAL if that has a directory of its own
+ *
+ *   prepare as swap.unfinished/ ─▶ rename to swap/ ─▶ move the old out, to aside/ ─▶ move the new in ─▶ remove swap/
+ *   └─ the member is untouched ─┘                     └─ after a crash, the next start takes the rest of these steps ─┘
+ *
+ * Invariants:
+ *  - all that is copied to the member's volume is copied before the journal counts, so a full volume leaves the member as it was;
+ *  - while the journal exists, `inspect` finds a staged directory, so no half of a member is opened;
+ *  - nothing new is moved in before all that is old is durably in aside/.
+ */
+import { assert, type Disk } from "@quorate/world";
+import { copyWal, type Files, keptAside, type MountFiles, walFilesIn } from "./files.ts";
+import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
+
+const JOURNAL = "swap";
+const UNFINISHED = "swap.unfinished";
+/** These belong to the volume, and not to the member on it. snap/ holds nothing that outlasts a process. */
+const STAYING: readonly string[] = [JOURNAL, UNFINISHED, "aside", "lost+found", "snap"];
+
+/** Whether member/ has to stay where it is. */
+export function needsSwap({ dataDirectory }: MemberPaths, { mounts }: Pick<Files, "mounts">): boolean {
+  return ["member", "member/wal"].some((name) => (mounts?.kindOf(`${dataDirectory}/${name}`) ?? null) !== null);
+}
+
+export function isSwapUnfinished(dataDirectory: string, disk: Disk): boolean {
+  return disk.exists(`${dataDirectory}/member/${JOURNAL}`);
+}
+
+/** Where quarantined members are kept: on the volume that has member/. */
+export function asideDirectoryOf(dataDirectory: string, { mounts }: Pick<Files, "mounts">): string {
+  const member = `${dataDirectory}/member`;
+  return `${(mounts?.kindOf(member) ?? null) === null ? dataDirectory : member}/aside`;
+}
+
+/** Why the member's files cannot be replaced, as a sentence for the operator; null if they can. */
+export function layoutProblem(paths: MemberPaths, files: Files): string | null {
+  const { disk, mounts } = files;
+  const member = `${paths.dataDirectory}/member`;
+  const broken = [member, `${member}/wal`].find((path) => mounts?.kindOf(path) === "link" && !mounts.isDirectory(path));
+  if (broken !== undefined) return `${broken} is a link that leads to no directory: mount its disk, or remove the link`;
+  const moved = needsSwap(paths, files) ? outgoing(paths, files).map((name) => `${member}/${name}`) : [];
+  const aside = asideDirectoryOf(paths.dataDirectory, files);
+  const mounted = [aside, ...moved].find((path) => disk.exists(path) && mounts?.kindOf(path) === "mount");
+  if (mounted === undefined) return null;
+  return `${mounted} is a mount point, so the member's files cannot be moved to ${aside}: mount volumes only at the data directory, member or member/wal`;
+}
+
+/**
+ * Writes the journal, by which {@link finishSwap} quarantines the member as `asideName`, and puts a copy of `staged` in its place unless
+ * that is null. The caller holds the member's lock. If it throws, the member is as it was.
+ */
+export function beginSwap(paths: MemberPaths, staged: string | null, asideName: string, files: Files): void {
+  const { disk, mounts } = files;
+  assert(mounts !== undefined, "only a disk with mounts or links needs a swap");
+  assert(!isSwapUnfinished(paths.dataDirectory, disk), "one swap is finished before the next begins");
+  const problem = layoutProblem(paths, files);
+  if (problem !== null) throw new Error(problem);
+  const member = `${paths.dataDirectory}/member`;
+  const journal = `${member}/${UNFINISHED}`;
+  files.removeAll(journal);
+  try {
+    files.makeDurably(`${journal}/new`);
+    if (staged !== null) copyTree(staged, `${journal}/new`, files, mounts);
+    const hasWalToCopy = doesWalStay(paths, files) && walFilesIn(paths.walDirectory, disk).length > 0;
+    const old = `${journal}/old/${asideName}/member`;
+    if (hasWalToCopy || outgoing(paths, files).length > 0) files.makeDurably(old);
+    if (hasWalToCopy) {
+      files.makeDurably(`${old}/wal`);
+      copyWal(paths.walDirectory, `${old}/wal`, files);
+    }
+  } catch (error) {
+    files.removeAll(journal);
+    throw error;
+  }
+  disk.rename(journal, `${member}/${JOURNAL}`);
+  disk.syncDirectory(member);
+}
+
+/** Takes the steps that the journal still asks for. The caller holds the member's lock. */
+export function finishSwap(paths: MemberPaths, files: Files): void {
+  const { disk } = files;
+  const member = `${paths.dataDirectory}/member`;
+  const journal = `${member}/${JOURNAL}`;
+  const namesIn = (directory: string): string[] => (disk.exists(directory) ? disk.readDirectory(directory) : []);
+  // A process that was killed may have left its last rename unsynced.
+  disk.syncDirectory(member);
+  const [asideName] = namesIn(`${journal}/old`);
+  if (asideName !== undefined) moveOut(paths, asideName, files);
+  for (const directory of [asideDirectoryOf(paths.dataDirectory, files), `${journal}/old`]) {
+    if (disk.exists(directory)) disk.syncDirectory(directory);
+  }
+  const incoming = `${journal}/new`;
+  if (doesWalStay(paths, files) && disk.exists(`${incoming}/wal`)) {
+    files.makeDurably(paths.walDirectory);
+    copyWal(`${incoming}/wal`, paths.walDirectory, files);
+    disk.rename(`${incoming}/wal`, `${journal}/wal.copied`);
+  }
+  for (const name of namesIn(incoming)) {
+    if (!STAYING.includes(name)) disk.rename(`${incoming}/${name}`, `${member}/${name}`);
+  }
+  for (const directory of [member, incoming]) disk.syncDirectory(directory);
+  disk.rename(journal, `${member}/${UNFINISHED}`);
+  disk.syncDirectory(member);
+  files.removeAll(`${member}/${UNFINISHED}`);
+}
+
+function moveOut(paths: MemberPaths, asideName: string, files: Files): void {
+  const { dataDirectory, walDirectory } = paths;
+  const { disk } = files;
+  const member = `${dataDirectory}/member`;
+  const old = `${member}/${JOURNAL}/old/${asideName}`;
+  for (const name of outgoing(paths, files)) disk.rename(`${member}/${name}`, `${old}/member/${name}`);
+  for (const directory of [`${old}/member`, member]) disk.syncDirectory(directory);
+  if (doesWalStay(paths, files) && disk.exists(walDirectory)) {
+    for (const name of walFilesIn(walDirectory, disk)) {
+      assert(disk.exists(`${old}/member/wal/${name}`), "a WAL segment is deleted only after it has been copied");
+      disk.remove(`${walDirectory}/${name}`);
+    }
+    disk.syncDirectory(walDirectory);
+  }
+  const aside = asideDirectoryOf(dataDirectory, files);
+  files.makeDurably(aside);
+  // Names have whole seconds, and a swap that a crash has interrupted may be followed by another at once.
+  let kept = `${aside}/${asideName}`;
+  for (let count = 2; disk.exists(kept); count++) kept = `${aside}/${asideName.replace("-", `-${count}-`)}`;
+  disk.rename(old, kept);
+  keptAside(kept, files.log);
+}
+
+/** The names in member/ that belong to the member which goes. */
+function outgoing(paths: MemberPaths, files: Files): string[] {
+  const stays = (name: string): boolean =>
+    STAYING.includes(name) || files.isLockName(name) || (name === "wal" && doesWalStay(paths, files));
+  return files.disk.readDirectory(`${paths.dataDirectory}/member`).filter((name) => !stays(name));
+}
+
+/** Whether the WAL has a directory of its own, which is emptied and filled instead of moved. */
+function doesWalStay(paths: MemberPaths, { mounts }: Files): boolean {
+  return hasWalElsewhere(paths) || (mounts?.kindOf(`${paths.dataDirectory}/member/wal`) ?? null) !== null;
+}
+
+/** Copies durably, without locks, into a directory that exists. */
+function copyTree(from: string, to: string, files: Files, mounts: MountFiles): void {
+  for (const name of files.disk.readDirectory(from).filter((each) => !files.isLockName(each))) {
+    if (mounts.isDirectory(`${from}/${name}`)) {
+      files.makeDurably(`${to}/${name}`);
+      copyTree(`${from}/${name}`, `${to}/${name}`, files, mounts);
+    } else files.copyFile(`${from}/${name}`, `${to}/${name}`);
+  }
+  files.disk.syncDirectory(to);
+}
