@@ -1,6 +1,37 @@
 /** What a member with --backup-to says of backups. Ages are by its own monotonic clock, at the moment of the report. */
 
+/** The values of --backup-to, --backup-every and --backup-keep. Earlier releases have recorded only the first. */
+export interface BackupSettings {
+  readonly to: string;
+  readonly every?: string;
+  readonly keep?: string;
+}
+
+/** Reads settings from JSON that a file held. Undefined unless each is one line of at most 4,096 characters. */
+export function backupSettingsIn(json: string): BackupSettings | undefined {
+  try {
+    const { to, every, keep } = JSON.parse(json);
+    const isLine = (value: unknown): boolean => typeof value === "string" && /^\P{Cc}{1,4096}$/u.test(value);
+    return [to, every, keep].every(isLine) ? { to, every, keep } : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The flags for a command in a shell, each behind a space; "" without settings. */
+export function backupFlags(settings: BackupSettings | undefined): string {
+  return (["to", "every", "keep"] as const)
+    .map((name) => (settings?.[name] === undefined ? "" : ` --backup-${name} ${shellWord(settings[name])}`))
+    .join("");
+}
+
+function shellWord(text: string): string {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}
+
 export interface BackupsReport {
+  /** Earlier releases report none. */
+  readonly settings?: BackupSettings;
   /** An absolute path on the member's machine, or s3://BUCKET/PREFIX. */
   readonly place: string;
   readonly everyMs: number;

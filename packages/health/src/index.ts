@@ -1,4 +1,12 @@
-export type { BackupSeries, BackupsReport, KeptBackups, LastBackup } from "./backups.ts";
+export {
+  type BackupSeries,
+  type BackupSettings,
+  type BackupsReport,
+  backupFlags,
+  backupSettingsIn,
+  type KeptBackups,
+  type LastBackup,
+} from "./backups.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export { backupsText } from "./findings/backups.ts";
 export { endsSoon, remainingText, timeText } from "./findings/certificates.ts";
@@ -35,6 +43,7 @@ export {
 } from "./plan.ts";
 export {
   type Alarm,
+  backupSettingsOf,
   type Certificate,
   type ClusterReport,
   compareEnds,

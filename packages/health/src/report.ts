@@ -3,7 +3,7 @@
  * for its log and the page at /ui/, and `quorate cluster status`, which asks each at its client port. Ids are hexadecimal, sizes in bytes.
  */
 
-import type { BackupsReport } from "./backups.ts";
+import type { BackupSettings, BackupsReport } from "./backups.ts";
 import type { SpaceReport, VolumeReport } from "./fullness.ts";
 import type { ObserversReport, UpstreamReport } from "./observer-reports.ts";
 
@@ -70,6 +70,8 @@ export interface SelfReport {
   readonly isDefragmenting: boolean;
   /** Present if it runs with --backup-to. */
   readonly backups?: BackupsReport;
+  /** Present if it runs without --backup-to, and a restore or rescue has made its cluster of one that made backups. */
+  readonly predecessorBackups?: BackupSettings | undefined;
   /** Present if it knows of damage in its database. "at revisions 2 to 9", or "" if it cannot say where. */
   readonly damage?: string;
   readonly certificates: readonly Certificate[];
@@ -211,6 +213,13 @@ export function nameOf({ id, name }: Pick<ReportedMember, "id" | "name">): strin
 /** Whether it is a learner that was started as an observer. Only its own report says so. */
 export function isObserving({ isLearner, report }: ReportedMember): boolean {
   return isLearner && report?.isObserver === true;
+}
+
+/** The settings that a new member should get: those of a member that makes backups, else those from before a restore. */
+export function backupSettingsOf(reports: readonly (SelfReport | null)[]): BackupSettings | undefined {
+  const backups = reports.find((report) => report?.backups !== undefined)?.backups;
+  if (backups !== undefined) return backups.settings ?? { to: backups.place };
+  return reports.find((report) => report?.predecessorBackups !== undefined)?.predecessorBackups;
 }
 
 /** Whether the cluster has its own CA, as one that began with --address or --join-secret does. */

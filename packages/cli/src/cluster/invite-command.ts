@@ -2,11 +2,13 @@
  * `quorate cluster invite`: prints the command by which one new machine, or any number of observers, joins the cluster of the
  * member on this one.
  */
+import { backupFlags, backupSettingsOf } from "@quorate/health";
 import { invite, inviteObservers } from "@quorate/server/authority";
 import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/world";
 import { durationOf } from "../operating/times.ts";
-import { directoryHere, HERE_OPTIONS, membersHere } from "./member-here.ts";
+import { directoryHere, endpointHere, HERE_OPTIONS, membersHere } from "./member-here.ts";
 import { ownCommand } from "./own-command.ts";
+import { ownReportAt } from "./survey-by-observer.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "./usage.ts";
 
 export const INVITE_OPTIONS: OptionTable = {
@@ -50,7 +52,9 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
     const voters = (await membersHere(values)).filter(({ isLearner }) => !isLearner);
     const peerUrls = voters.flatMap(({ peerURLs }) => peerURLs);
     const code = (isForObservers ? inviteObservers : invite)(directory, peerUrls, Date.now() + forMs);
-    const [where, flag] = isForObservers ? ["any number of machines", " --observer"] : ["the new machine", ""];
+    const [where, flag] = isForObservers
+      ? ["any number of machines", " --observer"]
+      : ["the new machine", await backupFlagsHere(values)];
     process.stdout.write(`On ${where}, within ${durationText(forMs)}:  ${ownCommand()} serve --join ${code}${flag}\n`);
     return 0;
   } catch (error) {
@@ -58,6 +62,14 @@ export async function inviteCommand(args: readonly string[]): Promise<number> {
     process.stderr.write(`quorate cluster invite: ${(error as Error).message}\n`);
     return 1;
   }
+}
+
+/** A new member makes backups as the one on this machine does. */
+async function backupFlagsHere(values: OptionValues): Promise<string> {
+  const endpoint = endpointHere(values);
+  const report = await ownReportAt(endpoint);
+  endpoint.close();
+  return backupFlags(backupSettingsOf([report]));
 }
 
 /** The duration that the option `name` gives an invitation; default: an hour. Throws {@link UsageError}. */

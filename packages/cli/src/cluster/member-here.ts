@@ -32,12 +32,17 @@ export function directoryHere(values: OptionValues): string {
   );
 }
 
-/** Rejects with an Error for people, which is a UsageError if flags or variables make no sense. */
-export async function membersHere(values: OptionValues): Promise<readonly Member[]> {
+/** The caller closes it. Throws {@link UsageError}. */
+export function endpointHere(values: OptionValues): Endpoint {
   const [given] = (process.env.ETCDCTL_ENDPOINTS ?? "").split(",");
   // On its own machine a member is reached without TLS.
   const address = given ? addressOf(given, values) : parseAddress("127.0.0.1", false);
-  const endpoint = new Endpoint(address, credentialsOf(values), ANSWER_MS);
+  return new Endpoint(address, credentialsOf(values), ANSWER_MS);
+}
+
+/** Rejects with an Error for people, which is a UsageError if flags or variables make no sense. */
+export async function membersHere(values: OptionValues): Promise<readonly Member[]> {
+  const endpoint = endpointHere(values);
   try {
     const path = "/etcdserverpb.Cluster/MemberList";
     const { members } = await endpoint.call(path, MemberListRequest, MemberListResponse, { linearizable: true });

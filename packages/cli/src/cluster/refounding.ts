@@ -1,7 +1,7 @@
 /** What a rescue and a restore have in common: who belongs to the new cluster, the plan that is shown, and the wait until it serves. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { arithmetic, placeOf } from "@quorate/health";
+import { arithmetic, backupFlags, backupSettingsOf, placeOf } from "@quorate/health";
 import type { Member } from "@quorate/membership";
 import type { Copy, Founding, Roster, Sighting, Site } from "@quorate/server/recovery";
 import { givenDirectory } from "./access.ts";
@@ -62,7 +62,8 @@ export function foundingOf(
   const reported = running.flatMap(({ report }) => report?.revision ?? []);
   const revision = firstRevision({ copies: [copy, ...read], reported }, Date.now());
   const along = [...able.filter((each) => !isObserver(each)), ...stopped].filter(isOther);
-  return { ...given, old, own, others: read, along, revision };
+  const backups = backupSettingsOf(running.map(({ report }) => report)) ?? site.backupSettingsOf([copy, ...read]);
+  return { ...given, backups, old, own, others: read, along, revision };
 }
 
 /** Shows the plan and asks. `lastLook` may call it off by rejecting, when everything is ready. */
@@ -113,10 +114,11 @@ export async function carryOut(here: Here, founding: Founding, lastLook: () => P
       `Do not run this on the other machines: when the member here runs, "${ownCommand()} cluster resize" lets them in.`,
     );
   }
+  if (!isRunning && local === null) sayOwner(here);
   if (local?.control) await startAll(local.control);
-  else if (!isRunning) return say(`The data is ready. Start it:  ${startCommand(here)}`);
+  else if (!isRunning) return say(`The data is ready. Start it:  ${startCommand(here, founding)}`);
   else if (along.some(({ dataDirectory }) => dataDirectory !== undefined)) {
-    return say(`The data is ready. End the members that run, and start all:  ${startCommand(here)}`);
+    return say(`The data is ready. End the members that run, and start all:  ${startCommand(here, founding)}`);
   }
   for (const endMs = performance.now() + SERVING_WITHIN_MS; ; await pause(LOOK_EVERY_MS)) {
     const members = await site.membersOf(founded);
@@ -145,7 +147,14 @@ async function startAll(control: ControlClient): Promise<void> {
   if (failed !== undefined) throw new Refusal(`the new cluster was begun, but ${failed.name} ${failed.text}`);
 }
 
-function startCommand({ site, values, local, roster }: Here): string {
+/** Under sudo the files may belong to another user than the one who will start the member. */
+function sayOwner({ site: { owner }, roster }: Here): void {
+  if (owner === null || roster !== null) return;
+  const user = owner.uid === 0 ? "root" : `uid ${owner.uid}`;
+  say(`The files belong to ${user}. If the member runs as another user:  chown -R USER: ${shellWord(owner.directory)}`);
+}
+
+function startCommand({ site, values, local, roster }: Here, { backups }: Founding): string {
   if (local !== null) return `${ownCommand()} cluster up${directoryFlag(local.directory)}`;
   if (site.hasMember || roster !== null) return "the command by which the member here is always started";
   const peerUrl = textOf(values, "peer-url");
@@ -159,5 +168,5 @@ function startCommand({ site, values, local, roster }: Here): string {
   const words = Object.entries(flags).flatMap(([flag, value]) =>
     value === undefined ? [] : [`--${flag}`, shellWord(value)],
   );
-  return [ownCommand(), "serve", ...words].join(" ");
+  return [ownCommand(), "serve", ...words].join(" ") + backupFlags(backups);
 }

@@ -1,6 +1,6 @@
 /** `quorate cluster replace` and `resize`: read what is wished, and say what has to be run on the new machines. reshaping.ts does the rest. */
 import { isIP } from "node:net";
-import { type Change, hasOwnCa, placeOf, planOf } from "@quorate/health";
+import { backupFlags, backupSettingsOf, type Change, hasOwnCa, placeOf, planOf } from "@quorate/health";
 import { parseUrl } from "@quorate/membership";
 import { invite, isOfAuthority } from "@quorate/server/authority";
 import { ACCESS_OPTIONS, accessOf, authorityFileOf } from "./access.ts";
@@ -138,7 +138,7 @@ function byInvitation(
     const ports = port === 2380 ? "" : ` --listen-peer-urls ${peerUrl} --initial-advertise-peer-urls ${peerUrl}`;
     try {
       const code = invite(directoryHere(values), well, Date.now() + waitMs, BigInt(`0x${down[i]?.id ?? 0}`));
-      return `On ${host}, within ${durationText(waitMs)}:  ${ownCommand()} serve --address ${host}${ports} --join ${code}`;
+      return `On ${host}, within ${durationText(waitMs)}:  ${ownCommand()} serve --address ${host}${ports} --join ${code}${backupFlagsOf(members)}`;
     } catch (error) {
       throw new Refusal(`new members are invited on the machine of a voter: ${(error as Error).message}`, {
         cause: error,
@@ -172,7 +172,14 @@ function byFlags(before: SurveyReport): Arrivals {
       ["--advertise-client-urls", clientUrl],
     ];
     const more = isTls || peerUrl.startsWith("https:") ? ", with the flags for certificates that the others have" : "";
-    say(`On ${host}${more}:  ${ownCommand()} serve ${flags.flat().map(shellWord).join(" ")}`);
+    say(
+      `On ${host}${more}:  ${ownCommand()} serve ${flags.flat().map(shellWord).join(" ")}${backupFlagsOf(before.members)}`,
+    );
   };
   return { areInvited: false, start };
+}
+
+/** Without them, a cluster stops making backups once all of its members have been replaced. */
+function backupFlagsOf(members: SurveyReport["members"]): string {
+  return backupFlags(backupSettingsOf(members.map(({ report }) => report)));
 }

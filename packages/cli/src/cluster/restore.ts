@@ -1,6 +1,6 @@
 /** `quorate cluster restore`: goes back to a backup, unless that would leave two clusters that know nothing of each other. */
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import type { Copy } from "@quorate/server/recovery";
 import { Refusal, say } from "./consent.ts";
 import { type Here, readOrTell } from "./recovery-here.ts";
@@ -48,7 +48,10 @@ async function readBackup({ site, values, local }: Here, given: string): Promise
     throw new Refusal(`cannot read ${origin}: ${error.message.replaceAll(path, origin)}`, { cause: error });
   });
   for (const doubt of await doubtsAbout(origin, search)) say(doubt);
-  return { ...copy, path: origin, writtenMs: timeMs ?? copy.writtenMs };
+  // A backup of an earlier release has no settings, but its name shows that members made it, most likely where it is now.
+  const folder = origin.startsWith("s3://") ? dirname(origin) : resolve(dirname(origin));
+  const backups = copy.backups ?? (timeMs === null ? undefined : { to: folder });
+  return { ...copy, backups, path: origin, writtenMs: timeMs ?? copy.writtenMs };
 }
 
 /** The data of any other member of a local cluster that can be read: it tells which revisions clients may have seen. */

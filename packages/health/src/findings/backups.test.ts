@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { BackupsReport } from "../backups.ts";
+import { type BackupsReport, backupSettingsIn } from "../backups.ts";
 import type { ReportedMember } from "../report.ts";
-import { judge, kinds, member } from "../testing/reports.ts";
+import { judge, kinds, member, silent } from "../testing/reports.ts";
 import { backupsText } from "./backups.ts";
 import { sentencesOf } from "./finding.ts";
 
@@ -69,4 +69,21 @@ test("backups that may be another cluster's are counted once, by the latest list
 test("a backup that lacks memory is not put down to its destination", () => {
   const { findings } = judge(members({ failure: { cause: "not enough memory: it needs about 90 MiB", ageMs: 0 } }));
   assert.match(findings[0]!.advice!, /^Give the members more memory/);
+});
+
+test("a restored cluster that makes no backups gets its predecessor's flags, until a member makes some", () => {
+  const restored = member(1, { predecessorBackups: { to: "/my backups", every: "15m", keep: "24h,30d" } });
+  const [stopped] = judge([restored]).findings;
+  assert.equal(stopped!.kind, "backups-stopped");
+  assert.match(stopped!.advice!, /--backup-to '\/my backups' --backup-every 15m --backup-keep 24h,30d$/);
+  const maker = member(2, { backups: { place: "/b", everyMs: 1000, watchedMs: 0, isReady: true } });
+  for (const other of [maker, silent(2)]) assert.ok(!kinds(judge([restored, other])).includes("backups-stopped"));
+});
+
+test("settings from a file are ignored unless each is one line of text", () => {
+  const settings = { to: "/b", every: "1h", keep: "1d" };
+  assert.deepEqual(backupSettingsIn(JSON.stringify(settings)), settings);
+  for (const json of ["", "null", "{}", JSON.stringify({ ...settings, to: "/b\nreboot" })]) {
+    assert.equal(backupSettingsIn(json), undefined);
+  }
 });

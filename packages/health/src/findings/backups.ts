@@ -1,6 +1,6 @@
 /** Findings about the backups that members make by themselves: attempts that fail, backups that are overdue, and other clusters' backups. */
-import type { BackupsReport, LastBackup } from "../backups.ts";
-import type { ReportedMember } from "../report.ts";
+import { type BackupsReport, backupFlags, type LastBackup } from "../backups.ts";
+import { backupSettingsOf, type ReportedMember } from "../report.ts";
 import { durationText, type Finding, finding, toldBy } from "./finding.ts";
 
 interface Maker extends BackupsReport {
@@ -14,7 +14,7 @@ const LIST = ["backup list"];
 
 export function aboutBackups(members: readonly ReportedMember[]): Finding[] {
   const makers = makersAmong(members);
-  if (makers.length === 0) return [];
+  if (makers.length === 0) return aboutStopped(members);
   const last = lastOf(makers);
   return [
     ...aboutOverdue(makers, last),
@@ -27,6 +27,14 @@ export function aboutBackups(members: readonly ReportedMember[]): Finding[] {
 export function backupsText(members: readonly ReportedMember[]): string {
   const makers = makersAmong(members);
   return makers.length === 0 ? "" : lastText(lastOf(makers));
+}
+
+/** No member that has reported makes backups. It is a note, because the operator may want that. */
+function aboutStopped(members: readonly ReportedMember[]): Finding[] {
+  const settings = backupSettingsOf(members.map(({ report }) => report));
+  if (settings === undefined || members.some(({ isLearner, report }) => !isLearner && report === null)) return [];
+  const title = "This cluster makes no backups, although the one from which it was restored or rescued did.";
+  return [finding("note", "backups-stopped", title, { advice: `Restart the members with${backupFlags(settings)}` })];
 }
 
 function makersAmong(members: readonly ReportedMember[]): Maker[] {

@@ -10,6 +10,7 @@ export type FindingKind =
   | "backup-overdue"
   | "backups-kept"
   | "backups-pile-up"
+  | "backups-stopped"
   | "backups-shared"
   | "behind"
   | "certificate"

@@ -9,7 +9,7 @@
  * The record is a row of the table "cluster", which nobody else reads. So it travels in snapshots to every later member, and needs no
  * entry in the log. It counts only in the cluster that it names: a backup may be restored with any ids, those of the old cluster too.
  */
-import { compareEnds, type LogEnd, type RescueRevisions } from "@quorate/health";
+import { type BackupSettings, compareEnds, type LogEnd, type RescueRevisions } from "@quorate/health";
 import type { Member, MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
@@ -36,6 +36,8 @@ export interface Lineage extends Omit<Supersession, "memberId"> {
   readonly replaces: readonly string[];
   /** The new ids of the members that were taken along, by their old ones. */
   readonly successors: Readonly<Record<string, string>>;
+  /** How the cluster before made backups; absent if it made none, or if that is unknown. */
+  readonly backups?: BackupSettings | undefined;
 }
 
 const KEY = Buffer.from("quorateLineage");

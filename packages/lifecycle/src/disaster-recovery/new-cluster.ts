@@ -1,4 +1,5 @@
 /** Decides who the members of a rescued or restored cluster are and what they begin with. site.ts lists the invariants. */
+import type { BackupSettings } from "@quorate/health";
 import type { Bootstrap } from "@quorate/member";
 import { ascending, idText, type Member } from "@quorate/membership";
 import type { Roster } from "../directory/roster.ts";
@@ -19,6 +20,8 @@ export interface NewClusterOptions {
   readonly along: readonly OldMember[];
   /** The first revision of the new cluster; above the copy's. */
   readonly revision: number;
+  /** How the old cluster made backups. Default: it made none. */
+  readonly backups?: BackupSettings | undefined;
 }
 
 interface NewCluster {
@@ -46,6 +49,7 @@ export function newCluster(options: NewClusterOptions, newId: () => bigint, wall
     clusterId: idText(clusterId),
     by,
     atMs: wallMs,
+    backups: options.backups,
     upTo: by === "rescue" ? copy.lastEntry : undefined,
     revisions: by === "rescue" ? revisions : undefined,
     replaces: old === null ? [] : [idText(old.clusterId), ...old.replaces].slice(0, REPLACED_MAX),

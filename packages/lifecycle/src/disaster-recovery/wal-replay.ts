@@ -5,11 +5,12 @@
  * Entries that the member did not know to be committed are applied, too: a log learns of a commit only with later entries, so the newest
  * acknowledged writes are among them. With them may come a few whose clients were never answered.
  */
-import type { LogEnd } from "@quorate/health";
+import type { BackupSettings, LogEnd } from "@quorate/health";
 import { type AppliedState, Member, type MemberOptions, type MemberParts, type PeerNetwork } from "@quorate/member";
 import { EMPTY_HARD_STATE } from "@quorate/raft";
 import { assert } from "@quorate/world";
 import { type Roster, rosterOf } from "../directory/roster.ts";
+import { storedBackupSettings } from "./backup-settings.ts";
 import { closeDatabase } from "./database-steps.ts";
 import { storedLineage } from "./lineage.ts";
 
@@ -30,6 +31,8 @@ export interface CopyContents {
   /** Up to here its entries are known to be committed. Default: `revision`. */
   readonly committedRevision?: number;
   readonly isAuthEnabled: boolean;
+  /** Those of the backup that it is, or that its cluster was restored from. */
+  readonly backups?: BackupSettings | undefined;
 }
 
 interface Opened {
@@ -95,6 +98,7 @@ export function knownOf(
     memberIds,
     foundedAs: storedLineage(state)?.clusterId ?? null,
     revision: store.revision,
+    backups: storedBackupSettings(state) ?? storedLineage(state)?.backups,
     isAuthEnabled: state.auth.isEnabled,
   };
 }

@@ -22,6 +22,7 @@ export {
   type SnapshotForm,
   type SnapshotLifetime,
   type SnapshotOptions,
+  type SnapshotRow,
   type SnapshotTask,
   type Storage,
   type StorageBatch,

@@ -102,7 +102,11 @@ export interface Storage {
   close(done: (error: Error | null) => void): void;
 }
 
+export type SnapshotRow = TableChange & { readonly value: Uint8Array };
+
 export interface SnapshotOptions {
+  /** Rows that a "bbolt" snapshot has beyond the database's, or in place of those with the same key. They are copied. Default: none. */
+  readonly rows?: readonly SnapshotRow[];
   /** Default "durable". */
   readonly lifetime?: SnapshotLifetime;
   /** Default "bbolt". A storage without files of its own always writes that. */

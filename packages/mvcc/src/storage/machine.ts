@@ -9,6 +9,7 @@ import {
   SnapshotDamagedError,
   type SnapshotForm,
   type SnapshotLifetime,
+  type SnapshotRow,
   type SnapshotTask,
   type StorageBatch,
   StorageDamagedError,
@@ -83,6 +84,7 @@ export type Task =
       readonly path: string;
       readonly form: SnapshotForm;
       readonly lifetime: SnapshotLifetime;
+      readonly rows?: readonly SnapshotRow[];
       readonly directory: string;
       readonly manifestBytes: number;
       /** Bytes to leave free on the snapshot's disk; null: what suits its size. */

@@ -308,9 +308,9 @@ export class RevisionStorage implements Storage {
   #beginSnapshot(snapshot: Snapshot): void {
     const { machine, directory, reserveBytes = null } = this.#options;
     const { path } = snapshot;
-    const { form = "bbolt", lifetime = "durable" } = snapshot.options;
+    const { form = "bbolt", lifetime = "durable", rows = [] } = snapshot.options;
     const manifestBytes = this.#manifestBytes;
-    const task = { kind: "write", path, form, lifetime, directory, manifestBytes, reserveBytes } as const;
+    const task = { kind: "write", path, form, lifetime, rows, directory, manifestBytes, reserveBytes } as const;
     snapshot.running = machine.startTask(task, (outcome) => {
       if (outcome.kind === "failed" && this.#noticesRottenManifest(outcome.problem)) {
         snapshot.running = null;

@@ -79,7 +79,18 @@ function writeInto(
   });
   const reader = new RecordReader({ disk, directory, catalog });
   const contents: SnapshotContents = {
-    scan: (table, visit) => catalog.tables.scan(table, visit),
+    scan(table, visit) {
+      const added = (task.rows ?? []).filter((row) => row.table === table).sort((a, b) => Buffer.compare(a.key, b.key));
+      catalog.tables.scan(table, (key, value) => {
+        while (added.length > 0 && Buffer.compare(added[0]!.key, key) <= 0) {
+          const row = added.shift()!;
+          visit(row.key, row.value);
+          if (Buffer.compare(row.key, key) === 0) return;
+        }
+        visit(key, value);
+      });
+      for (const row of added) visit(row.key, row.value);
+    },
     scanRecords: (main, sub, visitor) => reader.scan(main, sub, visitor),
   };
   try {

@@ -31,7 +31,7 @@ function attempt(t: TestContext, changed: Partial<Works>): { made: Promise<Made>
   };
   const viewpoint = { clusterId: "c1", revision: 3, nowMs: Date.UTC(2026, 0, 1, 3) };
   const made = attemptBackup({
-    config: { place: "/place", everyMs: 3_600_000, keep: parseKeep("1h") },
+    config: { place: "/place", everyMs: 3_600_000, keep: parseKeep("1h"), settings: { to: "" } },
     scratch,
     ask: ask as Ask,
     log: silentLog,

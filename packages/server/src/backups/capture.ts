@@ -5,6 +5,8 @@
  * and not when the copy is complete, which may be several compactions later. The copy has the hashed revision, and perhaps the few that
  * were applied during a flush.
  */
+import type { BackupSettings } from "@quorate/health";
+import { backupSettingsRow } from "@quorate/lifecycle/disaster-recovery/backup-settings";
 import { hashKv, type MemberView } from "@quorate/member";
 import type { SnapshotTask } from "@quorate/mvcc";
 import type { ExpectedHash } from "./trial.ts";
@@ -21,7 +23,12 @@ export function isUpToDate({ consensus }: Pick<MemberView, "consensus">): Promis
 }
 
 /** Writes the database to `path`, by the storage's own thread. Rejects with the storage's error, such as a full disk. */
-export async function capture(member: MemberView, path: string, signal: AbortSignal): Promise<Capture> {
+export async function capture(
+  member: MemberView,
+  path: string,
+  settings: BackupSettings,
+  signal: AbortSignal,
+): Promise<Capture> {
   signal.throwIfAborted();
   let writing: SnapshotTask | null = null;
   let isWanted = true;
@@ -44,6 +51,7 @@ export async function capture(member: MemberView, path: string, signal: AbortSig
       const { storage } = member.state.backend;
       writing = storage.writeSnapshot(path, (error, cut) => (cut === null ? reject(error) : resolve(cut)), {
         lifetime: "process",
+        rows: [backupSettingsRow(settings)],
       });
     });
   });

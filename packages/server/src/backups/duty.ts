@@ -31,7 +31,7 @@ import {
   withKillMark,
 } from "./memory-guard.ts";
 import type { Backup } from "./names.ts";
-import { notePlace } from "./note.ts";
+import { noteSettings } from "./note.ts";
 import { latestOf, type Viewpoint } from "./retention.ts";
 import { type Candidate, cautionMs, pauseMsAfter, whoseTurn } from "./rota.ts";
 import { isRecorded, type Review, review } from "./series.ts";
@@ -108,7 +108,7 @@ export class BackupDuty {
     void this.#work(async () => {
       this.#noteKills(await killCountAt(this.#killMarkPath()));
       await this.#removeScratch();
-      notePlace(dataDirectory, config.place);
+      noteSettings(dataDirectory, config.settings);
       await this.#ledger.save();
       const { clusterId } = this.#viewpoint();
       const listed = await this.#withWorker(WORKER_BYTES, (ask) =>
@@ -132,7 +132,7 @@ export class BackupDuty {
   }
 
   report(): BackupsReport {
-    const { place, everyMs } = this.#options.config;
+    const { place, everyMs, settings } = this.#options.config;
     const nowMs = this.#nowMs();
     const last = this.#last;
     const failure = this.#failure;
@@ -142,6 +142,7 @@ export class BackupDuty {
     return {
       place,
       everyMs,
+      settings,
       watchedMs: nowMs - this.#startedMs,
       isReady:
         obstacle === null && workingSinceMs === null && nowMs >= Math.max(this.#restsUntilMs, this.#kills.pauseUntilMs),
@@ -273,7 +274,7 @@ export class BackupDuty {
         viewpoint: () => this.#viewpoint(),
         expired: (listed) => this.#review(listed).expired,
         record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasHeardAll),
-        capture: (path) => capture(member, path, signal),
+        capture: (path) => capture(member, path, this.#options.config.settings, signal),
       }),
     );
   }

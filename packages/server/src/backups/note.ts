@@ -1,9 +1,23 @@
-/** A member notes in its data directory where it backs up to, so that `cluster restore` finds a backup by name when no member runs. */
+/** A member notes its backup settings in its data directory, so that `cluster restore` knows them when no member runs. */
 import { readFileSync, writeFileSync } from "node:fs";
+import { type BackupSettings, backupSettingsIn } from "@quorate/health";
 
 /** Not synced: every start writes it anew. Throws the system's error. */
-export function notePlace(dataDirectory: string, place: string): void {
-  writeFileSync(pathIn(dataDirectory), `${place}\n`, { mode: 0o600 });
+export function noteSettings(dataDirectory: string, settings: BackupSettings): void {
+  writeFileSync(pathIn(dataDirectory), `${settings.to}\n`, { mode: 0o600 });
+  writeFileSync(`${pathIn(dataDirectory)}.json`, `${JSON.stringify(settings)}\n`, { mode: 0o600 });
+}
+
+/** Undefined where {@link notedPlace} is null. An earlier release has noted only the destination. */
+export function notedSettings(dataDirectory: string): BackupSettings | undefined {
+  const to = notedPlace(dataDirectory);
+  if (to === null) return undefined;
+  try {
+    const settings = backupSettingsIn(readFileSync(`${pathIn(dataDirectory)}.json`, "utf8"));
+    return settings?.to === to ? settings : { to };
+  } catch {
+    return { to };
+  }
 }
 
 /** Null if the member has never run with --backup-to, or the note cannot be read. */

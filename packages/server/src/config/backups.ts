@@ -1,6 +1,7 @@
 /** The flags about backups that members make by themselves: where to, how often, and which are kept. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
+import type { BackupSettings } from "@quorate/health";
 import { parseDurationMs, SPAN_UNIT_MS } from "@quorate/world";
 import { readDestination } from "../backups/destination-text.ts";
 import type { Keep } from "../backups/retention.ts";
@@ -11,6 +12,8 @@ export interface BackupConfig {
   readonly place: string;
   readonly everyMs: number;
   readonly keep: Keep;
+  /** The same as text, for commands that pass it on. */
+  readonly settings: BackupSettings;
 }
 
 /** Names of backups have whole seconds. */
@@ -26,7 +29,9 @@ export function backupsOf(values: SettingValues): BackupConfig | null {
   }
   if (to === null) return null;
   try {
-    return { place: readDestination(to, process.env), everyMs, keep };
+    const place = readDestination(to, process.env);
+    const settings = { to: place, every: values.text("backup-every"), keep: values.text("backup-keep") };
+    return { place, everyMs, keep, settings };
   } catch (error) {
     throw new ConfigError(`--backup-to: ${(error as Error).message}`, { cause: error });
   }

@@ -12,8 +12,9 @@
  *    the copy has is told to read anew, instead of missing changes in silence;
  *  - members that are taken along vote from the start, so nothing is acknowledged by this machine alone if there are others.
  */
-import { existsSync, lchownSync, readdirSync, rmSync, statSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { existsSync, rmSync, statSync } from "node:fs";
+import { dirname, resolve } from "node:path";
+import type { BackupSettings } from "@quorate/health";
 import { type MemberPaths, markerPath, takeRecoveryLocks } from "@quorate/lifecycle";
 import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { type NewClusterOptions, newCluster, type OldMember } from "@quorate/lifecycle/disaster-recovery/new-cluster";
@@ -27,6 +28,7 @@ import { silentLog, sleep } from "@quorate/world";
 import { Authority, randomId } from "../authority/authority.ts";
 import { callerAt } from "../authority/callers.ts";
 import { ownCertificates } from "../authority/on-this-machine.ts";
+import { notedSettings } from "../backups/note.ts";
 import { lookFor, type Sighting } from "../bootstrap/survivors.ts";
 import { type Config, configOf } from "../config/config.ts";
 import type { Settings } from "../config/settings.ts";
@@ -51,6 +53,7 @@ import {
   stagedIn,
   withdraw,
 } from "./directories.ts";
+import { handedTo, isRoot, type Owner, ownerFor, ownerProblem } from "./owner.ts";
 import { readRoster } from "./roster.ts";
 import type { Loss, SalvagedCopy, SalvageSources } from "./salvaged-copy.ts";
 
@@ -89,6 +92,9 @@ export class Site {
   readonly #world: World = machineWorld(silentLog);
   readonly #client: PeerClient;
   readonly #scratch: string;
+  readonly #owner: Owner;
+  /** The data directory did not exist when the site was opened. */
+  readonly #isNew: boolean;
   #lock: DirectoryLock | null = null;
   #copyCount = 0;
   /** The successor that a running member has yet to take. */
@@ -102,7 +108,8 @@ export class Site {
     const problem =
       newDirectoryProblem("data-dir", dataDirectory) ??
       newDirectoryProblem("wal-dir", walDirectory) ??
-      layoutProblem(site.config, site.#world);
+      layoutProblem(site.config, site.#world) ??
+      ownerProblem(site.#owner);
     if (problem !== null) throw new RefusedError(problem);
     if (hasObserverNote(dataDirectory)) {
       throw new RefusedError(
@@ -121,6 +128,8 @@ export class Site {
     const directory = resolve(this.config.dataDirectory);
     // On the data's own disk, which has room, and from which a directory can be renamed into place.
     this.#scratch = existsSync(directory) ? `${directory}/recovering` : `${directory}.recovering`;
+    this.#owner = ownerFor(directory);
+    this.#isNew = !existsSync(directory);
     const files = tls ?? ownCertificates(directory);
     const peerTls = {
       "peer-trusted-ca-file": files?.caFile,
@@ -134,6 +143,19 @@ export class Site {
 
   get hasMember(): boolean {
     return holdsMember(this.config);
+  }
+
+  /** Who gets the files that this command makes, if it runs as root; null for any other user, who keeps them. */
+  get owner(): Owner | null {
+    return isRoot() ? this.#owner : null;
+  }
+
+  /** The backup settings that a copy or the member here has recorded, the most recent kind of record first. */
+  backupSettingsOf(copies: readonly Copy[]): BackupSettings | undefined {
+    const directories = [this.config.dataDirectory, ...copies.map(({ path }) => path)];
+    return [...directories.map(notedSettings), ...copies.map(({ backups }) => backups)].find(
+      (each) => each !== undefined,
+    );
   }
 
   /** A path on the data's own disk at which nothing is yet. Whatever is put there goes when the site is closed. */
@@ -271,9 +293,11 @@ export class Site {
         makeDurably(dataDirectory, world);
         this.#provideAuthority(founding);
         const kind = by === "rescue" ? "rescued" : "restored";
-        stage(handedTo(dataDirectory, directory), dataDirectory, kind, world);
+        if (this.#isNew) handedTo(this.#owner, this.#owner.directory);
+        stage(handedTo(this.#owner, directory), dataDirectory, kind, world);
         if (isRunning) await this.#untilTaken(kind, old);
-        for (const [there, follower] of followers) stage(handedTo(there, follower), there, "following", world);
+        for (const [there, follower] of followers)
+          stage(handedTo(ownerFor(there), follower), there, "following", world);
       } finally {
         for (const { there } of stopped) discardFollower(there);
       }
@@ -328,7 +352,7 @@ export class Site {
     if (copied !== undefined) authority.adopt(copied);
     else if (this.makesAuthority(founding)) authority.create(this.#world.clock);
     authority.renew(parseUrl(founding.own.peerUrls[0]!).host, this.#world.clock);
-    handedTo(this.config.dataDirectory, authority.directory);
+    handedTo(this.#owner, authority.directory);
   }
 
   #copiedAuthority({ copy, others }: Founding): Authority | undefined {
@@ -355,14 +379,4 @@ export async function isRunningIn(dataDirectory: string): Promise<boolean> {
     if (isInUse(error) && (error as Error).cause === undefined) return true;
     throw error;
   }
-}
-
-/** What root has made for a service has to belong to the service's user. Returns `directory`. */
-function handedTo(dataDirectory: string, directory: string): string {
-  const { uid, gid } = statSync(dataDirectory);
-  if (process.getuid?.() !== 0) return directory;
-  for (const name of ["", ...readdirSync(directory, { recursive: true, encoding: "utf8" })]) {
-    lchownSync(join(directory, name), uid, gid);
-  }
-  return directory;
 }

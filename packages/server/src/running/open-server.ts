@@ -8,6 +8,7 @@
  *                       └─▶ PeerTransport ◀── entries, votes, snapshots ──▶ Member
  */
 
+import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { positionText } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import {
@@ -167,8 +168,10 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     const unmerged = new UnmergedFile(config.dataDirectory, log.for("recovery"));
     const ofProcess = (): ProcessReport => ({
       ...processReportOf({ config, tls, clientDoor: doors.client, links: transport?.links ?? [] }),
-      ...(backups === null ? {} : { backups: backups.report() }),
       ...(unmerged.records.length === 0 ? {} : { unmerged: unmerged.records }),
+      ...(backups === null
+        ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }
+        : { backups: backups.report() }),
     });
     const local: LocalIdentity = {
       memberId,

@@ -1,0 +1,62 @@
+/** A restore on a new machine, as root: the files get the right owner, and the backup settings are passed on. */
+import assert from "node:assert/strict";
+import { chownSync, copyFileSync, mkdirSync, readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { withoutNamespaces } from "../harness/network.ts";
+import { until } from "../harness/processes.ts";
+import { Machines } from "./machines.ts";
+
+const READY = /ready to serve client requests/;
+const SERVICE_UID = 4321;
+
+test("a restore on a new machine keeps the owner and the backup settings", { skip: withoutNamespaces() }, async (t) => {
+  const machines = new Machines();
+  t.after(() => machines.dispose());
+  const [old, fresh] = [await machines.add(), await machines.add()];
+  await machines.during(async () => {
+    const folder = join(old.directory, "backups");
+    mkdirSync(folder);
+    const flags = `--backup-to ${folder} --backup-every 1s --backup-keep 2d,8w`;
+    old.serve(["--address", old.address, ...flags.split(" ")]);
+    const name = await until("a backup is made", () =>
+      readdirSync(folder).find((each) => /^quorate-.*\.db$/.test(each)),
+    );
+    await old.kill();
+    copyFileSync(join(folder, name), join(fresh.directory, "copy.db"));
+
+    const home = join(fresh.directory, "service");
+    mkdirSync(home);
+    chownSync(home, SERVICE_UID, SERVICE_UID);
+    const start = `--address ${fresh.address} --data-dir service/lib/data`;
+    const said = await fresh.run(`cluster restore copy.db ${start} --yes`);
+    assert.ok(
+      said.includes(`The files belong to uid ${SERVICE_UID}.`) && said.endsWith(` serve ${start} ${flags}\n`),
+      said,
+    );
+    for (const path of readdirSync(home, { recursive: true, encoding: "utf8" })) {
+      assert.equal(statSync(join(home, path)).uid, SERVICE_UID, path);
+    }
+
+    await fresh.serve(start.split(" ")).untilLogged(READY);
+    assert.match(await fresh.run("cluster status"), new RegExp(`makes no backups, although .* with ${flags}\n`));
+    assert.ok((await fresh.run("cluster invite --data-dir service/lib/data")).endsWith(` ${flags}\n`));
+    const resize = fresh.type(
+      "cluster",
+      "resize",
+      fresh.address,
+      old.address,
+      "--data-dir",
+      "service/lib/data",
+      "--yes",
+    );
+    await resize.said(flags);
+    await fresh.kill();
+
+    await fresh.serve(`${start} ${flags}`.split(" ")).untilLogged(READY);
+    await until("the new cluster has made a backup", async () => {
+      const { stdout } = await fresh.type("cluster", "status").end();
+      return stdout.includes("The last good backup") && !stdout.includes("makes no backups");
+    });
+  });
+});
