@@ -5,9 +5,9 @@ import { SimDisk } from "@quorate/wal/testing";
 import { silentLog } from "@quorate/world";
 import { SeededRandom } from "@quorate/world/simulated";
 import { beginConversion, commitConversion, FENCE_NAME, finishConversion } from "./conversion.ts";
+import type { Files } from "./files.ts";
 import { inspect } from "./inspect.ts";
 import type { MemberPaths } from "./layout.ts";
-import type { Files } from "./staging.ts";
 
 /** The files of a member by their path below member/, with the WAL in wal/. Each file's text is its path. */
 const FORMATS = {

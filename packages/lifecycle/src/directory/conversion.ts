@@ -21,8 +21,8 @@ import { posix } from "node:path";
 import { databasesIn } from "@quorate/member";
 import { assert, type Disk } from "@quorate/world";
 import { timeText } from "../time-text.ts";
+import type { Files } from "./files.ts";
 import type { MemberPaths } from "./layout.ts";
-import type { Files } from "./staging.ts";
 
 /** A directory with the name of etcd's last possible WAL segment. etcd always selects that segment, fails to read it, and exits. */
 export const FENCE_NAME = "ffffffffffffffff-0000000000000000.wal";
@@ -143,7 +143,8 @@ function moveOut({ dataDirectory, walDirectory }: MemberPaths, aside: string, fi
   const holdsWal = (name: string): boolean =>
     `${posix.resolve(walDirectory)}/`.startsWith(`${posix.resolve(member, name)}/`);
   for (const name of disk.readDirectory(member)) {
-    if (["conversion", "wal", "lost+found"].includes(name) || files.isLockName(name) || holdsWal(name)) continue;
+    if (["conversion", "wal", "aside", "lost+found"].includes(name) || files.isLockName(name) || holdsWal(name))
+      continue;
     if (name === "snap") moveContents(`${member}/snap`, `${aside}/snap`, "keep", files);
     else move(`${member}/${name}`, `${aside}/${name}`, "keep", files);
   }

@@ -16,6 +16,7 @@ const LAYOUTS: readonly (readonly [mounted: readonly string[], walDirectory: str
   [[WAL], WAL],
   [[MEMBER, WAL], WAL],
   [[MEMBER], "/log"],
+  [[MEMBER], `${MEMBER}/log`],
 ];
 
 /** A member, and a staged directory if `isStaged`. Each file says whose it is. No rename leaves a volume or moves a mount point. */
@@ -108,7 +109,7 @@ for (const [mounted, walDirectory] of LAYOUTS) {
         assert.equal(stagedIn("/data", disk), null);
         const wal = isStaged ? ["1.wal new"] : [];
         assert.deepEqual(listing(walDirectory), wal, `step ${count}`);
-        const rest = listing(MEMBER).filter((line) => !line.startsWith("wal/"));
+        const rest = listing(MEMBER).filter((line) => !/^(wal|log)\//.test(line));
         assert.deepEqual(rest, isStaged ? ["db/data new"] : [], `step ${count}`);
         const old = listing(asideDirectoryOf("/data", files)).filter((line) => line.endsWith(" old"));
         assert.equal(new Set(old.map((line) => line.split("/")[0])).size, 1);

@@ -14,6 +14,7 @@
  *  - while the journal exists, `inspect` finds a staged directory, so no half of a member is opened;
  *  - nothing new is moved in before all that is old is durably in aside/.
  */
+import { posix } from "node:path";
 import { assert, type Disk } from "@quorate/world";
 import { copyWal, type Files, keptAside, type MountFiles, walFilesIn } from "./files.ts";
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
@@ -135,8 +136,11 @@ function moveOut(paths: MemberPaths, asideName: string, files: Files): void {
 
 /** The names in member/ that belong to the member which goes. */
 function outgoing(paths: MemberPaths, files: Files): string[] {
+  const holdsWal = (name: string): boolean =>
+    name === "wal" ||
+    `${posix.resolve(paths.walDirectory)}/`.startsWith(`${posix.resolve(paths.dataDirectory, "member", name)}/`);
   const stays = (name: string): boolean =>
-    STAYING.includes(name) || files.isLockName(name) || (name === "wal" && doesWalStay(paths, files));
+    STAYING.includes(name) || files.isLockName(name) || (holdsWal(name) && doesWalStay(paths, files));
   return files.disk.readDirectory(`${paths.dataDirectory}/member`).filter((name) => !stays(name));
 }
 
