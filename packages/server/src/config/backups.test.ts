@@ -16,6 +16,7 @@ test("a place is enough: a backup each hour, all of a day, and one a day for thi
     place: "s3://vault/a",
     everyMs: 3_600_000,
     keep: { allMs: 86_400_000, thinned: [{ periodMs: 86_400_000, count: 30 }] },
+    settings: { to: "s3://vault/a", every: "1h", keep: "24h,30d" },
   });
 });
 
