@@ -26,7 +26,8 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
 const FILE = /(?<![\w*/.<>{}$…:-]|\]\()(?:[\w@.-]+\/)*[\w-][\w.-]*\.(?:ts|md|json)\b/g;
 const FOLDER = /(?<![\w*/.<>{}$…:@"-]|\]\()([\w-]+)(?:\/[\w-]+)+(?![\w-]|[/.][\w*<{-]|\/?[*<{]|\]\()/g;
 /** What a data directory holds has the name of a room: `member/wal`, `member/db`. */
-const DATA = /^member\/(?:aside|damaged|db|forgetful|index|lock|mended|mending|owner|snap|superseded|swap|wal)\b/;
+const DATA =
+  /^member\/(?:aside|damaged|db|diverged|forgetful|index|lock|mended|mending|owner|reconciled|snap|superseded|swap|wal)\b/;
 const DECISION = /\bdecisions?[ /](\d{4})\b/g;
 /** A table that lists the folders of a folder, down to its last row. */
 const FOLDER_TABLE = /^\| folder of `([^`]+)` \|.*\n(?:\|.*\n)*/gm;

@@ -1,18 +1,38 @@
 /** Machines that are reverted to an earlier snapshot, or lose power, while a client writes. */
 import assert from "node:assert/strict";
-import { closeSync, openSync, readdirSync, readFileSync, writeSync } from "node:fs";
+import { closeSync, cpSync, openSync, readdirSync, readFileSync, renameSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { readRoster } from "@quorate/server/recovery";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { addressesOf, ended, type Machine, Machines, Writer } from "./machines.ts";
+import { addressesOf, ended, type Machine, Machines, untilWell, Writer } from "./machines.ts";
 
 const VOTES = /this member votes now/;
 const READY = /ready to serve client requests/;
 const PROBE_PORT = 2381;
 
-describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 240_000 }, () => {
+/** Copies the data directory of a member that does not run. The result puts that copy back. */
+function snapshotOf(machine: Machine): () => void {
+  const [directory, copy] = [machine.dataDirectory, join(machine.directory, "snapshot")];
+  cpSync(directory, copy, { recursive: true, filter: (path) => !/\/lock[^/]*$/.test(path) });
+  return () => {
+    rmSync(directory, { recursive: true });
+    renameSync(copy, directory);
+  };
+}
+
+/** Repeats a write that an election has interrupted. */
+function acknowledged(write: () => Promise<unknown>): Promise<boolean> {
+  return until("a write is acknowledged", () =>
+    write().then(
+      () => true,
+      () => false,
+    ),
+  );
+}
+
+describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 480_000 }, () => {
   let machines: Machines;
   let writer: Writer;
   let a: Machine, b: Machine, c: Machine;
@@ -28,8 +48,8 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 24
     );
     const resize = a.type("cluster", "resize", ...addressesOf([a, b, c]), "--yes");
     await Promise.all([b.serveAsTold(resize), c.serveAsTold(resize)]);
-    await ended(resize);
     await Promise.all([b.untilLogged(VOTES), c.untilLogged(VOTES)]);
+    await ended(resize);
     // A member whose WAL is corrupt knows the voters from this file alone.
     await until(
       "c has recorded the voters",
@@ -58,5 +78,49 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 24
       b.serve();
       await c.untilLogged(VOTES);
       await writer.verify(t);
+    }));
+
+  it("keeps the only copy of writes that a reverted member has lost, and recovers them as status says", (t) =>
+    machines.during(async () => {
+      await acknowledged(() => writer.store.put("both", "before"));
+      await acknowledged(() => writer.store.put("deleted", "before"));
+      await writer.untilWritten();
+      // a lags, c is reverted, and b is off meanwhile.
+      await Promise.all([a.member.end("SIGTERM"), c.member.end("SIGTERM")]);
+      const revert = snapshotOf(c);
+      await c.serve().untilLogged(READY);
+      await writer.untilWritten();
+      await acknowledged(() => writer.store.put("both", "lost"));
+      await acknowledged(() => writer.store.delete("deleted"));
+      await writer.untilWritten(50);
+      await Promise.all([b.kill(), c.kill()]);
+      revert();
+      await Promise.all([a.serve().untilLogged(READY), c.serve().untilLogged(READY)]);
+      await writer.untilWritten();
+      await acknowledged(() => writer.store.put("both", "later"));
+
+      await b.serve().untilLogged(/holds committed entries that the leader lacks/);
+      for (const other of [a, c]) await other.untilLogged(/holds committed entries that this member lacks/);
+      // The others remember it while the member is off.
+      await Promise.all([b.kill(), a.kill()]);
+      await a.serve().untilLogged(READY);
+      const status = await until("the cluster has a leader", async () => {
+        const { code, stdout } = await a.type("cluster", "status").end();
+        return code === 1 && stdout;
+      });
+      assert.match(status, /holds acknowledged writes that the cluster has lost.*Keep its data directory/s);
+      assert.doesNotMatch(status, /cluster replace|replace it/);
+      await b.serve().untilLogged(/holds committed entries that the leader lacks/);
+      assert.match(await b.run("cluster status", 1), /Keep its data directory/);
+
+      const [list, apply] = [...status.matchAll(/^ {2}.* (reconcile.*)$/gm)].map(([, words]) => words!);
+      assert.match(await b.run(list!), /conflict +\d+ +both\n.*lost\n.*delete +\d+ +deleted\n/s);
+      assert.match(await b.run(`${apply} --yes`), /Applied \d+ changes/);
+      await b.untilLogged(VOTES);
+      await writer.verify(t);
+      const values = await Promise.all(["both", "deleted"].map(async (key) => (await writer.store.get(key)).value));
+      assert.deepEqual(values, ["later", undefined]);
+      assert.deepEqual((await untilWell(a)).voters, addressesOf([a, b, c]));
+      assert.equal(readdirSync(join(b.dataDirectory, "aside")).length, 1);
     }));
 });

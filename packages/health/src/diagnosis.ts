@@ -7,6 +7,7 @@ import { aboutCertificates } from "./findings/certificates.ts";
 import { aboutClients } from "./findings/clients.ts";
 import { aboutAlarm, aboutDamage, aboutData } from "./findings/data.ts";
 import { aboutDisks } from "./findings/disks.ts";
+import { withDivergence } from "./findings/divergence.ts";
 import { type Finding, failures, isReachable } from "./findings/finding.ts";
 import { aboutClocks, aboutCuts, aboutRoundTrips } from "./findings/links.ts";
 import { aboutObservers } from "./findings/observers.ts";
@@ -85,7 +86,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...aboutVouched(vouched),
     ...aboutObservers(report, nowMs),
   ].map((each) => (observing.includes(each.memberId) ? { ...each, isAboutObserver: true } : each));
-  const findings = [...found, ...aboutMargin(members, quorum, found)].sort(
+  const findings = [...withDivergence(report, found), ...aboutMargin(members, quorum, found)].sort(
     (a, b) => RANK[a.severity] - RANK[b.severity],
   );
   const gravest = findings[0]?.severity ?? "note";

@@ -74,6 +74,8 @@ export interface SelfReport {
   readonly predecessorBackups?: BackupSettings | undefined;
   /** Present if it knows of damage in its database. "at revisions 2 to 9", or "" if it cannot say where. */
   readonly damage?: string;
+  /** The ids of other members that hold committed entries which this member lacks. Absent if it knows of none. */
+  readonly divergedPeers?: readonly string[];
   readonly certificates: readonly Certificate[];
   /** Only the leader knows the others' progress. */
   readonly followers: readonly FollowerProgress[];

@@ -64,8 +64,8 @@ export interface MemberOwner {
   /** Sends the answers that were given since the last call. */
   flush(): void;
   /**
-   * The member cannot go on: end the process. After {@link MemberHalted}, EntriesForgotten or ObserverDiverged it is enough to cut all connections at once
-   * and to stop the member.
+   * The member cannot go on: end the process. After {@link MemberHalted}, EntriesForgotten, HistoryDiverged or ObserverDiverged it
+   * is enough to cut all connections at once and to stop the member.
    */
   failed(error: Error): void;
   /** The database is damaged; the member goes on if it can (state/damage.ts). Must not call the member. Default: nothing. */
@@ -240,7 +240,10 @@ export class Member implements MemberView {
     this.#installation = new SnapshotInstallation(
       { databases, consensus, logWriter, state, counters },
       { ...options, clusterId },
-      { stateReplaced: (old) => this.#stateReplaced(old) },
+      {
+        stateReplaced: (old) => this.#stateReplaced(old),
+        diverged: parts.isObserver ? null : (error) => this.#withdraw(error),
+      },
     );
     this.#others = new OtherMembers(
       {

@@ -18,7 +18,7 @@
 import { ERRORS, RaftOp } from "@quorate/api";
 import { ClusterMemberAttrSetRequest } from "@quorate/api/messages";
 import { type Member as ClusterMember, idText, type Membership, type MembershipChange } from "@quorate/membership";
-import { EntriesForgotten, type NodeId, Role } from "@quorate/raft";
+import { EntriesForgotten, type HistoryDiverged, type NodeId, Role } from "@quorate/raft";
 import type { Reach } from "./leading/leadership.ts";
 import type { MemberOptions } from "./member-options.ts";
 import { checkForwarded } from "./proposals/forwarded-proposals.ts";
@@ -34,7 +34,7 @@ interface OtherMembersParts {
   readonly state: Pick<StateMachine, "membership" | "whenFlushed">;
   readonly consensus: Pick<
     Consensus,
-    "role" | "greet" | "progress" | "step" | "reportUnreachable" | "reportSnapshot" | "trustLogOf"
+    "role" | "divergenceIn" | "greet" | "progress" | "step" | "reportUnreachable" | "reportSnapshot" | "trustLogOf"
   >;
   readonly outgoing: Pick<OutgoingSnapshots, "open" | "heldIndex">;
   readonly installation: Pick<SnapshotInstallation, "receive">;
@@ -52,7 +52,7 @@ interface OtherMembersOwner {
   /** The snapshot that a follower needs could not be written. */
   snapshotFailed(): void;
   /** A leader's message has shown that this member's log is not the cluster's. The member must take no further part. */
-  logRefuted(error: EntriesForgotten): void;
+  logRefuted(error: EntriesForgotten | HistoryDiverged): void;
   /** This member was removed from the cluster, a second ago: its process should end. */
   removed(): void;
 }
@@ -180,6 +180,8 @@ export class OtherMembers {
       step: (message) => {
         if (state.membership.isRemoved(message.from)) return;
         checkForwarded(message);
+        const divergence = consensus.divergenceIn(message);
+        if (divergence !== null) return this.#owner.logRefuted(divergence);
         try {
           consensus.step(message);
         } catch (error) {

@@ -13,6 +13,20 @@ export class EntriesForgotten extends BrokenInvariant {
   }
 }
 
+/**
+ * The leader lacks entries that are committed on this node. Only a voter that has lost entries or votes, as by a revert of its disk,
+ * can have elected such a leader.
+ */
+export class HistoryDiverged extends Error {
+  readonly kind = "HistoryDiverged";
+  constructor(leader: NodeId, term: number, committed: number) {
+    super(
+      `this member holds committed entries that the leader lacks (commit index ${committed}; leader ${leader.toString(16)} of term ${term})`,
+    );
+    this.name = "HistoryDiverged";
+  }
+}
+
 /** Why a proposal never entered the log. */
 export type DropReason =
   | "no leader is known"
@@ -59,6 +73,14 @@ export class MalformedMessage extends Error {
   constructor(detail: string, options?: ErrorOptions) {
     super(`raft: malformed message: ${detail}`, options);
     this.name = "MalformedMessage";
+  }
+}
+
+/** The leader's side of {@link HistoryDiverged}: a follower acknowledges its commit index, which is beyond the leader's log. */
+export class FollowerAhead extends MalformedMessage {
+  constructor() {
+    super("");
+    this.message = "raft: a follower has committed entries beyond the leader's log";
   }
 }
 

@@ -27,6 +27,8 @@ export {
   Compacted,
   type DropReason,
   EntriesForgotten,
+  FollowerAhead,
+  HistoryDiverged,
   InvalidConfChange,
   InvalidConfig,
   LocalMessageFromPeer,

@@ -266,6 +266,29 @@ export class RaftLog {
     return last;
   }
 
+  /**
+   * Whether a leader's entries, which follow `previous`, differ from committed ones. `isSameData` compares two entries of the same
+   * term and index, which differ if a term has had two leaders.
+   */
+  contradictsCommitted(previous: EntryId, entries: readonly Entry[], isSameData: SameData): boolean {
+    if (previous.index > this.#committed) return false;
+    if (this.#contradicts(previous)) return true;
+    for (let i = 0; i < entries.length && entries[i]!.index <= this.#committed; i++) {
+      const entry = entries[i]!;
+      if (this.#contradicts(entry)) return true;
+      const own = this.slice(entry.index, (entry.index + 1) as Index, Number.POSITIVE_INFINITY)?.[0];
+      if (own !== undefined && !isSameData(own, entry)) return true;
+    }
+    return false;
+  }
+
+  /** Of a compacted entry it is only known that its term is no later than that of the entries behind it. */
+  #contradicts({ term, index }: EntryId): boolean {
+    if (index === 0) return false;
+    const own = this.term(index);
+    return own === undefined ? term > (this.term(this.#committed) ?? term) : own !== term;
+  }
+
   /** Position of the first entry our log does not have; the number of entries if it has all. */
   #findConflict(entries: readonly Entry[]): number {
     // Most appends start right after our last entry, and then nothing needs to be compared.
@@ -456,3 +479,5 @@ export function payloadSizeBytes(entries: readonly Entry[]): number {
   for (let i = 0; i < entries.length; i++) size += entries[i]!.data.length;
   return size;
 }
+
+export type SameData = (own: Entry, leaders: Entry) => boolean;

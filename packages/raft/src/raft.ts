@@ -21,7 +21,7 @@ import { checkMessage } from "./check-message.ts";
 import { confChangeOf } from "./codec.ts";
 import { checkRaftConfig, type RaftConfig } from "./config.ts";
 import { describeConfChange, hex } from "./describe-parts.ts";
-import { type DropReason, MalformedMessage } from "./errors.ts";
+import { type DropReason, FollowerAhead } from "./errors.ts";
 import { entriesSizeBytes, payloadSizeBytes, RaftLog } from "./log.ts";
 import { Message, MessageType, messageTypeName, type Snapshot } from "./message.ts";
 import type { Progress } from "./progress.ts";
@@ -895,7 +895,7 @@ export class Raft {
 
   #handleAppendResponse(m: Message, from: Progress): void {
     if (!m.reject && m.index > this.raftLog.lastIndex()) {
-      throw new MalformedMessage("a MsgAppResp acknowledges entries that were never sent");
+      throw new FollowerAhead();
     }
     from.recentActive = true;
     if (m.reject) {

@@ -22,9 +22,11 @@
  */
 
 import { assert } from "@quorate/world";
+import { checkMessage } from "./check-message.ts";
 import { encodeConfChange, encodeConfChangeV2 } from "./codec.ts";
 import type { RaftConfig } from "./config.ts";
 import { LocalMessageFromPeer, ProposalDropped, UnknownPeer } from "./errors.ts";
+import type { SameData } from "./log.ts";
 import { entriesSizeBytes } from "./log.ts";
 import {
   isLocalThread,
@@ -247,6 +249,22 @@ export class RawNode {
     }
     const dropped = this.#raft.step(message);
     if (dropped !== null) throw new ProposalDropped(dropped);
+  }
+
+  /**
+   * Whether a message shows that the leader of this or a later term lacks entries that are committed here. {@link step} assumes that it
+   * has them, so ask first. Changes nothing.
+   */
+  showsDivergence(message: Message, isSameData: SameData): boolean {
+    const { raftLog, term } = this.#raft;
+    if (message.term < term) return false;
+    if (message.type === MessageType.Snap && message.snapshot !== null) {
+      return raftLog.contradictsCommitted(message.snapshot.metadata, [], isSameData);
+    }
+    if (message.type !== MessageType.App || message.index > raftLog.committed) return false;
+    // A malformed message proves nothing.
+    checkMessage(message);
+    return raftLog.contradictsCommitted({ term: message.logTerm, index: message.index }, message.entries, isSameData);
   }
 
   /**

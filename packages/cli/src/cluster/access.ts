@@ -6,7 +6,7 @@
 import { resolve } from "node:path";
 import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
 import { TlsDialler } from "@quorate/client/machine";
-import { directoryWithAuthority, ownCertificates } from "@quorate/server/authority";
+import { directoryWithAuthority, divergedDirectory, ownCertificates } from "@quorate/server/authority";
 import { ClientTls } from "@quorate/server/client-tls";
 import { type ClientFileChoice, chooseClientFile } from "../ctl/client-file.ts";
 import { controlOf } from "./control.ts";
@@ -73,7 +73,7 @@ export async function accessOf(
   };
   const given = setting(values, "endpoints") ?? source?.file.endpoints.join();
   const local = given === undefined ? await endpointsOfLocalCluster() : null;
-  const addresses = (given ?? local ?? "127.0.0.1:2379")
+  const addresses = (given ?? local ?? (await endpointsBesideDiverged(givenDirectory(values))) ?? "127.0.0.1:2379")
     .split(",")
     .filter((text) => text !== "")
     .map((text) => addressOf(text, values));
@@ -82,11 +82,23 @@ export async function accessOf(
 }
 
 /** What {@link accessOf} takes when nothing is given, as flags of `quorate ctl`. */
-export async function accessHere(): Promise<string[]> {
-  const endpoints = (await endpointsOfLocalCluster()) ?? "http://127.0.0.1:2379";
-  const { caFile, certFile, keyFile } = tlsFilesOf({});
+export async function accessHere(dataDirectory?: string): Promise<string[]> {
+  const values = dataDirectory === undefined ? {} : { "data-dir": dataDirectory };
+  const endpoints =
+    (await endpointsOfLocalCluster()) ??
+    (await endpointsBesideDiverged(givenDirectory(values))) ??
+    "http://127.0.0.1:2379";
+  const { caFile, certFile, keyFile } = tlsFilesOf(values);
   const files = Object.entries({ cacert: caFile, cert: certFile, key: keyFile }).filter(([, path]) => path !== null);
   return [`--endpoints=${endpoints}`, ...files.map(([name, path]) => `--${name}=${path}`)];
+}
+
+/** The other members' endpoints if the member on this machine is diverged, and so serves no client; otherwise null. */
+async function endpointsBesideDiverged(given: string | undefined): Promise<string | null> {
+  const directory = divergedDirectory(given, process.cwd());
+  if (directory === null) return null;
+  const roster = (await import("@quorate/server/recovery")).readRoster(directory);
+  return roster?.members.flatMap(({ id, clientUrls }) => (id === roster.memberId ? [] : clientUrls)).join() || null;
 }
 
 /** All endpoints of the cluster that runs from this directory, or null. A killed member, asked alone, would make it look down. */

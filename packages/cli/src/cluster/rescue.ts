@@ -53,6 +53,7 @@ export async function rescue(here: Here, paths: readonly string[]): Promise<void
     own !== null &&
     here.local === null &&
     !site.isForgetful &&
+    !site.isDiverged &&
     (ownSalvage === undefined || (ownSalvage.isLogIntact && running.some(hasWholeDatabase)));
   if (old !== null && (await hasLeaderStill(here, old, canStart))) return;
   const intact = copies.filter((copy) => !salvaged.some((each) => each === copy));

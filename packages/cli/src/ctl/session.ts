@@ -32,7 +32,7 @@ export interface Surroundings {
   err(text: string): void;
   askPassword(prompt: string): Promise<string>;
   /** Flags that lead to the cluster of this machine, for a run in which nothing names endpoints or certificates. Default: none. */
-  accessHere?(): Promise<readonly string[]>;
+  accessHere?(dataDirectory?: string): Promise<readonly string[]>;
   /** Flags with the certificates of this machine's member, for https endpoints when nothing names certificates. Default: none. */
   certificatesFor?(endpoints: readonly string[]): Promise<readonly string[]>;
 }
@@ -142,7 +142,8 @@ export class Session {
   async #lookHere(): Promise<void> {
     const { accessHere } = this.surroundings;
     if (accessHere === undefined || ["endpoints", "cacert", "cert"].some((name) => this.#values.isSet(name))) return;
-    this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, await accessHere()).values);
+    const dataDirectory = this.#values.isSet("data-dir") ? this.#values.text("data-dir") : undefined;
+    this.#values = this.#values.withDefaults(readFlags(SHARED_FLAGS, await accessHere(dataDirectory)).values);
   }
 
   async #valuesFor(endpoints: string): Promise<FlagValues> {

@@ -23,6 +23,7 @@ export type FindingKind =
   | "different-data"
   | "disagreement"
   | "disk-hangs"
+  | "diverged"
   | "even-voters"
   | "foreign-endpoint"
   | "greedy-client"

@@ -13,6 +13,8 @@ export type Contents =
   /** A conversion from or to etcd's format was interrupted, or another process is at it. */
   | { readonly kind: "conversionUnfinished" }
   | { readonly kind: "staged"; readonly staged: StagedKind }
+  /** The member holds committed entries that its cluster has lost. */
+  | { readonly kind: "diverged"; readonly text: string; readonly isReconciled: boolean }
   | { readonly kind: "superseded"; readonly text: string }
   | { readonly kind: "removed" }
   | { readonly kind: "rolledBack"; readonly markerPath: string }
@@ -48,8 +50,14 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
   if (isConversionUnfinished(disk, dataDirectory)) return { kind: "conversionUnfinished" };
   const staged = stagedIn(dataDirectory, disk);
   if (staged !== null) return { kind: "staged", staged };
+  const diverged = markerPath(dataDirectory, "diverged");
+  if (disk.exists(diverged)) {
+    const text = markerText(disk, diverged, "this member holds committed entries that the leader lacks");
+    return { kind: "diverged", text, isReconciled: disk.exists(markerPath(dataDirectory, "reconciled")) };
+  }
   const superseded = markerPath(dataDirectory, "superseded");
-  if (disk.exists(superseded)) return { kind: "superseded", text: markerText(disk, superseded) };
+  if (disk.exists(superseded))
+    return { kind: "superseded", text: markerText(disk, superseded, "another cluster has replaced this member's") };
   if (disk.exists(markerPath(dataDirectory, "removed"))) return { kind: "removed" };
   const rolledBack = markerPath(dataDirectory, "rolledBack");
   if (disk.exists(rolledBack)) return { kind: "rolledBack", markerPath: rolledBack };
@@ -63,8 +71,8 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
   return { kind: hasEtcdState || hasEtcdWal(disk, walDirectory) ? "etcd" : "empty" };
 }
 
-/** The marker counts even if its text cannot be read: a superseded member must not start. */
-function markerText(disk: Disk, path: string): string {
+/** The marker counts even if its text cannot be read: a superseded or diverged member must not start. */
+function markerText(disk: Disk, path: string, meaning: string): string {
   try {
     const file = disk.open(path, "read");
     try {
@@ -75,6 +83,6 @@ function markerText(disk: Disk, path: string): string {
     }
   } catch (error) {
     throwIfBroken(error);
-    return `another cluster has replaced this member's, as ${path} says`;
+    return `${meaning}, as ${path} says`;
   }
 }

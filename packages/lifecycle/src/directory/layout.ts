@@ -6,6 +6,9 @@
  *                     superseded          marker: another cluster has replaced this member's; the text says when and which
  *                     removed             marker: the member has heard that it was removed
  *                     forgetful           marker: the WAL was rolled back, and lacks entries that the member had acknowledged
+ *                     diverged            marker: the member holds committed entries that its cluster has lost; the text has the proof
+ *                     reconciled          marker: an operator has recovered those writes, so the member may rejoin
+ *                     diverged-peers      the ids of other members that are diverged, for `cluster status`
  *                     damaged             marker: the database is corrupt; the text says where. The member serves until it is repaired
  *                     conversion/         the directory is being converted from or to etcd's format (conversion.ts)
  *                     snap/db             etcd's database
@@ -28,6 +31,9 @@ const MARKER_FILES = {
   superseded: "superseded",
   removed: "removed",
   rolledBack: "forgetful",
+  diverged: "diverged",
+  reconciled: "reconciled",
+  divergedPeers: "diverged-peers",
   corrupt: "damaged",
 } as const;
 

@@ -35,6 +35,8 @@ export type Action =
   | { readonly kind: "mark"; readonly marker: Marker; readonly text: string }
   /** If the cluster admits a new member at this address: close the member, and quarantine its files. Otherwise change nothing. */
   | { readonly kind: "rejoin"; readonly cause: RejoinCause; readonly error: Error | null }
+  /** Tell the other members that this one is diverged, or that it is reconciled. Declined if its cluster no longer has it as a member. */
+  | { readonly kind: "announce"; readonly isReconciled: boolean }
   /** Let this time pass, and answer probes meanwhile. `why`: a sentence for the log that says what the member waits for. */
   | { readonly kind: "wait"; readonly delayMs: number; readonly why: string }
   /** Quarantine an observer's files, so that it starts empty. */
@@ -77,6 +79,8 @@ export type Interruption =
   | { readonly kind: "halted"; readonly error: Error }
   /** The leader counts on entries that this member has acknowledged, and its WAL lacks them. It has stopped all work. */
   | { readonly kind: "rolledBack" }
+  /** It holds committed entries that the leader lacks, and has stopped all work. `text`: the proof, as a sentence. */
+  | { readonly kind: "diverged"; readonly text: string }
   /** An observer's data is of no more use. */
   | ({ readonly kind: "obsolete" } & Resync)
   | { readonly kind: "removed" }
@@ -85,7 +89,7 @@ export type Interruption =
 /** How an action has ended. */
 export type Outcome =
   | { readonly kind: "done" }
-  /** Of `repair` and `rejoin`: it was not possible, and nothing has changed. */
+  /** Of `repair`, `rejoin` and `announce`: it was not possible, and nothing has changed. */
   | { readonly kind: "declined" }
   /** Of `rejoin`: nothing has changed, and it will be possible once the other members have a leader. */
   | { readonly kind: "leaderless" }

@@ -15,11 +15,14 @@
  *     ├─ the others have no leader: wait, and decide again
  *     └─ otherwise: exit
  *
+ * A member that holds committed entries which its leader lacks is diverged: mark, close, and then announce and wait in turns.
+ *
  * Invariants, which {@link next} asserts for each action:
  *  - no file is replaced or deleted while the member is open;
  *  - a member that is superseded or rolled back is not opened. A rolled-back member's vote could elect a leader
  *    that lacks acknowledged writes;
- *  - only a directory that holds nothing but etcd's files is converted, and no member is opened on a half-converted one;
+ *  - a diverged member is not opened. It gives up its files only after an operator has reconciled it, removed it, or
+ *    replaced its cluster;
  *  - a data directory is deleted only by the process that has created it, and only if it has no WAL.
  */
 import { BootstrapError, isDatabaseDamage } from "@quorate/member";
@@ -117,6 +120,14 @@ function afterDone(state: State, directory: Inspection): Step {
         { kind: "serve", repairDelayMs: REPAIR_BACKOFF.delayMs(state.failedRepairCount) },
       );
     }
+    case "mark": {
+      const { marker, text } = state.action;
+      // Without its marker, the member would be opened again.
+      const isLost = marker === "diverged" && directory.kind !== "diverged" && directory.kind !== "staged";
+      return isLost
+        ? exit(state, { kind: "failed", error: new Error(`${text}. Keep its data directory`) })
+        : proceed(state, directory);
+    }
     case "close":
       return proceed({ ...state, isOpen: false }, directory);
     case "convert":
@@ -125,6 +136,8 @@ function afterDone(state: State, directory: Inspection): Step {
       return start({ ...state, remedy: "none", corruption: null }, directory);
     case "repair":
       return start({ ...state, remedy: "repair", corruption: null, failedRepairCount: 0 }, directory);
+    case "announce":
+      return afterAnnouncement(state, true, directory);
     case "rejoin":
     case "resync":
       return start({ ...state, isOpen: false, remedy: "rejoin", corruption: null }, directory);
@@ -138,11 +151,39 @@ function afterDeclined(state: State, directory: Inspection): Step {
   if (action?.kind === "repair") {
     return start({ ...state, failedRepairCount: state.failedRepairCount + 1 }, directory);
   }
-  assert(action?.kind === "rejoin", "only a repair and a rejoin may be declined");
+  if (action?.kind === "announce") return afterAnnouncement(state, false, directory);
+  assert(action?.kind === "rejoin", "only a repair, an announcement and a rejoin may be declined");
   if (state.queued.length > 0) return proceed(state, directory);
   const { cause, error } = action;
   if (error !== null) return exit(state, { kind: "cannotRejoin", cause, error });
   return start({ ...state, remedy: "rejoin" }, directory);
+}
+
+function afterAnnouncement(state: State, isMember: boolean, directory: Inspection): Step {
+  assert(state.action?.kind === "announce", "an announcement has ended");
+  if (directory.kind !== "diverged") return start(state, directory);
+  if (!isMember) {
+    const text = `${directory.text}, and the cluster has gone on without it. Keep its data: "quorate reconcile" recovers its writes`;
+    return giveUpFiles(
+      state,
+      directory,
+      "removed",
+      new Error(directory.isReconciled ? "this member was removed from the cluster" : text),
+    );
+  }
+  if (state.action.isReconciled) {
+    return giveUpFiles(
+      state,
+      directory,
+      "damaged",
+      new Error("this member's history differs from the cluster's, and its writes were reconciled"),
+    );
+  }
+  return wait(
+    state,
+    `${directory.text}: the cluster has lost acknowledged writes, as after a revert of another member's VM or disk. Keep this data ` +
+      'directory. The member takes no part in the cluster, and waits until "quorate reconcile" on this machine has recovered the writes',
+  );
 }
 
 function afterLeaderless(state: State): Step {
@@ -166,6 +207,7 @@ function start(state: State, directory: Inspection): Step {
   // Without the operator's consent, opening the member refuses the directory and says how to give it.
   if (directory.kind === "etcd" && state.mayConvert) return take(state, { kind: "convert" });
   if (directory.kind === "staged") return take(state, { kind: "adopt", staged: directory.staged });
+  if (directory.kind === "diverged") return take(state, { kind: "announce", isReconciled: directory.isReconciled });
   if (directory.kind === "superseded") return giveUpFiles(state, directory, "superseded", new Error(directory.text));
   // A removed member that cannot rejoin is opened. It hears of its removal again, and exits with advice that fits its cluster.
   if (directory.kind === "removed" && state.remedy !== "rejoin") return giveUpFiles(state, directory, "removed", null);
@@ -201,6 +243,10 @@ function afterInterruption(state: State, interruption: Interruption, hasServed: 
       const barred: State = { ...state, corruption: new Error(ROLLED_BACK) };
       return take(barred, { kind: "mark", marker: "rolledBack", text: "" }, CLOSE);
     }
+    case "diverged":
+      if (directory.isObserver)
+        return take(state, CLOSE, { kind: "resync", cause: "diverged", why: interruption.text });
+      return take(state, { kind: "mark", marker: "diverged", text: interruption.text }, CLOSE);
     case "obsolete":
       return take(state, CLOSE, { kind: "resync", cause: interruption.cause, why: interruption.why });
     case "removed":
@@ -271,6 +317,7 @@ function exit(state: State, reason: Exit): Step {
 
 function assertSafe({ action, isOpen, isNewDirectory }: Step, directory: Inspection): void {
   const { kind } = action;
+  assert(kind !== "open" || directory.kind !== "diverged", "a diverged member is not opened");
   const mayBeOpen = kind === "serve" || kind === "close" || kind === "mark" || kind === "rejoin" || kind === "exit";
   assert(mayBeOpen || !isOpen, "no file is replaced while the member is open");
   assert(kind !== "serve" || isOpen, "only an open member serves");

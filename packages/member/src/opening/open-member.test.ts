@@ -1,7 +1,17 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PutRequest, PutResponse } from "@quorate/api/messages";
-import { EntriesForgotten, Entry, EntryType, index, Message, MessageType, type NodeId, term } from "@quorate/raft";
+import {
+  EntriesForgotten,
+  Entry,
+  EntryType,
+  HistoryDiverged,
+  index,
+  Message,
+  MessageType,
+  type NodeId,
+  term,
+} from "@quorate/raft";
 import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import { MEMBER_DIRECTORY, SimulatedMachine } from "../testing/simulated-machine.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
@@ -118,6 +128,55 @@ test("a member finds out that it is an old copy if a leader whose term it does n
   });
   assert.deepEqual(member.answersTo(vote), []);
   assert.equal(member.machine.member.consensus.commitIndex, 0);
+});
+
+test("a member answers no leader whose entries differ from committed ones, in their term or only in their data", async () => {
+  const appendOf = (leaderTerm: number, previous: [number, number], entries: [number, number][]): Message =>
+    Object.assign(new Message(MessageType.App, 3n, 2n), {
+      term: term(leaderTerm),
+      logTerm: term(previous[0]),
+      index: index(previous[1]),
+      commit: index(2),
+      entries: entries.map(
+        ([of, size], i) => new Entry(EntryType.Normal, term(of), index(previous[1] + i + 1), new Uint8Array(size)),
+      ),
+    });
+  const table: [Message, boolean][] = [
+    [appendOf(3, [2, 1], [[3, 0]]), true],
+    [appendOf(3, [3, 2], []), true],
+    [appendOf(2, [2, 1], [[2, 1]]), true],
+    [appendOf(3, [2, 1], [[2, 0]]), false],
+    [appendOf(1, [1, 1], [[1, 0]]), false],
+  ];
+  for (const [message, isDiverged] of table) {
+    const { member } = await withOldCopy();
+    member.answersTo(appendOf(2, [2, 2], []));
+    const answers = member.answersTo(message);
+    assert.equal(member.machine.failure instanceof HistoryDiverged, isDiverged);
+    assert.equal(answers.length === 0, isDiverged);
+  }
+});
+
+test("a member yields to a leader that contradicts it only if that keeps a quorum, and otherwise votes for others", async () => {
+  const from = (id: NodeId, type: MessageType, fields: object): Message =>
+    Object.assign(new Message(type, 3n, id), fields);
+  for (const keepsLeading of [true, false]) {
+    const { member } = await withOldCopy();
+    const { electionTicks, heartbeatMs } = member.machine.member.options;
+    member.answersTo(from(1n, MessageType.App, { term: 2, logTerm: 2, index: 2, commit: 2 }));
+    assert.deepEqual(member.answersTo(from(2n, MessageType.App, { term: 4, logTerm: 3, index: 2, commit: 2 })), []);
+    for (let timeouts = 1; timeouts <= 5; timeouts++) {
+      member.world.nowMs += electionTicks * heartbeatMs;
+      if (keepsLeading || timeouts < 3)
+        assert.deepEqual(member.answersTo(from(2n, MessageType.Heartbeat, { term: 4 })), []);
+      assert.equal(member.machine.failure instanceof HistoryDiverged, keepsLeading && timeouts >= 3);
+    }
+    if (keepsLeading) continue;
+    member.world.nowMs += electionTicks * heartbeatMs;
+    member.machine.member.consensus.forgetLeader();
+    const votes = [2n, 1n].map((id) => member.answersTo(from(id, MessageType.Vote, { term: 9, logTerm: 8, index: 9 })));
+    assert.deepEqual(votes, [[], ["vote true"]]);
+  }
 });
 
 test("a heartbeat commits no entry of an earlier term, which in an old copy need not be the leader's", async () => {

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { EMPTY_CONF_STATE, index, Message, MessageType, term } from "@quorate/raft";
+import { RaftOp } from "@quorate/api";
+import { PutRequest } from "@quorate/api/messages";
+import { EMPTY_CONF_STATE, Entry, EntryType, HistoryDiverged, index, Message, MessageType, term } from "@quorate/raft";
 import { BrokenInvariant } from "@quorate/world";
 import { ManualWorld } from "@quorate/world/simulated";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
@@ -49,6 +51,25 @@ test("a snapshot that contradicts itself is refused, also when it is old", async
   receiveAgain({ message: bad, file }, follower, heard);
   assert.equal(heard.length, 1);
   assert.notEqual(heard[0], null);
+});
+
+test("a snapshot that lacks a write which the follower has committed is rejected, and the follower's state stays", async () => {
+  const { cluster, follower } = await behind();
+  const { consensus, proposals, state } = follower.member;
+  const last = consensus.lastEntry;
+  const append = new Message(MessageType.App, follower.member.id, cluster.leader.member.id);
+  const data = proposals.ownEntry(RaftOp.Put, PutRequest.encode({ key: Buffer.from("lost") }));
+  append.entries = [new Entry(EntryType.Normal, term(last.term), index(last.index + 1), data)];
+  follower.owner!.step(
+    Object.assign(append, { term: last.term, logTerm: last.term, index: last.index, commit: last.index + 1 }),
+  );
+  cluster.settle();
+  const { store } = state;
+  assert.equal(store.keyCount, 1);
+  cluster.reconnect(follower);
+  for (let i = 0; i < 200 && follower.failure === null; i++) cluster.advance(100);
+  assert.ok(follower.failure instanceof HistoryDiverged);
+  assert.equal(state.store, store);
 });
 
 test("a snapshot of a version that the next start would refuse is refused, and the state stays", async () => {

@@ -21,7 +21,14 @@
  */
 
 import { ascending, type Membership } from "@quorate/membership";
-import { type HardState, MalformedMessage, type Message, type Snapshot, type SnapshotMetadata } from "@quorate/raft";
+import {
+  type HardState,
+  HistoryDiverged,
+  MalformedMessage,
+  type Message,
+  type Snapshot,
+  type SnapshotMetadata,
+} from "@quorate/raft";
 import { assert, throwIfBroken } from "@quorate/world";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
@@ -31,6 +38,7 @@ import { readerOver } from "../state/index-file.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { Consensus } from "../turn/consensus.ts";
 import type { LogWriter } from "../turn/log-writer.ts";
+import { lacksWritesOf } from "./shared-history.ts";
 
 /** A snapshot from the leader is of no use to this member. */
 export class UselessSnapshot extends Error {
@@ -39,9 +47,12 @@ export class UselessSnapshot extends Error {
 
 export interface SnapshotInstallationParts {
   readonly databases: Databases;
-  readonly consensus: Pick<Consensus, "appliedIndex" | "commitIndex" | "isInstalling" | "step">;
+  readonly consensus: Pick<
+    Consensus,
+    "appliedIndex" | "commitIndex" | "divergenceIn" | "isInstalling" | "step" | "term"
+  >;
   readonly logWriter: Pick<LogWriter, "replace">;
-  readonly state: Pick<StateMachine, "abandon" | "membership" | "replace">;
+  readonly state: Pick<StateMachine, "abandon" | "backend" | "membership" | "replace" | "store">;
   readonly counters: MemberCounters;
 }
 
@@ -50,6 +61,8 @@ export type SnapshotInstallationOptions = Pick<MemberOptions, "applyPace" | "tim
 export interface SnapshotInstallationOwner {
   /** The new state is in force. `old`: the members as they were before. */
   stateReplaced(old: Membership): void;
+  /** The snapshot lacks writes that are committed here, and is rejected. Null for an observer, which takes any. */
+  readonly diverged: ((error: HistoryDiverged) => void) | null;
 }
 
 /** Records read in one turn while the state over a new database is built: about a millisecond. A lower `applyPace` lowers it. */
@@ -92,6 +105,12 @@ export class SnapshotInstallation {
     if (metadata !== undefined && metadata.index <= consensus.commitIndex && !this.#isStopped) {
       // It arrived twice, or too late. Raft tells the leader how far this member is, and that is all.
       databases.removeFile(path);
+      const divergence = this.#owner.diverged && consensus.divergenceIn(message);
+      if (divergence !== null) {
+        done(divergence);
+        this.#owner.diverged?.(divergence);
+        return;
+      }
       try {
         consensus.step(message);
       } catch (cause) {
@@ -191,6 +210,12 @@ export class SnapshotInstallation {
         this.#discard(state);
         return this.#refuse(cause as Error, done);
       }
+      if (this.#owner.diverged !== null && this.#wouldLoseWrites(state, message)) {
+        const error = new HistoryDiverged(message.from, message.term, consensus.commitIndex);
+        this.#discard(state);
+        this.#refuse(error, done);
+        return this.#owner.diverged(error);
+      }
       this.#received = state;
       try {
         consensus.step(message);
@@ -203,6 +228,13 @@ export class SnapshotInstallation {
       done(null);
     };
     step();
+  }
+
+  /** Raft cannot tell: the leader's log no longer has the entries that it would compare. */
+  #wouldLoseWrites(received: AppliedState, { term }: Message): boolean {
+    const { consensus, state } = this.#parts;
+    const isNewer = term >= consensus.term && received.backend.appliedIndex > consensus.commitIndex;
+    return isNewer && !state.store.isWriting && lacksWritesOf(state, received);
   }
 
   /** No message from a removed member may reach raft, and the network lets one through while that member is leaving. */

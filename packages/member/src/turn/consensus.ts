@@ -34,6 +34,7 @@ import {
   Entry,
   EntryType,
   type HardState,
+  type HistoryDiverged,
   index,
   isLocalThread,
   LOCAL_APPEND_THREAD,
@@ -55,6 +56,7 @@ import {
 } from "@quorate/raft";
 import { assert, type Clock, type Log, type Timers } from "@quorate/world";
 import type { MemberCounters } from "../counters/member-counters.ts";
+import { DivergenceCheck } from "./divergence.ts";
 import { type DurableLog, entryBytesOf, LogAppends, type LogAppendsOwner } from "./log-writer.ts";
 import { CommitNews } from "./peer-network.ts";
 import { ReadRounds, type ReadWaiter } from "./read-rounds.ts";
@@ -161,6 +163,7 @@ export class Consensus {
   readonly #proofs: ReadRounds;
   readonly #commitNews: CommitNews;
   readonly #appends: LogAppends;
+  readonly #divergence: DivergenceCheck;
   /** The network was given messages since its last flush. */
   #hasSent = false;
 
@@ -213,6 +216,7 @@ export class Consensus {
       timers: options.timers,
       send: (message) => this.#sendHeld(message),
     });
+    this.#divergence = new DivergenceCheck(options.raft, options.clock, options.stallMs);
     this.#appends = new LogAppends(options, this.#appendsOwner());
     this.#lastTickMs = options.clock.monotonicMs();
     this.#isLoneVoter = isLoneVoter(options.raft.id, options.storage.initialState().confState);
@@ -377,7 +381,7 @@ export class Consensus {
 
   /** Takes a message from another member. What raft refuses, such as an answer from an unknown member, is dropped. */
   step(message: Message): void {
-    if (this.#isStopped) return;
+    if (this.#isStopped || this.#divergence.rejects(message)) return;
     this.#commitNews.received(message);
     if (message.type === MessageType.Heartbeat) this.#checkMemory(message);
     if (message.type === MessageType.HeartbeatResp && this.leadsInRaft) this.#owner.gate().heard(message);
@@ -391,6 +395,11 @@ export class Consensus {
     }
     this.#stepPeer(message);
     this.#schedule();
+  }
+
+  /** Call before {@link step}. See {@link DivergenceCheck.check}. */
+  divergenceIn(message: Message): HistoryDiverged | null {
+    return this.#isStopped ? null : this.#divergence.check(message);
   }
 
   /**
@@ -571,7 +580,7 @@ export class Consensus {
   tick(): void {
     // A leader that cannot write its log sends no heartbeats, so that the others elect one that can. Raft gets no ticks then
     // and does not notice a lost quorum, so `lastTickMs` stands still and LeaderCertainty no longer trusts this leader.
-    if (!this.#appends.isStalled()) {
+    if (!this.#appends.isStalled() && !this.#divergence.isPaused) {
       this.#lastTickMs = this.#clock.monotonicMs();
       this.#raft.tick();
     }

@@ -6,6 +6,7 @@ import { X509Certificate } from "node:crypto";
 import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
+import { markerPath } from "@quorate/lifecycle/directory/layout";
 import { hasObserverNote } from "../observing/note.ts";
 import { MachineClock } from "../world/clock.ts";
 import { Authority, isByOwnAuthority, isOwnAuthority } from "./authority.ts";
@@ -48,6 +49,16 @@ export function directoryWithData(workingDirectory: string): string | undefined 
   if (closed !== null)
     throw new Error(`only the member's own user can do that, and its data is closed to you: ${closed}`);
   return here[0] ?? (existsSync(`${INSTALLED}/member`) ? INSTALLED : undefined);
+}
+
+/** The data directory, `given` or found as by {@link directoryWithData}, if its member is diverged; otherwise null. Does not throw. */
+export function divergedDirectory(given: string | undefined, workingDirectory: string): string | null {
+  try {
+    const directory = given ?? directoryWithData(workingDirectory);
+    return directory !== undefined && existsSync(markerPath(directory, "diverged")) ? directory : null;
+  } catch {
+    return null;
+  }
 }
 
 /**

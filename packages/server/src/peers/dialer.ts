@@ -18,7 +18,7 @@ import { DIAL_EXTRA_MS, IDLE_CONNECTION_MS, SMALL_BODY_BYTES, TLS_HANDSHAKE_MS }
 import type { FollowedRequests } from "./peer-hooks.ts";
 
 interface DialRequest {
-  readonly method: "GET" | "POST";
+  readonly method: "GET" | "POST" | "DELETE";
   readonly path: string;
   readonly headers: OutgoingHttpHeaders;
   /** Default: a connection for this request alone, closed after the answer. */

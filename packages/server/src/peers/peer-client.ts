@@ -56,6 +56,7 @@ export const STOP_STATE_PATH = "/members/stop-state";
 export const OBSERVE_PATH = "/members/observe";
 /** A member asks here whether another cluster has taken the place of its own (disaster-recovery/lineage.ts). */
 export const LINEAGE_PATH = "/members/lineage";
+export const DIVERGED_PATH = "/members/diverged";
 /** A rescue or a restore takes a member's lock here (recovery/recovery-lock-route.ts). */
 export const RECOVERY_LOCK_PATH = "/members/recovery-lock";
 
@@ -113,7 +114,7 @@ interface Answer {
 }
 
 interface Ask {
-  readonly method: "GET" | "POST";
+  readonly method: "GET" | "POST" | "DELETE";
   readonly path: string;
   readonly headers?: OutgoingHttpHeaders;
   readonly body?: Uint8Array;
@@ -254,6 +255,18 @@ export class PeerClient {
       if (typeof remainingMs !== "number") return null;
       return { kind: "held", holder: urlsOf([String(holder)])?.[0]?.text ?? null, remainingMs };
     });
+  }
+
+  /** Tells a member that `memberId` holds entries which their cluster has lost, or no longer does (recovery/diverged-peers.ts). */
+  async announceDivergence(
+    urls: readonly string[],
+    { clusterId, memberId }: Pick<LocalIdentity, "clusterId" | "memberId">,
+    isReconciled: boolean,
+    limitMs: number,
+  ): Promise<{ readonly isRemoved: boolean }> {
+    const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId) };
+    const ask: Ask = { method: isReconciled ? "DELETE" : "POST", path: DIVERGED_PATH, headers, limitMs };
+    return { isRemoved: (await this.#ask(urls, ask, ({ status }) => status)) === 410 };
   }
 
   /** Whether a member could give `local` a database that has applied `leastIndex` (database-transfer.ts). */

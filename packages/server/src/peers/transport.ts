@@ -18,6 +18,7 @@ import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner, PeerRequests } fr
 import { idText } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
 import {
+  FollowerAhead,
   isLocalType,
   LocalMessageFromPeer,
   MalformedMessage,
@@ -67,6 +68,8 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly streamRejected?: PeerNews["streamRejected"];
   /** See {@link PeerSurroundings.position}. */
   readonly position?: () => string;
+  /** Hears of a follower that has committed entries beyond this leader's log. Default: its message is logged as refused. */
+  readonly followerAhead?: (id: NodeId) => void;
   /** See {@link Dialer}. Default null. */
   readonly localAddress?: string | null;
 }
@@ -83,6 +86,7 @@ const SAID_BY_LEADERS: ReadonlySet<MessageType> = new Set([
 export class PeerTransport implements PeerNetwork, PeerNews {
   readonly #owner: PeerNetworkOwner;
   readonly #streamRejected: PeerNews["streamRejected"] | undefined;
+  readonly #followerAhead: ((id: NodeId) => void) | undefined;
   readonly #around: PeerSurroundings;
   readonly #handler: PeerHandler;
   readonly #followed: FollowedRequests | null;
@@ -109,6 +113,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       options;
     this.#owner = owner;
     this.#streamRejected = options.streamRejected;
+    this.#followerAhead = options.followerAhead;
     this.#followed = options.followed ?? null;
     this.#around = {
       timers,
@@ -350,6 +355,10 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       this.#owner.step(message);
       return null;
     } catch (error) {
+      if (error instanceof FollowerAhead && this.#followerAhead !== undefined) {
+        this.#followerAhead(message.from);
+        return null;
+      }
       if (
         error instanceof MalformedMessage ||
         error instanceof LocalMessageFromPeer ||

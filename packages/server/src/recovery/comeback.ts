@@ -58,6 +58,22 @@ export async function comeBack(
   return { ...config, authority, initialClusterState: authority === null ? "existing" : config.initialClusterState };
 }
 
+/** Tells the other members that this one has diverged. Resolves with false if its cluster has removed it, or was replaced. */
+export async function announceDivergence(config: Config, isReconciled: boolean, world: World): Promise<boolean> {
+  const roster = readRoster(config.dataDirectory);
+  if (roster === null) return true;
+  const { clusterId, memberId, members } = roster;
+  const client = clientOf(config, world);
+  const isStillMemberAt = async ({ peerUrls }: Member): Promise<boolean> => {
+    const [{ isRemoved }, news] = await Promise.all([
+      client.announceDivergence(peerUrls, roster, isReconciled, ANSWER_MS),
+      client.supersession(peerUrls, clusterId, memberId, ANSWER_MS),
+    ]);
+    return !isRemoved && news.kind !== "answered";
+  };
+  return (await Promise.all(members.filter(({ id }) => id !== memberId).map(isStillMemberAt))).every(Boolean);
+}
+
 /** What an operator can do for a member that {@link comeBack} has found no way for. */
 export function comebackAdvice(config: Config, trouble: RejoinCause): string {
   const { name, authority, dataDirectory } = config;

@@ -42,6 +42,7 @@ import type { PeerClient } from "../peers/peer-client.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
+import { writePrivateFile } from "../world/private-file.ts";
 import { clientOf } from "./comeback.ts";
 import { type Copy, readCopy } from "./copies.ts";
 import {
@@ -57,6 +58,7 @@ import { handedTo, isRoot, type Owner, ownerFor, ownerProblem } from "./owner.ts
 import { readRoster } from "./roster.ts";
 import type { Loss, SalvagedCopy, SalvageSources } from "./salvaged-copy.ts";
 
+export { commonRevision, type Merge, mergeOf } from "@quorate/lifecycle/disaster-recovery/reconcile";
 export type { Copy, Loss, Roster, SalvagedCopy, Sighting };
 export { readRoster };
 
@@ -251,6 +253,16 @@ export class Site {
   /** The member here has been shown to lack entries that it had confirmed, and does not start. */
   get isForgetful(): boolean {
     return existsSync(markerPath(this.config.dataDirectory, "rolledBack"));
+  }
+
+  /** The member here holds committed entries that its cluster has lost, and does not start. */
+  get isDiverged(): boolean {
+    return existsSync(markerPath(this.config.dataDirectory, "diverged"));
+  }
+
+  /** Lets the diverged member here quarantine its files and rejoin. Throws the system's error. */
+  markReconciled(): void {
+    writePrivateFile(markerPath(this.config.dataDirectory, "reconciled"), "");
   }
 
   /** The member here has heard of such a cluster. */

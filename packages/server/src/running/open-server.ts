@@ -23,7 +23,7 @@ import {
   peerRequestsOf,
   type World,
 } from "@quorate/member";
-import { idText, VERSIONS } from "@quorate/membership";
+import { idText, type Membership, VERSIONS } from "@quorate/membership";
 import type { RpcServer } from "@quorate/rpc";
 import { assert, type Log } from "@quorate/world";
 import { tokensOf } from "../auth/configured-tokens.ts";
@@ -46,6 +46,7 @@ import { FollowedRequests } from "../peers/peer-hooks.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import { noteDamage, recallDamage } from "../recovery/damage-mark.ts";
 import { removeMarker } from "../recovery/directories.ts";
+import { DivergedPeers } from "../recovery/diverged-peers.ts";
 import { answerSuperseded } from "../recovery/lineage-requests.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
 import { UnmergedFile } from "../recovery/unmerged-file.ts";
@@ -166,7 +167,13 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     // The member makes it while it is built.
     let transport: PeerTransport | null = null;
     const unmerged = new UnmergedFile(config.dataDirectory, log.for("recovery"));
+    const diverged = new DivergedPeers(
+      config.dataDirectory,
+      (): Membership => member.state.membership,
+      log.for("recovery"),
+    );
     const ofProcess = (): ProcessReport => ({
+      ...(diverged.ids.length === 0 ? {} : { divergedPeers: diverged.ids }),
       ...processReportOf({ config, tls, clientDoor: doors.client, links: transport?.links ?? [] }),
       ...(unmerged.records.length === 0 ? {} : { unmerged: unmerged.records }),
       ...(backups === null
@@ -204,6 +211,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
             snapshotDirectory,
             checkpointPath,
             position: () => positionText(view),
+            followerAhead: (id) => diverged.add(id),
             streamRejected: owner.streamRejected,
             followed,
             localAddress: config.peerLocalAddress,
@@ -243,6 +251,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       assert(transport !== null, "a member has its transport before its peer port opens");
       if (answerSuperseded(member, unmerged, request, response) || duties?.answer(member, request, response)) return;
       if (guard?.answer(request, response) || answerRecoveryLock(request, response)) return;
+      if (diverged.answer(request, response)) return;
       transport.handle(request, response);
     };
     const handlers = trafficHandlers(

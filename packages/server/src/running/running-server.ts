@@ -10,7 +10,7 @@
 import type { Interruption, ResyncCause } from "@quorate/lifecycle";
 import { checkBeforeServing, MemberHalted, ObserverDiverged } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
-import { EntriesForgotten } from "@quorate/raft";
+import { EntriesForgotten, HistoryDiverged } from "@quorate/raft";
 import { Intervals } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 
@@ -226,6 +226,11 @@ export class RunningServer {
       // Its state may hold a part of an entry, which no client must read.
       this.#opened.listeners.abandon();
       return this.#interrupt({ kind: "halted", error });
+    }
+    if (error instanceof HistoryDiverged) {
+      this.#opened.listeners.abandon();
+      this.#watch.keepRoster();
+      return this.#interrupt({ kind: "diverged", text: error.message });
     }
     if (error instanceof EntriesForgotten) {
       this.#opened.listeners.abandon();

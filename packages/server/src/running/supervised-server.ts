@@ -108,7 +108,7 @@ export class SupervisedServer implements Host {
   async perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
     const config = this.#config;
     const world = this.#world;
-    if (action.kind !== "wait" && action.kind !== "rejoin") await this.#wait.end();
+    if (!["wait", "rejoin", "announce"].includes(action.kind)) await this.#wait.end();
     switch (action.kind) {
       case "serve":
         return this.#serve(action);
@@ -116,6 +116,11 @@ export class SupervisedServer implements Host {
         return this.#repair(action);
       case "rejoin":
         return this.#rejoin(action);
+      case "announce": {
+        const { announceDivergence } = await import("../recovery/comeback.ts");
+        await this.#wait.begin();
+        return (await announceDivergence(config, action.isReconciled, world)) ? DONE : DECLINED;
+      }
       case "wait":
         await this.#wait.pause(action);
         break;
@@ -231,7 +236,7 @@ export class SupervisedServer implements Host {
       log.warn(text, { error });
     }
     // Asking the others may take long. With a secret, the wait for a join token has its own listeners.
-    if (error !== null && !this.#config.authority?.gathering) await this.#wait.begin();
+    await (error === null || this.#config.authority?.gathering ? this.#wait.end() : this.#wait.begin());
     const admitted = await comeBack(this.#config, cause, this.#world, () => this.#close());
     if (admitted === null) return DECLINED;
     if (admitted === "leaderless") return { kind: admitted };

@@ -1,0 +1,41 @@
+/** The finding about a member that holds acknowledged writes which the cluster has lost. Its data must outlast all other advice. */
+import { type ClusterReport, nameOf, type ReportedMember } from "../report.ts";
+import { type Finding, type FindingKind, finding, toldBy } from "./finding.ts";
+
+/** These describe such a member as down, slow or wrong, and most of them advise replacing it. */
+const EXPLAINED: readonly FindingKind[] = ["unreachable", "behind", "database-damaged", "slow-disk", "disk-hangs"];
+
+/** The members that any member reports as diverged. */
+export function divergedIn({ members }: ClusterReport): ReportedMember[] {
+  const ids = toldBy(members).flatMap(({ divergedPeers = [] }) => divergedPeers);
+  return members.filter(({ id }) => ids.includes(id));
+}
+
+/** Adds a finding for each diverged member to `found`, and takes out all advice to give up that member's data. */
+export function withDivergence(report: ClusterReport, found: readonly Finding[]): readonly Finding[] {
+  const diverged = divergedIn(report);
+  if (diverged.length === 0) return found;
+  const isDiverged = (memberId: string | undefined): boolean => diverged.some(({ id }) => id === memberId);
+  const others = found
+    .filter(({ kind, memberId }) => !(EXPLAINED.includes(kind) && isDiverged(memberId)))
+    .map((each) => {
+      const { kind, severity, title, alarm } = each;
+      const isAboutHashes = kind === "different-data" || alarm?.type === "CORRUPT";
+      const advice = `First recover the writes that ${diverged.map(nameOf).join(", ")} holds.`;
+      return isAboutHashes ? finding(severity, kind, title, { advice, ...(alarm && { alarm }) }) : each;
+    });
+  return [...diverged.map(aboutDiverged), ...others];
+}
+
+function aboutDiverged(member: ReportedMember): Finding {
+  const name = nameOf(member);
+  const title = `${name} holds acknowledged writes that the cluster has lost, as happens when another member's VM or disk is reverted.`;
+  const advice =
+    `Keep its data directory, which may be their only copy. ${name} takes no part in the cluster until they are recovered. On its machine, ` +
+    "the first command lists them, and the second applies them and releases the member. Add --data-dir if the directory is not found.";
+  return finding("degraded", "diverged", title, {
+    advice,
+    memberId: member.id,
+    ownCommands: ["reconcile --dry-run", "reconcile"],
+  });
+}
