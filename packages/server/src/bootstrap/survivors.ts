@@ -115,7 +115,8 @@ async function isWaitingRoom(text: string, timers: Timers): Promise<boolean> {
   return own?.subject.endsWith(`CN=${WAITING_NAME}`) === true;
 }
 
-function isListening(text: string, timers: Timers): Promise<boolean> {
+/** Whether anything accepts connections at the URL within a second. */
+export function isListening(text: string, timers: Timers): Promise<boolean> {
   const [url] = parseUrls(text) as [ServiceUrl];
   return new Promise((resolve) => {
     const socket = connect(url.path === "" ? { host: url.host || "localhost", port: url.port } : { path: url.path });
