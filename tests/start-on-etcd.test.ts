@@ -19,6 +19,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { FENCE_NAME } from "@quorate/lifecycle";
+import { exportInPlace } from "@quorate/server/offline";
+import { silentLog } from "@quorate/world";
 import {
   freePorts,
   MAIN,
@@ -247,4 +249,16 @@ describe("a start on etcd's data directory", { skip: without("etcd 3.6", "etcdut
     writeFileSync(gate, "");
     await server.untilReady();
   });
+});
+
+test("the way back refuses a member that is superseded while the command waits for it", async (context) => {
+  const machine = await Machine.make(context);
+  const member = await machine.start("quorate");
+  // The call inspects the directory before it returns.
+  const exported = exportInPlace({ dataDirectory: machine.data, timeoutMs: 0, log: silentLog });
+  const refused = assert.rejects(exported, /cannot go on as it is/);
+  writeFileSync(join(machine.data, "member/superseded"), "the cluster was restored");
+  await member.kill("SIGKILL");
+  await refused;
+  assert.equal(existsSync(join(machine.data, "member/snap/db")), false);
 });

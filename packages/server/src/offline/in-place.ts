@@ -160,15 +160,12 @@ async function exportMember(
   if (kind === "databaseWithoutWal") {
     throw new RefusedError(`there is no WAL in ${config.walDirectory}: give the same --wal-dir as the member had`);
   }
-  // etcd would not see the marker or the staged directory, and would serve what this member must not.
-  if (["staged", "superseded", "removed", "rolledBack", "repairUnfinished"].includes(kind)) {
-    throw new RefusedError(
-      `the member in ${dataDirectory} cannot go on as it is: start "quorate serve" on it, which repairs it or says why`,
-    );
-  }
+  refuseUnlessItMayServe(config, world);
   const member = await openForExport(config, timeoutMs, world);
   let closed: Promise<void> | null = null;
   try {
+    // The member may have written a marker while this process waited for its lock.
+    refuseUnlessItMayServe(config, world);
     return await convert(config, "quorate", files, {
       async build(directory) {
         const summary = await writeEtcdMember(member, directory, `${directory}/wal`, world.disk);
@@ -184,6 +181,15 @@ async function exportMember(
     await (closed ?? closeFiles(member));
     release(member.locks, config, world);
   }
+}
+
+/** etcd would not see a marker or a staged directory, and would serve what this member must not. Throws RefusedError. */
+function refuseUnlessItMayServe(paths: MemberPaths, { disk }: World): void {
+  if (!["staged", "superseded", "removed", "rolledBack", "repairUnfinished"].includes(inspect(disk, paths).kind))
+    return;
+  throw new RefusedError(
+    `the member in ${paths.dataDirectory} cannot go on as it is: start "quorate serve" on it, which repairs it or says why`,
+  );
 }
 
 interface Conversion<Summary> {
