@@ -125,7 +125,7 @@ function withoutMounts(): string | false {
 
 const IMPORT: StartOptions = { flags: ["--import-etcd"] };
 
-describe("a start on etcd's data directory", { skip: without("etcd 3.6", "etcdutl"), concurrency: 2 }, () => {
+describe("a start on etcd's data directory", { skip: without("etcd 3.7", "etcdutl"), concurrency: 2 }, () => {
   test("takes consent, keeps etcd off the stale files, and goes back with the later writes", async (context) => {
     const machine = await Machine.make(context);
     const running = await machine.start("etcd");
@@ -261,4 +261,20 @@ test("the way back refuses a member that is superseded while the command waits f
   await member.kill("SIGKILL");
   await refused;
   assert.equal(existsSync(join(machine.data, "member/snap/db")), false);
+});
+
+test("etcd starts on the directory after a downgrade to 3.6", { skip: without("etcd 3.6") }, async (context) => {
+  const machine = await Machine.make(context);
+  await machine.run("etcd", [], "a");
+  await machine.run("quorate", ["a"], "b", IMPORT);
+  const member = await machine.start("quorate");
+  const ctl = (...words: string[]) => runQuorate(["ctl", `--endpoints=${member.endpoint}`, ...words]);
+  const hasStorageVersion = async (version: string): Promise<boolean> =>
+    (await ctl("endpoint", "status", "--cluster", "-w", "json")).stdout.includes(`"storageVersion":"${version}"`);
+  await until("the version has risen", () => hasStorageVersion("3.7.0"));
+  assert.equal((await ctl("downgrade", "enable", "3.6")).code, 0);
+  await until("the version is lowered", () => hasStorageVersion("3.6.0"));
+  await member.kill("SIGTERM");
+  await machine.goBack();
+  await machine.run("etcd", ["a", "b"], "c");
 });
