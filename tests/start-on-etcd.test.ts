@@ -251,30 +251,32 @@ describe("a start on etcd's data directory", { skip: without("etcd 3.7", "etcdut
   });
 });
 
-test("the way back refuses a member that is superseded while the command waits for it", async (context) => {
-  const machine = await Machine.make(context);
-  const member = await machine.start("quorate");
-  // The call inspects the directory before it returns.
-  const exported = exportInPlace({ dataDirectory: machine.data, timeoutMs: 0, log: silentLog });
-  const refused = assert.rejects(exported, /cannot go on as it is/);
-  writeFileSync(join(machine.data, "member/superseded"), "the cluster was restored");
-  await member.kill("SIGKILL");
-  await refused;
-  assert.equal(existsSync(join(machine.data, "member/snap/db")), false);
-});
+for (const marker of ["superseded", "diverged"]) {
+  test(`the way back refuses a member that is ${marker} while the command waits for it`, async (context) => {
+    const machine = await Machine.make(context);
+    const member = await machine.start("quorate");
+    // The call inspects the directory before it returns.
+    const exported = exportInPlace({ dataDirectory: machine.data, timeoutMs: 0, log: silentLog });
+    const refused = assert.rejects(exported, /cannot go on as it is/);
+    writeFileSync(join(machine.data, "member", marker), "");
+    await member.kill("SIGKILL");
+    await refused;
+    assert.equal(existsSync(join(machine.data, "member/snap/db")), false);
+  });
 
-test("etcd starts on the directory after a downgrade to 3.6", { skip: without("etcd 3.6") }, async (context) => {
-  const machine = await Machine.make(context);
-  await machine.run("etcd", [], "a");
-  await machine.run("quorate", ["a"], "b", IMPORT);
-  const member = await machine.start("quorate");
-  const ctl = (...words: string[]) => runQuorate(["ctl", `--endpoints=${member.endpoint}`, ...words]);
-  const hasStorageVersion = async (version: string): Promise<boolean> =>
-    (await ctl("endpoint", "status", "--cluster", "-w", "json")).stdout.includes(`"storageVersion":"${version}"`);
-  await until("the version has risen", () => hasStorageVersion("3.7.0"));
-  assert.equal((await ctl("downgrade", "enable", "3.6")).code, 0);
-  await until("the version is lowered", () => hasStorageVersion("3.6.0"));
-  await member.kill("SIGTERM");
-  await machine.goBack();
-  await machine.run("etcd", ["a", "b"], "c");
-});
+  test("etcd starts on the directory after a downgrade to 3.6", { skip: without("etcd 3.6") }, async (context) => {
+    const machine = await Machine.make(context);
+    await machine.run("etcd", [], "a");
+    await machine.run("quorate", ["a"], "b", IMPORT);
+    const member = await machine.start("quorate");
+    const ctl = (...words: string[]) => runQuorate(["ctl", `--endpoints=${member.endpoint}`, ...words]);
+    const hasStorageVersion = async (version: string): Promise<boolean> =>
+      (await ctl("endpoint", "status", "--cluster", "-w", "json")).stdout.includes(`"storageVersion":"${version}"`);
+    await until("the version has risen", () => hasStorageVersion("3.7.0"));
+    assert.equal((await ctl("downgrade", "enable", "3.6")).code, 0);
+    await until("the version is lowered", () => hasStorageVersion("3.6.0"));
+    await member.kill("SIGTERM");
+    await machine.goBack();
+    await machine.run("etcd", ["a", "b"], "c");
+  });
+}

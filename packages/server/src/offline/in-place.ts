@@ -185,8 +185,8 @@ async function exportMember(
 
 /** etcd would not see a marker or a staged directory, and would serve what this member must not. Throws RefusedError. */
 function refuseUnlessItMayServe(paths: MemberPaths, { disk }: World): void {
-  if (!["staged", "superseded", "removed", "rolledBack", "repairUnfinished"].includes(inspect(disk, paths).kind))
-    return;
+  const barred = ["staged", "diverged", "superseded", "removed", "rolledBack", "repairUnfinished"];
+  if (!barred.includes(inspect(disk, paths).kind)) return;
   throw new RefusedError(
     `the member in ${paths.dataDirectory} cannot go on as it is: start "quorate serve" on it, which repairs it or says why`,
   );
