@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import { type KeyState, mergeStepOf } from "./merge-plan.ts";
@@ -57,8 +58,16 @@ property("a merge takes or names every change of the old cluster, and keeps thos
         assert.deepEqual(merged?.value, states.old?.value);
       if (old.changed.has(key) && states.old !== undefined) assert.ok(isNamed || merged === states.old);
       if (tail.length === 0 && !current.changed.has(key)) assert.ok(!isNamed, "only changes of both are conflicts");
+      if (!old.changed.has(key)) assert.equal(merged, states.current, "only the old cluster's changes are applied");
       if (!old.changed.has(key) && !rescued.changed.has(key)) assert.equal(step, null);
     }
   });
   fc.assert(holds, round.runs(3000));
+});
+
+test("a put that has changed only the lease of a key is listed", () => {
+  const current = { createRevision: 2, modRevision: 2, lease: 7n, value: Buffer.from("same") };
+  const old = { ...current, modRevision: 6, lease: 0n };
+  const step = mergeStepOf({ old, current, wasRescued: true }, { shared: 5, rescued: 5, first: 1000 });
+  assert.deepEqual(step, { change: "put", obstacle: "lease" });
 });

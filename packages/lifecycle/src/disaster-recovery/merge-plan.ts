@@ -46,9 +46,12 @@ export function mergeStepOf({ old, current, wasRescued }: KeyStates, rescue: Res
     return { change, obstacle: hasLease ? "lease" : isConflict ? "conflict" : null };
   };
   if (old === undefined) {
-    return current === undefined || current.createRevision > rescue.rescued ? null : step("delete", isChangedHere);
+    if (current === undefined || current.createRevision > rescue.rescued) return null;
+    // The old cluster may never have had a key that was created after `shared`, and clients of the new one have seen it.
+    return step("delete", isChangedHere || current.createRevision > rescue.shared);
   }
   if (old.modRevision <= rescue.shared) return null;
   if (current === undefined) return step("put", wasRescued ?? old.createRevision <= rescue.rescued);
-  return Buffer.compare(old.value, current.value) === 0 ? null : step("put", isChangedHere);
+  const isSame = Buffer.compare(old.value, current.value) === 0 && old.lease === current.lease;
+  return isSame ? null : step("put", isChangedHere);
 }
