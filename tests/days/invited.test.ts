@@ -220,6 +220,8 @@ describe("a cluster with an authority of its own", { skip: withoutNamespaces(), 
       }
       assert.match(await d.serve().untilEnded(), /cannot start: the cluster was rescued/);
       assert.match(await d.run("cluster rescue --yes", 1), /goes on without this member already, at/);
+      // The WAL of c may end with one write more than the copy's, which was never acknowledged.
+      await b.run("cluster merge --dismiss --yes");
 
       const resize = b.type("cluster", "resize", ...addressesOf([b, c, e]), "--yes");
       await Promise.all([c.serveAsTold(resize), e.serveAsTold(resize)]);

@@ -1,5 +1,7 @@
 /** An operator rescues a cluster whose other members are only partitioned, and clients write to both sides. */
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
@@ -42,6 +44,9 @@ test("writes of the old side are reported until one command has merged them", {
     const contents = async (): Promise<string> => (await rescued.run("ctl get a z")).trim().split("\n").join(" ");
 
     assert.match(await rescued.run("cluster merge --yes", 1), /is no data directory of the old cluster/);
+    const aside = join(rescued.dataDirectory, "aside");
+    const own = join(aside, readdirSync(aside)[0]!);
+    assert.match(await rescued.run(`cluster merge ${own} --yes`, 1), /has nothing beyond the data that was rescued/);
     const plan = await holder.run(`${merge} --dry-run`);
     assert.match(plan, /delete +deleted\n +put +created +old\n +put +changed +old\n +put +both +old +\(conflict/);
     assert.equal(await contents(), "both new changed before deleted before kept before other new");

@@ -109,8 +109,12 @@ export interface UnmergedWrites {
   /** The old cluster. */
   readonly clusterId: string;
   readonly peerUrl: string;
-  /** The old member's revision when it called. */
+  /** The old member's revision when it called. Its WAL may have later writes, which it had not applied. */
   readonly revision: number;
+  /** The end of its WAL when it called. */
+  readonly lastEntry: LogEnd;
+  /** The end of the WAL that was rescued. */
+  readonly upTo: LogEnd;
   readonly rescue: RescueRevisions;
 }
 

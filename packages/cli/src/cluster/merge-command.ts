@@ -1,7 +1,8 @@
 /** `quorate cluster merge`: lists the writes that an old cluster has acknowledged beside a rescued one, and applies them. */
 import { existsSync } from "node:fs";
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
-import type { UnmergedWrites } from "@quorate/health";
+import { compareEnds, type UnmergedWrites } from "@quorate/health";
+import { coverageOf } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
 import { counted, glimpse, word } from "../operating/history/output.ts";
 import { ACCESS_OPTIONS, type Access, ASKING, accessOf } from "./access.ts";
@@ -46,7 +47,7 @@ const OBSTACLES = { conflict: "conflict: changed in the new cluster too", lease:
 interface Target {
   readonly access: Access;
   readonly members: readonly SurveyedMember[];
-  /** The holder with the highest revision first. */
+  /** The holder with the most up-to-date WAL first. */
   readonly records: readonly UnmergedWrites[];
 }
 
@@ -78,12 +79,16 @@ async function targetOf(access: Access): Promise<Target> {
     throw new Refusal(`${endpoint}: ${problem}. ${adviceFor(problem) ?? "--endpoints names the new cluster"}`);
   }
   const records = report.members.flatMap((member) => member.report?.unmerged ?? []);
-  return { access, members: report.members, records: records.sort((a, b) => b.revision - a.revision) };
+  return { access, members: report.members, records: records.sort((a, b) => compareEnds(b.lastEntry, a.lastEntry)) };
 }
 
 async function giveUp(target: Target, values: OptionValues): Promise<void> {
   for (const { peerUrl, rescue, revision } of target.records) {
-    say(`Give up the old cluster's revisions ${rescue.shared + 1} to ${revision}, which ${peerUrl} holds.`);
+    const what =
+      revision > rescue.shared
+        ? `revisions ${rescue.shared + 1} to ${revision}`
+        : `writes after revision ${rescue.shared}`;
+    say(`Give up the old cluster's ${what}, which ${peerUrl} holds.`);
   }
   if (!(await isToBeDone(values))) return;
   for (const { clusterId, revision } of target.records) await dismiss(target, clusterId, revision);
@@ -108,15 +113,16 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
         `${source} is no data directory of the old cluster: ${there}, which is in aside/ if it has rejoined`,
       );
     }
-    const lead = `${best.peerUrl} has come to revision ${best.revision}, and ${source} only to ${copy.revision}`;
-    if (copy.revision <= best.rescue.shared) throw new Refusal(`${lead}, which the new cluster has: ${there}`);
+    const coverage = coverageOf(copy.lastEntry, best);
+    if (coverage === "none") throw new Refusal(`${source} has nothing beyond the data that was rescued: ${there}`);
+    const lead = `${best.peerUrl} has later WAL entries than ${source}`;
     const changes = await changesOf(copy.snapshotPath, endpoint, best.rescue);
     const chosen = changes.filter(({ obstacle }) => obstacle === null || (obstacle === "conflict" && values.overwrite));
     for (const change of changes) say(lineOf(change));
     say(
       `The old cluster has changed ${counted(changes.length)} up to revision ${copy.revision}; ${chosen.length} will be applied.`,
     );
-    if (copy.revision < best.revision) say(`${lead}. Merge that member's data directory instead, if it can be read.`);
+    if (coverage === "part") say(`${lead}. Merge that member's data directory instead, if it can be read.`);
     if (!(await isToBeDone(values))) return;
 
     let conflictCount = changes.filter(({ obstacle }) => obstacle === "conflict" && !values.overwrite).length;
@@ -129,8 +135,8 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
       const rest = "--overwrite takes the old cluster's changes, and --dismiss keeps the new cluster's";
       throw new Refusal(`all is applied except the conflicts of ${counted(conflictCount)}: ${rest}`);
     }
+    if (coverage === "part") throw new Refusal(`these changes are applied, but ${lead}`);
     await dismiss(target, best.clusterId, copy.revision);
-    if (copy.revision < best.revision) throw new Refusal(`these changes are applied, but ${lead}`);
     say(`Done: ${counted(chosen.length, "change")} applied.`);
   } finally {
     endpoint.close();

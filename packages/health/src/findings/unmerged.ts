@@ -1,17 +1,24 @@
 /** The finding about writes that the old cluster has acknowledged beside a rescued one. */
-import type { ReportedMember } from "../report.ts";
+import { compareEnds, type ReportedMember } from "../report.ts";
 import { asWord, type Finding, finding } from "./finding.ts";
 
 /** One finding for each replaced cluster. It names the member that has the most. */
 export function aboutUnmerged(members: readonly ReportedMember[]): Finding[] {
-  const all = members.flatMap(({ report }) => report?.unmerged ?? []).sort((a, b) => b.revision - a.revision);
+  const all = members
+    .flatMap(({ report }) => report?.unmerged ?? [])
+    .sort((a, b) => compareEnds(b.lastEntry, a.lastEntry));
   const endpoint = members.find(({ kind, isLearner }) => kind === "reported" && !isLearner)?.clientUrls[0];
   const best = all.filter((each) => each === all.find(({ clusterId }) => clusterId === each.clusterId));
-  return best.map(({ clusterId, peerUrl, revision, rescue }) => {
-    const holders = new Set(all.filter((each) => each.clusterId === clusterId).map((each) => each.peerUrl));
+  return best.map(({ clusterId, peerUrl, rescue }) => {
+    const records = all.filter((each) => each.clusterId === clusterId);
+    const holders = [...new Set(records.map((each) => each.peerUrl))].join(" and ");
+    const revision = Math.max(...records.map((each) => each.revision));
     const title =
-      `The old cluster went on beside the rescued one, and acknowledged writes that are missing here: its revisions ` +
-      `${rescue.shared + 1} to ${revision} or later are held by ${[...holders].join(" and ")}.`;
+      revision > rescue.shared
+        ? `The old cluster went on beside the rescued one, and acknowledged writes that are missing here: its revisions ` +
+          `${rescue.shared + 1} to ${revision} or later are held by ${holders}.`
+        : `The old cluster may have acknowledged writes that are missing here: WAL entries after its revision ${rescue.shared} ` +
+          `are held by ${holders}.`;
     const advice =
       `Keep those data directories. On the machine of ${peerUrl}, this lists the changes and offers to apply them: ` +
       `"quorate cluster merge --endpoints=${asWord(endpoint, "URL")}". With --dismiss it gives them up.`;

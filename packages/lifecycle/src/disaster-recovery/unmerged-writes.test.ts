@@ -1,17 +1,45 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { UnmergedWrites } from "@quorate/health";
-import { positionIn, UNMERGED_MAX, withCaller, withoutMerged } from "./unmerged-writes.ts";
+import { coverageOf, positionIn, UNMERGED_MAX, withCaller, withoutMerged } from "./unmerged-writes.ts";
 
 const revisions = { shared: 100, rescued: 103, first: 5000 };
 const LINEAGE = { replaces: ["c1", "c0"], upTo: { term: 2, index: 110 }, revisions };
-const CALLER = { clusterId: "c1", peerUrl: "https://m2:2380", revision: 900, lastEntry: { term: 3, index: 920 } };
+const CALLER = {
+  clusterId: "c1",
+  peerUrl: "https://m2:2380",
+  revision: 900,
+  lastEntry: { term: 3, index: 920 },
+  appliedIndex: 920,
+};
 
 test("a member that has gone on beyond the rescued WAL is recorded, also if its revision is below the rescued one", () => {
-  const record = { clusterId: "c1", peerUrl: CALLER.peerUrl, rescue: revisions };
+  const record = {
+    clusterId: "c1",
+    peerUrl: CALLER.peerUrl,
+    lastEntry: CALLER.lastEntry,
+    upTo: LINEAGE.upTo,
+    rescue: revisions,
+  };
   assert.deepEqual(withCaller([], LINEAGE, CALLER), [{ ...record, revision: 900 }]);
   const diverged = { ...CALLER, revision: 101, lastEntry: { term: 3, index: 109 } };
-  assert.deepEqual(withCaller([], LINEAGE, diverged), [{ ...record, revision: 101 }]);
+  assert.deepEqual(withCaller([], LINEAGE, diverged), [{ ...record, revision: 101, lastEntry: diverged.lastEntry }]);
+});
+
+test("a member that has restarted is recorded before it has applied the writes in its WAL", () => {
+  const restarted = { ...CALLER, revision: 100, lastEntry: { term: 2, index: 111 }, appliedIndex: 107 };
+  assert.deepEqual(
+    withCaller([], LINEAGE, restarted).map(({ lastEntry }) => lastEntry),
+    [restarted.lastEntry],
+  );
+});
+
+test("only a copy whose WAL is as up to date as the holder's has all of its writes", () => {
+  const [record] = withCaller([], LINEAGE, CALLER);
+  assert.equal(coverageOf(LINEAGE.upTo, record!), "none");
+  assert.equal(coverageOf({ term: 2, index: 5000 }, record!), "part");
+  assert.equal(coverageOf({ term: 3, index: 919 }, record!), "part");
+  assert.equal(coverageOf(CALLER.lastEntry, record!), "all");
 });
 
 test("nothing is recorded of a member that has no more, of an earlier cluster, or after a restore", () => {
@@ -36,7 +64,11 @@ test("callers cannot make the list grow without limit, nor pass off other text a
   let known: readonly UnmergedWrites[] = [];
   for (let i = 0; i < 2 * UNMERGED_MAX; i++) known = withCaller(known, LINEAGE, { ...CALLER, peerUrl: `m${i}` });
   assert.equal(known.length, UNMERGED_MAX);
-  assert.deepEqual(positionIn("900,3,920"), { revision: 900, lastEntry: { term: 3, index: 920 } });
-  for (const text of ["", "1,2", "1,2,3,4", "-1,2,3", "1e3,2,3", "9007199254740993,2,3"])
+  assert.deepEqual(positionIn("900,3,920,919"), {
+    revision: 900,
+    lastEntry: { term: 3, index: 920 },
+    appliedIndex: 919,
+  });
+  for (const text of ["", "1,2,3", "1,2,3,4,5", "-1,2,3,3", "1e3,2,3,3", "9007199254740993,2,3,3"])
     assert.equal(positionIn(text), null);
 });

@@ -9,13 +9,15 @@ import { compareEnds, type LogEnd, type RescueRevisions, type UnmergedWrites } f
 import type { MemberView } from "@quorate/member";
 import { assert } from "@quorate/world";
 
-/** Carries a {@link Position} as "revision,term,index". */
+/** Carries a {@link Position} as "revision,term,index,appliedIndex". */
 export const POSITION_HEADER = "x-quorate-position";
 
 /** How far a member has come. */
 export interface Position {
   readonly revision: number;
   readonly lastEntry: LogEnd;
+  /** `revision` counts the entries up to this one. After a crash, acknowledged writes are among the later ones. */
+  readonly appliedIndex: number;
 }
 
 /** A member of a replaced cluster that has called. Ids are hexadecimal. */
@@ -36,32 +38,48 @@ export const UNMERGED_MAX = 32;
 
 export function positionText({ state, consensus }: Pick<MemberView, "consensus" | "state">): string {
   const { term, index } = consensus.lastEntry;
-  return `${state.store.revision},${term},${index}`;
+  return `${state.store.revision},${term},${index},${consensus.appliedIndex}`;
 }
 
 /** Null unless `text` is what {@link positionText} returns. */
 export function positionIn(text: string): Position | null {
-  const numbers = /^(\d{1,16}),(\d{1,16}),(\d{1,16})$/.exec(text)?.slice(1).map(Number);
+  const numbers = /^(\d{1,16}),(\d{1,16}),(\d{1,16}),(\d{1,16})$/.exec(text)?.slice(1).map(Number);
   if (numbers === undefined || !numbers.every(Number.isSafeInteger)) return null;
-  const [revision, term, index] = numbers as [number, number, number];
-  return { revision, lastEntry: { term, index } };
+  const [revision, term, index, appliedIndex] = numbers as [number, number, number, number];
+  return { revision, lastEntry: { term, index }, appliedIndex };
 }
 
 /** `known` with what the caller holds beyond the rescued data. Returns `known` itself if there is nothing new. */
 export function withCaller(
   known: readonly UnmergedWrites[],
   lineage: Rescue,
-  { clusterId, peerUrl, revision, lastEntry }: OldCaller,
+  { clusterId, peerUrl, revision, lastEntry, appliedIndex }: OldCaller,
 ): readonly UnmergedWrites[] {
   const { replaces, revisions, upTo } = lineage;
   // A restore gives later writes up on purpose, and the revisions say nothing of an earlier cluster than the rescued one.
   if (revisions === undefined || upTo === undefined || clusterId !== replaces[0]) return known;
   assert(revisions.shared <= revisions.rescued && revisions.rescued < revisions.first, "a rescue only adds revisions");
   // By Raft's election rule, a WAL that is at least as up to date as the caller's has all that the caller has committed.
-  if (compareEnds(lastEntry, upTo) <= 0 || revision <= revisions.shared) return known;
+  if (compareEnds(lastEntry, upTo) <= 0) return known;
+  if (revision <= revisions.shared && appliedIndex >= lastEntry.index) return known;
   const earlier = known.find((each) => each.clusterId === clusterId && each.peerUrl === peerUrl);
-  if (earlier === undefined ? known.length >= UNMERGED_MAX : earlier.revision >= revision) return known;
-  return [...known.filter((each) => each !== earlier), { clusterId, peerUrl, revision, rescue: revisions }];
+  if (earlier === undefined && known.length >= UNMERGED_MAX) return known;
+  const isLonger = earlier === undefined || compareEnds(lastEntry, earlier.lastEntry) > 0;
+  if (!isLonger && earlier.revision >= revision) return known;
+  const furthest = {
+    revision: Math.max(revision, earlier?.revision ?? 0),
+    lastEntry: isLonger ? lastEntry : earlier.lastEntry,
+  };
+  return [...known.filter((each) => each !== earlier), { clusterId, peerUrl, ...furthest, upTo, rescue: revisions }];
+}
+
+/**
+ * How much of a holder's writes a copy of the old cluster has whose WAL ends at `lastEntry`. Revisions cannot tell: a partitioned leader
+ * has counted writes that were never committed.
+ */
+export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | "part" | "all" {
+  if (compareEnds(lastEntry, record.upTo) <= 0) return "none";
+  return compareEnds(lastEntry, record.lastEntry) < 0 ? "part" : "all";
 }
 
 /** `known` without the holders that have nothing beyond `revision` of the cluster `clusterId`. */

@@ -53,10 +53,11 @@ export class UnmergedFile {
 /** Throws if the text is not what {@link UnmergedFile} writes. */
 function recordsIn(text: string): UnmergedWrites[] {
   return (JSON.parse(text) as UnmergedWrites[]).map((record) => {
-    const { clusterId, peerUrl, revision, rescue } = record;
+    const { clusterId, peerUrl, revision, lastEntry, upTo, rescue } = record;
     const isValid =
       [clusterId, peerUrl].every((each) => typeof each === "string") &&
-      [revision, rescue.shared, rescue.rescued, rescue.first].every(Number.isSafeInteger);
+      [revision, rescue.shared, rescue.rescued, rescue.first].every(Number.isSafeInteger) &&
+      [lastEntry.term, lastEntry.index, upTo.term, upTo.index].every(Number.isSafeInteger);
     if (!isValid) throw new Error("a record is malformed");
     return record;
   });
