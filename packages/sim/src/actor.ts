@@ -30,5 +30,5 @@ export interface Stage {
   world: World;
   actors: readonly Actor[];
   /** It is given what an event throws. */
-  supervisor: { uncaught(error: unknown): void };
+  serviceManager: { uncaught(error: unknown): void };
 }

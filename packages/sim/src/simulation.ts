@@ -64,13 +64,13 @@ class Simulation implements Stage {
   world: World;
   readonly #cluster: Cluster;
   actors: readonly Actor[];
-  supervisor: Stage["supervisor"];
+  serviceManager: Stage["serviceManager"];
 
   constructor(world: World) {
     this.world = world;
     this.#cluster = new Cluster(world);
-    this.supervisor = this.#cluster.supervisor;
-    this.actors = [this.#cluster.supervisor, this.#cluster.invariants, ...castOf(this.#cluster, this)];
+    this.serviceManager = this.#cluster.serviceManager;
+    this.actors = [this.#cluster.serviceManager, this.#cluster.invariants, ...castOf(this.#cluster, this)];
   }
 
   async run(faultsMs: number): Promise<void> {
@@ -118,7 +118,7 @@ class Simulation implements Stage {
       try {
         time.step();
       } catch (error) {
-        if (!(error instanceof ProcessEnded)) this.supervisor.uncaught(error);
+        if (!(error instanceof ProcessEnded)) this.serviceManager.uncaught(error);
       }
       if (time.takeMicrotasks()) for (let i = 0; i < OPENING_MICROTASKS; i++) await null;
       if (verdict.violation !== null) throw verdict.violation;

@@ -15,7 +15,7 @@ import { simLeaderLink } from "./leader-link.ts";
 import { SimLines } from "./lines.ts";
 import { SimNetwork } from "./network.ts";
 import { peerUrlOf, SimNode, type SimNodeOwner } from "./node.ts";
-import { Supervisor } from "./supervisor.ts";
+import { ServiceManager } from "./service-manager.ts";
 
 export class Cluster implements ClusterView, SimNodeOwner {
   readonly world: World;
@@ -27,7 +27,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   readonly lines: SimLines;
   readonly durability: Durability;
   readonly invariants: RaftInvariants;
-  readonly supervisor: Supervisor;
+  readonly serviceManager: ServiceManager;
   readonly calls: Calls;
   readonly operator: Operator;
   readonly ledger: Ledger = new Ledger();
@@ -41,7 +41,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
     );
     this.durability = new Durability(this);
     this.invariants = new RaftInvariants(this, this.durability);
-    this.supervisor = new Supervisor(this);
+    this.serviceManager = new ServiceManager(this);
     this.calls = new Calls(this);
     for (const [name, identity] of founders) this.addNode(name, identity);
     this.operator = new Operator(this);
@@ -156,7 +156,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   }
 
   openFailed(node: SimNode, error: unknown): void {
-    this.supervisor.failed(node, "members start over what they stored", error);
+    this.serviceManager.failed(node, "members start over what they stored", error);
   }
 
   started(node: SimNode): void {
@@ -169,7 +169,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   }
 
   ran(node: SimNode): void {
-    // The supervisor may end the process.
+    // The service manager may end the process.
     for (const listener of this.on.ran) if (!node.process.isEnded) listener(node);
   }
 

@@ -48,7 +48,7 @@ export class Mender implements Actor {
   }
 
   opening(node: SimNode): void {
-    this.#cluster.supervisor.excuse(node, (error) => this.#endsByRot(node, error));
+    this.#cluster.serviceManager.excuse(node, (error) => this.#endsByRot(node, error));
     if (!hasRottenDatabase(node)) {
       this.#recalled.delete(node);
       this.#due.delete(node);
@@ -123,7 +123,7 @@ export class Mender implements Actor {
     if (node.state === "opening" ? isDatabaseDamage(error) : error instanceof MemberHalted) {
       this.#cluster.world.count(node.state === "opening" ? "startsRefusedForRot" : "halts");
       this.#due.set(node, { canRun: false });
-      this.#cluster.supervisor.startLater(node, 1);
+      this.#cluster.serviceManager.startLater(node, 1);
       return true;
     }
     // A commit that removes a compacted record has to read it.
@@ -145,7 +145,7 @@ export class Mender implements Actor {
         if (node.state !== "up" || damage.text === null || !mayStopToMend(memberId, voters, connected)) return;
         this.#cluster.world.trace.line(node.name, () => "wants a whole database from another member");
         this.#due.set(node, { canRun: true });
-        this.#cluster.supervisor.stop(node, 0);
+        this.#cluster.serviceManager.stop(node, 0);
       });
     }
   }

@@ -36,7 +36,7 @@ export const CHANGE_FAULTS: readonly Fault[] = [
 
 function changeInDoubt(strike: Strike): boolean {
   const { cluster, dice, later, undoLater } = strike;
-  const { operator, world, supervisor } = cluster;
+  const { operator, world, serviceManager } = cluster;
   const { electionMs, network, theme } = world.scenario;
   const { members } = operator.history.latest;
   const leader = cluster.leader();
@@ -56,7 +56,7 @@ function changeInDoubt(strike: Strike): boolean {
       world.time.after(0, stopListening);
       const lastsMs = strike.lastsMs + 2 * electionMs;
       if (dice.oneIn(2)) cutOff({ ...strike, lastsMs }, node);
-      else later(dice.between(0, 4 * network.delayMs), () => supervisor.end(node, "crash", lastsMs));
+      else later(dice.between(0, 4 * network.delayMs), () => serviceManager.end(node, "crash", lastsMs));
     },
   });
   undoLater(stopListening, (isPromotion ? 10 : 1) * electionMs);
@@ -65,7 +65,7 @@ function changeInDoubt(strike: Strike): boolean {
 
 /** While one of three voters is down, the strict check has to refuse a fourth, and to allow a replacement. */
 function changeWhileDown({ cluster, victim, dice, lastsMs, later }: Strike): boolean {
-  const { operator, supervisor, world } = cluster;
+  const { operator, serviceManager, world } = cluster;
   const { settings, theme, electionMs } = world.scenario;
   if (settings.strictReconfigCheck !== true || theme === "recovery") return false;
   if (dice.oneIn(3) && operator.isFree && operator.writeOff(victim)) {
@@ -83,7 +83,7 @@ function changeWhileDown({ cluster, victim, dice, lastsMs, later }: Strike): boo
       if (left > 0) later(HEALTHY_AFTER_MS / 10, () => look(left - 1));
       return;
     }
-    supervisor.end(victim, "crash", lastsMs + electionMs);
+    serviceManager.end(victim, "crash", lastsMs + electionMs);
     operator.requests.add(at, operator.newName(), false);
   };
   look(20);

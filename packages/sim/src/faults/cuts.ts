@@ -132,14 +132,14 @@ export class Cuts implements Actor {
     const oneIn = name === "snapshot arrives" ? 2 * this.#installationsOneIn : this.#installationsOneIn;
     const dice = this.#step("installations", isMending ? 2 : oneIn);
     if (dice === null) return;
-    const { world, supervisor } = this.#cluster;
+    const { world, serviceManager } = this.#cluster;
     const { electionMs } = world.scenario;
     if (isMending || dice.oneIn(2)) this.#arm(node, dice, dice.pick([1, dice.below(4), dice.below(30)]));
     // The leader's log goes on meanwhile.
     else if (name === "snapshot arrives") world.time.after(dice.between(0, electionMs), node.process.hangStorage());
     else {
       world.count("stopsInInstallations");
-      node.process.deliver(() => supervisor.stop(node, dice.between(0, electionMs)));
+      node.process.deliver(() => serviceManager.stop(node, dice.between(0, electionMs)));
     }
   }
 
@@ -161,7 +161,7 @@ export function describeCall(node: SimNode, call: SimDiskCall, path: string): st
 }
 
 /** Lays the cut for the node's present process, and returns the function that takes it away. */
-function arm({ world, supervisor }: Cluster, node: SimNode, { pattern, later, how, downMs }: Cut): () => void {
+function arm({ world, serviceManager }: Cluster, node: SimNode, { pattern, later, how, downMs }: Cut): () => void {
   const { process } = node;
   let left: number | null = null;
   const disarm = node.calls.intercept((call, path) => {
@@ -174,11 +174,11 @@ function arm({ world, supervisor }: Cluster, node: SimNode, { pattern, later, ho
     world.trace.line(node.name, () => `does not get through: ${text}`);
     if (call === "writeDurably") {
       // The bytes are in memory by now, and the write ends in a later event.
-      process.deliver(() => supervisor.end(node, how, downMs));
+      process.deliver(() => serviceManager.end(node, how, downMs));
       return null;
     }
     const error = node.calls.cutOff();
-    supervisor.end(node, how, downMs);
+    serviceManager.end(node, how, downMs);
     return error;
   });
   return disarm;

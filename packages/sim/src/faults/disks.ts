@@ -57,7 +57,7 @@ export const DISK_FAULTS: readonly Fault[] = [
     themes: ["storage"],
     strike(strike) {
       const { cluster, victim, dice, lastsMs } = strike;
-      const { world, supervisor } = cluster;
+      const { world, serviceManager } = cluster;
       const first = dice.pick(FIRST_FAILURES);
       const failsForMs = dice.oneIn(4) ? lastsMs : 0;
       let untilMs: number | null = null;
@@ -71,7 +71,7 @@ export const DISK_FAULTS: readonly Fault[] = [
           world.trace.line(victim.name, () => `DISK FAILS: ${call} ${path}`);
           world.count("callsFailed");
           world.coverage.reach(`failed ${call} ${path.replace(/[0-9a-f]{6,}|\d+/g, "")}`);
-          supervisor.excuse(victim, (thrown) => tells(thrown, error.message));
+          serviceManager.excuse(victim, (thrown) => tells(thrown, error.message));
           return error;
         }),
       );
@@ -84,7 +84,7 @@ export const DISK_FAULTS: readonly Fault[] = [
     themes: ["storage"],
     strike(strike) {
       const { cluster, victim, dice, lastsMs, undoLater } = strike;
-      const { world, supervisor } = cluster;
+      const { world, serviceManager } = cluster;
       const { disk } = victim;
       if (Number.isFinite(disk.capacityBytes)) return false;
       // A revision file begins with a hole of 128 kB, which this disk counts.
@@ -92,7 +92,7 @@ export const DISK_FAULTS: readonly Fault[] = [
       world.trace.line(victim.name, () => `DISK IS FULL but for ${leftBytes} bytes`);
       disk.capacityBytes = disk.usedBytes + leftBytes;
       const isFull = (error: unknown): boolean => tells(error, "ENOSPC: simulated");
-      inEveryProcess(strike, lastsMs, () => supervisor.excuse(victim, isFull));
+      inEveryProcess(strike, lastsMs, () => serviceManager.excuse(victim, isFull));
       undoLater(() => {
         world.trace.line(victim.name, () => "DISK HAS ROOM AGAIN");
         disk.capacityBytes = Number.POSITIVE_INFINITY;

@@ -100,7 +100,7 @@ export class LeasePlots implements Actor {
       else later(heartbeatMs, () => withLeader(run, untilMs));
     };
     const restart = (id: bigint): void => {
-      for (const node of others) cluster.supervisor.stop(node, 0);
+      for (const node of others) cluster.serviceManager.stop(node, 0);
       later(heartbeatMs, () =>
         withLeader((leader) => {
           this.#calls.renew(id, leader);

@@ -68,13 +68,13 @@ function faultOf(plotOf: (strike: Strike) => Plot): Fault {
 
 /** One of three voters fails after a quiet time. The strict check has to refuse a fourth, and to allow a replacement. */
 function* steady({ cluster, dice, lastsMs }: Strike): Plot {
-  const { operator, supervisor, world } = cluster;
+  const { operator, serviceManager, world } = cluster;
   yield () => isSettled(cluster);
   yield passing(world, STEADY_AFTER_MS);
   const victim = dice.pick(cluster.nodes);
   const at = dice.pickIfAny(operator.requests.reachable().filter((node) => node !== victim));
   if (at === null) return;
-  supervisor.end(victim, "crash", lastsMs + world.scenario.electionMs);
+  serviceManager.end(victim, "crash", lastsMs + world.scenario.electionMs);
   operator.requests.add(at, operator.newName(), false);
   yield () => operator.requests.waitingCount === 0;
   if (dice.oneIn(2) && operator.writeOff(victim)) operator.replace(victim);
@@ -135,7 +135,7 @@ function* shrink(
   leader: SimNode,
   { of, mishap }: (typeof REMOVALS)[number],
 ): Plot {
-  const { network, operator, supervisor, world } = cluster;
+  const { network, operator, serviceManager, world } = cluster;
   const follower = cluster.served().find((node) => node !== leader && operator.history.member(node.id) !== undefined)!;
   const [goes, stays] = of === "follower" ? [follower, leader] : [leader, follower];
   const mends = mishap === "unsent" ? [mute(cluster, leader)] : [];
@@ -155,7 +155,7 @@ function* shrink(
       if (mishap !== "forgotten" || node !== stays || type === EntryType.Normal) return;
       world.trace.line(node.name, () => "DISK HANGS");
       mends.push(node.process.hangDisk(), node.process.hangStorage());
-      later(dice.between(0, world.scenario.electionMs), () => supervisor.end(node, "crash", mishapMsOf(world)));
+      later(dice.between(0, world.scenario.electionMs), () => serviceManager.end(node, "crash", mishapMsOf(world)));
     },
   });
   try {

@@ -7,24 +7,24 @@ export const PROCESS_FAULTS: readonly Fault[] = [
   {
     name: "crash",
     themes: ["elections", "members", "storage", "leases", "recovery"],
-    strike: ({ cluster, victim, lastsMs }) => cluster.supervisor.end(victim, "crash", lastsMs),
+    strike: ({ cluster, victim, lastsMs }) => cluster.serviceManager.end(victim, "crash", lastsMs),
   },
   {
     name: "kill",
     themes: ["elections", "storage"],
-    strike: ({ cluster, victim, lastsMs }) => cluster.supervisor.end(victim, "kill", lastsMs),
+    strike: ({ cluster, victim, lastsMs }) => cluster.serviceManager.end(victim, "kill", lastsMs),
   },
   {
     name: "stop",
     themes: ["members", "storage"],
-    strike: ({ cluster, victim, lastsMs }) => cluster.supervisor.stop(victim, lastsMs),
+    strike: ({ cluster, victim, lastsMs }) => cluster.serviceManager.stop(victim, lastsMs),
   },
   {
     name: "blackout",
     themes: ["storage"],
     strike({ cluster, dice, lastsMs }) {
       for (const node of [...cluster.live(), ...cluster.liveObservers()])
-        cluster.supervisor.end(node, "crash", dice.between(0, lastsMs));
+        cluster.serviceManager.end(node, "crash", dice.between(0, lastsMs));
     },
   },
   {

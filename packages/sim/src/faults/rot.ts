@@ -53,7 +53,7 @@ export const ROT_FAULTS: readonly Fault[] = [
       };
       cluster.listen({
         opening(node) {
-          if (node === victim) cluster.supervisor.excuse(node, isReplaced);
+          if (node === victim) cluster.serviceManager.excuse(node, isReplaced);
         },
       });
       return rotFiles(strike, /\.wal$/);
@@ -127,7 +127,7 @@ function writeOff({ cluster, victim }: Strike): boolean {
 function rotFiles(strike: Strike, pattern: RegExp): boolean {
   const { cluster, victim, dice, lastsMs } = strike;
   if (pathsOf(victim, pattern).length === 0) return false;
-  if (dice.oneIn(3)) cluster.supervisor.end(victim, dice.pick(["crash", "kill"]), lastsMs);
+  if (dice.oneIn(3)) cluster.serviceManager.end(victim, dice.pick(["crash", "kill"]), lastsMs);
   for (let left = dice.pick([1, 1, 3]); left > 0; left--) {
     const flip = randomFlip(strike, dice.pickIfAny(pathsOf(victim, pattern)));
     if (flip !== null) change(strike, flip);
@@ -170,7 +170,7 @@ function rotUnderEntry(strike: Strike): boolean {
 export function ruinDatabase(strike: Strike): boolean {
   const { cluster, victim } = strike;
   if (!writeOff(strike)) return false;
-  cluster.supervisor.end(victim, "crash", 0);
+  cluster.serviceManager.end(victim, "crash", 0);
   for (const path of pathsOf(victim, MANIFEST)) {
     const from = victim.disk.contents(path)[FIRST_EDIT_AT];
     if (from !== undefined) change(strike, { path, at: FIRST_EDIT_AT, from, to: from ^ 1 });
@@ -184,7 +184,7 @@ export function ruinDatabase(strike: Strike): boolean {
  */
 function forNextStart(strike: Strike, flipOf: () => Flip | null, kinds: readonly string[], accepted: () => void): void {
   const { cluster, victim, lastsMs, undoLater } = strike;
-  const { world, supervisor } = cluster;
+  const { world, serviceManager } = cluster;
   const { disk } = victim;
   let flip: Flip | null = null;
   let hasOpened = false;
@@ -205,7 +205,7 @@ function forNextStart(strike: Strike, flipOf: () => Flip | null, kinds: readonly
       if (flip !== null && !disk.isSynced(flip.path)) flip = null;
       if (flip === null) return;
       change(strike, flip);
-      supervisor.excuse(node, (error) => {
+      serviceManager.excuse(node, (error) => {
         const isRefusal = kinds.includes((error as { kind: string }).kind);
         if (isRefusal) world.count("startsRefused");
         return isRefusal;
@@ -220,7 +220,7 @@ function forNextStart(strike: Strike, flipOf: () => Flip | null, kinds: readonly
       if (node === victim) undo();
     },
   });
-  supervisor.end(victim, "kill", lastsMs);
+  serviceManager.end(victim, "kill", lastsMs);
   undoLater(() => {
     end();
     undo();

@@ -22,9 +22,9 @@ export const WRONG_DISK_FAULTS: readonly Fault[] = [
     name: "lostDisk",
     themes: ["members", "storage"],
     strike({ cluster, victim, dice, lastsMs, undoLater }) {
-      const { world, operator, supervisor } = cluster;
+      const { world, operator, serviceManager } = cluster;
       if (!operator.isFree || !operator.writeOff(victim)) return false;
-      supervisor.end(victim, "crash", dice.between(0, lastsMs));
+      serviceManager.end(victim, "crash", dice.between(0, lastsMs));
       world.trace.line(victim.name, () => "LOSES ITS DISK");
       putBack(victim.disk, new Map());
       victim.discover = withOldFlags(cluster, victim, dice);
@@ -37,8 +37,8 @@ export const WRONG_DISK_FAULTS: readonly Fault[] = [
     name: "unmountedDisk",
     themes: ["members", "storage", "elections"],
     strike({ cluster, victim, dice, lastsMs, undoLater }) {
-      const { world, supervisor } = cluster;
-      supervisor.end(victim, "crash", lastsMs + 1);
+      const { world, serviceManager } = cluster;
+      serviceManager.end(victim, "crash", lastsMs + 1);
       world.trace.line(victim.name, () => "STARTS WITHOUT ITS DISK");
       const identity: Bootstrap = { kind: "join", memberId: victim.id, clusterId: 0n, members: [], token: "" };
       const blank = besideCluster(cluster, victim.name, identity, {
@@ -100,11 +100,11 @@ class OldCopy {
   }
 
   begin(): void {
-    const { world, operator, supervisor, nodes } = this.#cluster;
+    const { world, operator, serviceManager, nodes } = this.#cluster;
     const node = this.#node;
     const list = operator.history.latest;
     const others = nodes.filter((each) => each !== node && votersOf(list).includes(each.id));
-    supervisor.end(node, "kill", (OLD_COPY_TIMEOUTS + 1) * world.scenario.electionMs);
+    serviceManager.end(node, "kill", (OLD_COPY_TIMEOUTS + 1) * world.scenario.electionMs);
     const { process } = node;
     const isMissed = (): boolean =>
       node.process !== process || node.state !== "down" || operator.history.latest !== list;
@@ -116,7 +116,7 @@ class OldCopy {
 
   opening(node: SimNode): void {
     if (node !== this.#node) return;
-    this.#cluster.supervisor.excuse(node, (error) => {
+    this.#cluster.serviceManager.excuse(node, (error) => {
       this.#isFoundOut ||= error instanceof EntriesForgotten;
       // The server leaves a mark then, with which it does not start again.
       if (this.#isFoundOut) this.#cluster.world.time.after(0, () => this.#cluster.operator.replace(node));
@@ -125,14 +125,14 @@ class OldCopy {
   }
 
   #putBack(): void {
-    const { world, operator, supervisor, durability, invariants } = this.#cluster;
+    const { world, operator, serviceManager, durability, invariants } = this.#cluster;
     const node = this.#node;
     world.trace.line(node.name, () => "GETS THE OLD COPY OF ITS DISK");
     putBack(node.disk, this.#image);
     durability.forget(node.id);
     invariants.forgetVotesOf(node.id);
     const stopListening = this.#cluster.listen(this);
-    supervisor.startLater(node, 0);
+    serviceManager.startLater(node, 0);
     this.#when(
       () => node.state === "retired" || this.#isPast(node),
       () => {
@@ -170,8 +170,8 @@ class OldCopy {
  * and an --initial-cluster that names it alone. The stranger is none of the cluster's nodes, and must hear nothing from them.
  */
 function startStranger({ cluster, victim, lastsMs, undoLater }: Strike): void {
-  const { world, supervisor } = cluster;
-  supervisor.end(victim, "crash", lastsMs + 1);
+  const { world, serviceManager } = cluster;
+  serviceManager.end(victim, "crash", lastsMs + 1);
   world.trace.line(victim.name, () => "RUNS WITH THE DATA OF ANOTHER CLUSTER");
   const own = { id: victim.id, peerUrls: [peerUrlOf(victim.name)], isLearner: false, name: "", clientUrls: [] };
   const identity: Bootstrap = { kind: "new", memberId: victim.id, clusterId: 1n, members: [own], token: "" };

@@ -40,7 +40,7 @@ export class Machines implements Actor {
   }
 
   opening(node: SimNode): void {
-    if (node.discover !== null) this.#cluster.supervisor.excuse(node, isRefusedStart);
+    if (node.discover !== null) this.#cluster.serviceManager.excuse(node, isRefusedStart);
   }
 
   awaitedToServe(): Awaited | null {
@@ -64,11 +64,11 @@ export class Machines implements Actor {
     };
     cluster.world.count("joined");
     const timeouts = this.#dice.between(0, this.#dice.pick([0.1, 0.1, 2, 8]));
-    cluster.supervisor.startLater(node, timeouts * cluster.world.scenario.electionMs);
+    cluster.serviceManager.startLater(node, timeouts * cluster.world.scenario.electionMs);
   }
 
   #lookAtRemoved(node: SimNode): void {
-    const { world, network, supervisor } = this.#cluster;
+    const { world, network, serviceManager } = this.#cluster;
     if (node.state === "retired") return;
     const hasEnded = node.machine.isRemoved && node.state === "down";
     const isNeeded = this.#isNeeded(node);
@@ -76,7 +76,7 @@ export class Machines implements Actor {
       world.trace.line(node.name, () => "COMES BACK, although it was removed");
       world.count("removedCameBack");
       node.machine.isRemoved = false;
-      supervisor.startLater(node, 0);
+      serviceManager.startLater(node, 0);
     } else if (hasEnded || (!isNeeded && (world.phase === "faults" ? this.#dice.oneIn(20) : !this.#canLearn(node)))) {
       world.trace.line(node.name, () => "IS SCRAPPED");
       world.count("retired");

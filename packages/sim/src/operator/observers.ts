@@ -32,10 +32,10 @@ export class Observers implements Actor {
 
   /** Gives new flags to those whose members have all been replaced while they were away. */
   awaitedToServe(): null {
-    const { lines, supervisor, world, observers } = this.#cluster;
+    const { lines, serviceManager, world, observers } = this.#cluster;
     for (const node of observers.filter((each) => each.state === "up" && lines.isStranded(each))) {
       world.count("observersStranded");
-      supervisor.stop(node, 0);
+      serviceManager.stop(node, 0);
     }
     return null;
   }
@@ -53,6 +53,6 @@ export class Observers implements Actor {
       return { ...identity, clusterId: asked.member.state.membership.clusterId, members };
     };
     world.count("observersAdded");
-    cluster.supervisor.startLater(node, 0);
+    cluster.serviceManager.startLater(node, 0);
   }
 }

@@ -47,7 +47,7 @@ export class Versions implements Actor {
     const before = this.#mistakes.delete(node) ? imageOf(node.disk) : null;
     // A member that was rolled back may meet a higher version in its database or its log. Then it gets the new server again.
     if (node.serverVersion === NEW.server || this.#neverNew.has(node)) return;
-    this.#cluster.supervisor.excuse(node, (error) => {
+    this.#cluster.serviceManager.excuse(node, (error) => {
       if (!/server version is lower than determined cluster version/.test(`${error}`)) return false;
       if (before !== null) this.#checkUntouched(node, before);
       this.#cluster.world.count("tooOldRefused");
@@ -106,12 +106,12 @@ export class Versions implements Actor {
   }
 
   #install(node: SimNode, version: string, dice: Dice): void {
-    const { world, supervisor } = this.#cluster;
+    const { world, serviceManager } = this.#cluster;
     world.trace.line(node.name, () => `IS STOPPED, AND GETS VERSION ${version}`);
     world.count(version === NEW.server ? "upgrades" : "rollbacks");
     node.serverVersion = version;
     this.#neverNew.delete(node);
-    supervisor.stop(node, dice.between(0, world.scenario.electionMs), () => {
+    serviceManager.stop(node, dice.between(0, world.scenario.electionMs), () => {
       if (version === OLD.server && node.member.state.storageVersion === NEW.cluster) this.#mistakes.add(node);
     });
   }

@@ -1,6 +1,6 @@
 /**
  * The oracle for what sets an observer apart from a member. Its answers, its state and its disk are judged by the same oracles as a
- * member's, and the supervisor takes its end, by ObserverDiverged too, for a failure.
+ * member's, and the service manager takes its end, by ObserverDiverged too, for a failure.
  */
 import { type Entry, MessageType, NO_NODE, Role } from "@quorate/raft";
 import type { Actor, Awaited } from "../actor.ts";

@@ -121,9 +121,9 @@ export class Disaster implements Actor {
   #begin({ next, actors }: Recovered): void {
     next.operator.nameCount = Math.max(next.operator.nameCount, this.#cluster.operator.nameCount);
     next.world.trace.line("", () => `A NEW CLUSTER of ${next.nodes.map(({ name }) => name).join(" ")} begins`);
-    this.#stage.supervisor = next.supervisor;
+    this.#stage.serviceManager = next.serviceManager;
     const oldObservers = new OldObservers(this.#cluster, next);
-    this.#stage.actors = [next.supervisor, next.invariants, ...actors, oldObservers, ...this.#castOf(next)];
+    this.#stage.actors = [next.serviceManager, next.invariants, ...actors, oldObservers, ...this.#castOf(next)];
     for (const node of next.live()) node.start();
   }
 

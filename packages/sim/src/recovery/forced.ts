@@ -59,7 +59,7 @@ class ForcedCluster implements Actor {
 
   opening(node: SimNode): void {
     const { world, dice } = this.#recovery;
-    const { supervisor } = this.#next;
+    const { serviceManager } = this.#next;
     if (node !== this.#node) return;
     if (this.#lastIndex !== null) {
       // A member that could not write its mark has told the operator to remove the flag.
@@ -68,7 +68,7 @@ class ForcedCluster implements Actor {
     } else if (world.phase === "faults" && dice.oneIn(2)) {
       const crash = (): void => {
         world.count("crashesWhileForcing");
-        supervisor.end(node, "crash", world.scenario.heartbeatMs);
+        serviceManager.end(node, "crash", world.scenario.heartbeatMs);
       };
       world.time.after(dice.between(0, world.scenario.machine.diskMs), crash, node.process);
     }
@@ -116,7 +116,7 @@ class ForcedCluster implements Actor {
 
   /** The operator adds members again, and restarts the survivor at some time. Returns false when it has done both. */
   #regrow(dice: Dice): boolean {
-    const { world, operator, supervisor } = this.#next;
+    const { world, operator, serviceManager } = this.#next;
     const node = this.#node;
     if (world.phase !== "faults" || node.state !== "up" || !node.machine.isReady || !operator.isFree) return true;
     if (node.member.state.membership.members().length === 1) {
@@ -124,7 +124,7 @@ class ForcedCluster implements Actor {
       return true;
     }
     operator.promoteLearners();
-    supervisor.stop(node, dice.between(0, world.scenario.electionMs));
+    serviceManager.stop(node, dice.between(0, world.scenario.electionMs));
     return false;
   }
 }
@@ -147,7 +147,7 @@ export class MistakenForce implements Actor {
 
   opening(node: SimNode): void {
     if (node !== this.#node) return;
-    const { world, supervisor } = this.#cluster;
+    const { world, serviceManager } = this.#cluster;
     // Where no other member can be found, the flag does what it is for.
     const hasFlag = this.#cluster.reachedBy(node).length > 0 && !node.disk.exists(MARK);
     setFlag(node, hasFlag);
@@ -156,7 +156,7 @@ export class MistakenForce implements Actor {
       return;
     }
     world.trace.line(node.name, () => "has --force-new-cluster BY MISTAKE");
-    supervisor.excuse(node, (error) => {
+    serviceManager.excuse(node, (error) => {
       if (error instanceof BootstrapError) world.count("forcedStartsRefused");
       return error instanceof BootstrapError;
     });
@@ -176,7 +176,7 @@ export class MistakenForce implements Actor {
   }
 
   #step(dice: Dice): void {
-    const { world, supervisor } = this.#cluster;
+    const { world, serviceManager } = this.#cluster;
     // With entries yet to apply, the member might rightly find that it is alone.
     const hasOthers = ({ member, raft, disk }: SimNode): boolean =>
       member.state.membership.members().length > 1 &&
@@ -184,7 +184,7 @@ export class MistakenForce implements Actor {
       !disk.exists(MARK);
     const node = dice.pickIfAny(this.#cluster.served().filter(hasOthers));
     if (node === null || world.phase !== "faults" || this.#node !== null) return;
-    supervisor.end(node, "kill", dice.between(0, world.scenario.electionMs));
+    serviceManager.end(node, "kill", dice.between(0, world.scenario.electionMs));
     setFlag(node, false);
     this.#node = node;
   }

@@ -7,7 +7,7 @@ import type { ClusterView } from "./hooks.ts";
 import type { SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
-export class Supervisor implements Actor {
+export class ServiceManager implements Actor {
   readonly #cluster: ClusterView;
   readonly #excused = new WeakMap<SimProcess, (error: unknown) => boolean>();
 
