@@ -12,6 +12,7 @@ export {
 export type { Files } from "./directory/files.ts";
 export { type Inspection, inspect } from "./directory/inspect.ts";
 export { hasWalElsewhere, type Marker, type MemberPaths, markerPath, observerFilePath } from "./directory/layout.ts";
+export { removeMarker, writeMarker } from "./directory/markers.ts";
 export {
   adopt,
   quarantine,
@@ -22,6 +23,7 @@ export {
 } from "./directory/staging.ts";
 export { asideDirectoryOf, layoutProblem, needsSwap } from "./directory/swap.ts";
 export { type LockAnswer, RecoveryLock, takeRecoveryLocks } from "./disaster-recovery/recovery-lock.ts";
+export { RepairMonitor, recallCorruption } from "./repair/repair-monitor.ts";
 export type {
   Action,
   Exit,
@@ -32,6 +34,7 @@ export type {
   ResyncCause,
   Superseded,
 } from "./supervisor/actions.ts";
+export { interruptionOf } from "./supervisor/member-failure.ts";
 export { whenToRejoin } from "./supervisor/rejoin.ts";
 export { type Admission, isCorruption } from "./supervisor/state-machine.ts";
 export { type Host, Supervisor } from "./supervisor/supervisor.ts";

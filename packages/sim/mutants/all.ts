@@ -11,6 +11,7 @@ import { RECOVERY } from "./recovery.ts";
 import { REPORTS } from "./reports.ts";
 import { SNAPSHOTS } from "./snapshots.ts";
 import { STORAGE } from "./storage.ts";
+import { SUPERVISOR } from "./supervisor.ts";
 import { WATCHES } from "./watches.ts";
 
 export const KNOWN_FAULTS: readonly KnownFault[] = [
@@ -23,6 +24,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
   ...REPORTS,
   ...MEMBERS,
   ...RECOVERY,
+  ...SUPERVISOR,
   ...LEASES,
   ...WATCHES,
   ...OBSERVERS,

@@ -6,7 +6,6 @@ import { Users } from "./clients/users.ts";
 import { Workload } from "./clients/workload.ts";
 import type { Cluster } from "./cluster/cluster.ts";
 import { DiskMoments } from "./cluster/disk-moments.ts";
-import { Mender } from "./cluster/mender.ts";
 import { BadMachine } from "./faults/bad-machine.ts";
 import { Cuts } from "./faults/cuts.ts";
 import { Nemesis } from "./faults/nemesis.ts";
@@ -22,6 +21,7 @@ import { LeaderRules } from "./oracles/leader-rules.ts";
 import { Liveness } from "./oracles/liveness.ts";
 import { MembershipRules } from "./oracles/membership.ts";
 import { ObserverRules } from "./oracles/observer-rules.ts";
+import { RepairRules } from "./oracles/repair-rules.ts";
 import { StampRules } from "./oracles/stamps.ts";
 import { UpkeepRules } from "./oracles/upkeep-rules.ts";
 import { Backups } from "./recovery/backups.ts";
@@ -51,7 +51,7 @@ export function castOf(cluster: Cluster, stage: Stage): Actor[] {
     new BadMachine(cluster),
     new Cuts(cluster),
     new DiskMoments(cluster),
-    new Mender(cluster),
+    new RepairRules(cluster),
 
     // Keys and watches
     new Workload(cluster),

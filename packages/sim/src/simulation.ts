@@ -120,7 +120,7 @@ class Simulation implements Stage {
       } catch (error) {
         if (!(error instanceof ProcessEnded)) this.serviceManager.uncaught(error);
       }
-      if (time.takeMicrotasks()) for (let i = 0; i < OPENING_MICROTASKS; i++) await null;
+      while (time.takeMicrotasks()) for (let i = 0; i < OPENING_MICROTASKS; i++) await null;
       if (verdict.violation !== null) throw verdict.violation;
       if (++this.events % EVENTS_PER_MS_MAX > 0) continue;
       if (time.nowMs < checkedMs + 1) throw verdict.broken("liveness", "time passes", "events follow without end");

@@ -3,7 +3,8 @@ import { databasesIn, isMendingUnfinished } from "@quorate/member";
 import { Wal } from "@quorate/wal";
 import { type Disk, throwIfBroken } from "@quorate/world";
 import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "./conversion.ts";
-import { type MemberPaths, markerPath, observerFilePath } from "./layout.ts";
+import { type Marker, type MemberPaths, markerPath, observerFilePath } from "./layout.ts";
+import { readMarker } from "./markers.ts";
 import { type StagedKind, stagedIn } from "./staging.ts";
 
 /** If several kinds apply, the one that is listed first wins. */
@@ -32,9 +33,6 @@ export type Contents =
 
 export type Inspection = Contents & { readonly isObserver: boolean };
 
-/** A marker's text is a few sentences. */
-const MARKER_BYTES_MAX = 4096;
-
 /** Takes no lock, and does not throw. */
 export function inspect(disk: Disk, paths: MemberPaths): Inspection {
   try {
@@ -50,14 +48,20 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
   if (isConversionUnfinished(disk, dataDirectory)) return { kind: "conversionUnfinished" };
   const staged = stagedIn(dataDirectory, disk);
   if (staged !== null) return { kind: "staged", staged };
-  const diverged = markerPath(dataDirectory, "diverged");
-  if (disk.exists(diverged)) {
-    const text = markerText(disk, diverged, "this member holds committed entries that the leader lacks");
+  if (disk.exists(markerPath(dataDirectory, "diverged"))) {
+    const text = markerText(
+      disk,
+      dataDirectory,
+      "diverged",
+      "this member holds committed entries that the leader lacks",
+    );
     return { kind: "diverged", text, isReconciled: disk.exists(markerPath(dataDirectory, "reconciled")) };
   }
-  const superseded = markerPath(dataDirectory, "superseded");
-  if (disk.exists(superseded))
-    return { kind: "superseded", text: markerText(disk, superseded, "another cluster has replaced this member's") };
+  if (disk.exists(markerPath(dataDirectory, "superseded")))
+    return {
+      kind: "superseded",
+      text: markerText(disk, dataDirectory, "superseded", "another cluster has replaced this member's"),
+    };
   if (disk.exists(markerPath(dataDirectory, "removed"))) return { kind: "removed" };
   const rolledBack = markerPath(dataDirectory, "rolledBack");
   if (disk.exists(rolledBack)) return { kind: "rolledBack", markerPath: rolledBack };
@@ -72,17 +76,11 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
 }
 
 /** The marker counts even if its text cannot be read: a superseded or diverged member must not start. */
-function markerText(disk: Disk, path: string, meaning: string): string {
+function markerText(disk: Disk, dataDirectory: string, marker: Marker, meaning: string): string {
   try {
-    const file = disk.open(path, "read");
-    try {
-      const bytes = new Uint8Array(MARKER_BYTES_MAX);
-      return new TextDecoder().decode(bytes.subarray(0, file.read(bytes, bytes.length, 0)));
-    } finally {
-      file.close();
-    }
+    return readMarker(dataDirectory, marker, disk) ?? "";
   } catch (error) {
     throwIfBroken(error);
-    return `${meaning}, as ${path} says`;
+    return `${meaning}, as ${markerPath(dataDirectory, marker)} says`;
   }
 }

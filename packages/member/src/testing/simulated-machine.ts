@@ -18,7 +18,7 @@ import { assert, type Clock, type Log, type Random, silentLog, type Timers } fro
 import { VERSIONS } from "../../../membership/src/versions.ts";
 import type { CorruptionMonitorOptions } from "../corruption/corruption-monitor.ts";
 import { Counter } from "../counters/instruments.ts";
-import { Member, type Outward } from "../member.ts";
+import { Member, type MemberOwner, type Outward } from "../member.ts";
 import type { MemberOptions, MemberSettings, RecordMemory } from "../member-options.ts";
 import type { Bootstrap, LogIdentity } from "../opening/bootstrap.ts";
 import type { Survivor } from "../opening/forced-start.ts";
@@ -76,6 +76,8 @@ export interface ProcessWorld {
   readonly schedule?: (complete: () => void) => void;
   /** Gets the parts before the member is built from them. */
   readonly opened?: (parts: MemberParts) => void;
+  /** Hears when corruption is found in the database, and when it is gone. */
+  readonly owner?: Pick<MemberOwner, "damaged" | "damageGone">;
   /** The identity of a member without a log. Default: a member of the new cluster that the settings describe. */
   readonly identity?: Bootstrap;
   /** Finds the identity out instead. `stored` is what a log without entries says; null if there is no log. */
@@ -207,6 +209,7 @@ export class SimulatedMachine {
       options,
       { ...ALONE, ...process.outward },
       {
+        ...process.owner,
         flush: () => {},
         failed: (error) => {
           if (run === this.#run) this.failure ??= error;

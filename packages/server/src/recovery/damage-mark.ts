@@ -1,9 +1,9 @@
 /** A member remembers across restarts that its database is damaged (lifecycle/src/directory/layout.ts has the marker). */
-import { existsSync, readFileSync } from "node:fs";
-import { markerPath } from "@quorate/lifecycle";
+import { recallCorruption } from "@quorate/lifecycle";
 import type { Member } from "@quorate/member";
 import type { Log } from "@quorate/world";
 import type { Config } from "../config/config.ts";
+import { NodeDisk } from "../world/disk.ts";
 import { writeMarker } from "./directories.ts";
 import { rescueCommandFor } from "./salvage-advice.ts";
 
@@ -12,13 +12,10 @@ export function noteDamage(text: string, config: Config, log: Log): void {
   advise(config, log);
 }
 
-/** Tells the member of damage that an earlier run has found, and that it might not come upon again for long. */
+/** Logs the corruption that an earlier run has found, and tells the member of it. */
 export function recallDamage(member: Member, config: Config, log: Log): void {
-  const path = markerPath(config.dataDirectory, "corrupt");
-  if (!existsSync(path)) return;
-  const text = readFileSync(path, "utf8");
-  member.state.damage.recall(text);
-  member.state.recheckDamage();
+  const text = recallCorruption(member, config.dataDirectory, new NodeDisk());
+  if (text === null) return;
   log.warn(`${text}; it serves the rest until it is repaired`);
   advise(config, log);
 }

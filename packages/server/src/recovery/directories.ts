@@ -1,14 +1,13 @@
 /** Writes markers, and stages, adopts and quarantines members (lifecycle/src/directory), on the machine's disk and under the member's lock. */
 import { closeSync, copyFileSync, existsSync, fsyncSync, openSync, readdirSync, rmSync, statSync } from "node:fs";
+import type { Marker, MemberPaths, StagedKind } from "@quorate/lifecycle";
 import * as lifecycle from "@quorate/lifecycle";
-import { type Marker, type MemberPaths, markerPath, type StagedKind } from "@quorate/lifecycle";
 import { createLog, type LogIdentity, type World } from "@quorate/member";
 import { type Log, silentLog } from "@quorate/world";
 import { makeDurably } from "../opening/data-directory.ts";
 import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { mountKindOf } from "../world/mounts.ts";
-import { writePrivateFile } from "../world/private-file.ts";
 import { volumeSpace } from "../world/volume-space.ts";
 
 type FileWorld = Pick<World, "clock" | "disk" | "log">;
@@ -19,22 +18,14 @@ const MOUNTS: NonNullable<lifecycle.Files["mounts"]> = {
   isDirectory: (path) => statSync(path, { throwIfNoEntry: false })?.isDirectory() === true,
 };
 
-/** Durably. A failure is a warning, because the member is about to end anyway, or finds it out again. */
+/** As lifecycle's, on the machine's disk. */
 export function writeMarker(dataDirectory: string, marker: Marker, text: string, log: Log): void {
-  try {
-    writePrivateFile(markerPath(dataDirectory, marker), text);
-  } catch (error) {
-    log.warn("cannot write a marker file", { marker, error });
-  }
+  lifecycle.writeMarker(dataDirectory, marker, text, { disk: new NodeDisk(), log });
 }
 
-/** A failure is a warning: the next start believes the marker. */
+/** As lifecycle's, on the machine's disk. */
 export function removeMarker(dataDirectory: string, marker: Marker, log: Log): void {
-  try {
-    rmSync(markerPath(dataDirectory, marker), { force: true });
-  } catch (error) {
-    log.warn("cannot remove a marker file", { marker, error });
-  }
+  lifecycle.removeMarker(dataDirectory, marker, { disk: new NodeDisk(), log });
 }
 
 /** The staged directory that waits in the directory; null if none does. */

@@ -3,10 +3,10 @@
  * cluster that has replaced its own says so when it rejects a stream (lineage.ts).
  * If its database is damaged, it also asks the others whether one of them could give it a whole one (mending.ts).
  */
-import type { Interruption } from "@quorate/lifecycle";
+import { type Interruption, RepairMonitor } from "@quorate/lifecycle";
 import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/roster";
 import { LineageInquiry } from "@quorate/lifecycle/disaster-recovery/lineage";
-import { type Member, mayStopToMend } from "@quorate/member";
+import type { Member } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/world";
@@ -25,52 +25,31 @@ interface RecoveryWatchOptions {
   readonly replaced: (interruption: Interruption) => void;
 }
 
-/** What a member that is connected has said when it was asked for its database. */
-interface Answer {
-  readonly id: bigint;
-  readonly offer: Awaited<ReturnType<PeerClient["databaseOffer"]>>;
-}
-
 export class RecoveryWatch {
-  /** The member is not stopped for mending before this monotonic time. */
-  mendsFromMs = 0;
+  readonly repairs: RepairMonitor;
   readonly #options: RecoveryWatchOptions;
   readonly #inquiry: LineageInquiry;
   #writtenRoster = "";
-  #isSeeking = false;
 
   constructor(options: RecoveryWatchOptions) {
     this.#options = options;
     this.#inquiry = new LineageInquiry(options);
+    const { member, client, replaced } = options;
+    const versions = { serverVersion: VERSIONS.etcd, minClusterVersion: VERSIONS.minCluster };
+    const local = { memberId: member.id, clusterId: member.state.membership.clusterId, ...versions, peerUrls: [] };
+    this.repairs = new RepairMonitor({
+      member,
+      askForOffer: ({ peerUrls }, leastIndex) => client.databaseOffer(peerUrls, local, leastIndex),
+      offered: () => replaced({ kind: "repairOffered" }),
+    });
   }
 
   start(intervals: Intervals): void {
     intervals.every(LOOK_EVERY_MS, () => {
       this.keepRoster();
       this.#lookForSuccessor();
-      void this.#seekDatabase();
+      void this.repairs.check();
     });
-  }
-
-  async #seekDatabase(): Promise<void> {
-    const { member, client, replaced } = this.#options;
-    const { damage, membership, backend } = member.state;
-    if (damage.text === null || this.#isSeeking || member.options.clock.monotonicMs() < this.mendsFromMs) return;
-    this.#isSeeking = true;
-    const versions = { serverVersion: VERSIONS.etcd, minClusterVersion: VERSIONS.minCluster };
-    const local = { memberId: member.id, clusterId: membership.clusterId, ...versions, peerUrls: [] };
-    const others = membership.members().filter(({ id }) => id !== member.id);
-    const answers: Answer[] = [];
-    await Promise.all(
-      others.map(async ({ id, peerUrls }) => {
-        answers.push({ id, offer: await client.databaseOffer(peerUrls, local, backend.flushedIndex) });
-        const connected = answers.filter((each) => member.network.activeSinceMs(each.id) !== null);
-        const voters = membership.voters().map((each) => each.id);
-        // The leader's snapshot may have replaced the database meanwhile.
-        if (damage.text !== null && mayStopToMend(member.id, voters, connected)) replaced({ kind: "repairOffered" });
-      }),
-    );
-    this.#isSeeking = false;
   }
 
   /** See {@link LineageInquiry.rejectedBy}. */

@@ -7,10 +7,9 @@
  *
  * An opened server can be stopped at any time, even while it waits for a quorum.
  */
-import type { Interruption, ResyncCause } from "@quorate/lifecycle";
-import { checkBeforeServing, MemberHalted, ObserverDiverged } from "@quorate/member";
+import { type Interruption, interruptionOf, type ResyncCause } from "@quorate/lifecycle";
+import { checkBeforeServing } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
-import { EntriesForgotten, HistoryDiverged } from "@quorate/raft";
 import { Intervals } from "@quorate/world";
 import type { Mover } from "../address/mover.ts";
 import type { Config } from "../config/config.ts";
@@ -89,7 +88,7 @@ export class RunningServer {
 
   /** Keeps the member from being stopped for a repair during this time. */
   delayRepair(delayMs: number): void {
-    this.#watch.mendsFromMs = this.#opened.world.clock.monotonicMs() + delayMs;
+    this.#watch.repairs.backOff(delayMs);
   }
 
   /** Where the other members reach this one. Empty for an observer that is no learner. */
@@ -234,25 +233,17 @@ export class RunningServer {
   }
 
   #failed(error: Error): void {
-    if (error instanceof ObserverDiverged) return this.#obsolete("diverged", error.message);
-    if (error instanceof MemberHalted && this.#opened.member.upstream !== null)
-      return this.#obsolete("damaged", error.message);
-    if (error instanceof MemberHalted) {
-      // Its state may hold a part of an entry, which no client must read.
+    const interruption = interruptionOf(error, this.#opened.member.upstream !== null);
+    if (interruption !== null) {
+      // Its state may hold a part of an entry, or another history, which no client must read.
       this.#opened.listeners.abandon();
-      return this.#interrupt({ kind: "halted", error });
-    }
-    if (error instanceof HistoryDiverged) {
-      this.#opened.listeners.abandon();
-      this.#watch.keepRoster();
-      return this.#interrupt({ kind: "diverged", text: error.message });
-    }
-    if (error instanceof EntriesForgotten) {
-      this.#opened.listeners.abandon();
-      this.#opened.log.warn(
-        "the leader counts on entries that this member has acknowledged and no longer has, as after a revert of its VM or disk; it stops taking part",
-      );
-      return this.#interrupt({ kind: "rolledBack" });
+      if (interruption.kind === "diverged") this.#watch.keepRoster();
+      if (interruption.kind === "rolledBack") {
+        this.#opened.log.warn(
+          "the leader counts on entries that this member has acknowledged and no longer has, as after a revert of its VM or disk; it stops taking part",
+        );
+      }
+      return this.#interrupt(interruption);
     }
     this.#failedStart(error);
     this.onFailure(error);

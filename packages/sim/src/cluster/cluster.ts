@@ -2,6 +2,7 @@
  * One simulated cluster: its machines, the network between them, and the way in for clients. Actors and oracles are built from it,
  * and learn what happens in it through hooks.
  */
+import type { Exit } from "@quorate/lifecycle";
 import { type Bootstrap, identityOf, type MemberParts, type ProcessWorld } from "@quorate/member/testing";
 import { type NodeId, Role, roleName } from "@quorate/raft";
 import { Calls } from "../clients/calls.ts";
@@ -11,10 +12,12 @@ import { Ledger } from "../oracles/ledger.ts";
 import { RaftInvariants } from "../oracles/raft-invariants.ts";
 import type { World } from "../world/world.ts";
 import type { ClusterHooks, ClusterView, Listeners } from "./hooks.ts";
+import { SimHost } from "./host.ts";
 import { simLeaderLink } from "./leader-link.ts";
 import { SimLines } from "./lines.ts";
 import { SimNetwork } from "./network.ts";
-import { peerUrlOf, SimNode, type SimNodeOwner } from "./node.ts";
+import { type NodeHost, peerUrlOf, SimNode, type SimNodeOwner } from "./node.ts";
+import { SimRepairs } from "./repairs.ts";
 import { ServiceManager } from "./service-manager.ts";
 
 export class Cluster implements ClusterView, SimNodeOwner {
@@ -31,6 +34,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   readonly calls: Calls;
   readonly operator: Operator;
   readonly ledger: Ledger = new Ledger();
+  readonly repairs: SimRepairs = new SimRepairs(this);
 
   /** `founders` are the identities of the first members by their names. Default: those of a new cluster, as the scenario has it. */
   constructor(world: World, founders: ReadonlyMap<string, Bootstrap> = foundersOf(world.scenario.memberCount)) {
@@ -155,8 +159,16 @@ export class Cluster implements ClusterView, SimNodeOwner {
     this.durability.opened(parts);
   }
 
-  openFailed(node: SimNode, error: unknown): void {
-    this.serviceManager.failed(node, "members start over what they stored", error);
+  hostOf(node: SimNode): NodeHost {
+    return new SimHost(node, this, this.repairs);
+  }
+
+  failed(node: SimNode, rule: string, error: unknown): void {
+    this.serviceManager.judge(node, rule, error);
+  }
+
+  exited(node: SimNode, exit: Exit): void {
+    this.serviceManager.exited(node, exit);
   }
 
   started(node: SimNode): void {
@@ -169,8 +181,8 @@ export class Cluster implements ClusterView, SimNodeOwner {
   }
 
   ran(node: SimNode): void {
-    // The service manager may end the process.
-    for (const listener of this.on.ran) if (!node.process.isEnded) listener(node);
+    // A member that has failed may hold a part of an entry, so no later hook looks at it.
+    for (const listener of this.on.ran) if (!node.process.isEnded && !node.host.isInterrupted) listener(node);
   }
 
   ended(node: SimNode): void {
@@ -195,12 +207,15 @@ export function besideCluster(
   told: Partial<SimNodeOwner>,
 ): SimNode {
   const ignore = (): void => {};
-  const deaf = { opening: ignore, opened: ignore, openFailed: ignore, started: ignore, ran: ignore, ended: ignore };
-  return new SimNode(
-    { world: cluster.world, linksOf: (node) => cluster.linksOf(node), ...deaf, ...told },
-    name,
-    identity,
-  );
+  const owner: SimNodeOwner = {
+    world: cluster.world,
+    hostOf: (node) => new SimHost(node, owner, cluster.repairs),
+    linksOf: (node) => cluster.linksOf(node),
+    ...{ opening: ignore, opened: ignore, failed: ignore, started: ignore, ran: ignore, ended: ignore },
+    exited: (node) => node.kill(),
+    ...told,
+  };
+  return new SimNode(owner, name, identity);
 }
 
 /** The members m1, m2 and so on of a new cluster with this --initial-cluster-token. */

@@ -2,8 +2,13 @@
  * One member and its machine, which lasts over all the times that the member's process ends and starts again.
  *
  *   down ──start──▶ opening ──opened──▶ up ──stop──▶ stopping ──▶ down        any ──crash, kill, failure──▶ down
- *                                                                             any ──retire──▶ retired, for good
+ *                      ▲                                 │                    any ──retire──▶ retired, for good
+ *                      └──── closed by its supervisor ───┘
+ *
+ * The product's supervisor decides what happens between a start and the exit (host.ts).
  */
+import type { Exit, Interruption } from "@quorate/lifecycle";
+import type { DatabaseOffer } from "@quorate/member";
 import {
   type Bootstrap,
   MEMBER_DIRECTORY,
@@ -27,14 +32,38 @@ export const CHECKPOINT_PATH: string = `${MEMBER_DIRECTORY}/index`;
 /** The time that the server gives a leader to hand over before it stops. */
 const HAND_OVER_MS = 1000;
 
+/** What carries out the actions of one process's supervisor (host.ts). */
+export interface NodeHost {
+  /** The supervisor has been told of an interruption, and has not acted on it yet. */
+  readonly isInterrupted: boolean;
+  run(): void;
+  /** As Supervisor.stop. */
+  stop(): void;
+  /** Call after each event of the member. Tells the supervisor if the member has failed or was removed. */
+  poll(): void;
+  /** False if the member is not serving, so that nothing follows. */
+  interrupt(interruption: Interruption): boolean;
+}
+
+/** How a node gets the database of another member. */
+export interface Repairs {
+  offer(node: SimNode, from: bigint, leastIndex: number): Promise<DatabaseOffer>;
+  /** Resolves with whether the database was replaced. With `fetch` null it only takes the steps that a crash has left. */
+  repair(node: SimNode, fetch: { readonly canRun: boolean } | null): Promise<boolean>;
+}
+
 export interface SimNodeOwner {
   readonly world: World;
+  hostOf(node: SimNode): NodeHost;
   /** How the node's present process reaches the other members. */
   linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward" | "survivors">;
   opening(node: SimNode): void;
   /** The parts are open and nothing has been done with them. */
   opened(node: SimNode, parts: MemberParts): void;
-  openFailed(node: SimNode, error: unknown): void;
+  /** The member, or an action of its supervisor, has failed. Throws if that breaks the `rule`; otherwise the supervisor goes on. */
+  failed(node: SimNode, rule: string, error: unknown): void;
+  /** The supervisor wants the process to exit. */
+  exited(node: SimNode, exit: Exit): void;
   started(node: SimNode): void;
   ran(node: SimNode): void;
   ended(node: SimNode): void;
@@ -56,8 +85,10 @@ export class SimNode {
   serverVersion: string = VERSIONS.etcd;
   /** Finds out who the member is while its log has no entries; null: the machine knows that by itself. */
   discover: NonNullable<ProcessWorld["discover"]> | null = null;
-  /** A hook for `opening` sets this to have the process do something before it opens the member. */
-  prepare: (() => Promise<void>) | null = null;
+  /** Called when the supervisor wants the closed member to become this member of a new cluster; null: no other cluster exists. */
+  follow: ((memberId: bigint) => void) | null = null;
+  /** Of the latest start. */
+  host: NodeHost;
   readonly #owner: SimNodeOwner;
   readonly #identity: Bootstrap;
 
@@ -84,6 +115,7 @@ export class SimNode {
       defer: (run) => this.process.diskDone(run),
     });
     this.calls = new DiskCalls(this.machine, owner.world);
+    this.host = owner.hostOf(this);
   }
 
   get disk(): SimulatedMachine["disk"] {
@@ -100,6 +132,18 @@ export class SimNode {
   }
 
   start(): void {
+    this.host = this.#owner.hostOf(this);
+    this.#begin();
+    this.host.run();
+  }
+
+  /** Drops the member's timers, connections and open files, as closing it does. The supervisor goes on, with another SimProcess. */
+  release(): void {
+    this.kill();
+    this.#begin();
+  }
+
+  #begin(): void {
     const owner = this.#owner;
     const process = this.#newProcess();
     this.state = "opening";
@@ -111,10 +155,6 @@ export class SimNode {
     }
     owner.opening(this);
     owner.world.time.wantMicrotasks();
-    this.#open(process).catch((error: unknown) => {
-      if (process.isEnded || owner.world.verdict.violation !== null) return;
-      process.deliver(() => owner.openFailed(this, error));
-    });
   }
 
   /** Power fails. */
@@ -131,12 +171,17 @@ export class SimNode {
 
   /** Stops the member cleanly. `done` is called when the process has ended by that, and never if something else ends it first. */
   stop(done: (error: Error | null) => void): void {
+    this.host.stop();
+    this.close((error) => {
+      this.kill();
+      done(error);
+    });
+  }
+
+  /** Has the member hand over and put its files in order. `done` is called in an event of the process. */
+  close(done: (error: Error | null) => void): void {
     const { process } = this;
-    const stopped = (error: Error | null): void =>
-      process.deliver(() => {
-        this.kill();
-        done(error);
-      });
+    const stopped = (error: Error | null): void => process.deliver(() => done(error));
     this.state = "stopping";
     process.deliver(() => {
       this.member.prepareStop(HAND_OVER_MS, () => process.deliver(() => this.member.stop(stopped)));
@@ -149,17 +194,16 @@ export class SimNode {
     this.state = "retired";
   }
 
-  async #open(process: SimProcess): Promise<void> {
+  /** Opens the member, and starts it in the next event. `memberOwner` hears of corruption. Rejects if the start is refused. */
+  async open(memberOwner: NonNullable<ProcessWorld["owner"]>): Promise<void> {
     const owner = this.#owner;
-    const { prepare } = this;
-    this.prepare = null;
-    if (prepare !== null) await prepare();
-    if (process.isEnded) return;
+    const { process } = this;
     const member = await this.machine.openOver({
       clock: process,
       timers: process,
       schedule: (complete) => process.storageDone(complete),
       ...owner.linksOf(this),
+      owner: memberOwner,
       identity: this.#identity,
       ...(this.discover === null ? {} : { discover: this.discover }),
       memberOptions: {

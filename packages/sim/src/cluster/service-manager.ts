@@ -2,6 +2,7 @@
  * Does for all machines what a service manager does: it starts a member again some time after its process has ended. It is also the
  * oracle that a member ends by itself only if it was removed, or if a fault has given it a reason.
  */
+import type { Exit } from "@quorate/lifecycle";
 import type { Actor } from "../actor.ts";
 import type { ClusterView } from "./hooks.ts";
 import type { SimNode } from "./node.ts";
@@ -10,6 +11,8 @@ import type { SimProcess } from "./process.ts";
 export class ServiceManager implements Actor {
   readonly #cluster: ClusterView;
   readonly #excused = new WeakMap<SimProcess, (error: unknown) => boolean>();
+  /** Errors that have been excused. A supervisor may exit with one after it has tried a remedy. */
+  readonly #accepted = new Set<unknown>();
 
   constructor(cluster: ClusterView) {
     this.#cluster = cluster;
@@ -31,7 +34,7 @@ export class ServiceManager implements Actor {
     this.#cluster.world.trace.line(node.name, () => "IS STOPPED");
     const { process } = node;
     node.stop((error) => {
-      if (error !== null) this.#judge(node, process, "members stop cleanly", error);
+      if (error !== null) this.judge(node, "members stop cleanly", error, process);
       else stopped?.();
       this.startLater(node, downMs);
     });
@@ -60,19 +63,22 @@ export class ServiceManager implements Actor {
   }
 
   ran(node: SimNode): void {
-    const { isRemoved, failure } = node.machine;
-    if (isRemoved) {
-      this.#cluster.world.trace.line(node.name, () => "ENDS, having been removed");
-      node.kill();
-    } else if (failure !== null) {
-      this.failed(node, "members do not fail by themselves", failure);
-    }
+    node.host.poll();
+  }
+
+  /** Throws a Violation if the supervisor exits with an error that is not excused. */
+  exited(node: SimNode, exit: Exit): void {
+    if ("error" in exit) return this.#failed(node, "members start over what they stored", exit.error);
+    const { isRemoved } = node.machine;
+    this.#cluster.world.trace.line(node.name, () => `ENDS, having been ${isRemoved ? "removed" : exit.kind}`);
+    node.kill();
+    if (!isRemoved) this.startLater(node, 0);
   }
 
   /** The node's process has failed, or could not open its member. Throws a Violation unless that is excused. */
-  failed(node: SimNode, rule: string, error: unknown): void {
+  #failed(node: SimNode, rule: string, error: unknown): void {
     const { trace, chance, scenario } = this.#cluster.world;
-    this.#judge(node, node.process, rule, error);
+    this.judge(node, rule, error);
     trace.line(node.name, () => `ENDS: ${error}`);
     node.kill();
     this.startLater(node, chance.dice("supervisor").between(0.1, 3) * scenario.electionMs);
@@ -82,11 +88,13 @@ export class ServiceManager implements Actor {
   uncaught(error: unknown): void {
     const node = this.#cluster.machines.find(({ process }) => process === this.#cluster.world.time.process);
     if (node === undefined || this.#excused.get(node.process)?.(error) !== true) throw error;
-    this.failed(node, "nothing is thrown", error);
+    this.#failed(node, "nothing is thrown", error);
   }
 
-  #judge(node: SimNode, process: SimProcess, rule: string, error: unknown): void {
-    if (this.#excused.get(process)?.(error) === true) return;
+  /** Throws a Violation unless the error is excused. */
+  judge(node: SimNode, rule: string, error: unknown, process: SimProcess = node.process): void {
+    if (this.#accepted.has(error) || this.#excused.get(process)?.(error) === true)
+      return void this.#accepted.add(error);
     throw this.#cluster.world.verdict.broken("no-failure", rule, `${node.name}: ${error}`, { cause: error });
   }
 

@@ -1,6 +1,6 @@
 /**
  * Bytes change on a disk, under a running member or a stopped one. A cluster promises to outlive that on a minority, so a member is
- * written off first. A damaged database is mended (cluster/mender.ts), and a member with a damaged log is replaced. Files that are not
+ * written off first. A damaged database is repaired (cluster/repairs.ts), and a member with a damaged log is replaced. Files that are not
  * what a start expects are here too.
  */
 import { CompareResult, CompareTarget } from "@quorate/api";

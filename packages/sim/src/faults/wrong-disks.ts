@@ -42,7 +42,7 @@ export const WRONG_DISK_FAULTS: readonly Fault[] = [
       world.trace.line(victim.name, () => "STARTS WITHOUT ITS DISK");
       const identity: Bootstrap = { kind: "join", memberId: victim.id, clusterId: 0n, members: [], token: "" };
       const blank = besideCluster(cluster, victim.name, identity, {
-        openFailed: (_node, error) => {
+        failed: (_node, _rule, error) => {
           if (!isRefusedStart(error)) throw error;
           world.trace.line(victim.name, () => `ENDS: ${error}`);
         },
@@ -118,9 +118,9 @@ class OldCopy {
     if (node !== this.#node) return;
     this.#cluster.serviceManager.excuse(node, (error) => {
       this.#isFoundOut ||= error instanceof EntriesForgotten;
-      // The server leaves a mark then, with which it does not start again.
       if (this.#isFoundOut) this.#cluster.world.time.after(0, () => this.#cluster.operator.replace(node));
-      return error instanceof EntriesForgotten;
+      // No cluster expects a new member at its address, so its supervisor exits.
+      return error instanceof EntriesForgotten || (this.#isFoundOut && `${error}`.includes("as an old copy does"));
     });
   }
 
@@ -181,7 +181,7 @@ function startStranger({ cluster, victim, lastsMs, undoLater }: Strike): void {
     throw world.verdict.broken("one-cluster", rule, `the stranger at ${victim.name}: ${problem}`);
   };
   const stranger = besideCluster(cluster, `${victim.name}x`, identity, {
-    openFailed: (_node, error) => judge(error),
+    failed: (_node, _rule, error) => judge(error),
     ran: ({ machine, raft }) =>
       judge(machine.failure ?? ([NO_NODE, victim.id].includes(raft.lead) ? null : "it follows")),
   });

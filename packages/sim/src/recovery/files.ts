@@ -1,5 +1,7 @@
 /** What an operator or a tool does with whole files and directories, on simulated disks. */
+import type { Files } from "@quorate/lifecycle";
 import type { SimDisk } from "@quorate/wal/testing";
+import { silentLog } from "@quorate/world";
 
 /** Copies durably, into a directory that exists. */
 export function copyDirectory(from: SimDisk, fromPath: string, to: SimDisk, toPath: string): void {
@@ -40,4 +42,18 @@ export function removeAll(disk: SimDisk, path: string): void {
   if (!disk.exists(path)) return;
   if (isDirectory(disk, path)) for (const name of disk.readDirectory(path)) removeAll(disk, `${path}/${name}`);
   disk.remove(path);
+}
+
+/** For staging, adopting and quarantining. Its clock only gives each quarantine directory another name. */
+export function filesOn(disk: SimDisk): Files {
+  let nowMs = 0;
+  return {
+    disk,
+    clock: { monotonicMs: () => nowMs, wallMs: () => ++nowMs },
+    log: silentLog,
+    makeDurably: (directory) => makeDurably(disk, directory),
+    removeAll: (directory) => removeAll(disk, directory),
+    copyFile: (from, to) => writeFile(disk, to, disk.contents(from)),
+    isLockName: () => false,
+  };
 }

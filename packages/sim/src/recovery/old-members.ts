@@ -1,9 +1,9 @@
 /**
  * The members of a cluster that a rescue has replaced. The lost ones come back, and may be a majority. Each asks and is answered by the
- * server's own code (disaster-recovery/lineage.ts); this file does what the running server does around that, and carries the questions.
+ * server's own code (disaster-recovery/lineage.ts); this file carries the questions, and its supervisor acts on the answer.
  *
  *   starts ─▶ ready ─▶ asks once more ─▶ open to clients          told at any time ─┬─ it is expected ─▶ starts in the new cluster
- *      └─ asks twice a second                                                       └─ it is not ──────▶ ends for good
+ *      └─ asks twice a second                                                       └─ it is not ──────▶ exits, and is not opened again
  *
  * The oracle: a member that comes back takes no write, and ends, unless it does not know the address of the new cluster's first member,
  * or that one was down or too slow when it was asked. The product promises no more (docs/decisions/0011-recovery-makes-a-new-cluster.md).
@@ -43,6 +43,8 @@ export class OldMembers implements Actor {
   readonly #first: SimNode;
   readonly #away: Set<SimNode>;
   readonly #running = new Map<SimNode, Running>();
+  /** Those that have heard that the new cluster goes on without them. */
+  readonly #superseded = new Set<SimNode>();
 
   constructor({ old, next, first, lost }: Rescued) {
     this.#old = old;
@@ -55,7 +57,24 @@ export class OldMembers implements Actor {
     next.world.every("returns", 2 * next.world.scenario.electionMs, (dice) => this.#comeBack(dice));
   }
 
+  /** The service manager starts a superseded member once more, and then the operator scraps its machine. */
+  opening(node: SimNode): void {
+    if (!this.#superseded.has(node)) return;
+    const { world } = this.#next;
+    this.#old.serviceManager.excuse(node, (error) => {
+      world.count("oldMembersRefused");
+      world.time.after(0, () => node.retire());
+      return `${error}`.includes("goes on without this member");
+    });
+  }
+
   started(node: SimNode): void {
+    if (this.#superseded.has(node))
+      throw this.#next.world.verdict.broken(
+        "one-cluster",
+        "a superseded member is not opened again",
+        `${node.name} is`,
+      );
     this.#watch(node);
   }
 
@@ -97,6 +116,7 @@ export class OldMembers implements Actor {
       client: { supersession: (urls, clusterId, _id, limitMs) => this.#ask(node, urls, clusterId, limitMs) },
       replaced: (news) => process.deliver(() => this.#replaced(node, news)),
     });
+    node.follow = (memberId) => this.#follow(node, idText(memberId));
     const running = { inquiry, isReady: false, isExcused: false };
     this.#running.set(node, running);
     const tick = (): void => {
@@ -138,6 +158,7 @@ export class OldMembers implements Actor {
 
   #openToClients(node: SimNode, running: Running): void {
     const { world } = this.#next;
+    if (node.state !== "up") return;
     if (running.isExcused || !knows(node, this.#first)) return world.count("oldMembersUnwarned");
     world.trace.line(node.name, () => "of the old cluster opens to clients");
     probe(this.#old, node, (isTaken) => {
@@ -147,20 +168,25 @@ export class OldMembers implements Actor {
     });
   }
 
-  #replaced(node: SimNode, { memberId }: Superseded): void {
+  #replaced(node: SimNode, news: Superseded): void {
+    if (!node.host.interrupt(news) || news.memberId !== null) return;
+    const { world } = this.#next;
+    this.#superseded.add(node);
+    world.trace.line(node.name, () => "of the old cluster hears that the new one goes on without it");
+    world.count("oldMembersEnded");
+  }
+
+  /** The machine is another SimNode in the new cluster, whose empty disk stands for the staged directory. */
+  #follow(node: SimNode, memberId: string): void {
     const { world, nodes, operator } = this.#next;
     node.retire();
-    if (memberId === null) {
-      world.trace.line(node.name, () => "of the old cluster hears of the new one, and ENDS");
-      return world.count("oldMembersEnded");
-    }
     const successor = nodes.find(({ id }) => idText(id) === memberId);
     if (successor?.name !== node.name || successor.state !== "retired") {
       const rule = "a place in the new cluster is given once, to the member that was taken along";
       throw world.verdict.broken("one-cluster", rule, `${node.name} is given ${memberId}`);
     }
     // The operator may have given up on it meanwhile.
-    if (operator.history.member(successor.id) === undefined) return;
+    if (operator.history.member(successor.id) === undefined || world.phase === "stopped") return;
     world.trace.line(node.name, () => "hears of the new cluster, and STARTS as a member of it");
     world.count("oldMembersFollowed");
     successor.start();

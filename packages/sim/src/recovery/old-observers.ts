@@ -1,6 +1,7 @@
 /**
  * Observers that have outlived their cluster, and meet a new one with the same id. The new history may lead through their logs or not.
- * Either way they must not mix the two: each goes on with exactly the new cluster's keys, or ends by ObserverDiverged.
+ * Either way they must not mix the two: each goes on with exactly the new cluster's keys, or fails with ObserverDiverged. Then its supervisor
+ * resyncs it, and it has to serve the new cluster all the same.
  *
  * Their logs may hold what the new cluster never had, so they stand beside it, and no other oracle or client hears of them.
  */
@@ -18,7 +19,7 @@ const RETURN_TIMEOUTS = [0, 2, 10];
 
 export class OldObservers implements Actor {
   readonly #next: Cluster;
-  /** Those that have neither been let in nor turned away yet. */
+  /** Those that do not serve the new cluster yet. */
   readonly #undecided = new Set<SimNode>();
   readonly #nodes: SimNode[] = [];
 
@@ -41,10 +42,10 @@ export class OldObservers implements Actor {
   }
 
   awaitedToServe(): Awaited | null {
-    const waiting = [...this.#undecided].find((node) => !this.#next.lines.isStranded(node));
+    const waiting = [...this.#undecided].find((node) => node.state !== "up" || !this.#next.lines.isStranded(node));
     if (waiting === undefined) return null;
     const detail = `${waiting.name} with ${waiting.raft.lastIndex} entries; ${this.#next.describe()}`;
-    return { oracle: "observers", rule: "an observer of an earlier cluster serves the new one, or ends", detail };
+    return { oracle: "observers", rule: "an observer of an earlier cluster serves the new one", detail };
   }
 
   awaitedToRest(): null {
@@ -67,20 +68,31 @@ export class OldObservers implements Actor {
     if (first.member.state.membership.clusterId !== clusterId) return;
     let oldIndex = 0;
     let judgedIndex = 0;
+    let hasDiverged = false;
     const identity = { kind: "observer", memberId: old.id, clusterId, members: [], token: "" } as const;
     const node = besideCluster(next, `old${old.name}`, identity, {
-      openFailed: (_node, error) => {
-        throw error;
+      failed: (_node, _rule, error) => {
+        if (!(error instanceof ObserverDiverged) || hasDiverged) throw error;
+        hasDiverged = true;
+        world.trace.line(node.name, () => `DIVERGES: ${error}`);
+        world.count("oldObserversDiverged");
+      },
+      exited: (_node, exit) => {
+        const detail = `${node.name}: ${"error" in exit ? exit.error : exit.kind}`;
+        throw world.verdict.broken("observers", "an observer of an earlier cluster does not exit", detail);
       },
       started: () => {
-        oldIndex = node.raft.lastIndex;
+        // A resynced observer may apply entries from before the new cluster's ledger begins, so it is judged once it is ready.
+        oldIndex = hasDiverged ? Number.POSITIVE_INFINITY : node.raft.lastIndex;
+        judgedIndex = 0;
         this.#undecided.add(node);
-        world.trace.line(node.name, () => `COMES BACK with ${oldIndex} entries, in term ${node.raft.term}`);
+        world.trace.line(node.name, () => `COMES BACK with ${node.raft.lastIndex} entries, in term ${node.raft.term}`);
       },
       ran: () => {
         const { failure, isReady } = node.machine;
-        if (failure !== null) return this.#failed(node, failure);
-        if (isReady && this.#undecided.delete(node)) world.count("oldObserversLetIn");
+        if (failure !== null) return node.host.poll();
+        if (isReady && this.#undecided.delete(node))
+          world.count(hasDiverged ? "oldObserversResynced" : "oldObserversLetIn");
         const { backend, store } = node.member.state;
         if ((!isReady && backend.appliedIndex <= oldIndex) || backend.appliedIndex === judgedIndex || store.isWriting)
           return;
@@ -91,15 +103,6 @@ export class OldObservers implements Actor {
     this.#nodes.push(node);
     copyDirectory(old.disk, MEMBER_DIRECTORY, node.disk, MEMBER_DIRECTORY);
     node.start();
-  }
-
-  #failed(node: SimNode, failure: Error): void {
-    const { world } = this.#next;
-    if (!(failure instanceof ObserverDiverged)) throw failure;
-    world.trace.line(node.name, () => `ENDS: ${failure}`);
-    world.count("oldObserversDiverged");
-    this.#undecided.delete(node);
-    node.retire();
   }
 
   #judge(node: SimNode): void {

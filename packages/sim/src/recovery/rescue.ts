@@ -69,7 +69,7 @@ export async function rescue(recovery: Recovery, survivors: readonly SimNode[]):
   const source = continueLedger(old, next, copy.file, heldRevision, best);
   await bench.build(contents, bootstrap, first.disk);
   best.retire();
-  takeOver(world, dice, best.disk, first.disk);
+  await takeOver(world, dice, best.disk, first.disk);
   world.count("rescues");
   world.coverage.reach(`a rescue takes ${along.length} along`);
   const beginning = new Beginning(recovery, next, source, contents.bumpRevision);

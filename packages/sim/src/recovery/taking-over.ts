@@ -1,19 +1,18 @@
 /**
- * A rescued member takes the survivor's place in its data directory, by the product's own steps (lifecycle/src/directory/staging.ts), while the power
+ * A rescued member takes the survivor's place in its data directory, by the product's own supervisor and steps (staging.ts), while the power
  * fails or the process is killed between any two calls of the disk. Each time the next start goes on. In some worlds the log has a
  * directory of its own, as with --wal-dir.
  *
  * The oracle: in the end the successor's files are in place, and the survivor's are kept aside, both byte for byte.
  */
 
-import { adopt, type Files, stage, stagedIn } from "@quorate/lifecycle";
+import { adopt, type Files, type Host, type MemberPaths, Supervisor, stage } from "@quorate/lifecycle";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { SimDisk } from "@quorate/wal/testing";
-import { silentLog } from "@quorate/world";
 import { ProcessEnded } from "../cluster/process.ts";
 import type { Dice } from "../world/chance.ts";
 import type { World } from "../world/world.ts";
-import { copyDirectory, makeDurably, removeAll, writeFile } from "./files.ts";
+import { copyDirectory, filesOn, makeDurably } from "./files.ts";
 
 const DATA = "/data";
 const LOG = `${MEMBER_DIRECTORY}/wal`;
@@ -21,7 +20,7 @@ const BUILT = `${DATA}/recovering/member`;
 const ATTEMPTS_CUT = 8;
 
 /** `survivor` and `successor` have the two members in their member directories. They are only read. */
-export function takeOver(world: World, dice: Dice, survivor: SimDisk, successor: SimDisk): void {
+export async function takeOver(world: World, dice: Dice, survivor: SimDisk, successor: SimDisk): Promise<void> {
   const disk = new SimDisk({ random: dice });
   const walDirectory = dice.pick([LOG, "/log"]);
   makeDurably(disk, MEMBER_DIRECTORY);
@@ -35,19 +34,16 @@ export function takeOver(world: World, dice: Dice, survivor: SimDisk, successor:
 
   const files = filesOn(disk);
   let isOffered = false;
-  const goOn = (): void => {
+  const goOn = async (): Promise<void> => {
     // The operator calls the command again until it has said that it is done.
     if (!isOffered && disk.exists(BUILT)) {
       stage(BUILT, DATA, "rescued", files);
       isOffered = true;
     }
-    const kind = stagedIn(DATA, disk);
-    // Every start does this, also one that finds no successor.
-    files.makeDurably(MEMBER_DIRECTORY);
-    if (kind !== null) adopt({ dataDirectory: DATA, walDirectory }, kind, files);
+    await startUntilOpen(world, { dataDirectory: DATA, walDirectory }, files);
   };
-  for (let attempt = 0; attempt < ATTEMPTS_CUT; attempt++) cutShort(world, dice, disk, goOn);
-  goOn();
+  for (let attempt = 0; attempt < ATTEMPTS_CUT; attempt++) await cutShort(world, dice, disk, goOn);
+  await goOn();
   disk.crash();
 
   const asides = disk.exists(`${DATA}/aside`) ? disk.readDirectory(`${DATA}/aside`) : [];
@@ -76,8 +72,23 @@ export function takeOver(world: World, dice: Dice, survivor: SimDisk, successor:
   );
 }
 
+/** A start, up to the point at which the member would be opened. */
+async function startUntilOpen({ time }: World, paths: MemberPaths, files: Files): Promise<void> {
+  const perform: Host["perform"] = async (action) => {
+    time.wantMicrotasks();
+    files.makeDurably(MEMBER_DIRECTORY);
+    if (action.kind === "adopt") adopt(paths, action.staged, files);
+    else if (action.kind === "open") supervisor.stop();
+    else throw new Error(`a rescued member is asked to ${action.kind}`);
+    return { kind: "done" };
+  };
+  const supervisor = new Supervisor({ disk: files.disk, paths, perform }, "flags");
+  const exit = await supervisor.run();
+  if ("error" in exit) throw exit.error;
+}
+
 /** Runs `work`, and ends it before one of its calls that change the disk, unless it is done by then. */
-function cutShort(world: World, dice: Dice, disk: SimDisk, work: () => void): void {
+async function cutShort(world: World, dice: Dice, disk: SimDisk, work: () => Promise<void>): Promise<void> {
   let left = dice.below(dice.pick([8, 30]));
   let cut = "";
   disk.onCall = (call, path) => {
@@ -89,24 +100,11 @@ function cutShort(world: World, dice: Dice, disk: SimDisk, work: () => void): vo
     return new ProcessEnded();
   };
   try {
-    work();
+    await work();
   } catch (error) {
     if (cut === "") throw error;
     world.trace.line("op", () => `the rescued member is put in place, and ENDS before ${cut}`);
     world.count("takeOversCut");
   }
   disk.onCall = null;
-}
-
-function filesOn(disk: SimDisk): Files {
-  let nowMs = 0;
-  return {
-    disk,
-    clock: { monotonicMs: () => nowMs, wallMs: () => ++nowMs },
-    log: silentLog,
-    makeDurably: (directory) => makeDurably(disk, directory),
-    removeAll: (directory) => removeAll(disk, directory),
-    copyFile: (from, to) => writeFile(disk, to, disk.contents(from)),
-    isLockName: () => false,
-  };
 }

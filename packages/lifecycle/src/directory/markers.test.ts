@@ -1,0 +1,35 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SimDisk } from "@quorate/wal/testing";
+import { silentLog } from "@quorate/world";
+import { readMarker, removeMarker, writeMarker } from "./markers.ts";
+
+function dataDirectory(): SimDisk {
+  const disk = new SimDisk({ random: { below: () => 0 } });
+  for (const path of ["/data", "/data/member"]) disk.makeDirectory(path);
+  for (const path of ["/", "/data"]) disk.syncDirectory(path);
+  return disk;
+}
+
+test("a marker outlasts a power failure, and can be removed twice", () => {
+  const disk = dataDirectory();
+  const world = { disk, log: silentLog };
+  writeMarker("/data", "superseded", "restored by Zoë", world);
+  disk.crash();
+  assert.equal(readMarker("/data", "superseded", disk), "restored by Zoë");
+  removeMarker("/data", "superseded", world);
+  removeMarker("/data", "superseded", world);
+  assert.equal(readMarker("/data", "superseded", disk), null);
+});
+
+test("a failed write keeps the earlier text, and does not hinder the next write", () => {
+  const disk = dataDirectory();
+  const world = { disk, log: silentLog };
+  writeMarker("/data", "corrupt", "first", world);
+  disk.onCall = (call) => (call === "rename" ? new Error("EIO") : null);
+  writeMarker("/data", "corrupt", "second, and longer", world);
+  assert.equal(readMarker("/data", "corrupt", disk), "first");
+  disk.onCall = null;
+  writeMarker("/data", "corrupt", "", world);
+  assert.equal(readMarker("/data", "corrupt", disk), "");
+});

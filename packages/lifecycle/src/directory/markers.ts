@@ -1,0 +1,55 @@
+/** Writes, reads and removes the marker files of layout.ts, on a real disk or a simulated one. */
+import type { World } from "@quorate/member";
+import { type Disk, throwIfBroken } from "@quorate/world";
+import { type Marker, markerPath } from "./layout.ts";
+
+type MarkerWorld = Pick<World, "disk" | "log">;
+
+/** A marker's text is a few sentences. */
+const MARKER_BYTES_MAX = 4096;
+
+/** Atomically and durably. A failure is a warning, because the member is about to exit anyway, or finds the fact out again. */
+export function writeMarker(dataDirectory: string, marker: Marker, text: string, { disk, log }: MarkerWorld): void {
+  const path = markerPath(dataDirectory, marker);
+  const temporary = `${path}.new`;
+  try {
+    if (disk.exists(temporary)) disk.remove(temporary);
+    const file = disk.open(temporary, "create");
+    try {
+      const bytes = new TextEncoder().encode(text);
+      file.write(bytes, 0, bytes.length, 0);
+      file.sync();
+    } finally {
+      file.close();
+    }
+    disk.rename(temporary, path);
+    disk.syncDirectory(`${dataDirectory}/member`);
+  } catch (error) {
+    throwIfBroken(error);
+    log.warn("cannot write a marker file", { marker, error });
+  }
+}
+
+/** The marker's text; null if there is no marker. Throws the system's error. */
+export function readMarker(dataDirectory: string, marker: Marker, disk: Disk): string | null {
+  const path = markerPath(dataDirectory, marker);
+  if (!disk.exists(path)) return null;
+  const file = disk.open(path, "read");
+  try {
+    const bytes = new Uint8Array(MARKER_BYTES_MAX);
+    return new TextDecoder().decode(bytes.subarray(0, file.read(bytes, bytes.length, 0)));
+  } finally {
+    file.close();
+  }
+}
+
+/** The marker may be missing. A failure is a warning: the next start believes the marker. */
+export function removeMarker(dataDirectory: string, marker: Marker, { disk, log }: MarkerWorld): void {
+  const path = markerPath(dataDirectory, marker);
+  try {
+    if (disk.exists(path)) disk.remove(path);
+  } catch (error) {
+    throwIfBroken(error);
+    log.warn("cannot remove a marker file", { marker, error });
+  }
+}

@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Member } from "@quorate/member";
+import { RepairMonitor } from "./repair-monitor.ts";
+
+/** Member 1 of three voters, with a corrupt database. The others offer theirs. */
+function scene() {
+  const facts = { nowMs: 0, damage: { text: "corrupt" as string | null }, connected: [2n, 3n], asked: 0, stops: 0 };
+  const voters = () => [{ id: 1n }, { id: 2n }, { id: 3n }];
+  const member = {
+    id: 1n,
+    options: { clock: { monotonicMs: () => facts.nowMs } },
+    network: { activeSinceMs: (id: bigint) => (facts.connected.includes(id) ? 0 : null) },
+    state: { damage: facts.damage, membership: { members: voters, voters }, backend: { flushedIndex: 7 } },
+  } as unknown as Member;
+  const monitor = new RepairMonitor({
+    member,
+    askForOffer: async () => {
+      facts.asked++;
+      return { kind: "offered" };
+    },
+    offered: () => facts.stops++,
+  });
+  return { facts, monitor };
+}
+
+test("a member stops for a repair only after its backoff", async () => {
+  const { facts, monitor } = scene();
+  monitor.backOff(5000);
+  facts.nowMs = 4999;
+  await monitor.check();
+  assert.equal(facts.asked, 0);
+  facts.nowMs = 5000;
+  await monitor.check();
+  assert.equal(facts.stops, 1);
+});
+
+test("a member goes on while the voters that it is connected with are no quorum without it", async () => {
+  const { facts, monitor } = scene();
+  facts.connected = [2n];
+  await monitor.check();
+  assert.deepEqual([facts.asked, facts.stops], [2, 0]);
+});
+
+test("a member asks once at a time, and goes on if its database has been replaced meanwhile", async () => {
+  const { facts, monitor } = scene();
+  const checks = [monitor.check(), monitor.check()];
+  facts.damage.text = null;
+  await Promise.all(checks);
+  assert.deepEqual([facts.asked, facts.stops], [2, 0]);
+});

@@ -1,0 +1,13 @@
+/** Decides which failures of a running member its supervisor can remedy. */
+import { MemberHalted, ObserverDiverged } from "@quorate/member";
+import { EntriesForgotten, HistoryDiverged } from "@quorate/raft";
+import type { Interruption } from "./actions.ts";
+
+/** Null if the process has to exit at once. Otherwise the host cuts off the member's clients, because its state is not the cluster's. */
+export function interruptionOf(error: Error, isObserver: boolean): Interruption | null {
+  if (error instanceof EntriesForgotten) return { kind: "rolledBack" };
+  if (error instanceof HistoryDiverged) return { kind: "diverged", text: error.message };
+  if (error instanceof ObserverDiverged) return { kind: "obsolete", cause: "diverged", why: error.message };
+  if (!(error instanceof MemberHalted)) return null;
+  return isObserver ? { kind: "obsolete", cause: "damaged", why: error.message } : { kind: "halted", error };
+}

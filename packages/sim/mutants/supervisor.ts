@@ -1,0 +1,19 @@
+/** Puts wrong transitions into the state machine that decides what happens to a data directory. */
+import type { KnownFault } from "./mutant.ts";
+
+const STATE_MACHINE = "lifecycle/src/supervisor/state-machine.ts";
+
+export const SUPERVISOR: readonly KnownFault[] = [
+  {
+    id: "supervisor-skips-repair",
+    fault: "A member whose corrupt database cannot be opened exits instead of repairing it.",
+    losesData: false,
+    edits: [{ file: STATE_MACHINE, find: 'isDatabaseDamage(error) && state.remedy === "none"', put: "false" }],
+  },
+  {
+    id: "supervisor-forgets-fencing",
+    fault: "A member that a new cluster has superseded exits without a marker, and is opened again at its next start.",
+    losesData: true,
+    edits: [{ file: STATE_MACHINE, find: "take(state, mark, ...rejoin,", put: "take(state, CLOSE, ...rejoin," }],
+  },
+];

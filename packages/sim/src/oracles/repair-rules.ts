@@ -1,0 +1,82 @@
+/** The oracle that only bit rot is taken for corruption, and that a corrupt database is repaired once all is well. */
+import { isDatabaseDamage, MemberHalted } from "@quorate/member";
+import { StorageDamagedError, StorageFailedError } from "@quorate/mvcc";
+import type { Actor, Awaited } from "../actor.ts";
+import type { Cluster } from "../cluster/cluster.ts";
+import { hasRottenDatabase, type SimNode } from "../cluster/node.ts";
+
+export class RepairRules implements Actor {
+  readonly #cluster: Cluster;
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    cluster.listen(this);
+  }
+
+  opening(node: SimNode): void {
+    this.#cluster.serviceManager.excuse(node, (error) => this.#endsByRot(node, error));
+  }
+
+  started(node: SimNode): void {
+    const { damage } = node.member.state;
+    // Another hook may have read the database already.
+    if (damage.text !== null) this.#expectRot(node, damage.text);
+    // Where the disk fails while a rotten manifest is replaced, the member reports the damage after the file is gone.
+    let hasRenewed = false;
+    const found = damage.found.bind(damage);
+    damage.found = (error) => {
+      const { world } = this.#cluster;
+      if (damage.text === null) {
+        if (!hasRenewed || !error.path.endsWith("/manifest")) this.#expectRot(node, error.message);
+        world.trace.line(node.name, () => `finds damage: ${error.message}`);
+        world.count("damagesFound");
+        world.coverage.reach("damage is found");
+      }
+      found(error);
+    };
+    const { databases } = node.machine;
+    node.calls.watch((call, path) => {
+      // Apart from its writer, a storage replaces its manifest only when it cannot read it.
+      if (call !== "rename" || path !== `${databases.directoryOf(node.machine.storage)}/manifest.new`) return;
+      if (databases.workAt(path) !== null) return;
+      this.#expectRot(node, "writes its manifest anew");
+      hasRenewed = true;
+      this.#cluster.world.count("manifestsRenewed");
+    });
+  }
+
+  /** Reads the rotten databases through, as an operator's check of hashes does, and waits until they are mended. */
+  awaitedToServe(): Awaited | null {
+    for (const node of this.#cluster.served().filter(hasRottenDatabase)) {
+      try {
+        node.machine.storage.scanRecords(0, 0, { visit: () => true });
+      } catch (error) {
+        if (!(error instanceof StorageDamagedError)) throw error;
+      }
+    }
+    return this.awaitedToRest();
+  }
+
+  awaitedToRest(): Awaited | null {
+    const damaged = this.#cluster.served().find((node) => node.member.state.damage.text !== null);
+    if (damaged === undefined) return null;
+    const detail = `${damaged.name}: ${damaged.member.state.damage.text}`;
+    return { oracle: "liveness", rule: "a damaged database is mended once all is well", detail };
+  }
+
+  #expectRot(node: SimNode, detail: string): void {
+    if (hasRottenDatabase(node)) return;
+    throw this.#cluster.world.verdict.broken("nothing-lost", "only rot damages a database", `${node.name}: ${detail}`);
+  }
+
+  /** Whether the error is one by which a member with rot may fail. */
+  #endsByRot(node: SimNode, error: unknown): boolean {
+    if (!hasRottenDatabase(node)) return false;
+    if (node.state === "opening" ? isDatabaseDamage(error) : error instanceof MemberHalted) {
+      this.#cluster.world.count(node.state === "opening" ? "startsRefusedForRot" : "halts");
+      return true;
+    }
+    // A commit that removes a compacted record has to read it.
+    return error instanceof StorageFailedError && /is damaged/.test(error.message);
+  }
+}
