@@ -117,7 +117,7 @@ export const LOG: readonly KnownFault[] = [
     fault: "A leader whose disk hangs goes on ticking and sending heartbeats.",
     losesData: false,
     edits: [
-      { file: CONSENSUS, find: "if (!this.#appends.isStalled()) {", put: "if (true) {" },
+      { file: CONSENSUS, find: "if (!this.#appends.isStalled() && ", put: "if (" },
       { file: CONSENSUS, find: "!keepsFollowers(message) || !this.#appends.isStalled()", put: "true" },
     ],
   },
