@@ -92,12 +92,15 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 48
       await writer.untilWritten();
       await acknowledged(() => writer.store.put("both", "lost"));
       await acknowledged(() => writer.store.delete("deleted"));
+      await acknowledged(() => writer.store.put("job", "lost"));
       await writer.untilWritten(50);
       await Promise.all([b.kill(), c.kill()]);
       revert();
       await Promise.all([a.serve().untilLogged(READY), c.serve().untilLogged(READY)]);
       await writer.untilWritten();
       await acknowledged(() => writer.store.put("both", "later"));
+      await acknowledged(() => writer.store.put("job", "later"));
+      await acknowledged(() => writer.store.delete("job"));
 
       await b.serve().untilLogged(/holds committed entries that the leader lacks/);
       for (const other of [a, c]) await other.untilLogged(/holds committed entries that this member lacks/);
@@ -118,8 +121,10 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 48
       assert.match(await b.run(`${apply} --yes`), /Applied \d+ changes/);
       await b.untilLogged(VOTES);
       await writer.verify(t);
-      const values = await Promise.all(["both", "deleted"].map(async (key) => (await writer.store.get(key)).value));
-      assert.deepEqual(values, ["later", undefined]);
+      const values = await Promise.all(
+        ["both", "deleted", "job"].map(async (key) => (await writer.store.get(key)).value),
+      );
+      assert.deepEqual(values, ["later", undefined, undefined]);
       assert.deepEqual((await untilWell(a)).voters, addressesOf([a, b, c]));
       assert.equal(readdirSync(join(b.dataDirectory, "aside")).length, 1);
     }));

@@ -29,6 +29,8 @@ test("a write is applied only to a key that the cluster has not changed since th
     [old, lost, none, "conflict"],
     [old, none, later, "conflict"],
     [none, lost, later, "conflict"],
+    [lost, at(6, "lost too"), later, "conflict"],
   ] as const;
-  for (const [base, member, cluster, merge] of table) assert.equal(mergeOf({ base, member, cluster }), merge);
+  for (const [base, member, cluster, merge] of table) assert.equal(mergeOf({ base, member, cluster }, false), merge);
+  assert.equal(mergeOf({ base: none, member: lost, cluster: none }, true), "conflict");
 });

@@ -39,15 +39,18 @@ export interface KeyVersion {
 /** "same": the cluster has what the member has. "conflict": both have changed the key. */
 export type Merge = "put" | "delete" | "same" | "conflict";
 
-/** For a key that the member has changed after the common revision, at which it was `base`. */
-export function mergeOf({
-  base,
-  member,
-  cluster,
-}: Record<"base" | "member" | "cluster", KeyVersion | undefined>): Merge {
+/**
+ * For a key that the member has changed after the common revision, at which it was `base`. `hasClusterDeleted`: the cluster has
+ * deleted the key since then, which the versions do not show if it has also created it since then.
+ */
+export function mergeOf(
+  { base, member, cluster }: Record<"base" | "member" | "cluster", KeyVersion | undefined>,
+  hasClusterDeleted: boolean,
+): Merge {
   if (hasSameContents(member, cluster)) return "same";
-  if (cluster?.modRevision !== base?.modRevision)
-    return member === undefined && base === undefined ? "same" : "conflict";
+  // After the histories have diverged, one revision may name different writes.
+  const isUnchanged = cluster?.modRevision === base?.modRevision && hasSameContents(base, cluster);
+  if (hasClusterDeleted || !isUnchanged) return member === undefined && base === undefined ? "same" : "conflict";
   return member === undefined ? "delete" : "put";
 }
 

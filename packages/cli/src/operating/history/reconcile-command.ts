@@ -123,6 +123,12 @@ async function fillPlan(plan: SortedRows<Merge>, copy: Copy, common: number, pas
   const changed = new Set<string>();
   const nameOf = (key: Uint8Array): string => createHash("sha256").update(key).digest("binary");
   await visitRecords(copy, ({ key, modRevision }) => void (modRevision > common && changed.add(nameOf(key))));
+  const deleted = new Set<string>();
+  const { compactRevision, revision: lastRevision } = await past.extent();
+  const firstRevision = Math.max(common, compactRevision) + 1;
+  for await (const deletions of changesOf(past, { firstRevision, lastRevision, isDeletionsOnly: true })) {
+    for (const name of deletions.map(({ key }) => nameOf(key))) if (changed.has(name)) deleted.add(name);
+  }
   const rows = new SortedRows(byKeyAndRevision);
   try {
     await visitRecords(copy, (record) => void (changed.has(nameOf(record.key)) && rows.add(record, "")));
@@ -133,7 +139,8 @@ async function fillPlan(plan: SortedRows<Merge>, copy: Copy, common: number, pas
     const existing = (row: Row | undefined): Row | undefined => (row?.createRevision === 0 ? undefined : row);
     for await (const batch of past.read(keys, ({ last }) => [{ key: last.key, revision: 0 }])) {
       for (const [{ base, last }, [cluster]] of batch) {
-        const merge = mergeOf({ base: existing(base), member: existing(last), cluster });
+        const versions = { base: existing(base), member: existing(last), cluster };
+        const merge = mergeOf(versions, deleted.has(nameOf(last.key)));
         const row = { ...last, createRevision: cluster?.modRevision ?? 0 };
         if (merge !== "same") plan.add(row, merge, last.createRevision === 0 ? DELETED : 0);
       }
