@@ -8,7 +8,6 @@ export {
   type LastBackup,
 } from "./backups.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
-export { aboutAddresses } from "./findings/addresses.ts";
 export { backupsText } from "./findings/backups.ts";
 export { endsSoon, remainingText, timeText } from "./findings/certificates.ts";
 export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";

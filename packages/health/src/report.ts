@@ -82,8 +82,6 @@ export interface SelfReport {
   readonly writes?: Readonly<Record<"log" | "database", WriteTimes>>;
   readonly electionTimeoutMs?: number;
   readonly greedyClients?: readonly GreedyClient[];
-  /** The peer URLs that it advertises. Absent if it was given none, and in earlier versions. */
-  readonly peerUrls?: readonly string[];
   /** The other members that it has probed. */
   readonly links?: readonly Link[];
   /** Open files and sockets. Absent if there is no limit, or the system does not tell. */

@@ -42,7 +42,6 @@ export type FindingKind =
   | "observer-follows-nobody"
   | "observer-gone"
   | "observer-silent"
-  | "peer-url-differs"
   | "relayed"
   | "round-trip"
   | "silent-endpoint"

@@ -23,14 +23,7 @@ import type { GatheringConfig } from "../config/gathering.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
 import type { Greetings } from "../gathering/greeting.ts";
 import type { Shrinking } from "../gathering/shrinking.ts";
-import {
-  KEY_PATH,
-  LEAVE_PATH,
-  MOVE_PATH,
-  type PeerClient,
-  RECOVERY_LOCK_PATH,
-  RENEW_PATH,
-} from "../peers/peer-client.ts";
+import { KEY_PATH, LEAVE_PATH, type PeerClient, RECOVERY_LOCK_PATH, RENEW_PATH } from "../peers/peer-client.ts";
 import { Authority, isFor, isObservers, randomId } from "./authority.ts";
 import { callerAt } from "./callers.ts";
 import { JoinListener } from "./join-listener.ts";
@@ -98,11 +91,6 @@ export class AuthorityDuties {
       authority.create(world.clock);
       world.log.info("made an authority for this cluster's certificates", { directory: config.directory });
     };
-    if (!hasBegun && config.newPeerUrls.length > 0 && !authority.hasRun && invitation === null) {
-      throw new BootstrapError(
-        `--new-addresses moves a member, and ${dirname(config.directory)} has none: name the member's data directory with --data-dir`,
-      );
-    }
     if (hasBegun) {
       // The same command brings a member back, so an invitation by its own cluster is no mistake.
       if (invitation !== null && !decodeJoinToken(invitation).authority.equals(authority.fingerprint)) {
@@ -297,9 +285,7 @@ export class AuthorityDuties {
 
 /** An observer may have a voter's address, so only the name in its certificate keeps it from the key, and from raft's messages. */
 function isForMembers(target: string): boolean {
-  return (
-    target.startsWith("/raft") || [KEY_PATH, LEAVE_PATH, MOVE_PATH, RECOVERY_LOCK_PATH, RENEW_PATH].includes(target)
-  );
+  return target.startsWith("/raft") || [KEY_PATH, LEAVE_PATH, RECOVERY_LOCK_PATH, RENEW_PATH].includes(target);
 }
 
 function isByObserver(request: IncomingMessage): boolean {

@@ -115,8 +115,7 @@ async function isWaitingRoom(text: string, timers: Timers): Promise<boolean> {
   return own?.subject.endsWith(`CN=${WAITING_NAME}`) === true;
 }
 
-/** Whether anything accepts connections at the URL within a second. */
-export function isListening(text: string, timers: Timers): Promise<boolean> {
+function isListening(text: string, timers: Timers): Promise<boolean> {
   const [url] = parseUrls(text) as [ServiceUrl];
   return new Promise((resolve) => {
     const socket = connect(url.path === "" ? { host: url.host || "localhost", port: url.port } : { path: url.path });

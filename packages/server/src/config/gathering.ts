@@ -113,25 +113,6 @@ export function certificateNamesOf(values: SettingValues): string[] {
   });
 }
 
-/** The peer URLs that --new-addresses stands for. Throws {@link ConfigError}. */
-export function newPeerUrlsOf(values: SettingValues): string[] {
-  const texts = listOf(values.text("new-addresses"));
-  if (texts.length > NEW_ADDRESSES_MAX)
-    throw new ConfigError(`--new-addresses takes at most ${NEW_ADDRESSES_MAX} addresses`);
-  return texts.map((text) => {
-    const place = placeIn(text.replace(/^https:\/\//, ""));
-    if (place === null) {
-      throw new ConfigError(
-        `--new-addresses takes addresses or names, with the peer port if that is not ${PEER_PORT}, and ${JSON.stringify(text)} is none`,
-      );
-    }
-    const host = hostIn(place.host)!;
-    return `https://${isIP(host) === 6 ? `[${host}]` : host}:${place.port}`;
-  });
-}
-
-const NEW_ADDRESSES_MAX = 32;
-
 /** Null if a StatefulSet calls no pod so. */
 export function podOf(name: string): Pod | null {
   const [, set, ordinal] = /^(.+)-(0|[1-9]\d{0,8})$/.exec(name) ?? [];

@@ -107,13 +107,6 @@ export class Listeners {
     });
   }
 
-  /** Lets `answer` take requests before the member starts. Those for which it returns false wait for {@link openToPeers}. */
-  answerEarly(answer: (request: IncomingMessage, response: ServerResponse) => boolean): void {
-    this.#openEarly((request, response) => {
-      if (!answer(request, response)) this.#early.handle(request, response);
-    });
-  }
-
   #openEarly(raw: Handle): void {
     this.#open("peer", { raw, isMember: ({ headers }) => headers["x-etcd-cluster-id"] !== undefined });
   }

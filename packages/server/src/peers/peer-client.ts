@@ -16,7 +16,6 @@ import {
 } from "@quorate/api/messages";
 import type { SelfReport } from "@quorate/health";
 import type { LockAnswer } from "@quorate/lifecycle";
-import type { Claim, Occupant, Sighting } from "@quorate/lifecycle/address/move";
 import type { Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, idOf, type LocalIdentity, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
@@ -49,9 +48,6 @@ export const KEY_PATH = "/members/authority";
 
 /** A member of such a cluster is told here to renew its certificate. */
 export const RENEW_PATH = "/members/renew";
-/** A member of such a cluster says here who it is, and whether another member may move (address/witness.ts). */
-export const IDENTITY_PATH = "/members/identity";
-export const MOVE_PATH = "/members/move";
 /** A member whose StatefulSet has shrunk asks the leader here to remove it (gathering/shrinking.ts). */
 export const LEAVE_PATH = "/members/leave";
 /** A member with --keep-quorum says here whether it keeps serving (gathering/quorum-guard.ts). */
@@ -88,16 +84,6 @@ export type VersionOutcome =
       readonly cluster: string | null;
       /** null: the member does not know it, or is too old to say. */
       readonly storage: string | null;
-    }
-  | Unreachable;
-
-/** `members`: the list of the member that has answered, as of `appliedIndex`. */
-export type MoveOutcome =
-  | {
-      readonly kind: "answered";
-      readonly sighting: Sighting;
-      readonly appliedIndex: number;
-      readonly members: readonly Member[];
     }
   | Unreachable;
 
@@ -209,50 +195,6 @@ export class PeerClient {
     return this.#ask(urls, { method: "POST", path: RENEW_PATH, limitMs }, ({ status }) =>
       status === 200 ? ({ kind: "renewed" } as const) : null,
     );
-  }
-
-  /** Who is at a peer URL. */
-  identity(
-    urls: readonly string[],
-    limitMs: number,
-  ): Promise<Extract<Occupant, { kind: "member" }> | { readonly kind: "earlier release" } | Unreachable> {
-    return this.#ask(
-      urls,
-      { method: "GET", path: IDENTITY_PATH, limitMs, limitBytes: REPORT_BYTES },
-      ({ status, body }) => {
-        if (status === 404) return { kind: "earlier release" } as const;
-        const said = status === 200 ? objectIn(body) : null;
-        const [clusterId, memberId] = [idOf(String(said?.clusterId)), idOf(String(said?.memberId))];
-        if (clusterId === null || memberId === null || typeof said?.peerUrl !== "string") return null;
-        return {
-          kind: "member",
-          clusterId,
-          memberId,
-          peerUrl: said.peerUrl,
-          isStarted: said.isStarted === true,
-        } as const;
-      },
-    );
-  }
-
-  /** Asks a member to look for the claimant at its other peer URLs. */
-  move(urls: readonly string[], { clusterId, memberId, peerUrl }: Claim, limitMs: number): Promise<MoveOutcome> {
-    const headers = {
-      "X-Etcd-Cluster-ID": idText(clusterId),
-      "X-Server-From": idText(memberId),
-      "X-PeerURLs": peerUrl,
-    };
-    return this.#ask(urls, { method: "GET", path: MOVE_PATH, headers, limitMs }, ({ status, body }) => {
-      const said = status === 200 ? objectIn(body) : null;
-      const sighting = said?.sighting as Sighting | undefined;
-      if (typeof sighting?.kind !== "string" || !Array.isArray(said?.members)) return null;
-      return {
-        kind: "answered",
-        sighting,
-        appliedIndex: numberIn(said.appliedIndex),
-        members: said.members.map(decodeMember),
-      } as const;
-    });
   }
 
   /** Asks the leader to remove the member `id`, whose StatefulSet has `replicas`. */

@@ -26,7 +26,6 @@ import {
 import { idText, type Membership, VERSIONS } from "@quorate/membership";
 import type { RpcServer } from "@quorate/rpc";
 import { assert, type Log } from "@quorate/world";
-import type { Mover } from "../address/mover.ts";
 import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
 import type { AuthorityDuties } from "../authority/duties.ts";
@@ -84,8 +83,6 @@ export interface Opened {
   readonly guard: QuorumGuard | null;
   /** Null unless this is a member of a cluster with an authority of its own. */
   readonly duties: AuthorityDuties | null;
-  /** Null where `duties` is. */
-  readonly mover: Mover | null;
   /** Null unless this is an observer. It has no `duties` then. */
   readonly observing: ObserverDuties | null;
   readonly client: PeerClient;
@@ -243,14 +240,6 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
 
     const guard = isObserver ? null : await guardOf(config, member, client, { ...world, log: log.for("gathering") });
 
-    const mover =
-      duties === null
-        ? null
-        : new (await import("../address/mover.ts")).Mover(config, member, client, {
-            ...world,
-            log: log.for("address"),
-          });
-
     const askHash = askHashOf(client, member.requestTimeoutMs);
     const corruption = new CorruptionMonitor(member, { ...config, askHash, log: log.for("corruption") });
 
@@ -263,7 +252,6 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       if (answerSuperseded(member, unmerged, request, response) || duties?.answer(member, request, response)) return;
       if (guard?.answer(request, response) || answerRecoveryLock(request, response)) return;
       if (diverged.answer(request, response)) return;
-      if (mover?.witness.answer(request, response)) return;
       transport.handle(request, response);
     };
     const handlers = trafficHandlers(
@@ -291,7 +279,6 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       backups,
       guard,
       duties,
-      mover,
       observing,
       client,
     };

@@ -11,7 +11,6 @@ import { type Interruption, interruptionOf, type ResyncCause } from "@quorate/li
 import { checkBeforeServing } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { Intervals } from "@quorate/world";
-import type { Mover } from "../address/mover.ts";
 import type { Config } from "../config/config.ts";
 
 import type { ZapLog } from "../log/zap-log.ts";
@@ -126,18 +125,14 @@ export class RunningServer {
 
   async #serve(): Promise<boolean> {
     const { config, log, world, member, corruption, listeners, handlers, duties, observing, client } = this.#opened;
-    const { mover } = this.#opened;
     const isMember = member.upstream === null;
     watchDescriptors(this.#intervals, log.for("main"));
-    if (mover?.hasNewAddress) await this.#clearMove(mover);
-    if (this.#isEnding) return false;
     if (config.initialCorruptCheck && this.#opened.isInitialized) await this.#checkBeforeServing();
     if (this.#isEnding) return false;
     // Makes the other members known here. If they were let in before, their requests would be refused as those of strangers.
     member.start();
     this.#hasStarted = true;
     if (this.#isEnding) return false;
-    const moved = mover?.start((error) => this.#failed(error));
     // The other members are needed to become ready at all; clients come afterwards.
     listeners.openToPeers(handlers);
     duties?.start(member, client, this.#intervals, () => void this.#removed());
@@ -146,7 +141,7 @@ export class RunningServer {
     if (isMember) this.#watch.start(this.#intervals);
     observing?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
     const waiting = new StartWait(member, world.timers, log, (text) => this.onWaiting(text));
-    await Promise.all([this.#ready, this.#warmUp(), moved]).finally(() => waiting.end());
+    await Promise.all([this.#ready, this.#warmUp()]).finally(() => waiting.end());
     // Members that return after a rescue may have elected a leader among themselves. No client must find them.
     if (!this.#isEnding && isMember) await this.#watch.askOthers();
     if (this.#isEnding) return false;
@@ -159,16 +154,6 @@ export class RunningServer {
     logReady(config, log);
     nowServing();
     return true;
-  }
-
-  #clearMove(mover: Mover): Promise<void> {
-    const { listeners } = this.#opened;
-    listeners.answerEarly((request, response) => mover.witness.answer(request, response));
-    listeners.openToEarlyProbes();
-    return mover.untilCleared(
-      () => this.#isEnding,
-      (text) => this.onWaiting(text),
-    );
   }
 
   #openToNewcomers(): void {
