@@ -12,19 +12,21 @@ import { configFrom, type FoundSettings } from "../config/read-config.ts";
 import { ConfigError } from "../config/settings.ts";
 import { hasObserverNote } from "../observing/note.ts";
 import { readRoster } from "../recovery/roster.ts";
-import { lockedFiles } from "../world/lock-table.ts";
+import { DirectoryLock } from "../world/directory-lock.ts";
 
 /**
- * Returns `config` with the data directory to use, and with a notice if the working directory has other members. Changes no file. Throws
- * {@link ConfigError} if only the operator can choose.
+ * Returns `config` with the data directory to use, and with a notice if the working directory has other members. Changes no file. Rejects
+ * with {@link ConfigError} if only the operator can choose.
  */
-export function withChosenDirectory(config: Config, found: FoundSettings): Config {
+export async function withChosenDirectory(config: Config, found: FoundSettings): Promise<Config> {
   const { authority, dataDirectory } = config;
   if (authority === null || config.observes || hasObserverNote(dataDirectory) || holdsMember(dataDirectory))
     return config;
-  const siblings = directoriesHere()
-    .filter((path) => path !== dataDirectory && holdsMember(path) && !hasObserverNote(path))
-    .map((path) => siblingAt(path, authority.host));
+  const siblings = await Promise.all(
+    directoriesHere()
+      .filter((path) => path !== dataDirectory && holdsMember(path) && !hasObserverNote(path))
+      .map((path) => siblingAt(path, authority.host)),
+  );
   if (siblings.length === 0) return config;
   const { invitation, gathering, host } = authority;
   const admission = invitation !== null ? "token" : gathering !== null ? "secret" : "flags";
@@ -82,11 +84,11 @@ function namesIn(directory: string): string[] | null {
   }
 }
 
-function siblingAt(path: string, ownHost: string): Sibling {
+async function siblingAt(path: string, ownHost: string): Promise<Sibling> {
   if (namesIn(path) === null) return { path, memberId: null, isRunning: false, address: "other" };
   const roster = readRoster(path);
   const url = roster?.members.find(({ id }) => id === roster.memberId)?.peerUrls[0];
-  const isRunning = (lockedFiles([`${path}/member/lock`]) ?? []).length > 0;
+  const isRunning = await DirectoryLock.isHeld(`${path}/member`);
   const known = { path, memberId: roster?.memberId ?? null, isRunning };
   if (!existsSync(`${path}/authority`)) return { ...known, address: "none" };
   if (url === undefined) return { ...known, address: "other" };

@@ -58,7 +58,7 @@ export async function serve(args: readonly string[], hooks: ServerHooks = {}, is
     if (importsEtcd !== null) found.settings.set("import-etcd", importsEtcd);
     config = configFrom(found);
     if (config.authority !== null && !found.settings.get("data-dir") && !found.settings.has("name"))
-      config = (await import("./default-directory.ts")).withChosenDirectory(config, found);
+      config = await (await import("./default-directory.ts")).withChosenDirectory(config, found);
     if (isPrinting) {
       const { printedConfig } = await import("../config/printed-config.ts");
       process.stdout.write(printedConfig(config, found));

@@ -11,7 +11,7 @@ import net from "node:net";
 import { hostname } from "node:os";
 import path from "node:path";
 import { FileLock } from "./file-lock.ts";
-import { writerOf } from "./lock-table.ts";
+import { lockedFiles, writerOf } from "./lock-table.ts";
 
 const FILE = "lock";
 
@@ -51,6 +51,23 @@ export class DirectoryLock {
       file?.release();
       if (error instanceof DirectoryLockError) throw error;
       throw new DirectoryLockError(directory, error instanceof Error ? error.message : String(error), error);
+    }
+  }
+
+  /** Whether any process holds the directory, also one in another container. False if that cannot be found out. Changes no file. */
+  static async isHeld(directory: string): Promise<boolean> {
+    const path = `${directory}/${FILE}`;
+    // Only a holder that runs, or was killed, leaves this file. Without it the lock is not tried, which could fail another process's start.
+    const mayBeHeld = fs.existsSync(`${directory}/${HIGHEST}`) && fs.existsSync(path);
+    try {
+      if (lockedFiles([path])?.length) return true;
+      if (!mayBeHeld) return false;
+      // The system lists neither the locks of other containers nor those of other machines.
+      const file = await FileLock.tryAcquire(path);
+      file?.release();
+      return file === null;
+    } catch {
+      return false;
     }
   }
 
