@@ -35,7 +35,7 @@ class EmbeddedMember {
     let config: Config;
     let log: ZapLog;
     try {
-      config = embeddedConfig(this.#order.settings);
+      config = await withChosenDirectory(this.#order.settings);
       log = await this.#openLog(config);
     } catch (error) {
       return this.#fail(failureOf((error as Error).message, error));
@@ -145,6 +145,16 @@ export async function runMemberThread(): Promise<void> {
 
 function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
+}
+
+/** As {@link embeddedConfig}, but a member without a directory or a name finds its data after a change of address, as `quorate serve` does. */
+async function withChosenDirectory(given: Settings): Promise<Config> {
+  const config = embeddedConfig(given);
+  if (config.authority === null || given.has("data-dir") || given.has("name")) return config;
+  const choice = await import("./default-directory.ts");
+  const found = { settings: given, file: null, fromVariables: new Set<string>() };
+  const { dataDirectory, notices } = await choice.withChosenDirectory(configOf(given, false, defaultHost), found);
+  return { ...embeddedConfig(new Map([...given, ["data-dir", dataDirectory]])), notices };
 }
 
 /** Another member on this machine, or another test, may have etcd's ports. */
