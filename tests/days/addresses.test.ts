@@ -5,6 +5,7 @@ import { readdirSync, renameSync } from "node:fs";
 import { basename, join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
+import { NODE } from "../harness/processes.ts";
 import { type Machine, Machines } from "./machines.ts";
 
 const READY = /ready to serve client requests/;
@@ -55,6 +56,29 @@ describe("addresses", { skip: withoutNamespaces(), timeout: 240_000, concurrency
     await next.serve().untilLogged(READY);
     assert.match(await next.run("get greeting"), /hello/);
     assert.deepEqual(readdirSync(next.directory), [`${first.address}.etcd`]);
+  });
+
+  scene("containers that share a working directory leave each other's data alone", async (machines) => {
+    const [a, b] = [await machines.add(), await machines.add()];
+    // The lock of a process in another PID namespace is not in /proc/locks.
+    const container = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "env", `--chdir=${a.directory}`];
+    for (const each of [a, b]) {
+      each.server = [...container, ...each.server];
+      await each.serve(["--address", each.address]).untilLogged(READY);
+    }
+    assert.deepEqual(readdirSync(a.directory).sort(), [`${a.address}.etcd`, `${b.address}.etcd`]);
+  });
+
+  scene("a member inside a program keeps its data at a new address", async (machines) => {
+    const library = JSON.stringify(new URL("../../dist/index.js", import.meta.url));
+    const program = `import(${library}).then((quorate) => quorate.startMember({ address: process.argv[1], logOutputs: ["stderr"] }))`;
+    const server = [NODE, "--eval", `${program}; setInterval(() => {}, 1000)`];
+    const first = Object.assign(await machines.add(), { server });
+    await first.serve([first.address]).untilLogged(READY);
+    await first.run("put greeting hello");
+    const next = Object.assign(await renumber(machines, first), { server });
+    await next.serve([next.address]).untilLogged(READY);
+    assert.match(await next.run("get greeting"), /hello/);
   });
 
   scene("errors about an address name the flag that helps", async (machines) => {

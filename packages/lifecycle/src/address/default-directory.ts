@@ -4,6 +4,7 @@
  *
  * Invariants:
  *  - the directory of a running member is never chosen;
+ *  - a member that has others is never started at a new address by itself, because the machine may be a clone of one that runs;
  *  - no cluster is founded beside a stopped member that was started with --address or --join.
  */
 import { assert } from "@quorate/world";
@@ -15,6 +16,8 @@ export interface Sibling {
   /** Null if it is not known. */
   readonly memberId: bigint | null;
   readonly isRunning: boolean;
+  /** Its member list has no other member. */
+  readonly isAlone: boolean;
   /**
    * The address in its member list. "same": the one of this start. "gone": an IP address that this machine does not have. "other": any
    * other, or unknown. "none": the member was started with etcd's flags.
@@ -37,6 +40,8 @@ export function chooseDirectory(
 ): DirectoryChoice {
   const choice = choose(siblings, admission, tokenMemberId);
   assert(choice.kind !== "sibling" || !choice.sibling.isRunning, "a running member keeps its directory");
+  const isMove = choice.kind === "sibling" && choice.sibling.address !== "same";
+  assert(!isMove || choice.sibling.isAlone, "only a cluster's only member moves by itself");
   return choice;
 }
 
@@ -51,12 +56,16 @@ function choose(siblings: readonly Sibling[], admission: Admission, tokenMemberI
     const own = stopped.find(
       ({ address, memberId }) => address === "gone" && memberId !== null && memberId === tokenMemberId,
     );
-    return own === undefined ? { kind: "default", beside: siblings } : { kind: "sibling", sibling: own };
+    return own === undefined ? { kind: "default", beside: siblings } : moveOf(own);
   }
-  if (addressed.length === 1 && stopped[0]?.address === "gone") return { kind: "sibling", sibling: stopped[0] };
+  if (addressed.length === 1 && stopped[0]?.address === "gone") return moveOf(stopped[0]);
   // A machine with a join secret joins the members that run.
   const joins = admission === "secret" && stopped.length < addressed.length;
   return stopped.length === 0 || joins
     ? { kind: "default", beside: siblings }
     : { kind: "ambiguous", candidates: stopped };
+}
+
+function moveOf(sibling: Sibling): DirectoryChoice {
+  return sibling.isAlone ? { kind: "sibling", sibling } : { kind: "ambiguous", candidates: [sibling] };
 }
