@@ -16,6 +16,7 @@ import { DOMAIN, Services } from "./services.ts";
 const NODE_NAME = "node";
 const LOOK_EVERY_MS = 250;
 const RESTART_AFTER_MS = 1000;
+const ADMISSION_ATTEMPTS = 100;
 /** A pod that names no ids gets these, as from OpenShift's restricted SCC. */
 const ASSIGNED = { runAsUser: 1_000_680_000, runAsGroup: 0, fsGroup: 1_000_680_000 };
 
@@ -47,6 +48,8 @@ export class Kubelet {
   readonly #network: Network;
   readonly #directory: string;
   readonly #tasks: Promise<unknown>[] = [];
+  /** By the pod's uid. */
+  readonly #failedAdmissions = new Map<string, number>();
   readonly #atExit = (): void => this.#killAll();
   #isStopped = false;
 
@@ -88,9 +91,20 @@ export class Kubelet {
       for (const pod of await this.#plane.list<Pod>("/api/v1/pods")) {
         const running = [...this.pods, ...this.hooks].find((each) => each.pod.metadata.uid === pod.metadata.uid);
         const isDeleted = pod.metadata.deletionTimestamp !== undefined;
-        if (running === undefined) await (isDeleted ? this.#forget(pod) : this.#admit(pod));
+        if (running === undefined) await (isDeleted ? this.#forget(pod) : this.#tryToAdmit(pod));
         else if (isDeleted) running.deadlineMs ??= performance.now() + pod.spec.terminationGracePeriodSeconds * 1000;
       }
+    }
+  }
+
+  /** `helm uninstall` may delete a pod, or its Secret or account first, while it is admitted. Only a failure that lasts is a trouble. */
+  async #tryToAdmit(pod: Pod): Promise<void> {
+    try {
+      await this.#admit(pod);
+    } catch (error) {
+      const count = (this.#failedAdmissions.get(pod.metadata.uid) ?? 0) + 1;
+      this.#failedAdmissions.set(pod.metadata.uid, count);
+      if (count === ADMISSION_ATTEMPTS) this.troubles.push((error as Error).stack!);
     }
   }
 
