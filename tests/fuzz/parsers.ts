@@ -47,4 +47,8 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "client-file": "client/src/machine/client-file.test.ts",
   "aws-variables": "server/src/backups/bucket-settings.test.ts",
   crl: "server/src/tls/revocation-list.property.test.ts",
+  // Decisions, which get sequences of events instead of bytes.
+  "state-machine": "lifecycle/src/supervisor/state-machine.test.ts",
+  "merge-plan": "lifecycle/src/disaster-recovery/merge-plan.test.ts",
+  "recovery-lock": "lifecycle/src/disaster-recovery/recovery-lock.test.ts",
 };
