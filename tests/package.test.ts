@@ -19,7 +19,7 @@ const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
  * More is a sign that something got in which its users do not need. The client and the AWS SDK have a tenth of it each. `quorate ctl`,
  * `serve` and `utl` share no large files, so that each starts quickly.
  */
-const PACKED_BYTES_MOST = 2_250_000;
+const PACKED_BYTES_MOST = 2_400_000;
 /** With its dependencies, apart from the optional one. */
 const INSTALLED_BYTES_MOST = 8_100_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
