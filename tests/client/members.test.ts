@@ -7,7 +7,7 @@ import {
   LeaseRevokeRequest,
   LeaseRevokeResponse,
 } from "@quorate/api/messages";
-import { connect, type Store, UnavailableError, UnknownOutcomeError } from "@quorate/client";
+import { type ConnectOptions, connect, type Store, UnavailableError, UnknownOutcomeError } from "@quorate/client";
 import { Etcd3 } from "@quorate/etcd3-api";
 import type { ClusterMember } from "../harness/cluster.ts";
 import { RelayedNetwork } from "../harness/network.ts";
@@ -54,6 +54,7 @@ async function writesThrough(store: Store, happens: () => Promise<unknown>): Pro
 async function connected(
   member: ClusterMember,
   port: number,
+  options: ConnectOptions = {},
 ): Promise<{ readonly store: Store; readonly mark: bigint }> {
   const leases = async (): Promise<bigint[]> => {
     const method = "etcdserverpb.Lease/LeaseLeases";
@@ -62,7 +63,7 @@ async function connected(
     );
   };
   const before = await leases();
-  const store = connect(`http://127.0.0.1:${port}`);
+  const store = connect(`http://127.0.0.1:${port}`, options);
   await store.count("");
   let mark: bigint | undefined;
   await until("the client has a lease", async () => {
@@ -97,15 +98,14 @@ onBothStores({ size: 3 }, (clusters) => {
   test("a client leaves a member that is paused", () =>
     clusters.with(async (cluster) => {
       const member = await cluster.follower();
-      await using store = connect(member.clientUrl);
-      await writesThrough(store, async () => member.pause());
-      member.resume();
+      await using store = (await connected(member, member.host.ports.client)).store;
+      await writesThrough(store, async () => member.pause()).finally(() => member.resume());
     }));
 
   test("a client goes on after all members were restarted, and while the one it was given is gone for good", () =>
     clusters.with(async (cluster) => {
       const given = await cluster.follower();
-      await using store = connect(given.clientUrl, { timeout: "1m" });
+      await using store = (await connected(given, given.host.ports.client, { timeout: "1m" })).store;
       await writesThrough(store, async () => {
         await Promise.all(cluster.members.map((member) => member.end("SIGKILL")));
         await Promise.all(cluster.members.map((member) => member.start()));
