@@ -282,7 +282,7 @@ export class RaftLog {
     return false;
   }
 
-  /** Of a compacted entry it is only known that its term is no later than that of the entries behind it. */
+  /** The term of a compacted entry is unknown, but no later than the terms of the entries after it. */
   #contradicts({ term, index }: EntryId): boolean {
     if (index === 0) return false;
     const own = this.term(index);

@@ -89,11 +89,11 @@ export type Interruption =
 /** How an action has ended. */
 export type Outcome =
   | { readonly kind: "done" }
-  /** Of `repair`, `rejoin` and `announce`: it was not possible, and nothing has changed. */
+  /** A `repair`, `rejoin` or `announce` was not possible, and has changed nothing. */
   | { readonly kind: "declined" }
-  /** Of `rejoin`: nothing has changed, and it will be possible once the other members have a leader. */
+  /** A `rejoin` has changed nothing, and will be possible once the other members have a leader. */
   | { readonly kind: "leaderless" }
-  /** Of `serve`. `hasServed`: the member had been opened to clients. */
+  /** The action `serve` was interrupted. `hasServed`: the member had been opened to clients. */
   | { readonly kind: "interrupted"; readonly interruption: Interruption; readonly hasServed: boolean }
   | { readonly kind: "failed"; readonly error: Error };
 

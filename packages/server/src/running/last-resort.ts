@@ -18,7 +18,7 @@ export function endOnUncaught(log: ZapLog, tell: (error: unknown) => void = () =
   process.on("unhandledRejection", end);
 }
 
-/** The error with which a process exits that has served: one whose message is the advice, if `error` has any. */
+/** Returns an error whose message is the advice that `error` carries, or `error` itself if it carries none. */
 export function withAdvice(error: Error): Error {
   const { advice } = error as { advice?: string };
   return advice === undefined ? error : new Error(advice, { cause: error });

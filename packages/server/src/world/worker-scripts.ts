@@ -20,7 +20,7 @@ declare const WORKERS_HASH: string;
 const HASH: string = typeof WORKERS_HASH === "string" ? WORKERS_HASH : "";
 
 interface Archive {
-  /** Of a compressed JSON object of texts by their file names. The error of opening it matters only once a script is gone. */
+  /** The open archive, a compressed JSON object of texts by their file names. An error of opening it matters only once a script is gone. */
   readonly descriptor: number | Error;
   unpacked: { readonly directory: string; readonly names: readonly string[] } | null;
 }
