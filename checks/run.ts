@@ -7,12 +7,13 @@
 import { join } from "node:path";
 import { constants } from "./constants.ts";
 import { dependencies } from "./dependencies.ts";
+import { layers } from "./layers.ts";
 import { names } from "./names.ts";
 import { references } from "./references.ts";
 import { Repository, type Rule } from "./repository.ts";
 import { rooms } from "./rooms.ts";
 
-const RULES: Readonly<Record<string, Rule>> = { references, names, constants, rooms, dependencies };
+const RULES: Readonly<Record<string, Rule>> = { references, names, constants, rooms, layers, dependencies };
 
 const wanted = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(RULES);
 const repository = Repository.read(join(import.meta.dirname, ".."));

@@ -5,7 +5,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { Authority } from "../../packages/server/src/authority/authority.ts";
+import { Authority } from "../../packages/server/src/pki/authority.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { type Machine, Machines } from "./machines.ts";

@@ -31,7 +31,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   salvage: "member/src/salvage/readers.property.test.ts",
   "index-file": "member/src/state/index-file.test.ts",
   "owner-file": "member/src/opening/owner-file.test.ts",
-  roster: "server/src/recovery/roster.test.ts",
+  roster: "server/src/opening/roster.test.ts",
   lmdb: "server/src/storage/format-1/conversion.test.ts",
   bbolt: "bbolt/src/round-trip.test.ts",
   "bbolt-snapshots": "mvcc/src/backend/snapshot-file.test.ts",
@@ -39,7 +39,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "etcd-log": "etcd-wal/src/read-log.test.ts",
   "etcd-snap": "etcd-wal/src/snap-file.test.ts",
   // Texts and files from operators.
-  "backup-destinations": "server/src/backups/destination-text.test.ts",
+  "backup-destinations": "server/src/config/destination-text.test.ts",
   config: "server/src/config/config.property.test.ts",
   times: "cli/src/operating/times.test.ts",
   urls: "membership/src/urls.test.ts",

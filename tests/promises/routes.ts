@@ -4,8 +4,8 @@ import type { Condition } from "../../packages/member/src/services/upkeep/member
 import { DebugRoutes } from "../../packages/server/src/http/debug-routes.ts";
 import { Endpoints } from "../../packages/server/src/http/endpoints.ts";
 import type { HttpResponse } from "../../packages/server/src/http/responses.ts";
+import { Access } from "../../packages/server/src/http/web-pages.ts";
 import { requestOf } from "../../packages/server/src/testing/http-request.ts";
-import { Access } from "../../packages/server/src/web/web-pages.ts";
 
 /** A new path needs a line here. */
 const PATHS = [

@@ -32,7 +32,7 @@ export type {
   Timers,
   VolumeSpace,
 } from "./outside.ts";
-export { HIDDEN, silentLog, sleep, UNLIMITED_VOLUME } from "./outside.ts";
+export { HIDDEN, silentLog, sleep, UNLIMITED_VOLUME, withoutUrlPasswords } from "./outside.ts";
 export { endlessPace, finish, Pace, type Paced, Slices } from "./pace.ts";
 export { NOT_ON_WINDOWS } from "./platform.ts";
 export { shellWord } from "./shell-word.ts";

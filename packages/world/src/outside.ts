@@ -140,3 +140,10 @@ export function sleep(timers: Timers, delayMs: number): Promise<void> {
 
 /** Stands for what is hidden. */
 export const HIDDEN = "(hidden)";
+
+/**
+ * Hides the passwords of URLs (https://user:password@host) in what is shown. They stand in settings, and in errors about these.
+ */
+export function withoutUrlPasswords(text: string): string {
+  return text.replace(/(:\/\/[^\s/"@:]*):[^\s/"@]*@/g, `$1:${HIDDEN}@`);
+}

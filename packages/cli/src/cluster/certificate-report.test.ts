@@ -10,7 +10,7 @@ import {
   basicConstraints,
   buildCertificate,
 } from "../../../certificates/src/testing/certificate-builder.ts";
-import { Authority } from "../../../server/src/authority/authority.ts";
+import { Authority } from "../../../server/src/pki/authority.ts";
 import { asEarlier } from "../../../server/src/testing/earlier-certificates.ts";
 import { type Held, reportOn, type Seen, type Sight } from "./certificate-report.ts";
 import { type LocalCa, trustOf } from "./certificate-trust.ts";

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import type { Member } from "@quorate/membership";
 import { silentLog } from "@quorate/world";
-import { Authority } from "../../../server/src/authority/authority.ts";
 import type { MembersOutcome } from "../../../server/src/peers/peer-client.ts";
+import { Authority } from "../../../server/src/pki/authority.ts";
 import { type JoinHost, type JoinRequest, JoinService } from "./join-service.ts";
 import { encodeJoinToken } from "./join-token.ts";
 

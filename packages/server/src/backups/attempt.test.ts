@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { silentLog } from "@quorate/world";
+import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import { parseKeep } from "../config/backups.ts";
 import { attemptBackup, type Made } from "./attempt.ts";
-import { type Backup, backupName, backupOf } from "./names.ts";
 import { expiredOf } from "./retention.ts";
 import type { Ask, Works } from "./worker-process.ts";
 

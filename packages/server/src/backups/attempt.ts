@@ -10,9 +10,9 @@ import { mkdir, mkdtemp, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { BackupSeries } from "@quorate/health";
 import { type Log, throwIfBroken } from "@quorate/world";
+import type { Backup } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import type { Capture } from "./capture.ts";
-import type { Backup } from "./names.ts";
 import type { Viewpoint } from "./retention.ts";
 import type { Ask } from "./worker-process.ts";
 

@@ -20,9 +20,9 @@ import {
   paginateListParts,
 } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
+import { type Backup, backupOf, byTime, type PlaceAddress } from "../config/backup-names.ts";
 import { type BucketClient, backOff, openClient, RETRIES_MAX, TIMING, type Timing } from "./bucket-client.ts";
 import { ArchivedError, BucketError, explained, type SdkError, StalledError } from "./bucket-errors.ts";
-import { type Backup, backupOf, byTime, type PlaceAddress } from "./names.ts";
 import type { Place } from "./place.ts";
 
 type BucketAddress = Extract<PlaceAddress, { kind: "bucket" }>;

@@ -16,6 +16,7 @@ import type { BackupListing, MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/world";
+import type { Backup } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { freeMemory } from "../world/free-memory.ts";
@@ -30,7 +31,6 @@ import {
   WORKER_BYTES,
   withKillMark,
 } from "./memory-guard.ts";
-import type { Backup } from "./names.ts";
 import { noteSettings } from "./note.ts";
 import { latestOf, type Viewpoint } from "./retention.ts";
 import { type Candidate, cautionMs, pauseMsAfter, whoseTurn } from "./rota.ts";

@@ -9,8 +9,8 @@ import { access, link, lstat, mkdir, open, readdir, rename, rm, stat, writeFile 
 import { dirname, join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
+import { type Backup, backupOf, byTime } from "../config/backup-names.ts";
 import { freeBytes } from "../storage/storage-disk.ts";
-import { type Backup, backupOf, byTime } from "./names.ts";
 import { compare, type Place, RESERVE_BYTES } from "./place.ts";
 
 const PARTIAL = /^(.+)\.[0-9a-f]{8}\.partial$/;

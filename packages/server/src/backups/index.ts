@@ -1,12 +1,13 @@
 /** Backups as commands see them: open a place, list what it holds, and fetch one. */
+
+import { parsePlace } from "../config/backup-names.ts";
 import { Folder } from "./folder.ts";
-import { parsePlace } from "./names.ts";
 import type { Place } from "./place.ts";
 
-export { readSource } from "./destination-text.ts";
+export { type Backup, backupOf, byTime } from "../config/backup-names.ts";
+export { readSource } from "../config/destination-text.ts";
 export { readLedger, type StoredLedger } from "./ledger.ts";
 export { listWithSeries } from "./markers.ts";
-export { type Backup, backupOf, byTime } from "./names.ts";
 export { notedPlace } from "./note.ts";
 export { isRecorded } from "./series.ts";
 export type { Place };

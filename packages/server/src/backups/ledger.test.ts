@@ -4,9 +4,9 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { type Backup, backupOf } from "../config/backup-names.ts";
 import { parseKeep } from "../config/backups.ts";
 import { Ledger, type LedgerOptions, type Location, locationOf } from "./ledger.ts";
-import { type Backup, backupOf } from "./names.ts";
 import { type Review, review } from "./series.ts";
 
 const HOUR_MS = 3_600_000;

@@ -15,8 +15,8 @@ import { rename, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import type { BackupSeries } from "@quorate/health";
+import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import { syncDirectory } from "./folder.ts";
-import { type Backup, backupName, backupOf } from "./names.ts";
 import { merged, type Policy, recordsIn, seriesToContinue } from "./series.ts";
 
 /** Where a ledger is. The texts are only compared. */

@@ -5,10 +5,10 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { type Backup, backupOf } from "../config/backup-names.ts";
 import { FakeS3 } from "../testing/fake-s3.ts";
 import { openPlace } from "./index.ts";
 import { claim, expire, listWithSeries, prepareAndList } from "./markers.ts";
-import { type Backup, backupOf } from "./names.ts";
 import type { Place } from "./place.ts";
 
 const [OURS, CLONE] = ["aaaaaaaa", "bbbbbbbb"];

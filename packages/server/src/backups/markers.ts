@@ -12,7 +12,7 @@
  *  - a backup with no marker, or with markers of several series, has no series and is never deleted;
  *  - a backup is deleted only if it has the digest in its marker: an earlier release ignores markers, and may have replaced the file.
  */
-import { type Backup, backupOf } from "./names.ts";
+import { type Backup, backupOf } from "../config/backup-names.ts";
 import type { Place } from "./place.ts";
 
 /** A snapshot ends with its SHA-256. */

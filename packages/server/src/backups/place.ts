@@ -3,7 +3,7 @@
  * and the process of backup-worker.ts touch one, and never a member itself.
  */
 import { createHash } from "node:crypto";
-import type { Backup } from "./names.ts";
+import type { Backup } from "../config/backup-names.ts";
 
 /** All methods reject with an Error for people, which holds no credentials. */
 export interface Place {

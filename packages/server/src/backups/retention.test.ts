@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import { parseKeep } from "../config/backups.ts";
-import { type Backup, backupName, backupOf } from "./names.ts";
 import { expiredOf, latestOf, type Viewpoint } from "./retention.ts";
 
 const HOUR_MS = 3_600_000;

@@ -4,14 +4,9 @@
  * Time in which no backup was made does not count against the older ones: spans are also counted in backups and in days that have one.
  * So neither a month without backups nor a clock that jumps ahead empties a place.
  */
-import { type Backup, byTime } from "./names.ts";
 
-/** --backup-keep: `24h,30d` is all of 24 hours, and the last one of each of 30 days. */
-export interface Keep {
-  readonly allMs: number;
-  /** The last backup of each of the latest `count` periods that have one. Periods are counted from 1970, in UTC. */
-  readonly thinned: readonly { readonly periodMs: number; readonly count: number }[];
-}
+import { type Backup, byTime } from "../config/backup-names.ts";
+import type { Keep } from "../config/backups.ts";
 
 /** Who looks at a place, and when. */
 export interface Viewpoint {

@@ -14,9 +14,11 @@
  *  - a backup of an inherited series is deleted only if the settings under which it was written let it expire too, and the original has
  *    had two of its intervals to write another backup, and has not.
  */
+
 import type { BackupSeries, KeptBackups } from "@quorate/health";
-import type { Backup } from "./names.ts";
-import { expiredOf, type Keep, type Viewpoint } from "./retention.ts";
+import type { Backup } from "../config/backup-names.ts";
+import type { Keep } from "../config/backups.ts";
+import { expiredOf, type Viewpoint } from "./retention.ts";
 
 /** --backup-every and --backup-keep. */
 export interface Policy {

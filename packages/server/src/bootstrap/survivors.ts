@@ -103,7 +103,7 @@ export async function lookFor(
   return null;
 }
 
-/** A machine that has lost its data and waits to be let in (gathering/waiting-room.ts) answers by the name on its certificate. */
+/** A machine that has lost its data and waits to be let in (bootstrap/waiting-room.ts) answers by the name on its certificate. */
 async function isWaitingRoom(text: string, timers: Timers): Promise<boolean> {
   const [url] = parseUrls(text) as [ServiceUrl];
   if (!isTls(url) || url.path !== "") return false;

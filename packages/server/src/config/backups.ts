@@ -3,9 +3,15 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import type { BackupSettings } from "@quorate/health";
 import { parseDurationMs, SPAN_UNIT_MS } from "@quorate/world";
-import { readDestination } from "../backups/destination-text.ts";
-import type { Keep } from "../backups/retention.ts";
+import { readDestination } from "./destination-text.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
+
+/** --backup-keep: `24h,30d` is all of 24 hours, and the last one of each of 30 days. */
+export interface Keep {
+  readonly allMs: number;
+  /** The last backup of each of the latest `count` periods that have one. Periods are counted from 1970, in UTC. */
+  readonly thinned: readonly { readonly periodMs: number; readonly count: number }[];
+}
 
 export interface BackupConfig {
   /** An absolute path, or s3://BUCKET/PREFIX. */

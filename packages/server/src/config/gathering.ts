@@ -1,4 +1,4 @@
-/** The flags by which identical copies find each other and become one cluster, with nobody passing invitations (gathering/). */
+/** The flags by which identical copies find each other and become one cluster, with nobody passing invitations (bootstrap/). */
 import { isIP } from "node:net";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { ConfigError, refusing, type SettingValues } from "./settings.ts";

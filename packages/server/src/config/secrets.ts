@@ -1,6 +1,5 @@
 /** Hides passwords and discovery tokens where the configuration is shown: in the log and by --print-config. */
-import { HIDDEN } from "@quorate/world";
-import { withoutUrlPasswords } from "../log/zap-log.ts";
+import { HIDDEN, withoutUrlPasswords } from "@quorate/world";
 import { environmentName } from "./flags.ts";
 
 /** Flags whose whole value is secret. Whoever knows a discovery token or an invitation can join the cluster. */

@@ -3,9 +3,9 @@ import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
 import type { Condition } from "../../../member/src/services/upkeep/member-condition.ts";
 import { type AskedRequest, requestOf } from "../testing/http-request.ts";
-import { Access } from "../web/web-pages.ts";
 import { Endpoints } from "./endpoints.ts";
 import type { HttpResponse } from "./responses.ts";
+import { Access } from "./web-pages.ts";
 
 const healthy: Condition = {
   versions: { etcd: "3.7.1", own: "0.1.0" },

@@ -7,9 +7,9 @@
  */
 import { type Condition, versionBody } from "@quorate/member";
 import type { HttpRequest } from "@quorate/rpc";
-import type { Access } from "../web/web-pages.ts";
 import type { DebugRoutes } from "./debug-routes.ts";
 import { Compression, type HttpResponse, json, text } from "./responses.ts";
+import type { Access } from "./web-pages.ts";
 
 type Respond = (response: HttpResponse) => void;
 type CheckName = "data_corruption" | "serializable_read" | "linearizable_read" | "non_learner" | "rollout";

@@ -7,7 +7,14 @@
  * second are written, and then every 100th, as zap does. A library for this would cost 10 MB of a 90 MB budget
  * (decision 0003).
  */
-import { type Clock, type FieldsOf, HIDDEN, type Log, type LogFields, type LogLevel } from "@quorate/world";
+import {
+  type Clock,
+  type FieldsOf,
+  type Log,
+  type LogFields,
+  type LogLevel,
+  withoutUrlPasswords,
+} from "@quorate/world";
 
 export type ZapLevel = LogLevel | "panic" | "fatal";
 
@@ -139,11 +146,4 @@ function plain(_name: string, value: unknown): unknown {
   if (typeof value === "bigint") return value.toString();
   if (value instanceof Error) return value.message;
   return value;
-}
-
-/**
- * Hides the passwords of URLs (https://user:password@host) in what is shown. They stand in settings, and in errors about these.
- */
-export function withoutUrlPasswords(text: string): string {
-  return text.replace(/(:\/\/[^\s/"@:]*):[^\s/"@]*@/g, `$1:${HIDDEN}@`);
 }

@@ -12,10 +12,9 @@ import { idText, VERSIONS } from "@quorate/membership";
 import type { NodeId } from "@quorate/raft";
 import type { RpcHooks, RpcServer } from "@quorate/rpc";
 import type { Clock, Log } from "@quorate/world";
-import type { BackupDuty } from "../backups/duty.ts";
 import type { Feature } from "../config/feature-gates.ts";
 import type { Door } from "../http/door.ts";
-import { watchBackups } from "./backup-metrics.ts";
+import { type BackupsView, watchBackups } from "./backup-metrics.ts";
 import { callMetrics } from "./call-metrics.ts";
 import { watchConsensus } from "./consensus-metrics.ts";
 import { type DiagnosisSources, watchDiagnosis } from "./diagnosis-metrics.ts";
@@ -83,8 +82,8 @@ export class ServerMetrics {
   }
 
   /** Call it once, for a member with --backup-to. */
-  watchBackups(duty: BackupDuty): void {
-    watchBackups(this.#registry, duty);
+  watchBackups(backups: BackupsView): void {
+    watchBackups(this.#registry, backups);
   }
 
   /** A health check has finished. */

@@ -1,9 +1,9 @@
 /**
  * What the process of an observer does beyond that of a member. The observer itself is member/src/observing.
  *
- *   begin   before ports are bound: a certificate, by --join CODE or --join-secret (authority/observer-certificate.ts)
+ *   begin   before ports are bound: a certificate, by --join CODE or --join-secret (join/observer-certificate.ts)
  *   enter   without a log: finds the cluster, and an id or a learner's place (observed-cluster.ts)
- *   adopt   refuses a voter's data, and notes that the directory is an observer's (note.ts)
+ *   adopt   refuses a voter's data, and notes that the directory is an observer's (opening/observer-note.ts)
  *   start   keeps the note and the certificate fresh; while it has no leader, asks whether another cluster has replaced its own
  */
 
@@ -22,18 +22,24 @@ import { idText } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { type Intervals, throwIfBroken } from "@quorate/world";
-import { ObserverCertificate } from "../authority/observer-certificate.ts";
 import { discoveryWorldOf } from "../bootstrap/discover.ts";
+import type { Decision } from "../bootstrap/founding.ts";
 import type { Config } from "../config/config.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
-import type { Decision } from "../gathering/founding.ts";
+import { ObserverCertificate } from "../join/observer-certificate.ts";
 import { makePrivate } from "../opening/data-directory.ts";
+import {
+  hasObserverNote,
+  type ObserverNote,
+  readObserverNote,
+  removeObserverNote,
+  writeObserverNote,
+} from "../opening/observer-note.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { machineNames } from "../world/dns.ts";
 import { beginAnew } from "./fresh-start.ts";
 import { takeLearnersPlace } from "./learner-place.ts";
 import { membersApiOf } from "./members-api.ts";
-import { hasObserverNote, type ObserverNote, readObserverNote, removeObserverNote, writeObserverNote } from "./note.ts";
 import { observeCluster } from "./observed-cluster.ts";
 import { givenSeeds, seedsInDns } from "./seeds.ts";
 import { untilDone, type Waiting } from "./waiting.ts";
@@ -90,8 +96,8 @@ export class ObserverDuties {
     if (holder === "member" || (holder === null && hasLog && !hasObserverNote(dataDirectory))) throw this.#votersData();
     if (gathering !== null) {
       const [{ askForInvitation }, { Greetings }] = await Promise.all([
-        import("../gathering/gather.ts"),
-        import("../gathering/greeting.ts"),
+        import("../bootstrap/gather.ts"),
+        import("../bootstrap/greeting.ts"),
       ]);
       const greetings = await Greetings.of(gathering.secret, this.#world.timers);
       this.#askForInvitation = () => askForInvitation(gathering.places, greetings);

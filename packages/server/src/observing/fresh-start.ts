@@ -13,7 +13,7 @@ import { DataDirectoryError, databasesIn, OwnerFile, type World } from "@quorate
 import { Wal } from "@quorate/wal";
 import { sleep } from "@quorate/world";
 import { holdDatabase } from "../opening/database-directories.ts";
-import { asideDirectoryOf, setAside } from "../recovery/directories.ts";
+import { asideDirectoryOf, setAside } from "../opening/directories.ts";
 
 const SUFFIX = /-observer-[a-z]+$/;
 /** Damage so soon after the last is a sign of a bad disk. */

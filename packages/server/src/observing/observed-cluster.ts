@@ -13,9 +13,9 @@ import type { DiscoveryWorld, MemberList } from "@quorate/lifecycle/bootstrap/di
 import { checkVersions } from "@quorate/lifecycle/bootstrap/running-cluster";
 import { type Bootstrap, BootstrapError } from "@quorate/member";
 import { idText, type Member, parseVersion, VERSIONS } from "@quorate/membership";
-import { randomId } from "../authority/authority.ts";
 import type { Config } from "../config/config.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
+import { randomId } from "../pki/authority.ts";
 
 export interface Search {
   readonly config: Pick<Config, "advertisePeerUrls" | "authority" | "electionTicks" | "heartbeatMs" | "name">;

@@ -4,7 +4,7 @@ import { isCorruption, type MemberPaths } from "@quorate/lifecycle";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import type { Log } from "@quorate/world";
 import { ZapLog } from "../log/zap-log.ts";
-import { formatAdvice, salvageAdvice } from "../recovery/salvage-advice.ts";
+import { formatAdvice, salvageAdvice } from "../opening/salvage-advice.ts";
 import { MachineClock } from "../world/clock.ts";
 
 /** An etcd is running on the directory. */

@@ -24,7 +24,7 @@ import { idText } from "@quorate/membership";
 import { Intervals, type Log, lacksSpace, silentLog } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import { etcdLeftover } from "../opening/data-directory.ts";
-import { filesOf } from "../recovery/directories.ts";
+import { filesOf } from "../opening/directories.ts";
 import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
 import { EtcdRunningError, withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import { closeFiles, openForExport, writeEtcdMember } from "./export-etcd.ts";

@@ -13,12 +13,12 @@ import { Backend, BboltStorage, noLeases, RecordSpan, RecordView, revisionsOf, S
 import { Tables } from "@quorate/mvcc/salvage";
 import { EntryType } from "@quorate/raft";
 import { type Corruption, NO_BYTES, silentLog } from "@quorate/world";
-import { salvageAdvice } from "../recovery/salvage-advice.ts";
-import { filesOf, type SalvagedCopy, salvageCopy } from "../recovery/salvaged-copy.ts";
+import { salvageAdvice } from "../opening/salvage-advice.ts";
 import { DirectoryLockError } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { lockedFiles } from "../world/lock-table.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
+import { filesOf, type SalvagedCopy, salvageCopy } from "./salvaged-copy.ts";
 import { SnapshotSource } from "./snapshot-source.ts";
 import { isInUse, retryWhileBusy } from "./stopped-member.ts";
 import { machineWorld } from "./unfinished-member.ts";

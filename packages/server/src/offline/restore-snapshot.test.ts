@@ -19,7 +19,7 @@ import { silentLog } from "@quorate/world";
 import type { MemberParts } from "../../../member/src/opening/open-member.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
 import { openDataDirectory } from "../opening/data-directory.ts";
-import { readCopy } from "../recovery/copies.ts";
+import { readCopy } from "./copies.ts";
 import { type RestoreOptions, restoreSnapshot } from "./restore-snapshot.ts";
 import { visitSnapshotRecords } from "./snapshot-records.ts";
 import { keysHashOf, snapshotStatus } from "./snapshot-source.ts";

@@ -12,7 +12,7 @@ import { Wal } from "@quorate/wal";
 import type { Log } from "@quorate/world";
 import { etcdObstacle } from "../opening/data-directory.ts";
 import { DatabaseDirectories } from "../opening/database-directories.ts";
-import { salvageAdvice } from "../recovery/salvage-advice.ts";
+import { salvageAdvice } from "../opening/salvage-advice.ts";
 import { DirectoryLock, DirectoryLockError } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { withSalvageAdvice } from "./errors.ts";

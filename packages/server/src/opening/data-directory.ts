@@ -2,8 +2,8 @@
  * Locks a data directory, makes what is missing in it, and opens the member that it holds, in an order that survives a crash at
  * any point. member/src/opening/open-member.ts opens the parts themselves.
  *
- *   <data-dir>/authority/    certificates of a member with --address or --join (authority/authority.ts)
- *   <data-dir>/observer.json the directory is an observer's (observing/note.ts)
+ *   <data-dir>/authority/    certificates of a member with --address or --join (pki/authority.ts)
+ *   <data-dir>/observer.json the directory is an observer's (opening/observer-note.ts)
  *   <data-dir>/unmerged.json old members that hold writes which this rescued cluster lacks (recovery/unmerged-file.ts)
  *   <data-dir>/member/       locked by the process that uses it
  *     wal/                   the log: the source of truth (or where --wal-dir says); has a lock of its own
@@ -13,8 +13,8 @@
  *     reserve                space held back on a volume that is nearly full (member/src/volumes); has no contents
  *     owner                  the id of the member whose database this is
  *     forced                 the last start had --force-new-cluster, which works once
- *     roster.json            who the members are, a cache (recovery/roster.ts)
- *   <data-dir>/aside/        members that were here before; recovery/directories.ts has this and what a rescue leaves
+ *     roster.json            who the members are, a cache (opening/roster.ts)
+ *   <data-dir>/aside/        members that were here before; opening/directories.ts has this and what a rescue leaves
  *
  * For a new member the log is made first, in one atomic step and with the member's identity, and then the database. A directory
  * belongs to a member as soon as it has a log. At a restart the log says which member this is, and the database which entries it
@@ -44,11 +44,11 @@ import {
 import { Wal } from "@quorate/wal";
 import type { Disk, DiskFile, Log } from "@quorate/world";
 import type { Config } from "../config/config.ts";
-import { rescueCommandFor } from "../recovery/salvage-advice.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
 import { lockedFiles } from "../world/lock-table.ts";
 import { DatabaseDirectories, holdDatabase } from "./database-directories.ts";
+import { rescueCommandFor } from "./salvage-advice.ts";
 
 export interface OpenedMember {
   readonly parts: MemberParts;

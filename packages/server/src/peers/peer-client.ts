@@ -19,6 +19,7 @@ import type { LockAnswer } from "@quorate/lifecycle";
 import type { Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, idOf, type LocalIdentity, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
+import type { VoterState } from "@quorate/lifecycle/stateful-set/stop-decision";
 import {
   type AskHash,
   type AskVersions,
@@ -35,7 +36,6 @@ import {
 } from "@quorate/member";
 import { decodeMember, idText, type Member, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { type Timers, throwIfBroken } from "@quorate/world";
-import type { VoterState } from "../gathering/stop-decision.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { BEHIND, DATABASE_PATH, databaseHeaders, type SavedDatabase, saveDatabase } from "./database-transfer.ts";
 import { Dialer, readSmallBody, urlsOf } from "./dialer.ts";
@@ -48,9 +48,9 @@ export const KEY_PATH = "/members/authority";
 
 /** A member of such a cluster is told here to renew its certificate. */
 export const RENEW_PATH = "/members/renew";
-/** A member whose StatefulSet has shrunk asks the leader here to remove it (gathering/shrinking.ts). */
+/** A member whose StatefulSet has shrunk asks the leader here to remove it (kubernetes/shrinking.ts). */
 export const LEAVE_PATH = "/members/leave";
-/** A member with --keep-quorum says here whether it keeps serving (gathering/quorum-guard.ts). */
+/** A member with --keep-quorum says here whether it keeps serving (kubernetes/quorum-guard.ts). */
 export const STOP_STATE_PATH = "/members/stop-state";
 /** An observer opens its line to a member here (observer-lines.ts). */
 export const OBSERVE_PATH = "/members/observe";

@@ -16,14 +16,14 @@ import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { BootstrapError, type World } from "@quorate/member";
 import type { Member } from "@quorate/membership";
-import { Authority } from "../authority/authority.ts";
-import { Newcomer } from "../authority/newcomer.ts";
 import { type Config, electionMsOf } from "../config/config.ts";
+import { Newcomer } from "../join/newcomer.ts";
+import { setAside } from "../opening/directories.ts";
+import { readRoster } from "../opening/roster.ts";
+import { rescueCommandFor } from "../opening/salvage-advice.ts";
 import { PeerClient } from "../peers/peer-client.ts";
+import { Authority } from "../pki/authority.ts";
 import { Credentials } from "../tls/credentials.ts";
-import { setAside } from "./directories.ts";
-import { readRoster } from "./roster.ts";
-import { rescueCommandFor } from "./salvage-advice.ts";
 
 const ANSWER_MS = 2000;
 const INVITED_FOR_MS = 7 * 24 * 60 * 60 * 1000;
@@ -144,7 +144,7 @@ async function isInvited(config: Config, world: World): Promise<boolean> {
   const introduce = (code: string): Promise<void> =>
     new Newcomer(code, config.advertisePeerUrls[0]!, world).introduce(new Authority(directory));
   if (gathering !== null) {
-    const { gather } = await import("../gathering/gather.ts");
+    const { gather } = await import("../bootstrap/gather.ts");
     await gather(config, { gathering, knowsCluster: true, introduce }, world);
     return true;
   }

@@ -3,9 +3,9 @@ import { recallCorruption } from "@quorate/lifecycle";
 import type { Member } from "@quorate/member";
 import type { Log } from "@quorate/world";
 import type { Config } from "../config/config.ts";
+import { writeMarker } from "../opening/directories.ts";
+import { rescueCommandFor } from "../opening/salvage-advice.ts";
 import { NodeDisk } from "../world/disk.ts";
-import { writeMarker } from "./directories.ts";
-import { rescueCommandFor } from "./salvage-advice.ts";
 
 export function noteDamage(text: string, config: Config, log: Log): void {
   writeMarker(config.dataDirectory, "corrupt", text, log);

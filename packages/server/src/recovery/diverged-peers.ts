@@ -11,8 +11,8 @@ import { markerPath } from "@quorate/lifecycle";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import { idText, type Membership } from "@quorate/membership";
 import type { Log } from "@quorate/world";
+import { writeMarker } from "../opening/directories.ts";
 import { DIVERGED_PATH } from "../peers/peer-client.ts";
-import { writeMarker } from "./directories.ts";
 
 export class DivergedPeers {
   readonly #dataDirectory: string;

@@ -6,9 +6,9 @@ import { hasMajority } from "@quorate/health";
 import type { World } from "@quorate/member";
 import { lookFor } from "../bootstrap/survivors.ts";
 import type { Config } from "../config/config.ts";
+import { withdraw } from "../opening/directories.ts";
+import { readRoster } from "../opening/roster.ts";
 import { clientOf } from "./comeback.ts";
-import { withdraw } from "./directories.ts";
-import { readRoster } from "./roster.ts";
 
 /** Withdraws the rescued successor if the old cluster has a majority again. */
 export async function callOffIfObsolete(config: Config, world: World): Promise<void> {

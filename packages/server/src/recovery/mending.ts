@@ -4,11 +4,11 @@ import { VERSIONS } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import { DatabaseDirectories } from "../opening/database-directories.ts";
+import { stagedIn } from "../opening/directories.ts";
+import { readRoster } from "../opening/roster.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
 import { clientOf } from "./comeback.ts";
-import { stagedIn } from "./directories.ts";
-import { readRoster } from "./roster.ts";
 
 /**
  * Resolves with true if the directory is to be opened anew: it is mended, or a successor waits in it. With false it is as it was, and

@@ -25,26 +25,18 @@ import type { MemberFiles } from "@quorate/member/salvage";
 import { type Member, parseUrl } from "@quorate/membership";
 import { Wal } from "@quorate/wal";
 import { silentLog, sleep } from "@quorate/world";
-import { Authority, randomId } from "../authority/authority.ts";
-import { callerAt } from "../authority/callers.ts";
-import { ownCertificates } from "../authority/on-this-machine.ts";
 import { notedSettings } from "../backups/note.ts";
+import { callerAt } from "../bootstrap/callers.ts";
 import { lookFor, type Sighting } from "../bootstrap/survivors.ts";
 import { type Config, configOf } from "../config/config.ts";
 import type { Settings } from "../config/settings.ts";
 import { newDirectoryProblem } from "../config/unexpanded.ts";
-import { hasObserverNote } from "../observing/note.ts";
+import { type Copy, readCopy } from "../offline/copies.ts";
+import type { Loss, SalvagedCopy, SalvageSources } from "../offline/salvaged-copy.ts";
 import { isInUse } from "../offline/stopped-member.ts";
 import { machineWorld } from "../offline/unfinished-member.ts";
 import { makeDurably, refuseForeign } from "../opening/data-directory.ts";
 import { holdDatabase } from "../opening/database-directories.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
-import { storageMachine } from "../storage/storage-threads.ts";
-import { DirectoryLock } from "../world/directory-lock.ts";
-import { NodeDisk } from "../world/disk.ts";
-import { writePrivateFile } from "../world/private-file.ts";
-import { clientOf } from "./comeback.ts";
-import { type Copy, readCopy } from "./copies.ts";
 import {
   buildFollower,
   discardFollower,
@@ -53,10 +45,18 @@ import {
   stage,
   stagedIn,
   withdraw,
-} from "./directories.ts";
+} from "../opening/directories.ts";
+import { hasObserverNote } from "../opening/observer-note.ts";
+import { readRoster } from "../opening/roster.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import { Authority, randomId } from "../pki/authority.ts";
+import { ownCertificates } from "../pki/on-this-machine.ts";
+import { storageMachine } from "../storage/storage-threads.ts";
+import { DirectoryLock } from "../world/directory-lock.ts";
+import { NodeDisk } from "../world/disk.ts";
+import { writePrivateFile } from "../world/private-file.ts";
+import { clientOf } from "./comeback.ts";
 import { handedTo, isRoot, type Owner, ownerFor, ownerProblem } from "./owner.ts";
-import { readRoster } from "./roster.ts";
-import type { Loss, SalvagedCopy, SalvageSources } from "./salvaged-copy.ts";
 
 export { commonRevision, type Merge, mergeOf } from "@quorate/lifecycle/disaster-recovery/reconcile";
 export type { Copy, Loss, Roster, SalvagedCopy, Sighting };
@@ -184,7 +184,7 @@ export class Site {
   async findCorruption(path?: string): Promise<CorruptDirectory | null> {
     const place = path === undefined ? this.config : { dataDirectory: path, walDirectory: `${path}/member/wal` };
     if (!existsSync(place.walDirectory) || !holdsMember(place)) return null;
-    const { filesOf, salvageCopy } = await import("./salvaged-copy.ts");
+    const { filesOf, salvageCopy } = await import("../offline/salvaged-copy.ts");
     const files = filesOf(place);
     if (files.corruptions.every(({ severity }) => severity === "harmless")) return null;
     const salvage: CorruptDirectory["salvage"] = (sources) =>
@@ -199,7 +199,7 @@ export class Site {
   async filesWithoutWal(path: string): Promise<MemberFiles | null> {
     if (!statSync(path).isDirectory() || existsSync(`${path}/member/wal`) || !holdDatabase(`${path}/member`))
       return null;
-    const { filesOf } = await import("./salvaged-copy.ts");
+    const { filesOf } = await import("../offline/salvaged-copy.ts");
     const walDirectory = this.freePath();
     makeDurably(walDirectory, this.#world);
     return filesOf({ dataDirectory: path, walDirectory });

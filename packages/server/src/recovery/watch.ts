@@ -10,9 +10,9 @@ import type { Member } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/world";
+import { stagedIn, withdraw } from "../opening/directories.ts";
+import { writeRoster } from "../opening/roster.ts";
 import { type PeerClient, supersessionIn } from "../peers/peer-client.ts";
-import { stagedIn, withdraw } from "./directories.ts";
-import { writeRoster } from "./roster.ts";
 
 const LOOK_EVERY_MS = 500;
 

@@ -10,8 +10,8 @@ import { isLoopback } from "../config/addresses.ts";
 import type { Config } from "../config/config.ts";
 import { configFrom, type FoundSettings } from "../config/read-config.ts";
 import { ConfigError } from "../config/settings.ts";
-import { hasObserverNote } from "../observing/note.ts";
-import { readRoster } from "../recovery/roster.ts";
+import { hasObserverNote } from "../opening/observer-note.ts";
+import { readRoster } from "../opening/roster.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
 
 /**

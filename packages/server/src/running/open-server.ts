@@ -28,24 +28,23 @@ import type { RpcServer } from "@quorate/rpc";
 import { assert, type Log } from "@quorate/world";
 import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
-import type { AuthorityDuties } from "../authority/duties.ts";
 import type { BackupDuty } from "../backups/duty.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
 import type { FindingLog } from "../diagnosis/finding-log.ts";
 import { processReportOf } from "../diagnosis/process-report.ts";
-import type { QuorumGuard } from "../gathering/quorum-guard.ts";
-import { Listeners, type TrafficHandlers, trafficHandlers, withBoundPorts } from "../http/listeners.ts";
+import type { AuthorityDuties } from "../join/duties.ts";
+import type { QuorumGuard } from "../kubernetes/quorum-guard.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
 import type { ObserverDuties } from "../observing/duties.ts";
-import { hasObserverNote } from "../observing/note.ts";
 import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } from "../opening/data-directory.ts";
+import { removeMarker } from "../opening/directories.ts";
+import { hasObserverNote } from "../opening/observer-note.ts";
 import { upstreamLinkOf } from "../peers/observer-lines.ts";
 import { askHashOf, askVersionsOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-hooks.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import { noteDamage, recallDamage } from "../recovery/damage-mark.ts";
-import { removeMarker } from "../recovery/directories.ts";
 import { DivergedPeers } from "../recovery/diverged-peers.ts";
 import { answerSuperseded } from "../recovery/lineage-requests.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
@@ -54,6 +53,7 @@ import { logTls } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import type { DirectoryLock } from "../world/directory-lock.ts";
 import type { ServerHooks } from "./hooks.ts";
+import { Listeners, type TrafficHandlers, trafficHandlers, withBoundPorts } from "./listeners.ts";
 import { servicesOf } from "./services.ts";
 import { logStart } from "./start-log.ts";
 import { letGo, machineOf, openTls, probeListenersOf } from "./surroundings.ts";
@@ -292,7 +292,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
 async function dutiesOf(config: Config, world: World, log: Log): Promise<AuthorityDuties | null> {
   const { authority } = config;
   if (authority === null) return null;
-  const { AuthorityDuties } = await import("../authority/duties.ts");
+  const { AuthorityDuties } = await import("../join/duties.ts");
   return AuthorityDuties.begin({ ...config, authority }, (directory) => makePrivate(directory, world), {
     ...world,
     log,
@@ -320,7 +320,7 @@ async function backupDutyOf(
 async function guardOf(config: Config, member: Member, client: PeerClient, world: World): Promise<QuorumGuard | null> {
   const { guardedPod: pod } = config;
   if (pod === null) return null;
-  const { QuorumGuard } = await import("../gathering/quorum-guard.ts");
+  const { QuorumGuard } = await import("../kubernetes/quorum-guard.ts");
   return new QuorumGuard({ member, client, pod, electionTimeoutMs: electionMsOf(config), world });
 }
 

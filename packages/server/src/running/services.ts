@@ -16,9 +16,10 @@ import type { BackupDuty } from "../backups/duty.ts";
 import type { Config } from "../config/config.ts";
 import { askCluster, sharedReports } from "../diagnosis/ask-cluster.ts";
 import { FindingLog } from "../diagnosis/finding-log.ts";
-import type { QuorumGuard } from "../gathering/quorum-guard.ts";
 import { debugRoutesOf } from "../http/debug-routes.ts";
 import { Endpoints } from "../http/endpoints.ts";
+import { Access, Origins, PageNames } from "../http/web-pages.ts";
+import type { QuorumGuard } from "../kubernetes/quorum-guard.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { leaderLinkOf, type PeerClient } from "../peers/peer-client.ts";
@@ -26,7 +27,6 @@ import type { UnmergedFile } from "../recovery/unmerged-file.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import { loadFaces } from "../web/faces.ts";
 import { Web } from "../web/web.ts";
-import { Access, Origins, PageNames } from "../web/web-pages.ts";
 import { bothOf, type ServerHooks } from "./hooks.ts";
 
 /** For the log, another member has as long to tell how it is as for `cluster status`. */

@@ -9,7 +9,7 @@ import { lacksSpace } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import { ListenError } from "../http/listener.ts";
 import type { ZapLog } from "../log/zap-log.ts";
-import { formatAdvice } from "../recovery/salvage-advice.ts";
+import { formatAdvice } from "../opening/salvage-advice.ts";
 import { holderOf } from "../world/port-holder.ts";
 
 export function logRefusal(error: unknown, config: Config, log: ZapLog): void {

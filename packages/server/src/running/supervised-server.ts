@@ -8,7 +8,7 @@ import { BootstrapError, MemberHalted, type World } from "@quorate/member";
 import { assert, type Disk } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import type { ZapLog } from "../log/zap-log.ts";
-import { adoptStaged, buildFollower, stage, writeMarker } from "../recovery/directories.ts";
+import { adoptStaged, buildFollower, stage, writeMarker } from "../opening/directories.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { MachineRandom } from "../world/random.ts";

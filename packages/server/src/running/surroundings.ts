@@ -4,16 +4,16 @@ import type { Log } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import type { TlsConfig } from "../config/tls.ts";
 import { type Doors, makeDoors } from "../http/door.ts";
-import { Listeners, type PortCredentials } from "../http/listeners.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { makePrivate } from "../opening/data-directory.ts";
-import { Credentials } from "../tls/credentials.ts";
+import { Credentials, type PortCredentials } from "../tls/credentials.ts";
 import { ensureSelfSigned } from "../tls/self-signed.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import type { DirectoryLock } from "../world/directory-lock.ts";
 import { NodeDisk, openingWith } from "../world/disk.ts";
 import { descriptorLimit } from "../world/process-figures.ts";
 import { MachineRandom } from "../world/random.ts";
+import { Listeners } from "./listeners.ts";
 
 /**
  * Segments of the log are filled before they are used, so that each sync costs less. Without syncs that only makes the start

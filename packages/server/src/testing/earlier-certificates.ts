@@ -2,7 +2,7 @@
 import { createPrivateKey, randomBytes, sign, X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { type Element, element, elementAt, elementsOf, objectId, Tag } from "@quorate/certificates/der";
-import type { Authority } from "../authority/authority.ts";
+import type { Authority } from "../pki/authority.ts";
 import { issuedAtMsOf } from "../tls/issue.ts";
 
 const DAY_MS = 86_400_000;

@@ -12,7 +12,6 @@ import { addressText } from "@quorate/certificates";
 import { shownBy } from "@quorate/certificates/machine";
 import { type HttpHandler, RpcServer } from "@quorate/rpc";
 import type { Clock, Log, Timers } from "@quorate/world";
-import { text } from "../http/responses.ts";
 import { remoteOf } from "../world/sockets.ts";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
 import { causeOf } from "./files.ts";
@@ -218,10 +217,11 @@ interface RefusedClientOptions {
  * Answers the client's first request with status 403 and `error`, why it was refused, and closes the connection.
  */
 export function tellRefused(secure: TLSSocket, error: string, { clock, timers }: RefusedClientOptions): void {
-  const { status, headers, body } = text(403, error === NOTHING_SHOWN ? ASKS : `certificate refused: ${error}\n`);
+  const body = error === NOTHING_SHOWN ? ASKS : `certificate refused: ${error}\n`;
+  const headers = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" };
   const answer: HttpHandler = (exchange) => {
     server.drain(PATIENCE_MS, () => {});
-    exchange.respond(status, headers, body);
+    exchange.respond(403, headers, body);
   };
   const server = new RpcServer({ methods: new Map(), clock, timers, plainHandler: answer });
   const timer = timers.after(PATIENCE_MS, () => secure.destroy());

@@ -272,3 +272,9 @@ function textOf({ keyPair, dialKeyPair, trustedCaFile, usesCommonNames, crlFile 
     `trusted-ca = ${trustedCaFile ?? ""}, client-cert-auth = ${usesCommonNames}, crl-file = ${crlFile ?? ""}`
   );
 }
+
+/** The certificates of the client port and of the peer port, and the rules for those that the other side shows. */
+export interface PortCredentials {
+  readonly client: Credentials;
+  readonly peer: Credentials;
+}

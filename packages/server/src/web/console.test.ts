@@ -15,10 +15,10 @@ import { selfReportOf } from "../../../member/src/services/upkeep/self-report.ts
 import { peerUrlOf, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 import { Users } from "../../../member/src/testing/users.ts";
 import { Endpoints } from "../http/endpoints.ts";
+import { Access, Origins, PageNames } from "../http/web-pages.ts";
 import { ConsoleFiles } from "./console.ts";
 import { loadFaces } from "./faces.ts";
 import { type Face, type Faces, Web } from "./web.ts";
-import { Access, Origins, PageNames } from "./web-pages.ts";
 
 const PAGE = "<!doctype html>";
 const directory: string = mkdtempSync(join(tmpdir(), "quorate-console-"));

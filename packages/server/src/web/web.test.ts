@@ -3,8 +3,8 @@ import { test } from "node:test";
 import { FakeExchange, type FakeRequest } from "@quorate/gateway/testing";
 import type { Log } from "@quorate/world";
 import type { Endpoints } from "../http/endpoints.ts";
+import { Access, Origins, PageNames } from "../http/web-pages.ts";
 import { type Faces, Web } from "./web.ts";
-import { Access, Origins, PageNames } from "./web-pages.ts";
 
 /** A member's web whose faces answer with their name. They are loaded when a test says so. */
 class Scene {

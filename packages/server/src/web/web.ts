@@ -9,7 +9,7 @@
 import type { HttpExchange, HttpRequest } from "@quorate/rpc";
 import type { Log } from "@quorate/world";
 import type { Endpoints } from "../http/endpoints.ts";
-import type { Access, Origins, PageNames } from "./web-pages.ts";
+import type { Access, Origins, PageNames } from "../http/web-pages.ts";
 
 /** Answers what lies below one path. */
 export type Face = (exchange: HttpExchange, path: string) => void;

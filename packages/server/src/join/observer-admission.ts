@@ -13,7 +13,7 @@ import type { ObserverAnswer, ObserverRequest } from "@quorate/lifecycle/join/jo
 import { clockProblem, decodeJoinToken, endedText, isGenuine, NOT_GENUINE } from "@quorate/lifecycle/join/join-token";
 import { type Clock, type Log, throwIfBroken } from "@quorate/world";
 import { hostIn } from "../config/gathering.ts";
-import { type Authority, isObservers, validityOf } from "./authority.ts";
+import { type Authority, isObservers, validityOf } from "../pki/authority.ts";
 
 interface Admitting {
   readonly authority: Pick<Authority, "certificatePem" | "certifyObserver" | "invitationSecret">;

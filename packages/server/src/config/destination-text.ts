@@ -8,8 +8,8 @@ import { existsSync } from "node:fs";
 import { homedir, userInfo } from "node:os";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { unexpandedIn, VARIABLE } from "../config/unexpanded.ts";
-import { parsePlace } from "./names.ts";
+import { parsePlace } from "./backup-names.ts";
+import { unexpandedIn, VARIABLE } from "./unexpanded.ts";
 
 const MOUNT = "mount it and name the mount point, or use s3://BUCKET/PREFIX";
 const LITERAL = "; a folder of just that name is written as ./NAME or as a file:// URL";

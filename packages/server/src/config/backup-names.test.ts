@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { resolve } from "node:path";
 import { test } from "node:test";
-import { backupName, backupOf, parsePlace } from "./names.ts";
+import { backupName, backupOf, parsePlace } from "./backup-names.ts";
 
 const NAME = "quorate-20261224T180000Z-rev4711-cdf818194e3a8c32.db";
 

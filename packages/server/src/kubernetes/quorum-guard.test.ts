@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import type { VoterState } from "@quorate/lifecycle/stateful-set/stop-decision";
 import { silentLog } from "@quorate/world";
 import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import { STOP_STATE_PATH } from "../peers/peer-client.ts";
 import { QuorumGuard } from "./quorum-guard.ts";
 import { StatefulSet } from "./stateful-set.ts";
-import type { VoterState } from "./stop-decision.ts";
 
 class Cluster {
   /** What Kubernetes says; null if it does not answer. */

@@ -12,7 +12,7 @@ import { causeOf } from "../tls/files.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { ownCertificates } from "./on-this-machine.ts";
 
-export { readRoster } from "../recovery/roster.ts";
+export { readRoster } from "../opening/roster.ts";
 
 /** The certificates that the server at `to` shows, good or not, its own first. Rejects with an Error for people. */
 export async function certificatesAt(to: ServerAddress, limitMs: number): Promise<readonly X509Certificate[]> {

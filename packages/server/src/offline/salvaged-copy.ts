@@ -15,9 +15,9 @@ import {
 import { idText } from "@quorate/membership";
 import type { Corruption } from "@quorate/world";
 import { genSaltSync, hashSync } from "bcryptjs";
+import { readRoster } from "../opening/roster.ts";
 import { storageDisk } from "../storage/storage-disk.ts";
 import { type Copy, lastWrittenMs, readSnapshot } from "./copies.ts";
-import { readRoster } from "./roster.ts";
 
 export type { Loss };
 

@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { silentLog } from "@quorate/world";
-import { Authority } from "../authority/authority.ts";
 import { configOf } from "../config/config.ts";
 import { PeerClient } from "../peers/peer-client.ts";
+import { Authority } from "../pki/authority.ts";
 import { Credentials } from "../tls/credentials.ts";
 import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { WaitingRoom } from "./waiting-room.ts";

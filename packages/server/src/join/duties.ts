@@ -2,7 +2,7 @@
  * What a member with --address or --join does for its certificates, from before its ports are bound until it ends:
  *
  *   first start ─┬─ --join ──▶ a certificate from the cluster ─▶ learner ─▶ voter ─▶ the authority's key from another voter
- *                ├─ --join-secret ─▶ an invitation, or the others' word to begin the cluster (gathering/)
+ *                ├─ --join-secret ─▶ an invitation, or the others' word to begin the cluster (bootstrap/)
  *                └─ without ─▶ a new authority, unless members call this machine as one of theirs
  *   later        ─ renews its certificate when half of its time has passed
  */
@@ -18,14 +18,14 @@ import { type Bootstrap, BootstrapError, type LogIdentity, type Member } from "@
 import { parseUrl } from "@quorate/membership";
 import { Wal } from "@quorate/wal";
 import { type Clock, type Disk, type Intervals, type Log, sleep, type Timers, throwIfBroken } from "@quorate/world";
+import { callerAt } from "../bootstrap/callers.ts";
+import type { Greetings } from "../bootstrap/greeting.ts";
 import type { Config } from "../config/config.ts";
 import type { GatheringConfig } from "../config/gathering.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
-import type { Greetings } from "../gathering/greeting.ts";
-import type { Shrinking } from "../gathering/shrinking.ts";
+import type { Shrinking } from "../kubernetes/shrinking.ts";
 import { KEY_PATH, LEAVE_PATH, type PeerClient, RECOVERY_LOCK_PATH, RENEW_PATH } from "../peers/peer-client.ts";
-import { Authority, isFor, isObservers, randomId } from "./authority.ts";
-import { callerAt } from "./callers.ts";
+import { Authority, isFor, isObservers, randomId } from "../pki/authority.ts";
 import { JoinListener } from "./join-listener.ts";
 import { Newcomer } from "./newcomer.ts";
 
@@ -106,7 +106,7 @@ export class AuthorityDuties {
         if (!(error instanceof BootstrapError && authority.hasKey && authority.invitation !== null)) throw error;
       });
     } else if (invitation === null && gathering !== null) {
-      const { gather } = await import("../gathering/gather.ts");
+      const { gather } = await import("../bootstrap/gather.ts");
       // It was let into a cluster, or has been a member of one.
       const knowsCluster = (authority.exists && !authority.hasKey) || authority.hasRun;
       if ((await gather(all, { gathering, knowsCluster, introduce }, world)) === null) create();
@@ -131,10 +131,10 @@ export class AuthorityDuties {
   }
 
   async #load({ secret, pod, followsStatefulSet }: GatheringConfig): Promise<void> {
-    const { Greetings } = await import("../gathering/greeting.ts");
+    const { Greetings } = await import("../bootstrap/greeting.ts");
     this.#greetings = await Greetings.of(secret, this.#world.timers);
     if (!followsStatefulSet) return;
-    const { Shrinking } = await import("../gathering/shrinking.ts");
+    const { Shrinking } = await import("../kubernetes/shrinking.ts");
     this.#makeShrinking = (member, client) => new Shrinking(member, client, pod!.set, this.#world);
   }
 
@@ -176,7 +176,7 @@ export class AuthorityDuties {
   }
 
   async #askIfRemoved(member: Member, { places }: GatheringConfig, removed: () => void): Promise<void> {
-    const { wasRemoved } = await import("../gathering/gather.ts");
+    const { wasRemoved } = await import("../bootstrap/gather.ts");
     const isStarting = (): boolean => !this.#isServing && !member.isStopping;
     const isLost = (): boolean => isStarting() && member.consensus.leader === 0n;
     while (isStarting()) {

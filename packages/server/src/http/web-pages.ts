@@ -4,7 +4,7 @@ import { readFileSync, statSync } from "node:fs";
 import { isIP } from "node:net";
 import { AGE, MAX_AGE, MIN_REVISION } from "@quorate/api";
 import type { HeaderFields, HttpRequest } from "@quorate/rpc";
-import type { HttpResponse } from "../http/responses.ts";
+import type { HttpResponse } from "./responses.ts";
 
 export class PageNames {
   readonly #given: ReadonlySet<string> | null;

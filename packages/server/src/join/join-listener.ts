@@ -1,6 +1,6 @@
 /**
  * The HTTP side of the join service (lifecycle/src/join): serves POST /join on peer connections that have shown no certificate.
- * With --join-secret a machine may also greet (gathering/greeting.ts), and is given a join token in return.
+ * With --join-secret a machine may also greet (bootstrap/greeting.ts), and is given a join token in return.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
@@ -11,10 +11,10 @@ import {
   type ObserverRequest,
 } from "@quorate/lifecycle/join/join-service";
 import { parseUrl } from "@quorate/membership";
-import type { Greetings, Standing } from "../gathering/greeting.ts";
+import type { Greetings, Standing } from "../bootstrap/greeting.ts";
 import { MemberRequests } from "../http/member-requests.ts";
 import { readSmallBody } from "../peers/dialer.ts";
-import type { Authority } from "./authority.ts";
+import type { Authority } from "../pki/authority.ts";
 import { admitObserver, observerRequestOf } from "./observer-admission.ts";
 
 interface JoinListenerOptions extends Omit<JoinServiceOptions, "admitObserver"> {

@@ -10,27 +10,21 @@ import { isTls, parseUrl, type ServiceUrl } from "@quorate/membership";
 import type { AcceptedSocket, ConnectionUse, HttpHandler, RpcServer } from "@quorate/rpc";
 import type { Clock, Log, Timers } from "@quorate/world";
 import type { Config } from "../config/config.ts";
+import type { Door, Doors } from "../http/door.ts";
+import type { Endpoints } from "../http/endpoints.ts";
+import { type ClientHandlers, DECIDE_MS, Listener, type ListenerHandlers } from "../http/listener.ts";
+import { answerProbe } from "../http/probes.ts";
+import { text } from "../http/responses.ts";
 import { OBSERVE_PATH } from "../peers/peer-client.ts";
 import { TlsAcceptor, type TlsAcceptorOptions, tellRefused } from "../tls/acceptor.ts";
-import type { Credentials } from "../tls/credentials.ts";
+import type { PortCredentials } from "../tls/credentials.ts";
 import { commonNameOf, NOTHING_SHOWN } from "../tls/remote-check.ts";
 import type { Web } from "../web/web.ts";
-import type { Door, Doors } from "./door.ts";
-import type { Endpoints } from "./endpoints.ts";
-import { type ClientHandlers, DECIDE_MS, Listener, type ListenerHandlers } from "./listener.ts";
-import { answerProbe } from "./probes.ts";
-import { text } from "./responses.ts";
 
 /** What an address is for, by the flag that names it: --listen-client-urls, -client-http-, -metrics- and -peer-urls. */
 type Traffic = "client" | "http" | "metrics" | "peer";
 
 export type TrafficHandlers = Readonly<Record<Traffic, ListenerHandlers>>;
-
-/** The certificates of the client port and of the peer port, and the rules for those that the other side shows. */
-export interface PortCredentials {
-  readonly client: Credentials;
-  readonly peer: Credentials;
-}
 
 interface ListenersWorld {
   readonly clock: Clock;

@@ -7,7 +7,7 @@ import { accessSync, constants, existsSync, readdirSync, readFileSync, statSync 
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { markerPath } from "@quorate/lifecycle/directory/layout";
-import { hasObserverNote } from "../observing/note.ts";
+import { hasObserverNote } from "../opening/observer-note.ts";
 import { MachineClock } from "../world/clock.ts";
 import { Authority, isByOwnAuthority, isOwnAuthority } from "./authority.ts";
 

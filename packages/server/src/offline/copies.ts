@@ -14,15 +14,15 @@ import { AppliedState, type World } from "@quorate/member";
 import { BboltStorage } from "@quorate/mvcc";
 import { Wal } from "@quorate/wal";
 import { sleep, throwIfBroken } from "@quorate/world";
-import { backupOf } from "../backups/names.ts";
+import { backupOf } from "../config/backup-names.ts";
 import { type Config, memberOptionsOf } from "../config/config.ts";
-import { gunzipTo, isGzipped } from "../offline/gzipped-snapshot.ts";
-import { importEtcd } from "../offline/import-etcd.ts";
-import { SnapshotSource } from "../offline/snapshot-source.ts";
-import { configOfDirectory } from "../offline/unfinished-member.ts";
 import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";
 import { holdDatabase } from "../opening/database-directories.ts";
-import { formatAdvice } from "./salvage-advice.ts";
+import { formatAdvice } from "../opening/salvage-advice.ts";
+import { gunzipTo, isGzipped } from "./gzipped-snapshot.ts";
+import { importEtcd } from "./import-etcd.ts";
+import { SnapshotSource } from "./snapshot-source.ts";
+import { configOfDirectory } from "./unfinished-member.ts";
 
 export interface Copy extends CopyContents {
   /** As it was given. */

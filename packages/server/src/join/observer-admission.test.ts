@@ -7,8 +7,8 @@ import { after, test } from "node:test";
 import type { ObserverRequest } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { silentLog } from "@quorate/world";
+import { Authority, isFor, isObservers } from "../pki/authority.ts";
 import { MachineTimers } from "../world/clock.ts";
-import { Authority, isFor, isObservers } from "./authority.ts";
 import { admitObserver, observerRequestOf, signatureOf } from "./observer-admission.ts";
 import { ObserverCertificate } from "./observer-certificate.ts";
 

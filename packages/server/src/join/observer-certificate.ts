@@ -6,7 +6,7 @@ import { createPublicKey, X509Certificate } from "node:crypto";
 import { codeIn, decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import { Backoff, throwIfBroken } from "@quorate/world";
 import type { AuthorityConfig } from "../config/own-address.ts";
-import { Authority, isObservers } from "./authority.ts";
+import { Authority, isObservers } from "../pki/authority.ts";
 import { signatureOf } from "./observer-admission.ts";
 import { type CallerWorld, ReceptionCaller } from "./reception-caller.ts";
 

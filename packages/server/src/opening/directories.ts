@@ -4,11 +4,11 @@ import type { Marker, MemberPaths, StagedKind } from "@quorate/lifecycle";
 import * as lifecycle from "@quorate/lifecycle";
 import { createLog, type LogIdentity, type World } from "@quorate/member";
 import { type Log, silentLog } from "@quorate/world";
-import { makeDurably } from "../opening/data-directory.ts";
 import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { mountKindOf } from "../world/mounts.ts";
 import { volumeSpace } from "../world/volume-space.ts";
+import { makeDurably } from "./data-directory.ts";
 
 type FileWorld = Pick<World, "clock" | "disk" | "log">;
 

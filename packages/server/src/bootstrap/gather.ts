@@ -12,10 +12,10 @@ import type { Clock, Log, Timers } from "@quorate/world";
 import { sleep } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import type { GatheringConfig, Place } from "../config/gathering.ts";
+import { StatefulSet } from "../kubernetes/stateful-set.ts";
 import { machineNames } from "../world/dns.ts";
 import { type Decision, Founding, invitedBy, type Round } from "./founding.ts";
 import { Greetings, type Standing } from "./greeting.ts";
-import { StatefulSet } from "./stateful-set.ts";
 import { WaitingRoom } from "./waiting-room.ts";
 
 interface GatherWorld {

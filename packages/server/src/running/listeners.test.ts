@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import type { ServiceUrl } from "../../../membership/src/urls.ts";
 import { configOf } from "../config/config.ts";
-import { embeddedConfig } from "../running/embedded-member.ts";
+import { embeddedConfig } from "./embedded-member.ts";
 import { EarlyRequests, withBoundPorts } from "./listeners.ts";
 
 /** The port that the system "chooses" on 127.0.0.N is 40000 + N. */

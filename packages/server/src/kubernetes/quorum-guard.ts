@@ -14,13 +14,18 @@
  * Pods without the flag stop at once. A pod with it protects those of lower ordinals by not being ready, which pauses the rollout too.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import {
+  isQuorumWithout,
+  isWaitingUseless,
+  stays,
+  type VoterState,
+} from "@quorate/lifecycle/stateful-set/stop-decision";
 import type { Member, World } from "@quorate/member";
 import { type Member as ClusterMember, idText } from "@quorate/membership";
 import { sleep } from "@quorate/world";
 import { type Pod, podOf } from "../config/gathering.ts";
 import { type PeerClient, STOP_STATE_PATH } from "../peers/peer-client.ts";
 import { StatefulSet } from "./stateful-set.ts";
-import { isQuorumWithout, isWaitingUseless, stays, type VoterState } from "./stop-decision.ts";
 
 export interface QuorumGuardParts {
   readonly member: Member;

@@ -3,7 +3,7 @@ import { createPublicKey } from "node:crypto";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { type Bootstrap, BootstrapError } from "@quorate/member";
 import { decodeMember, mayJoin, VERSIONS } from "@quorate/membership";
-import type { Authority } from "./authority.ts";
+import type { Authority } from "../pki/authority.ts";
 import { type CallerWorld, ReceptionCaller } from "./reception-caller.ts";
 
 export class Newcomer {

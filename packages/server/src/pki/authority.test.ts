@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { Authorities, certificatesIn, judge, readCertificate } from "@quorate/certificates";
 import { pathOf, without } from "../../../../tests/harness/programs.ts";
-import { passingCertificate } from "../gathering/waiting-room.ts";
+import { passingCertificate } from "../bootstrap/waiting-room.ts";
 import { makeEarlier } from "../testing/earlier-certificates.ts";
 import { issuedAtMsOf } from "../tls/issue.ts";
 import { Authority } from "./authority.ts";

@@ -5,8 +5,8 @@ import { tmpdir, userInfo } from "node:os";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { property } from "@quorate/world/testing";
+import { parsePlace } from "./backup-names.ts";
 import { readDestination, readSource } from "./destination-text.ts";
-import { parsePlace } from "./names.ts";
 
 const ENVIRONMENT = { HOME: "/home/me", POD: "m1", EMPTY: "", REMOTE: "nas:/srv" };
 const read = (typed: string): string => readDestination(typed, ENVIRONMENT);

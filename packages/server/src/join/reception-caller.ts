@@ -10,7 +10,7 @@ import { parseUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/world";
 import { sleep } from "@quorate/world";
 import { readSmallBody } from "../peers/dialer.ts";
-import { isObservers } from "./authority.ts";
+import { isObservers } from "../pki/authority.ts";
 
 export interface CallerWorld {
   readonly clock: Clock;

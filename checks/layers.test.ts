@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { layers } from "./layers.ts";
+import { found } from "./testing.ts";
+
+function advices(path: string, text: string): string[] {
+  return found(layers, { [`packages/server/src/${path}`]: text }).map((line) => line.split(": ")[1]!);
+}
+
+describe("the order of the server's directories", () => {
+  it("lets a file import from its own directory, from lower ones and from other packages", () => {
+    const text = 'import "./a.ts";\nimport "../world/a.ts";\nimport "@quorate/raft";\nimport "node:fs";';
+    assert.deepEqual(advices("peers/b.ts", text), []);
+    assert.deepEqual(advices("storage/format-1/b.ts", 'import "../a.ts";'), []);
+  });
+
+  it("rejects every kind of import from a higher directory", () => {
+    const from = "../running/a.ts";
+    for (const text of [`import type { A } from "${from}";`, `export * from "${from}";`, `await import("${from}");`]) {
+      assert.deepEqual(advices("peers/b.ts", text), [`peers must not import ${from}`]);
+    }
+    assert.equal(advices("storage/format-1/b.ts", 'import "../../running/a.ts";').length, 1);
+  });
+
+  it("rejects the way around through an entry point", () => {
+    for (const from of ["../index.ts", "@quorate/server", "@quorate/server/offline"]) {
+      assert.deepEqual(advices("peers/b.ts", `import "${from}";`), [`peers must not import ${from}`]);
+    }
+  });
+
+  it("wants a new directory in the order, and leaves tests and entry points alone", () => {
+    assert.deepEqual(advices("utils/a.ts", ""), ["add the directory utils to the order in checks/layers.ts"]);
+    for (const path of ["world/a.test.ts", "world/testing/a.ts", "testing/a.ts", "index.ts"]) {
+      assert.deepEqual(advices(path, 'import "../running/a.ts";'), []);
+    }
+  });
+});

@@ -1,0 +1,67 @@
+/**
+ * Holds the directories of packages/server/src to one order, so that they have no import cycles: a file imports only from its own
+ * directory and from those that come earlier in {@link SERVER_LAYERS}. Imports of types and dynamic imports count too.
+ *
+ * Tests and their helpers may import anything, and so may the entry points that lie directly in src/.
+ */
+import { posix } from "node:path";
+import { importsOf } from "./imports.ts";
+import { type Finding, findingAt, isTestFile, type Repository } from "./repository.ts";
+
+const ROOT = "packages/server/src";
+
+/** From the bottom up. */
+export const SERVER_LAYERS: readonly string[] = [
+  "world",
+  "config",
+  "log",
+  "tracing",
+  "profiling",
+  "storage",
+  "opening",
+  "auth",
+  "tls",
+  "http",
+  "metrics",
+  "peers",
+  "diagnosis",
+  "web",
+  "pki",
+  "kubernetes",
+  "bootstrap",
+  "join",
+  "observing",
+  "offline",
+  "backups",
+  "recovery",
+  "warm-up",
+  "tcp-gateway",
+  "running",
+];
+
+export function* layers(repository: Repository): Generator<Finding> {
+  for (const path of repository.endingIn(".ts")) {
+    const directory = directoryOf(path);
+    if (directory === null || isTestFile(path)) continue;
+    const level = SERVER_LAYERS.indexOf(directory);
+    if (level < 0) {
+      yield { path, line: 1, advice: `add the directory ${directory} to the order in checks/layers.ts` };
+      continue;
+    }
+    for (const { from, index } of importsOf(repository, path)) {
+      const target = posix.join(posix.dirname(path), from);
+      const isEntryPoint = posix.dirname(target) === ROOT || /^@quorate\/server(\/|$)/.test(from);
+      const isAbove = from.startsWith(".") && SERVER_LAYERS.indexOf(directoryOf(target) ?? "") > level;
+      if (!isEntryPoint && !isAbove) continue;
+      const advice = `${directory} must not import ${from}: move what both need down, or pass it in (order in checks/layers.ts)`;
+      yield findingAt(path, repository.text(path) ?? "", index, advice);
+    }
+  }
+}
+
+/** The directory directly below {@link ROOT} that holds `path`; null if none does. */
+function directoryOf(path: string): string | null {
+  if (!path.startsWith(`${ROOT}/`)) return null;
+  const [directory, ...rest] = path.slice(ROOT.length + 1).split("/");
+  return rest.length === 0 ? null : directory!;
+}
