@@ -15,7 +15,7 @@ export type Contents =
   | { readonly kind: "conversionUnfinished" }
   | { readonly kind: "staged"; readonly staged: StagedKind }
   /** The member holds committed entries that its cluster has lost. */
-  | { readonly kind: "diverged"; readonly text: string; readonly isReconciled: boolean }
+  | { readonly kind: "diverged"; readonly text: string; readonly isMerged: boolean }
   | { readonly kind: "superseded"; readonly text: string }
   | { readonly kind: "removed" }
   | { readonly kind: "rolledBack"; readonly markerPath: string }
@@ -55,7 +55,7 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
       "diverged",
       "this member holds committed entries that the leader lacks",
     );
-    return { kind: "diverged", text, isReconciled: disk.exists(markerPath(dataDirectory, "reconciled")) };
+    return { kind: "diverged", text, isMerged: disk.exists(markerPath(dataDirectory, "merged")) };
   }
   if (disk.exists(markerPath(dataDirectory, "superseded")))
     return {

@@ -7,7 +7,7 @@
  *                     removed             marker: the member has heard that it was removed
  *                     forgetful           marker: the WAL was rolled back, and lacks entries that the member had acknowledged
  *                     diverged            marker: the member holds committed entries that its cluster has lost; the text has the proof
- *                     reconciled          marker: an operator has recovered those writes, so the member may rejoin
+ *                     merged              marker: an operator has merged or dismissed those writes, so the member may rejoin
  *                     diverged-peers      the ids of other members that are diverged, for `cluster status`
  *                     damaged             marker: the database is corrupt; the text says where. The member serves until it is repaired
  *                     conversion/         the directory is being converted from or to etcd's format (conversion.ts)
@@ -32,7 +32,7 @@ const MARKER_FILES = {
   removed: "removed",
   rolledBack: "forgetful",
   diverged: "diverged",
-  reconciled: "reconciled",
+  merged: "merged",
   divergedPeers: "diverged-peers",
   corrupt: "damaged",
 } as const;

@@ -35,8 +35,8 @@ export type Action =
   | { readonly kind: "mark"; readonly marker: Marker; readonly text: string }
   /** If the cluster admits a new member at this address: close the member, and quarantine its files. Otherwise change nothing. */
   | { readonly kind: "rejoin"; readonly cause: RejoinCause; readonly error: Error | null }
-  /** Tell the other members that this one is diverged, or that it is reconciled. Declined if its cluster no longer has it as a member. */
-  | { readonly kind: "announce"; readonly isReconciled: boolean }
+  /** Tell the other members that this one is diverged, or that its writes are merged. Declined if its cluster no longer has it as a member. */
+  | { readonly kind: "announce"; readonly isMerged: boolean }
   /** Let this time pass, and answer probes meanwhile. `why`: a sentence for the log that says what the member waits for. */
   | { readonly kind: "wait"; readonly delayMs: number; readonly why: string }
   /** Quarantine an observer's files, so that it starts empty. */

@@ -106,15 +106,15 @@ test("a member with a corrupt WAL waits with backoff until the others have a lea
   );
 });
 
-test("a diverged member keeps its files and waits, until an operator has reconciled or removed it", () => {
-  const diverged = { kind: "diverged", text: "proof", isReconciled: false } as const;
+test("a diverged member keeps its files and waits, until an operator has merged its writes or removed it", () => {
+  const diverged = { kind: "diverged", text: "proof", isMerged: false } as const;
   const waiting = (): Process => {
     const process = Process.serving();
     assert.equal(process.on(interrupted({ kind: "diverged", text: "proof" })), "mark");
     assert.deepEqual(process.done(6, diverged), ["close", "announce", "wait", "announce", "wait", "announce"]);
     return process;
   };
-  assert.deepEqual(waiting().done(3, { ...diverged, isReconciled: true }), ["wait", "announce", "rejoin"]);
+  assert.deepEqual(waiting().done(3, { ...diverged, isMerged: true }), ["wait", "announce", "rejoin"]);
   assert.equal(waiting().on(DONE, { kind: "staged", staged: "restored" }), "adopt");
   const removed = waiting();
   assert.deepEqual([removed.on(DECLINED), removed.on(DECLINED)], ["rejoin", "exit cannotRejoin"]);

@@ -21,7 +21,7 @@
  *  - no file is replaced or deleted while the member is open;
  *  - a member that is superseded or rolled back is not opened. A rolled-back member's vote could elect a leader
  *    that lacks acknowledged writes;
- *  - a diverged member is not opened. It gives up its files only after an operator has reconciled it, removed it, or
+ *  - a diverged member is not opened. It gives up its files only after an operator has merged its writes, removed it, or
  *    replaced its cluster;
  *  - a data directory is deleted only by the process that has created it, and only if it has no WAL.
  */
@@ -163,26 +163,26 @@ function afterAnnouncement(state: State, isMember: boolean, directory: Inspectio
   assert(state.action?.kind === "announce", "an announcement has ended");
   if (directory.kind !== "diverged") return start(state, directory);
   if (!isMember) {
-    const text = `${directory.text}, and the cluster has gone on without it. Keep its data: "quorate reconcile" recovers its writes`;
+    const text = `${directory.text}, and the cluster has gone on without it. Keep its data: "quorate cluster merge" recovers its writes`;
     return giveUpFiles(
       state,
       directory,
       "removed",
-      new Error(directory.isReconciled ? "this member was removed from the cluster" : text),
+      new Error(directory.isMerged ? "this member was removed from the cluster" : text),
     );
   }
-  if (state.action.isReconciled) {
+  if (state.action.isMerged) {
     return giveUpFiles(
       state,
       directory,
       "damaged",
-      new Error("this member's history differs from the cluster's, and its writes were reconciled"),
+      new Error("this member's history differs from the cluster's, and its writes were merged"),
     );
   }
   return wait(
     state,
     `${directory.text}: the cluster has lost acknowledged writes, as after a revert of another member's VM or disk. Keep this data ` +
-      'directory. The member takes no part in the cluster, and waits until "quorate reconcile" on this machine has recovered the writes',
+      'directory. The member takes no part in the cluster, and waits until "quorate cluster merge" on this machine has recovered the writes',
   );
 }
 
@@ -207,7 +207,7 @@ function start(state: State, directory: Inspection): Step {
   // Without the operator's consent, opening the member refuses the directory and says how to give it.
   if (directory.kind === "etcd" && state.mayConvert) return take(state, { kind: "convert" });
   if (directory.kind === "staged") return take(state, { kind: "adopt", staged: directory.staged });
-  if (directory.kind === "diverged") return take(state, { kind: "announce", isReconciled: directory.isReconciled });
+  if (directory.kind === "diverged") return take(state, { kind: "announce", isMerged: directory.isMerged });
   if (directory.kind === "superseded") return giveUpFiles(state, directory, "superseded", new Error(directory.text));
   // A removed member that cannot rejoin is opened. It hears of its removal again, and exits with advice that fits its cluster.
   if (directory.kind === "removed" && state.remedy !== "rejoin") return giveUpFiles(state, directory, "removed", null);

@@ -261,11 +261,11 @@ export class PeerClient {
   async announceDivergence(
     urls: readonly string[],
     { clusterId, memberId }: Pick<LocalIdentity, "clusterId" | "memberId">,
-    isReconciled: boolean,
+    isMerged: boolean,
     limitMs: number,
   ): Promise<{ readonly isRemoved: boolean }> {
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId) };
-    const ask: Ask = { method: isReconciled ? "DELETE" : "POST", path: DIVERGED_PATH, headers, limitMs };
+    const ask: Ask = { method: isMerged ? "DELETE" : "POST", path: DIVERGED_PATH, headers, limitMs };
     return { isRemoved: (await this.#ask(urls, ask, ({ status }) => status)) === 410 };
   }
 

@@ -59,14 +59,14 @@ export async function comeBack(
 }
 
 /** Tells the other members that this one has diverged. Resolves with false if its cluster has removed it, or was replaced. */
-export async function announceDivergence(config: Config, isReconciled: boolean, world: World): Promise<boolean> {
+export async function announceDivergence(config: Config, isMerged: boolean, world: World): Promise<boolean> {
   const roster = readRoster(config.dataDirectory);
   if (roster === null) return true;
   const { clusterId, memberId, members } = roster;
   const client = clientOf(config, world);
   const isStillMemberAt = async ({ peerUrls }: Member): Promise<boolean> => {
     const [{ isRemoved }, news] = await Promise.all([
-      client.announceDivergence(peerUrls, roster, isReconciled, ANSWER_MS),
+      client.announceDivergence(peerUrls, roster, isMerged, ANSWER_MS),
       client.supersession(peerUrls, clusterId, memberId, ANSWER_MS),
     ]);
     return !isRemoved && news.kind !== "answered";

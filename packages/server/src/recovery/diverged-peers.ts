@@ -3,7 +3,7 @@
  * report it: it tells them at their peer ports, and they remember it across restarts, because it may be switched off afterwards.
  *
  *   POST   /members/diverged   the sender holds such entries       204; 410 if the sender was removed
- *   DELETE /members/diverged   an operator has reconciled them     the same
+ *   DELETE /members/diverged   an operator has merged them         the same
  */
 import { existsSync, readFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";

@@ -261,8 +261,8 @@ export class Site {
   }
 
   /** Lets the diverged member here quarantine its files and rejoin. Throws the system's error. */
-  markReconciled(): void {
-    writePrivateFile(markerPath(this.config.dataDirectory, "reconciled"), "");
+  markMerged(): void {
+    writePrivateFile(markerPath(this.config.dataDirectory, "merged"), "");
   }
 
   /** The member here has heard of such a cluster. */

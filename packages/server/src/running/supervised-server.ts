@@ -119,7 +119,7 @@ export class SupervisedServer implements Host {
       case "announce": {
         const { announceDivergence } = await import("../recovery/comeback.ts");
         await this.#wait.begin();
-        return (await announceDivergence(config, action.isReconciled, world)) ? DONE : DECLINED;
+        return (await announceDivergence(config, action.isMerged, world)) ? DONE : DECLINED;
       }
       case "wait":
         await this.#wait.pause(action);

@@ -65,7 +65,7 @@ quorate reconcile --data-dir /var/lib/quorate`,
           output.lines(["Afterwards the member keeps its data in aside/, and rejoins as a new member."]);
         if (!(await isAgreed(session))) return;
         output.lines([`Applied ${counted(await apply(plan, past, output), "change")}.`]);
-        if (site.isDiverged) site.markReconciled();
+        if (site.isDiverged) site.markMerged();
       });
     } finally {
       plan.close();
