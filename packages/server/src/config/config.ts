@@ -5,6 +5,7 @@
  */
 
 import type { BootstrapConfig, ClusterMember } from "@quorate/lifecycle/bootstrap/initial-cluster";
+import type { Pod } from "@quorate/lifecycle/stateful-set/pod";
 import type { AutoCompaction, MemberOptions, MemberSettings, OpeningSettings, World } from "@quorate/member";
 import { isTls, VERSIONS } from "@quorate/membership";
 import { parseDurationMs } from "@quorate/world";
@@ -21,7 +22,7 @@ import {
   parseFeatureGates,
 } from "./feature-gates.ts";
 import { FLAGS } from "./flags.ts";
-import { guardedPodOf, type Pod } from "./gathering.ts";
+import { guardedPodOf } from "./gathering.ts";
 import { type LogConfig, logOf } from "./logging.ts";
 import { type AuthorityConfig, OBSERVER_NAME, withAddress } from "./own-address.ts";
 import { ConfigError, isTrue, refusing, type Settings, SettingValues } from "./settings.ts";

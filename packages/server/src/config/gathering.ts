@@ -1,6 +1,8 @@
 /** The flags by which identical copies find each other and become one cluster, with nobody passing invitations (bootstrap/). */
+
 import { isIP } from "node:net";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import { type Pod, podOf } from "@quorate/lifecycle/stateful-set/pod";
 import { ConfigError, refusing, type SettingValues } from "./settings.ts";
 
 export interface GatheringConfig {
@@ -18,12 +20,6 @@ export interface GatheringConfig {
 export interface Place {
   readonly host: string;
   readonly port: number;
-}
-
-/** A StatefulSet calls its pods SET-0, SET-1 and so on. */
-export interface Pod {
-  readonly set: string;
-  readonly ordinal: number;
 }
 
 export const PEER_PORT = 2380;
@@ -111,12 +107,6 @@ export function certificateNamesOf(values: SettingValues): string[] {
       `--certificate-names takes names or addresses without ports, and ${JSON.stringify(text)} is none`,
     );
   });
-}
-
-/** Null if a StatefulSet calls no pod so. */
-export function podOf(name: string): Pod | null {
-  const [, set, ordinal] = /^(.+)-(0|[1-9]\d{0,8})$/.exec(name) ?? [];
-  return set === undefined ? null : { set, ordinal: Number(ordinal) };
 }
 
 /** An IP address or a DNS name, as a certificate has it; null if the text is neither. */

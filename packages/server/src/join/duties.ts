@@ -19,7 +19,7 @@ import { parseUrl } from "@quorate/membership";
 import { Wal } from "@quorate/wal";
 import { type Clock, type Disk, type Intervals, type Log, sleep, type Timers, throwIfBroken } from "@quorate/world";
 import { callerAt } from "../bootstrap/callers.ts";
-import type { Greetings } from "../bootstrap/greeting.ts";
+import type { Handshakes } from "../bootstrap/handshake.ts";
 import type { Config } from "../config/config.ts";
 import type { GatheringConfig } from "../config/gathering.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
@@ -50,7 +50,7 @@ export class AuthorityDuties {
   #hasWarned = false;
   #isServing = false;
   /** Null, and not loaded, without --join-secret. */
-  #greetings: Greetings | null = null;
+  #handshakes: Handshakes | null = null;
   /** Null, and not loaded, without --follow-stateful-set, and until the member starts. */
   #makeShrinking: ((member: Member, client: PeerClient) => Shrinking) | null = null;
   #shrinking: Shrinking | null = null;
@@ -106,10 +106,10 @@ export class AuthorityDuties {
         if (!(error instanceof BootstrapError && authority.hasKey && authority.invitation !== null)) throw error;
       });
     } else if (invitation === null && gathering !== null) {
-      const { gather } = await import("../bootstrap/gather.ts");
+      const { findCluster } = await import("../bootstrap/by-secret.ts");
       // It was let into a cluster, or has been a member of one.
       const knowsCluster = (authority.exists && !authority.hasKey) || authority.hasRun;
-      if ((await gather(all, { gathering, knowsCluster, introduce }, world)) === null) create();
+      if ((await findCluster(all, { gathering, knowsCluster, redeem: introduce }, world)) === null) create();
     } else if (authority.invitation === null) {
       if (authority.hasRun) {
         throw new BootstrapError(
@@ -131,8 +131,8 @@ export class AuthorityDuties {
   }
 
   async #load({ secret, pod, followsStatefulSet }: GatheringConfig): Promise<void> {
-    const { Greetings } = await import("../bootstrap/greeting.ts");
-    this.#greetings = await Greetings.of(secret, this.#world.timers);
+    const { Handshakes } = await import("../bootstrap/handshake.ts");
+    this.#handshakes = await Handshakes.of(secret, this.#world.timers);
     if (!followsStatefulSet) return;
     const { Shrinking } = await import("../kubernetes/shrinking.ts");
     this.#makeShrinking = (member, client) => new Shrinking(member, client, pod!.set, this.#world);
@@ -162,7 +162,7 @@ export class AuthorityDuties {
       clock,
       log,
       names: this.#config.names,
-      greetings: this.#greetings,
+      handshakes: this.#handshakes,
       isServing: () => this.#isServing,
     });
   }
@@ -176,12 +176,12 @@ export class AuthorityDuties {
   }
 
   async #askIfRemoved(member: Member, { places }: GatheringConfig, removed: () => void): Promise<void> {
-    const { wasRemoved } = await import("../bootstrap/gather.ts");
+    const { wasRemoved } = await import("@quorate/lifecycle/bootstrap/secret-discovery");
     const isStarting = (): boolean => !this.#isServing && !member.isStopping;
     const isLost = (): boolean => isStarting() && member.consensus.leader === 0n;
     while (isStarting()) {
       await sleep(this.#world.timers, LOST_MS);
-      if (isLost() && (await wasRemoved(member.id, this.#authority.fingerprint, places, this.#greetings!)) && isLost())
+      if (isLost() && (await wasRemoved(member.id, this.#authority.fingerprint, places, this.#handshakes!)) && isLost())
         return removed();
     }
   }

@@ -1,9 +1,11 @@
 /**
  * The HTTP side of the join service (lifecycle/src/join): serves POST /join on peer connections that have shown no certificate.
- * With --join-secret a machine may also greet (bootstrap/greeting.ts), and is given a join token in return.
+ * With --join-secret a machine may also make the discovery handshake (bootstrap/handshake.ts), and is given a join token in return.
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
+import { statusOfMember } from "@quorate/lifecycle/bootstrap/peer-status";
 import {
   type JoinRequest,
   JoinService,
@@ -11,7 +13,7 @@ import {
   type ObserverRequest,
 } from "@quorate/lifecycle/join/join-service";
 import { parseUrl } from "@quorate/membership";
-import type { Greetings, Standing } from "../bootstrap/greeting.ts";
+import type { Handshakes } from "../bootstrap/handshake.ts";
 import { MemberRequests } from "../http/member-requests.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 import type { Authority } from "../pki/authority.ts";
@@ -19,13 +21,12 @@ import { admitObserver, observerRequestOf } from "./observer-admission.ts";
 
 interface JoinListenerOptions extends Omit<JoinServiceOptions, "admitObserver"> {
   readonly authority: Authority;
-  /** Default: nobody is greeted. */
-  readonly greetings?: Greetings | null;
+  /** Default: handshakes are rejected. */
+  readonly handshakes?: Handshakes | null;
 }
 
 const SILENCE_MS = 5_000;
 const HEAD_MS = 5_000;
-const INVITED_FOR_MS = 24 * 60 * 60_000;
 
 export class JoinListener {
   readonly #options: JoinListenerOptions;
@@ -49,27 +50,15 @@ export class JoinListener {
     };
     request.on("error", () => {});
     response.on("error", () => {});
-    const { greetings = null } = this.#options;
-    if (greetings !== null && request.url !== "/join")
-      return greetings.answer(request, response, (id) => this.#standing(id));
+    const { handshakes = null } = this.#options;
+    if (handshakes !== null && request.url !== "/join")
+      return handshakes.answer(request, response, (id) => statusOfMember(this.#options, id));
     if (request.method !== "POST" || request.url !== "/join") return respond(403, "");
     readSmallBody(request, { silenceMs: SILENCE_MS }, (body) => {
       const asked = body === null ? null : joinRequestIn(body.toString("utf8"));
       if (asked === null) return respond(400, "");
       void this.#service.answer(asked).then((answer) => respond(200, JSON.stringify(answer)));
     });
-  }
-
-  #standing(asker: bigint): Standing {
-    const { host, authority, clock, isServing } = this.#options;
-    const voters = host.members().filter(({ id, isLearner }) => !isLearner && host.isConnected(id));
-    const urls = voters.flatMap(({ peerUrls }) => peerUrls);
-    const canInvite = isServing?.() !== false && authority.hasKey && host.leader() !== 0n && urls.length > 0;
-    return {
-      kind: "cluster",
-      invitation: canInvite ? authority.invite(urls, clock.wallMs() + INVITED_FOR_MS) : null,
-      hasRemoved: host.isRemoved(asker),
-    };
   }
 }
 

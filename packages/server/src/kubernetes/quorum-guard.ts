@@ -14,6 +14,7 @@
  * Pods without the flag stop at once. A pod with it protects those of lower ordinals by not being ready, which pauses the rollout too.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { type Pod, podOf } from "@quorate/lifecycle/stateful-set/pod";
 import {
   isQuorumWithout,
   isWaitingUseless,
@@ -23,7 +24,6 @@ import {
 import type { Member, World } from "@quorate/member";
 import { type Member as ClusterMember, idText } from "@quorate/membership";
 import { sleep } from "@quorate/world";
-import { type Pod, podOf } from "../config/gathering.ts";
 import { type PeerClient, STOP_STATE_PATH } from "../peers/peer-client.ts";
 import { StatefulSet } from "./stateful-set.ts";
 

@@ -10,11 +10,11 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
+import { podOf } from "@quorate/lifecycle/stateful-set/pod";
 import { type Member, reshape } from "@quorate/member";
 import { type Member as ClusterMember, idText, parseUrl } from "@quorate/membership";
 import type { Clock, Intervals, Log, Timers } from "@quorate/world";
 import { sleep } from "@quorate/world";
-import { podOf } from "../config/gathering.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { StatefulSet } from "./stateful-set.ts";
 

@@ -10,6 +10,7 @@
 import type { Resync } from "@quorate/lifecycle";
 import { discoverAgain } from "@quorate/lifecycle/bootstrap/discover-cluster";
 import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { Decision } from "@quorate/lifecycle/bootstrap/election";
 import {
   type Bootstrap,
   BootstrapError,
@@ -23,7 +24,6 @@ import { NO_NODE } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { type Intervals, throwIfBroken } from "@quorate/world";
 import { discoveryWorldOf } from "../bootstrap/discover.ts";
-import type { Decision } from "../bootstrap/founding.ts";
 import type { Config } from "../config/config.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
 import { ObserverCertificate } from "../join/observer-certificate.ts";
@@ -57,7 +57,7 @@ export class ObserverDuties {
   #note: ObserverNote;
   #inDns: readonly string[] = [];
   /** Null, and not loaded, without --join-secret. */
-  #askForInvitation: (() => Promise<Decision>) | null = null;
+  #askForJoinToken: (() => Promise<Decision>) | null = null;
   #hasEntered = false;
   #isAsking = false;
 
@@ -95,12 +95,12 @@ export class ObserverDuties {
     const { holder } = certificate;
     if (holder === "member" || (holder === null && hasLog && !hasObserverNote(dataDirectory))) throw this.#votersData();
     if (gathering !== null) {
-      const [{ askForInvitation }, { Greetings }] = await Promise.all([
-        import("../bootstrap/gather.ts"),
-        import("../bootstrap/greeting.ts"),
+      const [{ askForJoinToken }, { Handshakes }] = await Promise.all([
+        import("@quorate/lifecycle/bootstrap/secret-discovery"),
+        import("../bootstrap/handshake.ts"),
       ]);
-      const greetings = await Greetings.of(gathering.secret, this.#world.timers);
-      this.#askForInvitation = () => askForInvitation(gathering.places, greetings);
+      const handshakes = await Handshakes.of(gathering.secret, this.#world.timers);
+      this.#askForJoinToken = () => askForJoinToken(gathering.places, handshakes);
     }
     const obtain = (code: string): Promise<() => void> => {
       makePrivate(directory, this.#world);
@@ -124,9 +124,9 @@ export class ObserverDuties {
   }
 
   async #bySecret(obtain: (code: string) => Promise<() => void>): Promise<(() => void) | string> {
-    const decision = await this.#askForInvitation!();
+    const decision = await this.#askForJoinToken!();
     if (decision.kind !== "join") return `waiting to be let in: ${"why" in decision ? decision.why : ""}`;
-    return obtain(decision.invitation).catch((error: unknown) => {
+    return obtain(decision.token).catch((error: unknown) => {
       if (!(error instanceof BootstrapError)) throw error;
       return `waiting to be let in: ${error.message}`;
     });
@@ -221,8 +221,8 @@ export class ObserverDuties {
     }
     // With --join CODE it would come back with the certificate that it has.
     if (connected.length > 0 || this.#config.authority?.invitation !== null) return null;
-    const decision = await this.#askForInvitation?.();
-    const isAnother = decision?.kind === "join" && !this.#certificate!.isBy(decision.invitation);
+    const decision = await this.#askForJoinToken?.();
+    const isAnother = decision?.kind === "join" && !this.#certificate!.isBy(decision.token);
     return isAnother ? "the names of --join lead to a new cluster with the same secret" : null;
   }
 

@@ -144,8 +144,8 @@ async function isInvited(config: Config, world: World): Promise<boolean> {
   const introduce = (code: string): Promise<void> =>
     new Newcomer(code, config.advertisePeerUrls[0]!, world).introduce(new Authority(directory));
   if (gathering !== null) {
-    const { gather } = await import("../bootstrap/gather.ts");
-    await gather(config, { gathering, knowsCluster: true, introduce }, world);
+    const { findCluster } = await import("../bootstrap/by-secret.ts");
+    await findCluster(config, { gathering, knowsCluster: true, redeem: introduce }, world);
     return true;
   }
   if (invitation === null) return false;

@@ -1,5 +1,5 @@
 /**
- * Two machines that know --join-secret tell each other how they stand, by POST /greet on the peer port. One of them may have no
+ * The discovery handshake: a machine with --join-secret asks another for its status, by POST /greet on the peer port. One of them may have no
  * certificate yet, so certificates prove nothing here. Each message carries a proof instead:
  *
  *   HMAC-SHA-256(scrypt(secret), "asks" or "answers" │ keying material of this TLS connection (RFC 5705) │ the asker's id, or the answer)
@@ -12,34 +12,13 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { connect } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { clientContext, connectVerified } from "@quorate/certificates/machine";
+import type { PeerStatus } from "@quorate/lifecycle/bootstrap/peer-status";
+import type { DiscoveryNetwork, Endpoint } from "@quorate/lifecycle/bootstrap/secret-discovery";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import { idText } from "@quorate/membership";
 import type { Timers } from "@quorate/world";
-import type { Place } from "../config/gathering.ts";
 import { readSmallBody } from "../peers/dialer.ts";
-
-/** How a machine stands. */
-export type Standing = InCluster | Empty;
-
-/** A machine that has data, or knows that a cluster exists. */
-interface InCluster {
-  readonly kind: "cluster";
-  /** Null if it cannot let anybody in now. */
-  readonly invitation: string | null;
-  /** The member that asks was removed from this cluster. Default false. */
-  readonly hasRemoved?: boolean;
-}
-
-/** A machine without data; founding.ts explains the fields. */
-export interface Empty {
-  readonly kind: "empty";
-  readonly name: string;
-  readonly peerUrl: string;
-  /** Random, and another at each start. */
-  readonly run: string;
-  readonly candidacy: string | null;
-  readonly backs: string | null;
-}
+import { machineNames } from "../world/dns.ts";
 
 export const GREETING_PATH = "/greet";
 const PROOF_HEADER = "x-quorate-proof";
@@ -47,14 +26,14 @@ const ANSWER_MS = 3000;
 const PURPOSE = "EXPORTER-quorate-greeting";
 const ID_HEADER = "x-server-from";
 
-export class Greetings {
+export class Handshakes implements DiscoveryNetwork {
   readonly #key: Buffer;
   readonly #timers: Timers;
 
-  static of(secret: string, timers: Timers): Promise<Greetings> {
+  static of(secret: string, timers: Timers): Promise<Handshakes> {
     return new Promise((resolve, reject) => {
       scrypt(secret, PURPOSE, 32, (error, key) =>
-        error === null ? resolve(new Greetings(key, timers)) : reject(error),
+        error === null ? resolve(new Handshakes(key, timers)) : reject(error),
       );
     });
   }
@@ -64,11 +43,15 @@ export class Greetings {
     this.#timers = timers;
   }
 
+  addresses(host: string): Promise<readonly string[]> {
+    return machineNames.addresses(host);
+  }
+
   /** Rejects with an Error for people unless a machine with the same secret answers. `id`: of the member that asks; 0n: it is none. */
-  ask({ host, port }: Place, id = 0n): Promise<Standing> {
+  handshake({ host, port }: Endpoint, id = 0n): Promise<PeerStatus> {
     const raw = connect({ host, port });
     const secure = connectVerified({ socket: raw, context: clientContext({}), host }, () => null);
-    const answered = new Promise<Standing>((resolve, reject) => {
+    const answered = new Promise<PeerStatus>((resolve, reject) => {
       const limit = this.#timers.after(ANSWER_MS, () => reject(new Error("no answer in time")));
       raw.on("error", reject).on("close", () => limit.cancel());
       secure.on("error", reject).on("close", () => reject(new Error("connection closed")));
@@ -101,8 +84,8 @@ export class Greetings {
     return answered.finally(() => secure.destroy());
   }
 
-  /** Answers a request that has come over TLS. `standing` is asked only if the other side knows the secret. */
-  answer(request: IncomingMessage, response: ServerResponse, standing: (id: bigint) => Standing): void {
+  /** Answers a request that has come over TLS. `status` is asked only if the other side knows the secret. */
+  answer(request: IncomingMessage, response: ServerResponse, status: (id: bigint) => PeerStatus): void {
     if (request.socket.destroyed) return;
     const material = materialOf(request.socket as TLSSocket);
     const id = headerOf(request.headers, ID_HEADER);
@@ -110,7 +93,7 @@ export class Greetings {
       response.writeHead(403, { connection: "close" }).end();
       return;
     }
-    const body = Buffer.from(JSON.stringify(standing(idOf(id) ?? 0n)));
+    const body = Buffer.from(JSON.stringify(status(idOf(id) ?? 0n)));
     response.writeHead(200, { [PROOF_HEADER]: this.#proof("answers", material, body), connection: "close" }).end(body);
   }
 

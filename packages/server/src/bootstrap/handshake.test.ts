@@ -6,11 +6,11 @@ import { type TestContext, test } from "node:test";
 import { connect, createServer as createTlsServer } from "node:tls";
 import type { Place } from "../config/gathering.ts";
 import { MachineTimers } from "../world/clock.ts";
-import { Greetings } from "./greeting.ts";
+import { Handshakes } from "./handshake.ts";
 import { passingCertificate } from "./waiting-room.ts";
 
-const STANDING = { kind: "cluster", invitation: "q1-code" } as const;
-const greetings = await Greetings.of("a secret of the tests alone", new MachineTimers());
+const STATUS = { kind: "cluster", invitation: "q1-code" } as const;
+const handshakes = await Handshakes.of("a secret of the tests alone", new MachineTimers());
 
 async function placeOf(t: TestContext, server: Server): Promise<Place> {
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -19,23 +19,23 @@ async function placeOf(t: TestContext, server: Server): Promise<Place> {
 }
 
 function member(t: TestContext, asked: () => void): Promise<Place> {
-  const standing = () => {
+  const status = () => {
     asked();
-    return STANDING;
+    return STATUS;
   };
   return placeOf(
     t,
-    createServer(passingCertificate(), (request, response) => greetings.answer(request, response, standing)),
+    createServer(passingCertificate(), (request, response) => handshakes.answer(request, response, status)),
   );
 }
 
 test("who knows the secret is told how a machine stands", async (t) => {
-  assert.deepEqual(await greetings.ask(await member(t, () => {})), STANDING);
+  assert.deepEqual(await handshakes.handshake(await member(t, () => {})), STATUS);
 });
 
 test("another secret gets no invitation, and is named as the cause", async (t) => {
-  const other = await Greetings.of("another secret of the tests", new MachineTimers());
-  await assert.rejects(other.ask(await member(t, assert.fail)), /another --join-secret/);
+  const other = await Handshakes.of("another secret of the tests", new MachineTimers());
+  await assert.rejects(other.handshake(await member(t, assert.fail)), /another --join-secret/);
 });
 
 test("a proxy that ends TLS and passes everything on gets no invitation", async (t) => {
@@ -47,10 +47,10 @@ test("a proxy that ends TLS and passes everything on gets no invitation", async 
       .pipe(far.on("error", () => near.destroy()))
       .pipe(near);
   });
-  await assert.rejects(greetings.ask(await placeOf(t, proxy)), /another --join-secret/);
+  await assert.rejects(handshakes.handshake(await placeOf(t, proxy)), /another --join-secret/);
 });
 
 test("an answer without the proof is not believed", async (t) => {
-  const stranger = createServer(passingCertificate(), (_request, response) => response.end(JSON.stringify(STANDING)));
-  await assert.rejects(greetings.ask(await placeOf(t, stranger)), /another --join-secret/);
+  const stranger = createServer(passingCertificate(), (_request, response) => response.end(JSON.stringify(STATUS)));
+  await assert.rejects(handshakes.handshake(await placeOf(t, stranger)), /another --join-secret/);
 });

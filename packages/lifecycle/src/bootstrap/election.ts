@@ -1,0 +1,132 @@
+/**
+ * Decides, round after round, what a machine without data does about the others that it has found: join their cluster, wait, or bootstrap
+ * a new one. When in doubt it waits, because a second cluster would be a split brain.
+ *
+ * A machine that finds enough others, all of them answering and none with data, votes for the one with the lowest peer URL. That one first
+ * announces a candidacy, and bootstraps the cluster when all machines that it finds vote for this candidacy.
+ *
+ * Invariants:
+ *  - a machine votes for one candidacy, until the machine at the candidate's URL reports another or none;
+ *  - a candidate never returns to a candidacy that it has withdrawn;
+ *  - a machine that has once heard of a cluster neither votes nor bootstraps, and tells the others.
+ * So two winners have no machine in common, however their views of DNS differ. No single machine can assert that; election.test.ts does.
+ */
+import { assert } from "@quorate/world";
+import { decodeJoinToken, peerOf } from "../join/join-token.ts";
+import type { EmptyStatus, PeerStatus } from "./peer-status.ts";
+
+/** The result of one handshake with each address. */
+export interface Round {
+  /** One for each address that has answered, this machine's own included. */
+  readonly statuses: readonly PeerStatus[];
+  /** For people, one for each name that does not resolve and each address that does not answer. */
+  readonly doubts: readonly string[];
+  /** So many machines have to be there, and among them those with these names. */
+  readonly count: number;
+  readonly names: readonly string[];
+}
+
+export type Decision =
+  | { readonly kind: "join"; readonly token: string }
+  | { readonly kind: "bootstrap" }
+  /** `why`: for people. */
+  | { readonly kind: "wait"; readonly why: string };
+
+type Identity = Pick<EmptyStatus, "name" | "peerUrl" | "run">;
+
+export class BootstrapElection {
+  readonly #own: Identity;
+  #knowsCluster: boolean;
+  #candidacyCount = 0;
+  #vote: { readonly peerUrl: string; readonly candidacy: string } | null = null;
+
+  /** `knowsCluster`: this machine's files show that there is one. */
+  constructor(own: Identity, knowsCluster: boolean) {
+    this.#own = own;
+    this.#knowsCluster = knowsCluster;
+  }
+
+  get status(): PeerStatus {
+    if (this.#knowsCluster) return { kind: "cluster", invitation: null };
+    const backs = this.#vote?.candidacy ?? null;
+    return {
+      kind: "empty",
+      ...this.#own,
+      backs,
+      candidacy: this.#vote?.peerUrl === this.#own.peerUrl ? backs : null,
+    };
+  }
+
+  /** A round has to begin after the decision on the one before. */
+  decide(round: Round): Decision {
+    this.#knowsCluster ||= round.statuses.some(({ kind }) => kind === "cluster");
+    if (this.#knowsCluster) return joinOrWait(round);
+    // A machine may have several addresses.
+    const machines = [...new Map((round.statuses as readonly EmptyStatus[]).map((each) => [each.run, each])).values()];
+    const obstacle = this.#obstacle(machines, round);
+    const [first] = machines.sort((a, b) => (a.peerUrl < b.peerUrl ? -1 : 1));
+    const isFirst = obstacle === null && first!.run === this.#own.run;
+    this.#withdrawVote(machines, isFirst);
+    if (obstacle !== null) return wait(obstacle);
+    if (this.#vote === null) {
+      const candidacy = isFirst ? `${this.#own.run}/${++this.#candidacyCount}` : first!.candidacy;
+      if (candidacy !== null) this.#castVote(first!.peerUrl, candidacy);
+    }
+    if (this.#vote?.peerUrl !== this.#own.peerUrl) {
+      return wait(`${peerOf((this.#vote ?? first!).peerUrl)} is to begin the cluster`);
+    }
+    const { candidacy } = this.#vote;
+    assert(isFirst && !this.#knowsCluster, "only the first machine is a candidate, and only if it knows of no cluster");
+    assert(candidacy === `${this.#own.run}/${this.#candidacyCount}`, "a withdrawn candidacy is not taken up again");
+    const others = machines.filter(({ backs }) => backs !== candidacy).map(({ peerUrl }) => peerOf(peerUrl));
+    return others.length === 0
+      ? { kind: "bootstrap" }
+      : wait(`${others.join(", ")} must agree that this machine begins the cluster`);
+  }
+
+  #castVote(peerUrl: string, candidacy: string): void {
+    assert(this.#vote === null, "a machine votes for one candidacy at a time");
+    assert(!this.#knowsCluster, "a machine that knows of a cluster does not vote");
+    this.#vote = { peerUrl, candidacy };
+  }
+
+  /** Withdraws the vote for a candidacy that is over. */
+  #withdrawVote(machines: readonly EmptyStatus[], isFirst: boolean): void {
+    if (this.#vote === null) return;
+    const { peerUrl, candidacy } = this.#vote;
+    const there = machines.filter((each) => each.peerUrl === peerUrl);
+    const isOver =
+      peerUrl === this.#own.peerUrl
+        ? !isFirst
+        : there.length > 0 && there.every((each) => each.candidacy !== candidacy);
+    if (isOver) this.#vote = null;
+  }
+
+  /** Why these machines must not bootstrap a cluster; null if they may. */
+  #obstacle(machines: readonly EmptyStatus[], { doubts, count, names }: Round): string | null {
+    if (doubts.length > 0) return `no cluster begins while a machine may have data: ${doubts.join("; ")}`;
+    if (!machines.some(({ run, peerUrl }) => run === this.#own.run && peerUrl === this.#own.peerUrl))
+      return "the names of --join do not lead to this machine yet";
+    const urls = machines.map(({ peerUrl }) => peerUrl);
+    const twice = urls.find((url, at) => urls.indexOf(url) !== at);
+    if (twice !== undefined) return `two machines have the --address of ${peerOf(twice)}`;
+    if (machines.length < count) {
+      return `${machines.length} of the ${count} machines that begin a cluster are there (--join-count): ${urls.map(peerOf).join(", ")}`;
+    }
+    const missing = names.filter((name) => !machines.some((each) => each.name === name));
+    return missing.length === 0 ? null : `no cluster begins without ${missing.join(", ")}, which may have data`;
+  }
+}
+
+/** The decision of a machine that knows of a cluster. */
+export function joinOrWait({ statuses, doubts }: Pick<Round, "statuses" | "doubts">): Decision {
+  const tokens = statuses.flatMap((each) => (each.kind === "cluster" ? (each.invitation ?? []) : []));
+  const fingerprints = new Set(tokens.map((each) => decodeJoinToken(each).authority.toString("hex")));
+  if (fingerprints.size === 1) return { kind: "join", token: tokens[0]! };
+  if (fingerprints.size > 1) return wait("the names of --join lead to members of different clusters");
+  return wait(["a cluster exists, and none of its voters that knows a leader answers", ...doubts].join("; "));
+}
+
+function wait(why: string): Decision {
+  return { kind: "wait", why };
+}

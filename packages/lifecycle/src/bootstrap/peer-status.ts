@@ -1,0 +1,58 @@
+/**
+ * What machines with the same --join-secret tell each other in the discovery handshake. A status travels as JSON, also to and from
+ * other releases, so the names of its fields are fixed.
+ */
+import type { Clock } from "@quorate/world";
+import type { JoinHost } from "../join/join-service.ts";
+
+export type PeerStatus = ClusterStatus | EmptyStatus;
+
+/** A machine that has data, or knows that a cluster exists. */
+export interface ClusterStatus {
+  readonly kind: "cluster";
+  /** A join token; null if the machine cannot admit another now. */
+  readonly invitation: string | null;
+  /** The member that asks was removed from this cluster. Default false. */
+  readonly hasRemoved?: boolean;
+}
+
+/** A machine without data, which takes part in the election of election.ts. */
+export interface EmptyStatus {
+  readonly kind: "empty";
+  readonly name: string;
+  readonly peerUrl: string;
+  /** Identifies the process: random, and different at each start. */
+  readonly run: string;
+  /** This machine's own candidacy; null if it is no candidate. */
+  readonly candidacy: string | null;
+  /** The candidacy that this machine votes for, which may be its own; null if there is none. */
+  readonly backs: string | null;
+}
+
+/** What a running member needs to answer the handshake. */
+export interface AnsweringMember {
+  readonly host: Pick<JoinHost, "members" | "isConnected" | "isRemoved" | "leader">;
+  /** The cluster's CA. */
+  readonly authority: {
+    readonly hasKey: boolean;
+    /** Returns a new join token that names these members and expires at `untilMs` (Unix time). Called only with the CA key. */
+    invite(peerUrls: readonly string[], untilMs: number): string;
+  };
+  readonly clock: Clock;
+  /** False while the member starts, when its member list may be stale. Default: true. */
+  readonly isServing?: () => boolean;
+}
+
+const TOKEN_TTL_MS = 24 * 60 * 60_000;
+
+/** A running member's answer. Only a voter with a leader issues a join token. `asker`: the id of the member that asks, or 0n. */
+export function statusOfMember({ host, authority, clock, isServing }: AnsweringMember, asker: bigint): ClusterStatus {
+  const voters = host.members().filter(({ id, isLearner }) => !isLearner && host.isConnected(id));
+  const urls = voters.flatMap(({ peerUrls }) => peerUrls);
+  const canAdmit = isServing?.() !== false && authority.hasKey && host.leader() !== 0n && urls.length > 0;
+  return {
+    kind: "cluster",
+    invitation: canAdmit ? authority.invite(urls, clock.wallMs() + TOKEN_TTL_MS) : null,
+    hasRemoved: host.isRemoved(asker),
+  };
+}

@@ -1,0 +1,152 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { BootstrapError } from "@quorate/member";
+import { silentLog } from "@quorate/world";
+import { ManualWorld } from "@quorate/world/simulated";
+import { encodeJoinToken } from "../join/join-token.ts";
+import { type AnsweringMember, type PeerStatus, statusOfMember } from "./peer-status.ts";
+import {
+  askForJoinToken,
+  type DiscoveryListener,
+  type DiscoveryNetwork,
+  discoverBySecret,
+  type SecretDiscoveryOptions,
+  wasRemoved,
+} from "./secret-discovery.ts";
+
+const ENDPOINTS = [{ host: "db", port: 2380 }];
+const CA = Buffer.alloc(16, 1);
+const TOKEN = encodeJoinToken({ memberId: 1n, replaces: 0n, untilMs: 0, authority: CA, peers: ["db-0:2380"] }, CA);
+
+/** Three machines behind the name "db". One that bootstraps the cluster issues join tokens from then on. */
+class Machines implements DiscoveryNetwork {
+  readonly world = new ManualWorld();
+  readonly ports = new Map<string, (asker: bigint) => PeerStatus>();
+  readonly results = new Map<string, string | null>();
+  /** A member of an old cluster dials db-0. */
+  isDialed = false;
+
+  async addresses(host: string): Promise<string[]> {
+    return host === "db" ? ["db-0", "db-1", "db-2"] : [];
+  }
+
+  async handshake({ host }: { host: string }, asker: bigint): Promise<PeerStatus> {
+    const status = this.ports.get(host);
+    if (status === undefined) throw Object.assign(new Error("connect"), { code: "ECONNREFUSED" });
+    return status(asker);
+  }
+
+  start(ordinals: readonly number[], more: Partial<SecretDiscoveryOptions> = {}): void {
+    for (const name of ordinals.map((ordinal) => `db-${ordinal}`)) {
+      const lastCall = () =>
+        this.isDialed && name === "db-0" ? { from: "old", atMs: this.world.monotonicMs() } : null;
+      const listener: DiscoveryListener = {
+        open: async (status) => void this.ports.set(name, status),
+        get lastCall() {
+          return lastCall();
+        },
+        close: () => this.ports.delete(name),
+      };
+      const own = { name, peerUrl: `https://${name}:2380`, run: name, knowsCluster: false, redeem: async () => {} };
+      const world = { network: this, listener, clock: this.world, timers: this.world, log: silentLog };
+      void discoverBySecret({ ...own, endpoints: ENDPOINTS, count: 3, pod: null, ...more }, world).then((token) => {
+        assert.equal(this.ports.has(name), false, "the peer port is free for the member");
+        this.results.set(name, token);
+        if (token === null) this.ports.set(name, () => ({ kind: "cluster", invitation: TOKEN }));
+      });
+    }
+  }
+
+  /** Resolves with the results so far, by name. */
+  async run(durationMs: number): Promise<Record<string, string | null>> {
+    const untilMs = this.world.monotonicMs() + durationMs;
+    do await nextTurn();
+    while (this.world.fireNext(untilMs));
+    return Object.fromEntries(this.results);
+  }
+}
+
+const ONE_CLUSTER = { "db-0": null, "db-1": TOKEN, "db-2": TOKEN };
+
+test("no machine bootstraps while an address is silent; then one does, and the others join it", async () => {
+  const machines = new Machines();
+  machines.start([0, 1], { count: 2 });
+  assert.deepEqual(await machines.run(60_000), {});
+  machines.start([2], { count: 2 });
+  assert.deepEqual(await machines.run(60_000), ONE_CLUSTER);
+});
+
+test("the winner listens for two seconds, and does not bootstrap while a member dials it", async () => {
+  const machines = new Machines();
+  machines.start([0, 1, 2]);
+  assert.deepEqual(await machines.run(1900), {});
+  machines.isDialed = true;
+  assert.deepEqual(await machines.run(60_000), {});
+  machines.isDialed = false;
+  assert.deepEqual(await machines.run(60_000), ONE_CLUSTER);
+});
+
+test("one machine whose files show a cluster keeps all from bootstrapping", async () => {
+  const machines = new Machines();
+  machines.start([0, 1]);
+  machines.start([2], { knowsCluster: true });
+  assert.deepEqual(await machines.run(60_000), {});
+});
+
+test("a rejected join token is followed by another attempt, and a pod beyond the replicas makes none", async () => {
+  const machines = new Machines();
+  machines.ports.set("db-0", () => ({ kind: "cluster", invitation: TOKEN }));
+  const rejections = [new BootstrapError("not yet")];
+  machines.start([1], { redeem: () => (rejections.length > 0 ? Promise.reject(rejections.pop()) : Promise.resolve()) });
+  machines.start([2], { pod: { set: "db", ordinal: 2 }, replicas: async () => 2 });
+  assert.deepEqual(await machines.run(60_000), { "db-1": TOKEN });
+  assert.deepEqual(rejections, []);
+});
+
+test("a member believes its removal only from a voter of its own cluster that has a leader", async () => {
+  const machines = new Machines();
+  machines.ports.set("db-0", (asker) => ({ kind: "cluster", invitation: TOKEN, hasRemoved: asker === 7n }));
+  machines.ports.set("db-1", () => ({ kind: "cluster", invitation: null, hasRemoved: true }));
+  assert.equal(await wasRemoved(7n, CA, ENDPOINTS, machines), true);
+  assert.equal(await wasRemoved(8n, CA, ENDPOINTS, machines), false);
+  assert.equal(await wasRemoved(7n, Buffer.alloc(16, 2), ENDPOINTS, machines), false);
+});
+
+test("an observer gets a join token, or the reason why there is none", async () => {
+  const machines = new Machines();
+  const why = "no cluster is found at the names of --join; other does not resolve";
+  assert.deepEqual(await askForJoinToken([{ host: "other", port: 1 }], machines), { kind: "wait", why });
+  machines.ports.set("db-1", () => ({ kind: "cluster", invitation: TOKEN }));
+  assert.deepEqual(await askForJoinToken(ENDPOINTS, machines), { kind: "join", token: TOKEN });
+});
+
+test("only a serving member with the CA key and a leader issues a token, which names the connected voters", () => {
+  const members = [1n, 2n, 3n].map((id) => ({
+    id,
+    name: "",
+    peerUrls: [`url${id}`],
+    clientUrls: [],
+    isLearner: id === 3n,
+  }));
+  const host = {
+    members: () => members,
+    isConnected: (id: bigint) => id !== 2n,
+    isRemoved: (id: bigint) => id === 9n,
+    leader: () => 1n,
+  };
+  const authority = { hasKey: true, invite: (urls: readonly string[]) => urls.join() };
+  const member: AnsweringMember = { host, authority, clock: new ManualWorld() };
+  assert.deepEqual(statusOfMember(member, 9n), { kind: "cluster", invitation: "url1", hasRemoved: true });
+  for (const change of [
+    { isServing: () => false },
+    { authority: { ...authority, hasKey: false } },
+    { host: { ...host, leader: () => 0n } },
+  ]) {
+    assert.deepEqual(statusOfMember({ ...member, ...change }, 0n), {
+      kind: "cluster",
+      invitation: null,
+      hasRemoved: false,
+    });
+  }
+});

@@ -1,0 +1,190 @@
+/**
+ * Bootstrap by a shared secret: a machine with --join-secret and no usable data looks for the others, for as long as that takes.
+ *
+ *   names of --join ─▶ addresses ─▶ handshakes ─┬─ a voter issues a join token ─▶ a certificate, as with any other join token
+ *         ▲                                     ├─ all machines agree that this one bootstraps the cluster
+ *         └──────────── election.ts: wait ──────┘
+ *
+ * Invariant: a machine whose files show that a cluster exists bootstraps none.
+ */
+import { BootstrapError } from "@quorate/member";
+import { assert, Backoff, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/world";
+import { decodeJoinToken } from "../join/join-token.ts";
+import type { Pod } from "../stateful-set/pod.ts";
+import { BootstrapElection, type Decision, joinOrWait, type Round } from "./election.ts";
+import type { PeerStatus } from "./peer-status.ts";
+
+/** A peer port. */
+export interface Endpoint {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** How a machine reaches the others that have its secret. */
+export interface DiscoveryNetwork {
+  /** Resolves a name, or an address to itself. May reject. */
+  addresses(host: string): Promise<readonly string[]>;
+  /**
+   * Asks the machine at an address for its status. `asker`: this machine's member id, or 0n. Settles within a time limit, and rejects
+   * unless a machine with the same secret answers; the error's `code` or `message` is shown to people.
+   */
+  handshake(endpoint: Endpoint, asker: bigint): Promise<PeerStatus>;
+}
+
+/** The peer port of a machine that is no member yet. */
+export interface DiscoveryListener {
+  /** Answers each handshake with `status()` until {@link close}. Rejects if the port cannot be bound. */
+  open(status: () => PeerStatus): Promise<void>;
+  /** The last connection from a member that takes this machine for its peer: its address, and monotonic time. Null if there was none. */
+  readonly lastCall: { readonly from: string; readonly atMs: number } | null;
+  /** Is called once, also if {@link open} has rejected. */
+  close(): void;
+}
+
+export interface SecretDiscoveryOptions {
+  readonly name: string;
+  readonly peerUrl: string;
+  /** Random, and different at each start. */
+  readonly run: string;
+  /** What --join names. A name may stand for many machines. */
+  readonly endpoints: readonly Endpoint[];
+  /** So many machines without data have to find each other before one of them bootstraps a cluster. */
+  readonly count: number;
+  /** Null unless this machine is a pod of a StatefulSet. */
+  readonly pod: Pod | null;
+  /** This machine's files show that a cluster exists. */
+  readonly knowsCluster: boolean;
+  /** Gets this machine's certificate with a join token. Rejects with BootstrapError if the cluster rejects that; discovery goes on then. */
+  readonly redeem: (token: string) => Promise<void>;
+  /** The replicas of the pod's StatefulSet; null if Kubernetes does not answer. Needs `pod`. Default: Kubernetes is not asked. */
+  readonly replicas?: () => Promise<number | null>;
+}
+
+export interface SecretDiscoveryWorld {
+  readonly network: DiscoveryNetwork;
+  readonly listener: DiscoveryListener;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+}
+
+/** The pause between rounds grows while the reason to wait stays the same. */
+const BACKOFF = new Backoff({ minMs: 250, maxMs: 2000, factor: 1.1 });
+const LOG_EVERY_MS = 30_000;
+/** Members dial a peer that is down more often than this. */
+const REDIAL_MS = 2000;
+
+/**
+ * Resolves with the join token that `redeem` has accepted, or with null if this machine is to bootstrap the cluster. The listener is
+ * closed by then. Rejects as the listener's `open` does, and as `redeem` does with anything but a BootstrapError.
+ */
+export async function discoverBySecret(
+  options: SecretDiscoveryOptions,
+  world: SecretDiscoveryWorld,
+): Promise<string | null> {
+  const { name, peerUrl, run, pod, knowsCluster } = options;
+  const { network, listener, clock, timers, log } = world;
+  const election = new BootstrapElection({ name, peerUrl, run }, knowsCluster);
+  const decide = async (): Promise<Decision> => {
+    const replicas = (await options.replicas?.()) ?? null;
+    const { statuses, doubts } = await askAll(options.endpoints, network);
+    const { lastCall } = listener;
+    if (lastCall !== null && clock.monotonicMs() - lastCall.atMs < REDIAL_MS) {
+      doubts.push(`a member at ${lastCall.from} calls this machine as one of its cluster`);
+    }
+    const decision = election.decide({ statuses, doubts, ...requiredMachines(options, replicas) });
+    if (replicas === null || pod!.ordinal < replicas) return decision;
+    return { kind: "wait", why: `its StatefulSet has ${replicas} replicas, and this pod is none of them` };
+  };
+  try {
+    await listener.open(() => election.status);
+    const openedMs = clock.monotonicMs();
+    for (let logged = { why: "", atMs: 0 }, roundCount = 1; ; await sleep(timers, BACKOFF.delayMs(roundCount))) {
+      const hasListened = clock.monotonicMs() - openedMs >= REDIAL_MS;
+      const decision = await decide();
+      if (decision.kind === "bootstrap") {
+        assert(!knowsCluster, "a machine whose files show a cluster bootstraps none");
+        if (hasListened) return null;
+        continue;
+      }
+      const why = decision.kind === "wait" ? decision.why : await rejectionOf(options.redeem(decision.token));
+      if (why === null) return (decision as Decision & { kind: "join" }).token;
+      roundCount = why === logged.why ? roundCount + 1 : 1;
+      if (why === logged.why && clock.monotonicMs() - logged.atMs < LOG_EVERY_MS) continue;
+      log[why === logged.why ? "warn" : "info"]("this machine waits to become a member", { why });
+      logged = { why, atMs: clock.monotonicMs() };
+    }
+  } finally {
+    listener.close();
+  }
+}
+
+/**
+ * Whether a voter with a leader reports that the member `id` was removed from the cluster whose CA has this `fingerprint`. A member
+ * believes its peers only if most of them say so, and after a cluster has shrunk most of the peers that an old volume knows are gone.
+ */
+export async function wasRemoved(
+  id: bigint,
+  fingerprint: Buffer,
+  endpoints: readonly Endpoint[],
+  network: DiscoveryNetwork,
+): Promise<boolean> {
+  const { statuses } = await askAll(endpoints, network, id);
+  return statuses.some((each) => {
+    if (each.kind !== "cluster" || each.invitation === null || each.hasRemoved !== true) return false;
+    return decodeJoinToken(each.invitation).authority.equals(fingerprint);
+  });
+}
+
+/** One round for an observer, which takes no part in the election. Resolves with a join token, or with why there is none. */
+export async function askForJoinToken(endpoints: readonly Endpoint[], network: DiscoveryNetwork): Promise<Decision> {
+  const round = await askAll(endpoints, network);
+  if (round.statuses.some(({ kind }) => kind === "cluster")) return joinOrWait(round);
+  return { kind: "wait", why: ["no cluster is found at the names of --join", ...round.doubts].join("; ") };
+}
+
+/** A StatefulSet that grows may have enough new pods for a second cluster. The pods with the data have the lowest ordinals. */
+export function requiredMachines(
+  { count, pod }: Pick<SecretDiscoveryOptions, "count" | "pod">,
+  replicas: number | null,
+): Pick<Round, "count" | "names"> {
+  const length = pod === null ? 0 : Math.max(count, replicas ?? 0);
+  return { count, names: Array.from({ length }, (_, ordinal) => `${pod!.set}-${ordinal}`) };
+}
+
+async function askAll(
+  endpoints: readonly Endpoint[],
+  network: DiscoveryNetwork,
+  asker = 0n,
+): Promise<{ statuses: PeerStatus[]; doubts: string[] }> {
+  const statuses: PeerStatus[] = [];
+  const doubts: string[] = [];
+  const ask = async (endpoint: Endpoint): Promise<void> => {
+    try {
+      statuses.push(await network.handshake(endpoint, asker));
+    } catch (error) {
+      throwIfBroken(error);
+      const { code, message } = error as Error & { readonly code?: string };
+      doubts.push(`${endpoint.host}, port ${endpoint.port}: ${code ?? message}`);
+    }
+  };
+  await Promise.all(
+    endpoints.map(async ({ host, port }) => {
+      const addresses = await network.addresses(host).catch(() => []);
+      if (addresses.length === 0) doubts.push(`${host} does not resolve`);
+      await Promise.all([...new Set(addresses)].map((address) => ask({ host: address, port })));
+    }),
+  );
+  return { statuses, doubts: doubts.sort() };
+}
+
+/** Null if the token was accepted. No operator watches this start, and the next token may come from another member. */
+async function rejectionOf(redeemed: Promise<void>): Promise<string | null> {
+  try {
+    await redeemed;
+    return null;
+  } catch (error) {
+    if (!(error instanceof BootstrapError)) throw error;
+    return error.message;
+  }
+}
