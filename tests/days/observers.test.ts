@@ -1,10 +1,12 @@
 /** The days of observers in a cluster that began with --address. Nobody types anything on an observer's machine but its first command. */
+
 import assert from "node:assert/strict";
 import { createPublicKey, X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
+import { ROUTES } from "../../packages/server/src/peers/routes.ts";
 import { Authority } from "../../packages/server/src/pki/authority.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
@@ -75,14 +77,19 @@ describe("an observer of a cluster with an authority of its own", {
       clock,
     );
     const tls = { cert, key: readFileSync(fileOf(observer, "member.key")), ca: own.certificatePem, agent: false };
-    const statusOf = (path: string): Promise<number | undefined> =>
+    const statusOf = (path: string, method = "GET"): Promise<number | undefined> =>
       new Promise((resolve, reject) => {
-        request({ host: voter.address, port: 2380, path, ...tls }, (answer) => resolve(answer.resume().statusCode))
+        request({ host: voter.address, port: 2380, path, method, ...tls }, (answer) =>
+          resolve(answer.resume().statusCode),
+        )
           .on("error", reject)
           .end();
       });
-    const paths = ["/members", "/members/authority", "/members/authority?x", "/raft/stream/message/1"];
-    assert.deepEqual(await Promise.all(paths.map(statusOf)), [200, 403, 404, 403]);
+    assert.deepEqual([await statusOf("/members"), await statusOf("/members/authority?x")], [200, 403]);
+    for (const { path, methods, credential } of Object.values(ROUTES)) {
+      if (credential === "member certificate" || credential === "voter certificate")
+        assert.equal(await statusOf(path, methods[0]), 403, path);
+    }
   });
 
   day("comes back after two years with a damaged log, without its flag and its code", async () => {

@@ -25,7 +25,7 @@ export async function findCluster(
   const set = followsStatefulSet ? new StatefulSet(pod!.set, { timers, log }) : null;
   const room = new WaitingRoom(clock);
   const listener: DiscoveryListener = {
-    open: (status) => room.open(config, (request, response) => network.answer(request, response, status)),
+    open: (status) => room.open(config, network.router(status)),
     get lastCall() {
       return room.lastCall;
     },

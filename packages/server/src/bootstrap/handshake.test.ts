@@ -23,10 +23,7 @@ function member(t: TestContext, asked: () => void): Promise<Place> {
     asked();
     return STATUS;
   };
-  return placeOf(
-    t,
-    createServer(passingCertificate(), (request, response) => handshakes.answer(request, response, status)),
-  );
+  return placeOf(t, createServer(passingCertificate(), handshakes.router(status)));
 }
 
 test("who knows the secret is told how a machine stands", async (t) => {

@@ -7,8 +7,9 @@
  * Somebody in between has two connections with different material, so no proof of one is good on the other. Who asks proves first: a
  * stranger who calls gets nothing to try guesses on. A stranger who is called does, which is why the secret is long and guessing slow.
  */
+
 import { createHmac, scrypt, timingSafeEqual } from "node:crypto";
-import type { IncomingMessage, ServerResponse } from "node:http";
+import type { IncomingMessage, RequestListener } from "node:http";
 import { connect } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { clientContext, connectVerified } from "@quorate/certificates/machine";
@@ -18,9 +19,10 @@ import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import { idText } from "@quorate/membership";
 import type { Timers } from "@quorate/world";
 import { readSmallBody } from "../peers/dialer.ts";
+import { anonymousRouter, type PeerCall } from "../peers/router.ts";
+import { ROUTES } from "../peers/routes.ts";
 import { machineNames } from "../world/dns.ts";
 
-export const GREETING_PATH = "/greet";
 const PROOF_HEADER = "x-quorate-proof";
 const ANSWER_MS = 3000;
 const PURPOSE = "EXPORTER-quorate-greeting";
@@ -65,7 +67,7 @@ export class Handshakes implements DiscoveryNetwork {
         const { request } = process.getBuiltinModule("node:http");
         const asked = request({
           method: "POST",
-          path: GREETING_PATH,
+          path: ROUTES.greet.path,
           host,
           port,
           headers,
@@ -84,17 +86,27 @@ export class Handshakes implements DiscoveryNetwork {
     return answered.finally(() => secure.destroy());
   }
 
-  /** Answers a request that has come over TLS. `status` is asked only if the other side knows the secret. */
-  answer(request: IncomingMessage, response: ServerResponse, status: (id: bigint) => PeerStatus): void {
-    if (request.socket.destroyed) return;
-    const material = materialOf(request.socket as TLSSocket);
-    const id = headerOf(request.headers, ID_HEADER);
-    if (request.url !== GREETING_PATH || !this.#isProven(request, "asks", material, Buffer.from(id))) {
-      response.writeHead(403, { connection: "close" }).end();
-      return;
-    }
-    const body = Buffer.from(JSON.stringify(status(idOf(id) ?? 0n)));
-    response.writeHead(200, { [PROOF_HEADER]: this.#proof("answers", material, body), connection: "close" }).end(body);
+  /** Whether the sender of a request that has come over TLS knows the secret. */
+  isProvenBy(request: IncomingMessage): boolean {
+    if (request.socket.destroyed) return false;
+    const id = Buffer.from(headerOf(request.headers, ID_HEADER));
+    return this.#isProven(request, "asks", materialOf(request.socket as TLSSocket), id);
+  }
+
+  /** Answers a caller that knows the secret. */
+  answer({ request, respond }: PeerCall, status: (id: bigint) => PeerStatus): void {
+    const body = Buffer.from(JSON.stringify(status(idOf(headerOf(request.headers, ID_HEADER)) ?? 0n)));
+    const proof = this.#proof("answers", materialOf(request.socket as TLSSocket), body);
+    respond({ status: 200, headers: { [PROOF_HEADER]: proof }, body });
+  }
+
+  /** The peer port of a machine that only answers handshakes. */
+  router(status: (id: bigint) => PeerStatus): RequestListener {
+    return anonymousRouter({
+      handlers: { greet: (call) => this.answer(call, status) },
+      timers: this.#timers,
+      provesJoinSecret: (request) => this.isProvenBy(request),
+    });
   }
 
   #proof(role: "asks" | "answers", material: Buffer, body: Buffer): string {
@@ -109,5 +121,5 @@ export class Handshakes implements DiscoveryNetwork {
 }
 
 function materialOf(secure: TLSSocket): Buffer {
-  return secure.exportKeyingMaterial(32, PURPOSE, Buffer.from(GREETING_PATH));
+  return secure.exportKeyingMaterial(32, PURPOSE, Buffer.from(ROUTES.greet.path));
 }

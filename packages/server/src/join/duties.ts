@@ -7,8 +7,7 @@
  *   later        ─ renews its certificate when half of its time has passed
  */
 
-import type { X509Certificate } from "node:crypto";
-import type { IncomingMessage, ServerResponse } from "node:http";
+import type { IncomingMessage } from "node:http";
 import { dirname } from "node:path";
 import type { TLSSocket } from "node:tls";
 import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
@@ -23,8 +22,10 @@ import type { Handshakes } from "../bootstrap/handshake.ts";
 import type { Config } from "../config/config.ts";
 import type { GatheringConfig } from "../config/gathering.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
+import { text } from "../http/responses.ts";
 import type { Shrinking } from "../kubernetes/shrinking.ts";
-import { KEY_PATH, LEAVE_PATH, type PeerClient, RECOVERY_LOCK_PATH, RENEW_PATH } from "../peers/peer-client.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import { NOT_FOUND, type RouteHandlers } from "../peers/router.ts";
 import { Authority, isFor, isObservers, randomId } from "../pki/authority.ts";
 import { JoinListener } from "./join-listener.ts";
 import { Newcomer } from "./newcomer.ts";
@@ -154,8 +155,9 @@ export class AuthorityDuties {
 
   /** Lets newcomers in, once the member serves. Before that it tells those who greet that a cluster exists. */
   reception(member: Member, client: PeerClient): JoinListener {
-    const { clock, log } = this.#world;
+    const { clock, timers, log } = this.#world;
     return new JoinListener({
+      timers,
       authority: this.#authority,
       host: hostOf(member),
       client,
@@ -203,32 +205,26 @@ export class AuthorityDuties {
     this.#authority.forgetKey();
   }
 
-  /**
-   * Answers a request to the peer port if it is about certificates, or its certificate does not allow it. False: it is not, and
-   * has no answer yet.
-   */
-  answer(member: Member, request: IncomingMessage, response: ServerResponse): boolean {
-    if (isForMembers(request.url ?? "") && isByObserver(request)) response.writeHead(403).end("that is for members\n");
-    else if (request.url === KEY_PATH) this.#answerKey(member, request, response);
-    else if (request.url === LEAVE_PATH && request.method === "POST" && this.#shrinking !== null)
-      this.#shrinking.answer(request, response);
-    else if (request.url !== RENEW_PATH || request.method !== "POST") return false;
-    else response.writeHead(this.#renew(true) ? 200 : 409).end();
-    return true;
+  /** The routes of the peer port that need the cluster's own CA. */
+  handlers(): RouteHandlers {
+    const authority = this.#authority;
+    return {
+      caKey: ({ respond }) => respond(authority.hasKey ? text(200, authority.keyPem) : text(404, "")),
+      renew: ({ respond }) => respond(text(this.#renew(true) ? 200 : 409, "")),
+      leave: (call) => (this.#shrinking === null ? call.respond(NOT_FOUND) : this.#shrinking.answer(call)),
+    };
   }
 
   /**
-   * Hands the authority's key to another voter. A member's certificate, without which nobody gets here, is not enough: a machine has one
-   * before it is let in, and may have been refused since.
+   * Whom a caller's certificate names. An observer may have a voter's address, so only the name in its certificate tells it apart. A
+   * member certificate does not make a voter: a machine has one before it is added, and may have been rejected since.
    */
-  #answerKey(member: Member, request: IncomingMessage, response: ServerResponse): void {
-    const voters = member.state.membership.voters();
-    const shown = certificateOf(request);
-    const isVoter =
-      shown !== undefined && voters.some(({ peerUrls }) => peerUrls.some((url) => isFor(shown, parseUrl(url).host)));
-    if (!isVoter || request.method !== "GET") response.writeHead(403).end();
-    else if (this.#authority.hasKey) response.writeHead(200).end(this.#authority.keyPem);
-    else response.writeHead(404).end();
+  roleOf(member: Member, { socket }: IncomingMessage): "observer" | "member" | "voter" {
+    const shown = "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
+    if (shown === undefined) return "member";
+    if (isObservers(shown)) return "observer";
+    const urls = member.state.membership.voters().flatMap(({ peerUrls }) => peerUrls);
+    return urls.some((url) => isFor(shown, parseUrl(url).host)) ? "voter" : "member";
   }
 
   #newcomer(code: string): Newcomer {
@@ -281,18 +277,4 @@ export class AuthorityDuties {
       if (!member.isStopping) log.warn("this member stays without a vote", { error });
     }
   }
-}
-
-/** An observer may have a voter's address, so only the name in its certificate keeps it from the key, and from raft's messages. */
-function isForMembers(target: string): boolean {
-  return target.startsWith("/raft") || [KEY_PATH, LEAVE_PATH, RECOVERY_LOCK_PATH, RENEW_PATH].includes(target);
-}
-
-function isByObserver(request: IncomingMessage): boolean {
-  const shown = certificateOf(request);
-  return shown !== undefined && isObservers(shown);
-}
-
-function certificateOf({ socket }: IncomingMessage): X509Certificate | undefined {
-  return "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
 }

@@ -3,7 +3,6 @@
  * With --join-secret a machine may also make the discovery handshake (bootstrap/handshake.ts), and is given a join token in return.
  */
 
-import type { IncomingMessage, ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
 import { statusOfMember } from "@quorate/lifecycle/bootstrap/peer-status";
 import {
@@ -13,14 +12,18 @@ import {
   type ObserverRequest,
 } from "@quorate/lifecycle/join/join-service";
 import { parseUrl } from "@quorate/membership";
+import type { Timers } from "@quorate/world";
 import type { Handshakes } from "../bootstrap/handshake.ts";
 import { MemberRequests } from "../http/member-requests.ts";
+import { json } from "../http/responses.ts";
 import { readSmallBody } from "../peers/dialer.ts";
+import { anonymousRouter, type PeerCall } from "../peers/router.ts";
 import type { Authority } from "../pki/authority.ts";
 import { admitObserver, observerRequestOf } from "./observer-admission.ts";
 
 interface JoinListenerOptions extends Omit<JoinServiceOptions, "admitObserver"> {
   readonly authority: Authority;
+  readonly timers: Timers;
   /** Default: handshakes are rejected. */
   readonly handshakes?: Handshakes | null;
 }
@@ -29,14 +32,21 @@ const SILENCE_MS = 5_000;
 const HEAD_MS = 5_000;
 
 export class JoinListener {
-  readonly #options: JoinListenerOptions;
   readonly #service: JoinService;
   readonly #http: MemberRequests;
 
   constructor(options: JoinListenerOptions) {
-    this.#options = options;
     this.#service = new JoinService({ ...options, admitObserver: (asked) => admitObserver(asked, options) });
-    this.#http = new MemberRequests({ raw: (request, response) => this.#serve(request, response) }, null, HEAD_MS);
+    const { handshakes = null, timers } = options;
+    const raw = anonymousRouter({
+      handlers: {
+        join: (call) => this.#join(call),
+        ...(handshakes && { greet: (call) => handshakes.answer(call, (id) => statusOfMember(options, id)) }),
+      },
+      timers,
+      provesJoinSecret: (request) => handshakes?.isProvenBy(request) === true,
+    });
+    this.#http = new MemberRequests({ raw }, null, HEAD_MS);
   }
 
   /** Takes over a connection that has shown no certificate. */
@@ -44,20 +54,11 @@ export class JoinListener {
     this.#http.accept(socket, socket, Buffer.alloc(0));
   }
 
-  #serve(request: IncomingMessage, response: ServerResponse): void {
-    const respond = (status: number, body: string): void => {
-      response.writeHead(status, { "content-type": "application/json", connection: "close" }).end(body);
-    };
-    request.on("error", () => {});
-    response.on("error", () => {});
-    const { handshakes = null } = this.#options;
-    if (handshakes !== null && request.url !== "/join")
-      return handshakes.answer(request, response, (id) => statusOfMember(this.#options, id));
-    if (request.method !== "POST" || request.url !== "/join") return respond(403, "");
+  #join({ request, respond }: PeerCall): void {
     readSmallBody(request, { silenceMs: SILENCE_MS }, (body) => {
       const asked = body === null ? null : joinRequestIn(body.toString("utf8"));
-      if (asked === null) return respond(400, "");
-      void this.#service.answer(asked).then((answer) => respond(200, JSON.stringify(answer)));
+      if (asked === null) return respond(json(400, ""));
+      void this.#service.answer(asked).then((answer) => respond(json(200, JSON.stringify(answer))));
     });
   }
 }

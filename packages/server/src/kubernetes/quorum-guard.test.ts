@@ -5,7 +5,6 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { VoterState } from "@quorate/lifecycle/stateful-set/stop-decision";
 import { silentLog } from "@quorate/world";
 import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
-import { STOP_STATE_PATH } from "../peers/peer-client.ts";
 import { QuorumGuard } from "./quorum-guard.ts";
 import { StatefulSet } from "./stateful-set.ts";
 
@@ -53,8 +52,7 @@ class Cluster {
     if (!this.running.has(ordinal)) return "down";
     if (this.unguarded.has(ordinal)) return "unguarded";
     let body = "";
-    const response = { on: () => {}, end: (text: string) => (body = text) };
-    this.guards[ordinal]!.answer({ url: STOP_STATE_PATH } as never, response as never);
+    this.guards[ordinal]!.answer({ respond: (answer) => (body = String(answer.body)) });
     return body.split(" ")[1] as VoterState;
   }
 

@@ -13,7 +13,6 @@
  *
  * Pods without the flag stop at once. A pod with it protects those of lower ordinals by not being ready, which pauses the rollout too.
  */
-import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Pod, podOf } from "@quorate/lifecycle/stateful-set/pod";
 import {
   isQuorumWithout,
@@ -24,7 +23,9 @@ import {
 import type { Member, World } from "@quorate/member";
 import { type Member as ClusterMember, idText } from "@quorate/membership";
 import { sleep } from "@quorate/world";
-import { type PeerClient, STOP_STATE_PATH } from "../peers/peer-client.ts";
+import { text } from "../http/responses.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import type { PeerCall } from "../peers/router.ts";
 import { StatefulSet } from "./stateful-set.ts";
 
 export interface QuorumGuardParts {
@@ -104,15 +105,12 @@ export class QuorumGuard {
     return `the rollout waits for ${namesOf(down)}, because a restart of ${namesOf(unguarded)} would cost the quorum`;
   }
 
-  /** Answers another member that asks for this one's {@link VoterState}. False: the request is for something else. */
-  answer(request: IncomingMessage, response: ServerResponse): boolean {
-    if (request.url !== STOP_STATE_PATH) return false;
-    response.on("error", () => {});
+  /** Answers another member that asks for this one's {@link VoterState}. */
+  answer({ respond }: Pick<PeerCall, "respond">): void {
     const { member } = this.#parts;
-    const tell = (state: VoterState): void => void response.end(`${idText(member.id)} ${state}`);
+    const tell = (state: VoterState): void => respond(text(200, `${idText(member.id)} ${state}`));
     if (this.#state === "stopping" || member.isStopping) tell("stopping");
     else this.#read((succeeded) => tell(succeeded ? this.#state : "down"));
-    return true;
   }
 
   /** 0 if the StatefulSet or its namespace is deleted, and null if Kubernetes does not answer. */

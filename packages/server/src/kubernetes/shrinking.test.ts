@@ -22,9 +22,11 @@ test("the member that stays says that the other has left only when its database 
     const state = { membership, whenFlushed: (done: () => void) => waiting.push(done) };
     const member = { id: STAYING.id, state, consensus: { isLeader: true, progress: [], commitIndex: 0 } };
     const statuses: number[] = [];
-    const response = { on: () => {}, writeHead: (status: number) => ({ end: () => statuses.push(status) }) };
     const request = { headers: { "x-server-from": "2", "x-quorate-replicas": "1" } };
-    shrinkingOf(member, {}, new ManualWorld()).answer(request as never, response as never);
+    shrinkingOf(member, {}, new ManualWorld()).answer({
+      request: request as never,
+      respond: ({ status }) => statuses.push(status),
+    });
     await nextTurn();
     assert.equal(statuses.length, 0);
     for (const done of waiting) done();

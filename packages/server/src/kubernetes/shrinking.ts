@@ -8,14 +8,16 @@
  * The leader makes one change at a time, by the plan that never gives up the majority (health/src/plan.ts). Kubernetes is asked only at a
  * start, at a stop, and by a leader that misses a member.
  */
-import type { IncomingMessage, ServerResponse } from "node:http";
+
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import { podOf } from "@quorate/lifecycle/stateful-set/pod";
 import { type Member, reshape } from "@quorate/member";
 import { type Member as ClusterMember, idText, parseUrl } from "@quorate/membership";
 import type { Clock, Intervals, Log, Timers } from "@quorate/world";
 import { sleep } from "@quorate/world";
+import { text } from "../http/responses.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
+import type { PeerCall } from "../peers/router.ts";
 import { StatefulSet } from "./stateful-set.ts";
 
 interface ShrinkingWorld {
@@ -83,13 +85,10 @@ export class Shrinking {
   }
 
   /** Answers a member that asks to leave. */
-  answer(request: IncomingMessage, response: ServerResponse): void {
+  answer({ request, respond }: Pick<PeerCall, "request" | "respond">): void {
     const id = headerOf(request.headers, "x-server-from");
     const replicas = Number(headerOf(request.headers, "x-quorate-replicas"));
-    response.on("error", () => {});
-    void this.#remove([id, ...this.#gone(replicas)]).then((why) =>
-      response.writeHead(why === null ? 200 : 409).end(why ?? ""),
-    );
+    void this.#remove([id, ...this.#gone(replicas)]).then((why) => respond(text(why === null ? 200 : 409, why ?? "")));
   }
 
   /** Resolves with why this member has not left yet; null if it has. */

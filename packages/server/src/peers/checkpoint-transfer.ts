@@ -7,16 +7,17 @@
  * The request has the headers and checks of raft's. A checkpoint is a cache with checksums of its own, and is judged against the
  * database by whoever reads it, so no failure here is more than a slower start.
  */
+
 import { open } from "node:fs/promises";
-import type { ServerResponse } from "node:http";
 import { type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { ServiceUrl } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/world";
 import { type HttpResponse, text } from "../http/responses.ts";
 import type { Dialer } from "./dialer.ts";
 import { OUTGOING_SNAPSHOTS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
+import type { PeerCall } from "./router.ts";
+import { ROUTES } from "./routes.ts";
 
-export const CHECKPOINT_PATH = "/members/key-index";
 /** The observer keeps it in memory and reads it within one turn. This is enough for some four million short keys. */
 const CHECKPOINT_BYTES_MAX = 256 * 1024 * 1024;
 const SILENCE_MS = 5000;
@@ -31,8 +32,7 @@ export class CheckpointGiver {
     this.#path = path;
   }
 
-  /** Answers a request whose cluster and version have been checked: by `respond`, or with the file. */
-  async answer(response: ServerResponse, respond: (answer: HttpResponse) => void): Promise<void> {
+  async answer({ response, respond }: PeerCall): Promise<void> {
     const { pipeline } = process.getBuiltinModule("node:stream/promises");
     if (this.#path === null || this.#givingCount >= OUTGOING_SNAPSHOTS) return respond(NONE);
     this.#givingCount++;
@@ -62,7 +62,11 @@ export function fetchCheckpoint(
   signal: AbortSignal,
 ): Promise<Uint8Array | null> {
   return new Promise((resolve) => {
-    const request = dialer.request(url, { method: "GET", path: CHECKPOINT_PATH, headers: requestHeaders(local) });
+    const request = dialer.request(url, {
+      method: "GET",
+      path: ROUTES.checkpoint.path,
+      headers: requestHeaders(local),
+    });
     const end = (checkpoint: Uint8Array | null): void => {
       resolve(checkpoint);
       request.destroy();

@@ -9,6 +9,7 @@
  * have applied. The file is bbolt, unless X-Quorate-Format names the format of the giver's own files. The answer's
  * X-Quorate-Snapshot has raft's description of it, in base64.
  */
+
 import { createReadStream, createWriteStream } from "node:fs";
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { crc32 } from "node:zlib";
@@ -17,12 +18,13 @@ import type { OutgoingSnapshot, PeerRequests } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { decodeSnapshot, encodeSnapshot, NO_NODE, type NodeId, type SnapshotMetadata } from "@quorate/raft";
 import { NO_BYTES } from "@quorate/world";
-import { type HttpResponse, text } from "../http/responses.ts";
+import { text } from "../http/responses.ts";
 import { OUTGOING_SNAPSHOTS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
 import type { PeerSurroundings } from "./peer-surroundings.ts";
-import { CHECKSUM_TRAILER, FILES_FORMAT } from "./snapshot-sender.ts";
+import type { PeerCall } from "./router.ts";
+import { FILES_FORMAT } from "./routes.ts";
+import { CHECKSUM_TRAILER } from "./snapshot-sender.ts";
 
-export const DATABASE_PATH = "/members/database";
 /** The status of a member that has not applied enough yet. */
 export const BEHIND = 409;
 
@@ -42,8 +44,7 @@ export class DatabaseGiver {
     this.#requests = requests;
   }
 
-  /** Answers a request whose cluster and version have been checked: by `respond`, or with the file. */
-  answer(request: IncomingMessage, response: ServerResponse, respond: (answer: HttpResponse) => void): void {
+  answer({ request, response, respond }: PeerCall): void {
     const { headers, method } = request;
     const memberId = idOf(headerOf(headers, "x-server-from"));
     const least = headerOf(headers, "x-quorate-least-index");

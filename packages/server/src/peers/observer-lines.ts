@@ -7,6 +7,7 @@
  *
  * The observer dials, so it needs no peer port of its own, and may stand behind a firewall that lets nothing in.
  */
+
 import { rmSync } from "node:fs";
 import type { ClientRequest, IncomingMessage, ServerResponse } from "node:http";
 import { type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
@@ -14,8 +15,9 @@ import type { Line, LineOwner, PeerRequests, UpstreamLink } from "@quorate/membe
 import { fetchCheckpoint } from "./checkpoint-transfer.ts";
 import { readSmallBody, urlsOf } from "./dialer.ts";
 import { MESSAGE_BYTES } from "./limits.ts";
-import { OBSERVE_PATH, type PeerClient } from "./peer-client.ts";
+import type { PeerClient } from "./peer-client.ts";
 import { FrameTooLarge, ReceivedBytes } from "./received-bytes.ts";
+import { ROUTES } from "./routes.ts";
 
 const LENGTH_BYTES = 8;
 /** Frames up to this size are copied together, so that one flush is one chunk of the body. */
@@ -59,7 +61,7 @@ export function upstreamLinkOf({ local, seeds, client, snapshotDirectory }: Upst
       const url = parsed[count % parsed.length]!;
       const request = client.dialer.request(url, {
         method: "POST",
-        path: OBSERVE_PATH,
+        path: ROUTES.observe.path,
         headers: requestHeaders(local),
       });
       const line = new HttpLine(request);

@@ -37,28 +37,12 @@ import {
 import { decodeMember, idText, type Member, parseUrls, type ServiceUrl } from "@quorate/membership";
 import { type Timers, throwIfBroken } from "@quorate/world";
 import type { Credentials } from "../tls/credentials.ts";
-import { BEHIND, DATABASE_PATH, databaseHeaders, type SavedDatabase, saveDatabase } from "./database-transfer.ts";
+import { BEHIND, databaseHeaders, type SavedDatabase, saveDatabase } from "./database-transfer.ts";
 import { Dialer, readSmallBody, urlsOf } from "./dialer.ts";
 import { furtherIn, LeaseRenewals, RENEWAL_CONNECTIONS, withFurther } from "./lease-renewals.ts";
 import { SNAPSHOT_ANSWER_MS } from "./limits.ts";
 import type { FollowedRequests } from "./peer-hooks.ts";
-
-/** A voter of a cluster with an authority of its own asks another one for the authority's key here. */
-export const KEY_PATH = "/members/authority";
-
-/** A member of such a cluster is told here to renew its certificate. */
-export const RENEW_PATH = "/members/renew";
-/** A member whose StatefulSet has shrunk asks the leader here to remove it (kubernetes/shrinking.ts). */
-export const LEAVE_PATH = "/members/leave";
-/** A member with --keep-quorum says here whether it keeps serving (kubernetes/quorum-guard.ts). */
-export const STOP_STATE_PATH = "/members/stop-state";
-/** An observer opens its line to a member here (observer-lines.ts). */
-export const OBSERVE_PATH = "/members/observe";
-/** A member asks here whether another cluster has taken the place of its own (disaster-recovery/lineage.ts). */
-export const LINEAGE_PATH = "/members/lineage";
-export const DIVERGED_PATH = "/members/diverged";
-/** A rescue or a restore takes a member's lock here (recovery/recovery-lock-route.ts). */
-export const RECOVERY_LOCK_PATH = "/members/recovery-lock";
+import { ROUTES } from "./routes.ts";
 
 /** Null unless `text` is a {@link Supersession} in JSON. */
 export function supersessionIn(text: string): Supersession | null {
@@ -178,21 +162,21 @@ export class PeerClient {
     urls: readonly string[],
     limitMs: number,
   ): Promise<{ readonly kind: "feeds" | "does not feed" } | Unreachable> {
-    return this.#ask(urls, { method: "GET", path: OBSERVE_PATH, limitMs }, ({ status }) =>
+    return this.#ask(urls, { method: "GET", path: ROUTES.observe.path, limitMs }, ({ status }) =>
       status === 405 ? ({ kind: "feeds" } as const) : status === 404 ? ({ kind: "does not feed" } as const) : null,
     );
   }
 
   /** The key of the cluster's own authority, as PEM. Voters have it. */
   authorityKey(urls: readonly string[], limitMs: number): Promise<KeyOutcome> {
-    return this.#ask(urls, { method: "GET", path: KEY_PATH, limitMs }, ({ status, body }) =>
+    return this.#ask(urls, { method: "GET", path: ROUTES.caKey.path, limitMs }, ({ status, body }) =>
       status === 200 ? { kind: "answered", keyPem: body.toString("latin1") } : null,
     );
   }
 
   /** Has a member of a cluster with an authority of its own renew its certificate now. */
   renew(urls: readonly string[], limitMs: number): Promise<{ readonly kind: "renewed" } | Unreachable> {
-    return this.#ask(urls, { method: "POST", path: RENEW_PATH, limitMs }, ({ status }) =>
+    return this.#ask(urls, { method: "POST", path: ROUTES.renew.path, limitMs }, ({ status }) =>
       status === 200 ? ({ kind: "renewed" } as const) : null,
     );
   }
@@ -205,14 +189,14 @@ export class PeerClient {
     limitMs: number,
   ): Promise<{ readonly kind: "left" } | Failed | Unreachable> {
     const headers = { "X-Server-From": idText(id), "X-Quorate-Replicas": replicas };
-    return this.#ask(urls, { method: "POST", path: LEAVE_PATH, headers, limitMs }, ({ status, body }) =>
+    return this.#ask(urls, { method: "POST", path: ROUTES.leave.path, headers, limitMs }, ({ status, body }) =>
       status === 200 ? ({ kind: "left" } as const) : ({ kind: "failed", message: textOf(body) } as const),
     );
   }
 
   /** Whether a voter keeps serving. One that does not answer within `limitMs`, or has another id, is "down". */
   async stopState({ id, peerUrls }: Pick<Member, "id" | "peerUrls">, limitMs: number): Promise<VoterState> {
-    const ask: Ask = { method: "GET", path: STOP_STATE_PATH, limitMs };
+    const ask: Ask = { method: "GET", path: ROUTES.stopState.path, limitMs };
     const outcome = await this.#ask(peerUrls, ask, ({ status, body }): VoterState | null => {
       if (status === 404) return "unguarded";
       const states = ["serving", "waiting", "stopping", "down"] as const;
@@ -231,7 +215,7 @@ export class PeerClient {
   ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | Unreachable> {
     const own = caller && { "X-PeerURLs": caller.peerUrls.join(","), [POSITION_HEADER]: caller.position };
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId), ...own };
-    const ask: Ask = { method: "GET", path: LINEAGE_PATH, headers, limitMs, limitBytes: REPORT_BYTES };
+    const ask: Ask = { method: "GET", path: ROUTES.lineage.path, headers, limitMs, limitBytes: REPORT_BYTES };
     return this.#ask(urls, ask, ({ status, body }) => {
       const news = status === 200 ? supersessionIn(body.toString("utf8")) : null;
       return news === null ? null : ({ kind: "answered", news } as const);
@@ -246,7 +230,7 @@ export class PeerClient {
     limitMs: number,
   ): Promise<LockAnswer> {
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-PeerURLs": holderUrl };
-    const ask: Ask = { method: "POST", path: RECOVERY_LOCK_PATH, headers, limitMs };
+    const ask: Ask = { method: "POST", path: ROUTES.recoveryLock.path, headers, limitMs };
     return this.#ask(peerUrls, ask, ({ status, body }): LockAnswer | null => {
       // A member of commit f942494b has no lock.
       if (status === 200 || status === 404) return { kind: "granted" };
@@ -265,7 +249,7 @@ export class PeerClient {
     limitMs: number,
   ): Promise<{ readonly isRemoved: boolean }> {
     const headers = { "X-Etcd-Cluster-ID": idText(clusterId), "X-Server-From": idText(memberId) };
-    const ask: Ask = { method: isMerged ? "DELETE" : "POST", path: DIVERGED_PATH, headers, limitMs };
+    const ask: Ask = { method: isMerged ? "DELETE" : "POST", path: ROUTES.diverged.path, headers, limitMs };
     return { isRemoved: (await this.#ask(urls, ask, ({ status }) => status)) === 410 };
   }
 
@@ -273,7 +257,7 @@ export class PeerClient {
   databaseOffer(urls: readonly string[], local: LocalIdentity, leastIndex: number): Promise<DatabaseOffer> {
     const ask: Ask = {
       method: "GET",
-      path: DATABASE_PATH,
+      path: ROUTES.database.path,
       headers: databaseHeaders(local, leastIndex),
       limitMs: OFFER_MS,
     };
@@ -296,7 +280,7 @@ export class PeerClient {
     for (const url of parseUrls(urls.join(","))) {
       signal?.throwIfAborted();
       const headers = { ...databaseHeaders(local, leastIndex), "Content-Length": 0 };
-      const request = this.dialer.request(url, { method: "POST", path: DATABASE_PATH, headers });
+      const request = this.dialer.request(url, { method: "POST", path: ROUTES.database.path, headers });
       signal?.addEventListener("abort", () => request.destroy(new Error("the transfer was given up")));
       // The other member writes the file before it answers.
       const timer = this.timers.after(SNAPSHOT_ANSWER_MS, () => request.destroy(new Error("request timed out")));

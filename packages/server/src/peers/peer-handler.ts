@@ -1,7 +1,7 @@
 /**
- * Answers the HTTP requests that arrive at the peer port: raft's messages, streams and snapshots (/raft…), and the
- * small questions that members ask each other (member/src/peers/peer-requests.ts). The order of checks, the statuses and the
- * texts are etcd's. This file knows HTTP alone: messages and streams are handed to the transport, questions to the member.
+ * The handlers of the peer port's routes (routes.ts) that every member has: raft's messages, streams and snapshots, and the
+ * small requests that members make of each other (member/src/peers/peer-requests.ts). The order of checks, the statuses and the
+ * texts are etcd's. This file knows HTTP alone: messages and streams are handed to the transport, requests to the member.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import {
@@ -11,23 +11,22 @@ import {
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
 import { forPeerPort } from "@quorate/health";
-import { headerOf, idOf, incompatibilityOf } from "@quorate/lifecycle/identity/compatibility";
+import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import { type HashKv, OBSERVERS_MAX, PEER_TEXTS, type PeerRequests, renewInTurn } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
 import { MalformedMessage as MalformedProto } from "@quorate/protobuf";
 import { decodeMessage, MalformedMessage, type Message, type NodeId } from "@quorate/raft";
 import { type HttpResponse, json, text } from "../http/responses.ts";
-import { UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
-import { CHECKPOINT_PATH, type CheckpointGiver } from "./checkpoint-transfer.ts";
-import { DATABASE_PATH, DatabaseGiver } from "./database-transfer.ts";
+import type { CheckpointGiver } from "./checkpoint-transfer.ts";
+import { DatabaseGiver } from "./database-transfer.ts";
 import { readSmallBody } from "./dialer.ts";
 import { furtherIn, withFurther } from "./lease-renewals.ts";
 import { POSTED_BYTES, POSTED_MESSAGE_BYTES } from "./limits.ts";
 import { acceptLine } from "./observer-lines.ts";
-import { OBSERVE_PATH } from "./peer-client.ts";
 import type { PeerSurroundings, Received } from "./peer-surroundings.ts";
+import type { PeerCall, RouteHandlers } from "./router.ts";
+import { FILES_FORMAT, ROUTES } from "./routes.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
-import { FILES_FORMAT, FILES_PATH } from "./snapshot-sender.ts";
 import type { StreamKind } from "./stream-writer.ts";
 
 /** What the peer port needs of the transport. */
@@ -40,16 +39,7 @@ export interface StreamsOfPeers {
   attach(id: NodeId, kind: StreamKind, response: ServerResponse): void;
 }
 
-type Respond = (answer: HttpResponse) => void;
-
-/**
- * If we answer before a request has ended, its rest is read and discarded for this long,
- * and then the connection is cut.
- */
-const LINGER_MS = 500;
-const PROMOTE = "/members/promote/";
-const NOT_FOUND: HttpResponse = text(404, "404 page not found\n");
-const FROM_PAGE: HttpResponse = text(403, "web pages may not ask members' ports\n");
+type Respond = PeerCall["respond"];
 
 export class PeerHandler {
   readonly #around: PeerSurroundings;
@@ -76,160 +66,116 @@ export class PeerHandler {
     this.#giver = new DatabaseGiver(around, requests);
   }
 
-  handle(request: IncomingMessage, response: ServerResponse): void {
-    const path = (request.url ?? "").replace(/\?.*$/s, "");
-    response.on("error", ignoreReset);
-    request.on("error", ignoreReset);
-    const respond: Respond = (answer) => this.#send(request, response, answer);
-    // Browsers say so with all that could change something. By DNS rebinding a page could otherwise pass for another member.
-    if (request.headers.origin !== undefined) respond(FROM_PAGE);
-    else if (path === "/raft") this.#message(request, respond);
-    else if (path === "/raft/snapshot") this.#snapshot(request, respond);
-    else if (path === FILES_PATH && request.method === "GET") respond(text(200, FILES_FORMAT));
-    else if (path === FILES_PATH) this.#snapshot(request, respond);
-    else if (path === DATABASE_PATH) this.#database(request, response, respond);
-    else if (path === CHECKPOINT_PATH) this.#checkpoint(request, response, respond);
-    else if (path === OBSERVE_PATH) this.#observe(request, response, respond);
-    else if (path === "/raft/probing") respond(this.#probe());
-    else if (path.startsWith("/raft/stream/")) this.#stream(path, request, response, respond);
-    else if (path === "/members") this.#allow("GET", request, respond, () => respond(this.#members()));
-    else if (path === "/members/report") {
-      this.#allow("GET", request, respond, () =>
-        respond(json(200, JSON.stringify(forPeerPort(this.#requests.selfReport())))),
-      );
-    } else if (path === "/members/hashkv") this.#allow("GET", request, respond, () => this.#hashKv(request, respond));
-    else if (path.startsWith(PROMOTE)) {
-      this.#allow("POST", request, respond, () => this.#promote(path.slice(PROMOTE.length), request, respond));
-    } else if (path === "/leases" || path === "/leases/internal") this.#lease(path, request, respond);
-    else if (path === "/downgrade/enabled") this.#allow("GET", request, respond, () => this.#downgrade(respond));
-    else if (path === "/version") {
-      this.#allow("GET", request, respond, () => respond(json(200, this.#requests.versionBody())));
-    } else respond(NOT_FOUND);
-  }
-
-  /** Calls `go` if the request has this method, and answers 405 if not. HEAD is allowed wherever GET is. */
-  #allow(method: string, request: IncomingMessage, respond: Respond, go: () => void): void {
-    if (request.method === method || (method === "GET" && request.method === "HEAD")) go();
-    else respond(withHeaders(METHOD_NOT_ALLOWED, { allow: method }));
-  }
-
-  #message(request: IncomingMessage, respond: Respond): void {
-    this.#allow("POST", request, respond, () => {
-      const reply: Respond = (answer) => respond(withHeaders(answer, this.#clusterId()));
-      if (this.#isRefused(request, reply)) return;
-      const reserved = reservationOf(request);
-      if (this.#reservedBytes + reserved > POSTED_BYTES) return reply(text(503, "too many requests\n"));
-      this.#reservedBytes += reserved;
-      this.#introduceSender(request);
-      const { log, local, metrics, news, timeouts } = this.#around;
-      const address = request.socket.remoteAddress;
-      const limits = { silenceMs: timeouts.readMs, sizeBytes: POSTED_MESSAGE_BYTES };
-      readSmallBody(request, limits, (body) => {
-        this.#reservedBytes -= reserved;
-        if (body === null) {
-          log.warn("failed to read Raft message", { "local-member-id": idText(local.memberId) });
-          metrics.receiveFailures(address).add();
-          reply(text(400, "error reading raft message\n"));
-          return;
-        }
-        let message: Message;
-        try {
-          // Entries keep views of this, and a short body may lie in Buffer's pool, which they
-          // would keep alive: hence a copy.
-          message = decodeMessage(new Uint8Array(body));
-        } catch (error) {
-          if (!(error instanceof MalformedMessage)) throw error;
-          log.warn("failed to unmarshal Raft message", { "local-member-id": idText(local.memberId), error });
-          metrics.receiveFailures(address).add();
-          reply(text(400, "error unmarshalling raft message\n"));
-          return;
-        }
-        metrics.receivedBytes(message.from).add(body.length);
-        reply(answerTo(news.received(message, null)));
-      });
-    });
-  }
-
-  #snapshot(request: IncomingMessage, respond: Respond): void {
-    const refuse: Respond = (answer) => {
-      this.#around.metrics.snapshotsFrom(UNKNOWN_SNAPSHOT_SENDER).failures.add();
-      respond(answer);
+  get handlers(): RouteHandlers {
+    const requests = this.#requests;
+    return {
+      message: (call) => this.#message(call),
+      stream: (call) => this.#stream(call),
+      snapshot: (call) => this.#snapshot(call),
+      probe: ({ respond }) => respond(this.#probe()),
+      version: ({ respond }) => respond(json(200, requests.versionBody())),
+      members: ({ respond }) => respond(membersJson(requests.members())),
+      promote: (call) => this.#promote(call),
+      hashKv: (call) => this.#hashKv(call),
+      leaseKeepAlive: (call) =>
+        this.#lease(
+          call,
+          (body) => [LeaseKeepAliveRequest.decode(body).ID, ...furtherIn(body)],
+          (ids) => this.#keepAlive(ids, call.respond),
+        ),
+      leaseTimeToLive: (call) =>
+        this.#lease(
+          call,
+          (body) => LeaseInternalRequest.decode(body),
+          (asked) => this.#timeToLive(asked, call.respond),
+        ),
+      downgradeEnabled: ({ respond }) => this.#downgrade(respond),
+      filesFormat: ({ respond }) => respond(text(200, FILES_FORMAT)),
+      filesSnapshot: (call) => this.#snapshot(call),
+      report: ({ respond }) => respond(json(200, JSON.stringify(forPeerPort(requests.selfReport())))),
+      database: (call) => this.#giver.answer(call),
+      checkpoint: (call) => void this.#checkpoints.answer(call),
+      observe: (call) => this.#observe(call),
     };
-    this.#allow("POST", request, refuse, () => {
-      const reply: Respond = (answer) => respond(withHeaders(answer, this.#clusterId()));
-      if (this.#isRefused(request, (answer) => refuse(withHeaders(answer, this.#clusterId())))) return;
-      this.#introduceSender(request);
-      // A rejection can only be a bug of ours. Nothing catches it, so that it ends the process.
-      void this.#snapshots.receive(request).then(reply);
+  }
+
+  #message({ request, respond }: PeerCall): void {
+    const reserved = reservationOf(request);
+    if (this.#reservedBytes + reserved > POSTED_BYTES) return respond(text(503, "too many requests\n"));
+    this.#reservedBytes += reserved;
+    this.#introduceSender(request);
+    const { log, local, metrics, news, timeouts } = this.#around;
+    const address = request.socket.remoteAddress;
+    const limits = { silenceMs: timeouts.readMs, sizeBytes: POSTED_MESSAGE_BYTES };
+    readSmallBody(request, limits, (body) => {
+      this.#reservedBytes -= reserved;
+      if (body === null) {
+        log.warn("failed to read Raft message", { "local-member-id": idText(local.memberId) });
+        metrics.receiveFailures(address).add();
+        respond(text(400, "error reading raft message\n"));
+        return;
+      }
+      let message: Message;
+      try {
+        // Entries keep views of this, and a short body may lie in Buffer's pool, which they
+        // would keep alive: hence a copy.
+        message = decodeMessage(new Uint8Array(body));
+      } catch (error) {
+        if (!(error instanceof MalformedMessage)) throw error;
+        log.warn("failed to unmarshal Raft message", { "local-member-id": idText(local.memberId), error });
+        metrics.receiveFailures(address).add();
+        respond(text(400, "error unmarshalling raft message\n"));
+        return;
+      }
+      metrics.receivedBytes(message.from).add(body.length);
+      respond(answerTo(news.received(message, null)));
     });
   }
 
-  #database(request: IncomingMessage, response: ServerResponse, respond: Respond): void {
-    this.#allow(request.method === "GET" ? "GET" : "POST", request, respond, () => {
-      if (!this.#isRefused(request, respond)) this.#giver.answer(request, response, respond);
-    });
+  #snapshot({ request, respond }: PeerCall): void {
+    this.#introduceSender(request);
+    // A rejection can only be a bug of ours. Nothing catches it, so that it ends the process.
+    void this.#snapshots.receive(request).then(respond);
   }
 
-  #checkpoint(request: IncomingMessage, response: ServerResponse, respond: Respond): void {
-    this.#allow("GET", request, respond, () => {
-      if (!this.#isRefused(request, respond)) void this.#checkpoints.answer(response, respond);
-    });
+  #observe({ request, response, respond }: PeerCall): void {
+    const { feeds } = this.#requests;
+    if (feeds.hasRoom) acceptLine(request, response, feeds);
+    else respond(text(503, `this member takes no more observers: it has ${OBSERVERS_MAX}, or it stops\n`));
   }
 
-  #observe(request: IncomingMessage, response: ServerResponse, respond: Respond): void {
-    this.#allow("POST", request, respond, () => {
-      if (this.#isRefused(request, respond)) return;
-      const { feeds } = this.#requests;
-      if (feeds.hasRoom) acceptLine(request, response, feeds);
-      else respond(text(503, `this member takes no more observers: it has ${OBSERVERS_MAX}, or it stops\n`));
-    });
-  }
-
-  #stream(path: string, request: IncomingMessage, response: ServerResponse, respond: Respond): void {
+  #stream({ path, request, response, respond }: PeerCall): void {
     const { local, log } = this.#around;
-    // A stream is nothing but its body, so a HEAD has no answer.
-    if (request.method === "HEAD") return respond(withHeaders(METHOD_NOT_ALLOWED, { allow: "GET" }));
-    this.#allow("GET", request, respond, () => {
-      const headers = { "x-server-version": local.serverVersion, ...this.#clusterId() };
-      const refuse = (status: number, body: string): void => respond(withHeaders(text(status, body), headers));
-      if (this.#isRefused(request, (answer) => respond(withHeaders(answer, headers)))) return;
-      const slash = path.lastIndexOf("/");
-      const kind = kindOf(path.slice(0, slash));
-      if (kind === null) return refuse(404, "invalid path\n");
-      const from = idOf(path.slice(slash + 1));
-      const fields = {
-        "local-member-id": idText(local.memberId),
-        "remote-peer-id-from": from === null ? path.slice(slash + 1) : idText(from),
-      };
-      if (from === null) {
-        log.warn("failed to parse path into ID", fields);
-        return refuse(404, "invalid from\n");
-      }
-      if (this.#streams.isRemoved(from)) {
-        log.warn("rejected stream from remote peer because it was removed", fields);
-        return refuse(410, "removed member\n");
-      }
-      if (!this.#streams.hasPeer(from)) {
-        this.#introduce(from, request);
-        log.warn("failed to find remote peer in cluster", { ...fields, "cluster-id": idText(local.clusterId) });
-        return refuse(404, "error sender not found\n");
-      }
-      const to = headerOf(request.headers, "x-raft-to");
-      if (to !== idText(local.memberId)) {
-        log.warn("ignored streaming request; ID mismatch", { ...fields, "remote-peer-id-header": to });
-        return refuse(412, "to field mismatch\n");
-      }
-      response.writeHead(200, headers);
-      response.flushHeaders();
-      request.resume();
-      this.#streams.attach(from, kind, response);
-    });
-  }
-
-  #isRefused(request: IncomingMessage, reply: Respond): boolean {
-    const incompatibility = incompatibilityOf(this.#around.local, request.headers, this.#around.log);
-    if (incompatibility !== null) reply(text(412, `${incompatibility}\n`));
-    return incompatibility !== null;
+    const refuse = (status: number, body: string): void => respond(text(status, body));
+    const slash = path.lastIndexOf("/");
+    const kind = kindOf(path.slice(0, slash));
+    if (kind === null) return refuse(404, "invalid path\n");
+    const from = idOf(path.slice(slash + 1));
+    const fields = {
+      "local-member-id": idText(local.memberId),
+      "remote-peer-id-from": from === null ? path.slice(slash + 1) : idText(from),
+    };
+    if (from === null) {
+      log.warn("failed to parse path into ID", fields);
+      return refuse(404, "invalid from\n");
+    }
+    if (this.#streams.isRemoved(from)) {
+      log.warn("rejected stream from remote peer because it was removed", fields);
+      return refuse(410, "removed member\n");
+    }
+    if (!this.#streams.hasPeer(from)) {
+      this.#introduce(from, request);
+      log.warn("failed to find remote peer in cluster", { ...fields, "cluster-id": idText(local.clusterId) });
+      return refuse(404, "error sender not found\n");
+    }
+    const to = headerOf(request.headers, "x-raft-to");
+    if (to !== idText(local.memberId)) {
+      log.warn("ignored streaming request; ID mismatch", { ...fields, "remote-peer-id-header": to });
+      return refuse(412, "to field mismatch\n");
+    }
+    response.writeHead(200).flushHeaders();
+    request.resume();
+    this.#streams.attach(from, kind, response);
   }
 
   #introduceSender(request: IncomingMessage): void {
@@ -251,14 +197,10 @@ export class PeerHandler {
     };
   }
 
-  #members(): HttpResponse {
-    return withHeaders(membersJson(this.#requests.members()), this.#clusterId());
-  }
-
-  #promote(idText: string, request: IncomingMessage, respond: Respond): void {
-    const reply: Respond = (answer) => respond(withHeaders(answer, this.#clusterId()));
+  #promote({ path, request, respond }: PeerCall): void {
+    const idText = path.slice(ROUTES.promote.path.length);
     const id = /^\d{1,20}$/.test(idText) ? BigInt(idText) : null;
-    if (id === null || id >= 2n ** 64n) return reply(text(404, `member ${idText} not found in cluster\n`));
+    if (id === null || id >= 2n ** 64n) return respond(text(404, `member ${idText} not found in cluster\n`));
     const token = headerOf(request.headers, "authorization");
     this.#requests.promote(id, token === "" ? null : token, (outcome) => {
       if (outcome.kind !== "promoted") {
@@ -267,26 +209,22 @@ export class PeerHandler {
       }
       switch (outcome.kind) {
         case "promoted":
-          return reply(membersJson(outcome.members));
+          return respond(membersJson(outcome.members));
         case "not found":
-          return reply(text(404, `${PEER_TEXTS.memberNotFound}\n`));
+          return respond(text(404, `${PEER_TEXTS.memberNotFound}\n`));
         case "not a learner":
-          return reply(text(412, `${PEER_TEXTS.notLearner}\n`));
+          return respond(text(412, `${PEER_TEXTS.notLearner}\n`));
         case "not in sync":
-          return reply(text(412, `${PEER_TEXTS.learnerNotReady}\n`));
+          return respond(text(412, `${PEER_TEXTS.learnerNotReady}\n`));
         case "failed":
-          return reply(json(500, '{"message":"Internal Server Error"}'));
+          return respond(json(500, '{"message":"Internal Server Error"}'));
         default:
           return outcome satisfies never;
       }
     });
   }
 
-  #hashKv(request: IncomingMessage, respond: Respond): void {
-    const clusterId = headerOf(request.headers, "x-etcd-cluster-id");
-    if (clusterId !== "" && clusterId !== idText(this.#around.local.clusterId)) {
-      return respond(text(412, `${PEER_TEXTS.clusterMismatch}\n`));
-    }
+  #hashKv({ request, response, respond }: PeerCall): void {
     readSmallBody(request, { silenceMs: this.#around.timeouts.readMs }, (body) => {
       if (body === null) return respond(text(400, "error reading body\n"));
       const revision = revisionIn(body.toString("utf8"));
@@ -294,7 +232,8 @@ export class PeerHandler {
       this.#requests.hashKv(revision, (outcome) => {
         switch (outcome.kind) {
           case "hashed":
-            return respond(withHeaders(json(200, hashJson(outcome.hashed)), this.#clusterId()));
+            response.setHeader("x-etcd-cluster-id", idText(this.#around.local.clusterId));
+            return respond(json(200, hashJson(outcome.hashed)));
           case "compacted":
             return respond(text(400, `${PEER_TEXTS.compacted}\n`));
           case "future revision":
@@ -308,20 +247,13 @@ export class PeerHandler {
     });
   }
 
-  #lease(path: "/leases" | "/leases/internal", request: IncomingMessage, respond: Respond): void {
-    // Here etcd's answer has no header that names the allowed method.
-    if (request.method !== "POST") return respond(METHOD_NOT_ALLOWED);
+  #lease<Asked>({ request, respond }: PeerCall, decode: (body: Buffer) => Asked, serve: (asked: Asked) => void): void {
     readSmallBody(request, { silenceMs: this.#around.timeouts.readMs }, (body, problem) => {
       if (problem === "too large") return respond(text(413, "request body too large\n"));
       if (body === null) return respond(text(400, "error reading body\n"));
-      if (path === "/leases") {
-        const ids = decoded(() => [LeaseKeepAliveRequest.decode(body).ID, ...furtherIn(body)]);
-        if (ids !== null) return this.#keepAlive(ids, respond);
-      } else {
-        const asked = decoded(() => LeaseInternalRequest.decode(body));
-        if (asked !== null) return this.#timeToLive(asked, respond);
-      }
-      respond(text(400, "error unmarshalling request\n"));
+      const asked = decoded(() => decode(body));
+      if (asked === null) respond(text(400, "error unmarshalling request\n"));
+      else serve(asked);
     });
   }
 
@@ -371,29 +303,10 @@ export class PeerHandler {
         outcome.kind === "answered"
           ? { status: 200, headers: { "content-type": "text/plain" }, body: String(outcome.isEnabled) }
           : text(500, `failed linearized read: ${outcome.message}\n`);
-      respond(withHeaders(answer, this.#clusterId()));
-    });
-  }
-
-  #clusterId(): Record<string, string> {
-    return { "x-etcd-cluster-id": idText(this.#around.local.clusterId) };
-  }
-
-  /** Answers. If the request is still arriving, its sender gets a moment to read that before the connection is cut. */
-  #send(request: IncomingMessage, response: ServerResponse, { status, headers, body }: HttpResponse): void {
-    if (response.headersSent || response.destroyed) return;
-    const bytes = typeof body === "string" ? Buffer.from(body) : body;
-    response.writeHead(status, status === 204 ? headers : { ...headers, "content-length": bytes.length });
-    response.end(request.method === "HEAD" ? undefined : bytes);
-    if (request.complete) return;
-    request.resume();
-    this.#around.timers.after(LINGER_MS, () => {
-      if (!request.complete) request.destroy();
+      respond(answer);
     });
   }
 }
-
-const METHOD_NOT_ALLOWED: HttpResponse = text(405, "Method Not Allowed\n");
 
 /**
  * The answer to a message or snapshot. An etcd member ends itself when it reads 403, which is right for one that was
@@ -417,10 +330,6 @@ export function answerTo(received: Received): HttpResponse {
 function kindOf(path: string): StreamKind | null {
   if (path === "/raft/stream/msgapp") return "stream MsgApp v2";
   return path === "/raft/stream/message" ? "stream Message" : null;
-}
-
-function withHeaders(answer: HttpResponse, headers: Readonly<Record<string, string>>): HttpResponse {
-  return { ...answer, headers: { ...answer.headers, ...headers } };
 }
 
 /** The decoded message; null if the bytes are malformed. */
@@ -465,9 +374,6 @@ function hashJson({ revision, hash, compactRevision, hashRevision }: HashKv): st
     hash_revision: hashRevision || undefined,
   });
 }
-
-/** A connection that breaks emits "close" as well, and that is what the parts that wait for it listen to. */
-function ignoreReset(): void {}
 
 /** The memory that a posted message may take: its announced length, or the largest allowed if it announces none. */
 function reservationOf(request: IncomingMessage): number {

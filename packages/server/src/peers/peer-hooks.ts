@@ -2,7 +2,7 @@
  * Reports requests between members, those that arrive at the peer port and those that we make, to hooks such as a
  * tracer's, and to the debug log. A stream of raft's messages is one request, for as long as it is open.
  *
- *   PeerHandler ◀─ incoming ── a member      Dialer ── outgoing ─▶ a member
+ *    peerRouter ◀─ incoming ── a member      Dialer ── outgoing ─▶ a member
  *        └──────────── requestStarted … requestEnded ────┘
  */
 import type { ClientRequest, IncomingMessage, ServerResponse } from "node:http";

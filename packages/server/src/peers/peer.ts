@@ -20,6 +20,7 @@ import { CLOCK_DRIFT_MS, PROBE_INTERVAL_MS, PROBE_WARN_MS } from "./limits.ts";
 import { PeerStatus, type PeerSurroundings, UrlPicker } from "./peer-surroundings.ts";
 import { Pipeline } from "./pipeline.ts";
 import { ProbeResults } from "./probe-results.ts";
+import { ROUTES } from "./routes.ts";
 import { StreamReader } from "./stream-reader.ts";
 import { StreamWriter } from "./stream-writer.ts";
 
@@ -168,7 +169,7 @@ class Prober {
       this.#probe();
     });
     let startedMs = clock.monotonicMs();
-    const request = dialer.request(this.#picker.pick(), { method: "GET", path: "/raft/probing", headers: {} });
+    const request = dialer.request(this.#picker.pick(), { method: "GET", path: ROUTES.probe.path, headers: {} });
     this.#request = request;
     const finish = (failure: string | null, theirMs: number): void => {
       if (this.#request !== request) return;

@@ -2,6 +2,7 @@
  * Sends messages to a member by single requests, POST /raft: as long as it has not dialled a stream, and if it is no
  * member (yet). Several requests are under way at once, so messages may arrive in another order, which raft allows.
  */
+
 import type { Agent, ClientRequest } from "node:http";
 import { headerOf, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { ServiceUrl } from "@quorate/membership";
@@ -11,6 +12,7 @@ import type { PeerSeries } from "../metrics/peer-metrics.ts";
 import { readSmallBody } from "./dialer.ts";
 import { PIPELINE_ANSWER_MS, PIPELINE_CONNECTIONS, PIPELINE_QUEUE_MESSAGES } from "./limits.ts";
 import type { PeerStatus, PeerSurroundings, UrlPicker } from "./peer-surroundings.ts";
+import { ROUTES } from "./routes.ts";
 
 export class Pipeline {
   readonly #peer: NodeId;
@@ -53,7 +55,7 @@ export class Pipeline {
     const body = encodeMessage(message);
     const request = dialer.request(url, {
       method: "POST",
-      path: "/raft",
+      path: ROUTES.message.path,
       headers: {
         ...requestHeaders(local),
         "Content-Type": "application/protobuf",

@@ -11,6 +11,7 @@
  * There is one transfer per member, and OUTGOING_SNAPSHOTS in all. However a transfer ends, raft is told and the file
  * is released, once. A MsgSnap for a member that is being sent one already is dropped: raft hears when the first ends.
  */
+
 import { createReadStream } from "node:fs";
 import type { ClientRequest } from "node:http";
 import { crc32 } from "node:zlib";
@@ -18,7 +19,7 @@ import { headerOf, requestHeaders } from "@quorate/lifecycle/identity/compatibil
 import type { OutgoingSnapshot } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { idText } from "@quorate/membership";
-import { FORMAT, type SnapshotForm } from "@quorate/mvcc";
+import type { SnapshotForm } from "@quorate/mvcc";
 import type { Message, NodeId } from "@quorate/raft";
 import type { Timer } from "@quorate/world";
 import type { PeerSeries } from "../metrics/peer-metrics.ts";
@@ -27,17 +28,13 @@ import { encodeFrame } from "./frames.ts";
 import { OUTGOING_SNAPSHOTS, SNAPSHOT_ANSWER_MS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
 import type { Peer } from "./peer.ts";
 import type { PeerSurroundings } from "./peer-surroundings.ts";
+import { FILES_FORMAT, ROUTES } from "./routes.ts";
 
 /**
  * The trailer with the body's CRC-32, which is fast in Node, as eight hex digits. A Quorate member checks it, so that a
  * snapshot damaged on its way is not installed; etcd ignores it.
  */
 export const CHECKSUM_TRAILER = "X-Quorate-Crc32";
-
-/** The format of storage's own files, as members name it to each other. */
-export const FILES_FORMAT: string = FORMAT.replace(" ", "-");
-/** A member that reads them answers a GET here with {@link FILES_FORMAT}, and takes them by a POST. */
-export const FILES_PATH: string = `/raft/snapshot/${FILES_FORMAT}`;
 
 export class SnapshotSender {
   readonly #around: PeerSurroundings;
@@ -89,7 +86,7 @@ export class SnapshotSender {
     const { dialer, local, timers, timeouts } = this.#around;
     return new Promise((resolve) => {
       const headers = requestHeaders(local);
-      const request = dialer.request(peer.picker.pick(), { method: "GET", path: FILES_PATH, headers });
+      const request = dialer.request(peer.picker.pick(), { method: "GET", path: ROUTES.filesFormat.path, headers });
       const timer = timers.after(timeouts.readMs, () => end("bbolt"));
       const end = (form: SnapshotForm): void => {
         timer.cancel();
@@ -153,7 +150,7 @@ class Transfer {
     this.#url = peer.picker.pick();
     this.#request = around.dialer.request(this.#url, {
       method: "POST",
-      path: form === "files" ? FILES_PATH : "/raft/snapshot",
+      path: ROUTES[form === "files" ? "filesSnapshot" : "snapshot"].path,
       headers: {
         ...requestHeaders(around.local),
         "Content-Type": "application/octet-stream",

@@ -21,7 +21,7 @@ import { freePort } from "../../../local-cluster/src/ports.ts";
 import { ESTABLISHED, type LogLine, PeerNode, type PeerNodeOptions } from "../testing/peer-node.ts";
 import { encodeFrame } from "./frames.ts";
 import { STREAM_BACKLOG_BYTES, STREAM_QUEUE_BYTES } from "./limits.ts";
-import { FILES_FORMAT, FILES_PATH } from "./snapshot-sender.ts";
+import { FILES_FORMAT, ROUTES } from "./routes.ts";
 
 const nodes: PeerNode[] = [];
 after(() => {
@@ -453,7 +453,7 @@ test("storage's own files go only to a member that says, before each transfer, t
   const receiver = createHttpServer((request, response) => {
     if (request.method === "POST") seen.push(request.url!);
     const [status, body] =
-      request.url === FILES_PATH && request.method === "GET"
+      request.url === ROUTES.filesSnapshot.path && request.method === "GET"
         ? announcement
         : [request.method === "POST" ? 204 : 404, ""];
     request.resume().on("end", () => response.writeHead(status).end(body));
@@ -471,7 +471,7 @@ test("storage's own files go only to a member that says, before each transfer, t
     a.send(snapMessage(5));
     await a.until("its end", () => a.snapshotsEnded.length > i);
   }
-  assert.deepEqual(seen, ["files", FILES_PATH, "bbolt", "/raft/snapshot", "bbolt", "/raft/snapshot"]);
+  assert.deepEqual(seen, ["files", ROUTES.filesSnapshot.path, "bbolt", "/raft/snapshot", "bbolt", "/raft/snapshot"]);
 });
 
 // The limit of five seconds is half a second here.

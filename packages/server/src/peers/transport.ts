@@ -11,7 +11,8 @@
  *    removed, and the stream it came by is its sender's; any other is logged and dropped, and its connection goes on;
  *  - after {@link stop} the owner is not called any more.
  */
-import type { IncomingMessage, ServerResponse } from "node:http";
+
+import type { ServerResponse } from "node:http";
 import type { Link } from "@quorate/health";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner, PeerRequests } from "@quorate/member";
@@ -32,7 +33,7 @@ import {
 } from "@quorate/raft";
 import type { Clock, Log, Timers } from "@quorate/world";
 import { Intervals } from "@quorate/world";
-import type { PeerMetrics } from "../metrics/peer-metrics.ts";
+import { type PeerMetrics, UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { CheckpointGiver } from "./checkpoint-transfer.ts";
 import { Dialer, urlsOf } from "./dialer.ts";
@@ -42,6 +43,7 @@ import { Peer, Remote } from "./peer.ts";
 import { answerTo, PeerHandler } from "./peer-handler.ts";
 import type { FollowedRequests } from "./peer-hooks.ts";
 import type { PeerNews, PeerSurroundings, Received } from "./peer-surroundings.ts";
+import type { PeerPort } from "./router.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
 import type { StreamKind } from "./stream-writer.ts";
@@ -84,12 +86,12 @@ const SAID_BY_LEADERS: ReadonlySet<MessageType> = new Set([
 ]);
 
 export class PeerTransport implements PeerNetwork, PeerNews {
+  /** The routes that the transport serves, for `peerRouter`. */
+  readonly port: PeerPort;
   readonly #owner: PeerNetworkOwner;
   readonly #streamRejected: PeerNews["streamRejected"] | undefined;
   readonly #followerAhead: ((id: NodeId) => void) | undefined;
   readonly #around: PeerSurroundings;
-  readonly #handler: PeerHandler;
-  readonly #followed: FollowedRequests | null;
   readonly #snapshots: SnapshotSender;
   readonly #encoded = new EncodedEntries();
   readonly #peers = new Map<NodeId, Peer>();
@@ -114,7 +116,6 @@ export class PeerTransport implements PeerNetwork, PeerNews {
     this.#owner = owner;
     this.#streamRejected = options.streamRejected;
     this.#followerAhead = options.followerAhead;
-    this.#followed = options.followed ?? null;
     this.#around = {
       timers,
       clock,
@@ -139,7 +140,20 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       attach: (id: NodeId, kind: StreamKind, response: ServerResponse) => this.#attach(id, kind, response),
     };
     const checkpoints = new CheckpointGiver(options.checkpointPath ?? null);
-    this.#handler = new PeerHandler(this.#around, streams, requests, receiver, checkpoints);
+    this.port = {
+      handlers: new PeerHandler(this.#around, streams, requests, receiver, checkpoints).handlers,
+      local: options,
+      timers,
+      log,
+      accepts: (request, response) => {
+        if (!this.#isStopped) options.followed?.incoming(request, response);
+        return !this.#isStopped;
+      },
+      rejected: (name) => {
+        if (name === "snapshot" || name === "filesSnapshot")
+          metrics.snapshotsFrom(UNKNOWN_SNAPSHOT_SENDER).failures.add();
+      },
+    };
     this.#intervals = new Intervals(timers);
     this.#intervals.every(linkHeartbeatMs(timeouts), () => {
       for (const peer of this.#peerList) peer.heartbeat();
@@ -147,16 +161,6 @@ export class PeerTransport implements PeerNetwork, PeerNews {
     this.#intervals.every(timeouts.writeMs / 3, () => {
       for (const peer of this.#peerList) peer.cutStalled();
     });
-  }
-
-  /** Takes over a request that has arrived at the peer port; the listener calls this. */
-  handle(request: IncomingMessage, response: ServerResponse): void {
-    if (this.#isStopped) {
-      response.destroy();
-      return;
-    }
-    this.#followed?.incoming(request, response);
-    this.#handler.handle(request, response);
   }
 
   send(message: Message): void {

@@ -6,13 +6,14 @@
  *   DELETE /members/diverged   an operator has merged them         the same
  */
 import { existsSync, readFileSync } from "node:fs";
-import type { IncomingMessage, ServerResponse } from "node:http";
+import type { IncomingMessage } from "node:http";
 import { markerPath } from "@quorate/lifecycle";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import { idText, type Membership } from "@quorate/membership";
 import type { Log } from "@quorate/world";
+import { text } from "../http/responses.ts";
 import { writeMarker } from "../opening/directories.ts";
-import { DIVERGED_PATH } from "../peers/peer-client.ts";
+import type { PeerCall } from "../peers/router.ts";
 
 export class DivergedPeers {
   readonly #dataDirectory: string;
@@ -47,19 +48,14 @@ export class DivergedPeers {
     );
   }
 
-  /** Answers a request to the peer port if it is for this route. */
-  answer(request: IncomingMessage, response: ServerResponse): boolean {
-    if (request.url !== DIVERGED_PATH) return false;
-    request.on("error", () => {}).resume();
-    response.writeHead(this.#take(request)).end();
-    return true;
+  answer({ request, respond }: PeerCall): void {
+    respond(text(this.#take(request), ""));
   }
 
   #take({ method, headers }: IncomingMessage): number {
-    if (method !== "POST" && method !== "DELETE") return 405;
     const membership = this.#membership();
     const id = idOf(headerOf(headers, "x-server-from"));
-    if (id === null || headerOf(headers, "x-etcd-cluster-id") !== idText(membership.clusterId)) return 412;
+    if (id === null) return 400;
     if (membership.isRemoved(id)) return 410;
     if (method === "POST") this.add(id);
     else if (this.#ids.delete(id)) this.#save();

@@ -1,37 +1,33 @@
 /** Answers the members of a replaced cluster on the peer port. lineage.ts says what they are told. */
 
-import type { IncomingMessage, ServerResponse } from "node:http";
 import { lineageOf, newsFor } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { POSITION_HEADER, positionIn } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, SUPERSEDED_HEADER, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
 import type { MemberView } from "@quorate/member";
+import { type HttpResponse, json } from "../http/responses.ts";
 import { urlsOf } from "../peers/dialer.ts";
-import { LINEAGE_PATH } from "../peers/peer-client.ts";
+import type { PeerCall } from "../peers/router.ts";
+import { ROUTES } from "../peers/routes.ts";
 import type { UnmergedFile } from "./unmerged-file.ts";
 
-/** Answers a request to the peer port if it is by a member of a cluster that was replaced. False: it is not, and has no answer yet. */
-export function answerSuperseded(
+/** The response to any request by a member of a cluster that was replaced; null for other callers. */
+export function supersededResponse(
   member: MemberView,
   unmerged: UnmergedFile,
-  request: IncomingMessage,
-  response: ServerResponse,
-): boolean {
+  { request, path }: PeerCall,
+): HttpResponse | null {
   const { headers } = request;
   const clusterId = headerOf(headers, "x-etcd-cluster-id");
   const news = newsFor(member, clusterId, headerOf(headers, "x-server-from"));
-  if (news === null) return false;
+  if (news === null) return null;
   const position = positionIn(headerOf(headers, POSITION_HEADER));
   const peerUrl = urlsOf([headerOf(headers, "x-peerurls")])?.[0]?.text;
   if (position !== null && peerUrl !== undefined)
     unmerged.heard(lineageOf(member.state)!, { ...position, clusterId, peerUrl });
-  request.on("error", () => {}).resume();
-  if (request.url === LINEAGE_PATH) {
-    response.writeHead(200, { "content-type": "application/json" }).end(JSON.stringify(news));
-  } else {
-    const status = request.method === "GET" ? 410 : 403;
-    response
-      .writeHead(status, { connection: "close", [SUPERSEDED_HEADER]: JSON.stringify(news) })
-      .end(`${SUPERSEDED_TEXT}\n`);
-  }
-  return true;
+  if (path === ROUTES.lineage.path) return json(200, JSON.stringify(news));
+  return {
+    status: request.method === "GET" ? 410 : 403,
+    headers: { connection: "close", [SUPERSEDED_HEADER]: JSON.stringify(news) },
+    body: `${SUPERSEDED_TEXT}\n`,
+  };
 }

@@ -15,7 +15,7 @@ import type { Endpoints } from "../http/endpoints.ts";
 import { type ClientHandlers, DECIDE_MS, Listener, type ListenerHandlers } from "../http/listener.ts";
 import { answerProbe } from "../http/probes.ts";
 import { text } from "../http/responses.ts";
-import { OBSERVE_PATH } from "../peers/peer-client.ts";
+import { ROUTES } from "../peers/routes.ts";
 import { TlsAcceptor, type TlsAcceptorOptions, tellRefused } from "../tls/acceptor.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
 import { commonNameOf, NOTHING_SHOWN } from "../tls/remote-check.ts";
@@ -241,7 +241,8 @@ export function trafficHandlers(
     peer: {
       raw: peers,
       isMember: ({ headers }) => headers["x-etcd-cluster-id"] === clusterId,
-      otherDoor: ({ method, url }) => (method === "POST" && url?.startsWith(OBSERVE_PATH) ? observersDoor : null),
+      otherDoor: ({ method, url }) =>
+        method === "POST" && url?.startsWith(ROUTES.observe.path) ? observersDoor : null,
     },
   };
 }
@@ -265,7 +266,7 @@ export class EarlyRequests {
   #waiting: { readonly request: IncomingMessage; readonly response: ServerResponse }[] = [];
 
   handle(request: IncomingMessage, response: ServerResponse): void {
-    if (request.url === "/members") response.writeHead(503).end("this member has not started yet\n");
+    if (request.url === ROUTES.members.path) response.writeHead(503).end("this member has not started yet\n");
     else this.hold(request, response);
   }
 

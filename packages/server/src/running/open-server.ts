@@ -8,6 +8,7 @@
  *                       └─▶ PeerTransport ◀── entries, votes, snapshots ──▶ Member
  */
 
+import type { RequestListener } from "node:http";
 import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { positionText } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
@@ -43,10 +44,11 @@ import { hasObserverNote } from "../opening/observer-note.ts";
 import { upstreamLinkOf } from "../peers/observer-lines.ts";
 import { askHashOf, askVersionsOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-hooks.ts";
+import { type PeerPort, peerRouter } from "../peers/router.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import { noteDamage, recallDamage } from "../recovery/damage-mark.ts";
 import { DivergedPeers } from "../recovery/diverged-peers.ts";
-import { answerSuperseded } from "../recovery/lineage-requests.ts";
+import { supersededResponse } from "../recovery/lineage-requests.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
 import { UnmergedFile } from "../recovery/unmerged-file.ts";
 import { logTls } from "../tls/credentials.ts";
@@ -247,12 +249,25 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     const { rpc, endpoints, web, findingLog } = servicesOf({ ...serviceParts, unmerged });
     metrics.watch(member, { rpc, doors: Object.values(doors), features: config.features });
     const answerRecoveryLock = recoveryLockRoute(member, clock);
-    const peers = (...[request, response]: Parameters<PeerTransport["handle"]>): void => {
+    const routerOf = (port: PeerPort): RequestListener =>
+      peerRouter({
+        ...port,
+        handlers: {
+          ...port.handlers,
+          ...duties?.handlers(),
+          ...(guard && { stopState: (call) => guard.answer(call) }),
+          diverged: (call) => diverged.answer(call),
+          recoveryLock: answerRecoveryLock,
+        },
+        fence: (call) => supersededResponse(member, unmerged, call),
+        ...(duties && { roleOf: (request) => duties.roleOf(member, request) }),
+      });
+    let router: RequestListener | null = null;
+    const peers: RequestListener = (request, response) => {
+      // An observer has neither.
       assert(transport !== null, "a member has its transport before its peer port opens");
-      if (answerSuperseded(member, unmerged, request, response) || duties?.answer(member, request, response)) return;
-      if (guard?.answer(request, response) || answerRecoveryLock(request, response)) return;
-      if (diverged.answer(request, response)) return;
-      transport.handle(request, response);
+      router ??= routerOf(transport.port);
+      router(request, response);
     };
     const handlers = trafficHandlers(
       config,

@@ -2,6 +2,7 @@
  * A member as other members see it, for tests of the transport between them: a PeerTransport on a port of 127.0.0.1, whose owner
  * records every call. Sockets and time are real.
  */
+
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,6 +15,7 @@ import { parseUrls } from "../../../membership/src/urls.ts";
 import { Listener } from "../http/listener.ts";
 import { MetricsRegistry } from "../metrics/exposition.ts";
 import { PeerMetrics } from "../metrics/peer-metrics.ts";
+import { peerRouter } from "../peers/router.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import { TlsAcceptor } from "../tls/acceptor.ts";
 import type { Credentials } from "../tls/credentials.ts";
@@ -72,7 +74,7 @@ export class PeerNode {
   static async start(options: PeerNodeOptions): Promise<PeerNode> {
     const node = new PeerNode(options);
     await node.#listener.listen();
-    node.#listener.open({ raw: (request, response) => node.transport.handle(request, response) });
+    node.#listener.open({ raw: peerRouter(node.transport.port) });
     return node;
   }
 

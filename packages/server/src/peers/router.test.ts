@@ -1,0 +1,97 @@
+/** Walks the table of routes. tests/days/observers.test.ts walks it at a real member, with an observer's certificate. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer, type OutgoingHttpHeaders, type RequestListener } from "node:http";
+import type { AddressInfo } from "node:net";
+import { type TestContext, test } from "node:test";
+import { silentLog } from "@quorate/world";
+import { text } from "../http/responses.ts";
+import { askPort, peerHeaders } from "../testing/peer-port.ts";
+import { MachineTimers } from "../world/clock.ts";
+import { anonymousRouter, type PeerCall, type PeerPort, peerRouter, type RouteHandlers } from "./router.ts";
+import { type Credential, ROUTES, type Route } from "./routes.ts";
+
+const ROWS = Object.entries(ROUTES);
+const CERTIFIED = ROWS.filter(([, { credential }]) => credential.endsWith("certificate"));
+const OURS = peerHeaders(7n);
+const timers = new MachineTimers();
+
+/** Each handler responds with its name. */
+function handlersFor(rows: typeof ROWS): RouteHandlers {
+  return Object.fromEntries(rows.map(([name]) => [name, ({ respond }: PeerCall) => respond(text(200, name))]));
+}
+
+function memberPort(parts: Partial<PeerPort> = {}): RequestListener {
+  const local = { memberId: 1n, clusterId: 7n, serverVersion: "3.7.1", minClusterVersion: "3.0.0", peerUrls: [] };
+  const port = { local, timers, log: silentLog, accepts: () => true, rejected: () => {} };
+  return peerRouter({ ...port, handlers: handlersFor(CERTIFIED), roleOf: () => "voter", ...parts });
+}
+
+/** Resolves with a function that requests a route, and resolves with the name of the handler that ran, or else with the status. */
+async function callerOf(t: TestContext, listener: RequestListener) {
+  const server = createServer(listener).listen(0, "127.0.0.1");
+  t.after(() => void server.close());
+  await once(server, "listening");
+  return async ({ methods, path }: Pick<Route, "methods" | "path">, headers: OutgoingHttpHeaders = OURS) => {
+    const { port } = server.address() as AddressInfo;
+    const { status, body } = await askPort(port, { method: methods[0] ?? "GET", path, headers });
+    return status === 200 ? body : status;
+  };
+}
+
+test("each route rejects a certificate that is less than its credential, also with a query", async (t) => {
+  const held: Record<"observer" | "member" | "voter", Credential[]> = {
+    observer: ["peer certificate"],
+    member: ["peer certificate", "member certificate"],
+    voter: ["peer certificate", "member certificate", "voter certificate"],
+  };
+  for (const role of ["observer", "member", "voter"] as const) {
+    const call = await callerOf(t, memberPort({ roleOf: () => role }));
+    for (const [name, route] of CERTIFIED) {
+      const expected = held[role].includes(route.credential) ? name : 403;
+      assert.equal(await call(route), expected, `${role} at ${name}`);
+      assert.equal(await call({ ...route, path: `${route.path}?x` }), expected, `${role} at ${name}`);
+    }
+  }
+});
+
+test("a caller without a certificate reaches the join service, and with the join secret the greeting", async (t) => {
+  for (const knowsSecret of [false, true]) {
+    const handlers = handlersFor(ROWS);
+    const call = await callerOf(t, anonymousRouter({ handlers, timers, provesJoinSecret: () => knowsSecret }));
+    for (const [name, route] of ROWS) {
+      assert.equal(await call(route), name === "join" || (name === "greet" && knowsSecret) ? name : 403, name);
+      assert.equal(await call({ ...route, methods: ["PUT"] }), 403, name);
+    }
+  }
+});
+
+test("each route rejects other methods, web pages, and the cluster IDs and versions that its row excludes", async (t) => {
+  const call = await callerOf(t, memberPort());
+  for (const [name, route] of CERTIFIED) {
+    const { match, methods } = route;
+    assert.equal(await call({ ...route, methods: ["PUT"] }), methods.length === 0 ? name : 405, name);
+    assert.equal(await call(route, { ...OURS, origin: "http://a" }), 403, name);
+    assert.equal(await call(route, peerHeaders(8n)), match === "nothing" ? name : 412, name);
+    assert.equal(await call(route, {}), match === "nothing" || match === "cluster ID, if sent" ? name : 412, name);
+    const tooOld = { ...OURS, "x-server-version": "2.3.0" };
+    assert.equal(await call(route, tooOld), match === "cluster ID and version" ? 412 : name, name);
+  }
+});
+
+test("a caller that is fenced off reaches no handler", async (t) => {
+  const call = await callerOf(t, memberPort({ fence: () => text(410, "") }));
+  for (const [name, route] of ROWS) assert.equal(await call(route), 410, name);
+});
+
+test("docs/security.md lists each route with its credential", () => {
+  const lines = readFileSync(new URL("../../../../docs/security.md", import.meta.url), "utf8").split("\n");
+  for (const [name, { path, credential }] of ROWS) {
+    const shown = name.startsWith("files") ? "/raft/snapshot/FORMAT" : path;
+    assert.ok(
+      lines.some((line) => line.startsWith(`| ${credential} |`) && line.includes(`\`${shown}\``)),
+      name,
+    );
+  }
+});

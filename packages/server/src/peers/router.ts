@@ -1,0 +1,141 @@
+/**
+ * Dispatches the requests that arrive at the peer port by the table in routes.ts. The statuses and texts are etcd's.
+ *
+ *   fence ─▶ not from a web page ─▶ path ─▶ credential ─▶ method ─▶ cluster ID and version ─▶ handler
+ *
+ * Invariant: a handler sees only requests that have the credential, the method and the headers that its row asks for.
+ */
+import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import { headerOf, incompatibilityOf, type LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
+import { PEER_TEXTS } from "@quorate/member";
+import { idText } from "@quorate/membership";
+import { assert, type Log, type Timers } from "@quorate/world";
+import { type HttpResponse, text } from "../http/responses.ts";
+import { allows, type Credential, type Match, ROUTES, type RouteName, routeNameOf } from "./routes.ts";
+
+export interface PeerCall {
+  readonly request: IncomingMessage;
+  /** For a response that is streamed. Otherwise use `respond`. */
+  readonly response: ServerResponse;
+  /** Without a query. */
+  readonly path: string;
+  /** Does nothing if the response has begun or the connection is closed. */
+  readonly respond: (answer: HttpResponse) => void;
+}
+
+/** A route without a handler is answered like an unknown path. */
+export type RouteHandlers = { readonly [Name in RouteName]?: (call: PeerCall) => void };
+
+/** The peer port of a running member, for callers that have passed its TLS settings. */
+export interface PeerPort {
+  readonly handlers: RouteHandlers;
+  readonly local: LocalIdentity;
+  readonly timers: Timers;
+  readonly log: Log;
+  /** Is called first. With false the connection is closed without a response. */
+  readonly accepts: (request: IncomingMessage, response: ServerResponse) => boolean;
+  /** Hears that a request to this route was rejected for its credential, its method or its headers. */
+  readonly rejected: (name: RouteName) => void;
+  /** The response for a caller that is fenced off, whatever it asks; null for all others. Default: no caller is fenced off. */
+  readonly fence?: (call: PeerCall) => HttpResponse | null;
+  /** Whom the caller's certificate names. Default: "member", because only the cluster's own CA tells them apart. */
+  readonly roleOf?: (request: IncomingMessage) => "observer" | "member" | "voter";
+}
+
+/** The peer port for callers without a certificate. */
+export interface AnonymousPort {
+  readonly handlers: Pick<RouteHandlers, "join" | "greet">;
+  readonly timers: Timers;
+  readonly provesJoinSecret: (request: IncomingMessage) => boolean;
+}
+
+/** If we respond before a request has ended, its rest is read and discarded for this long, and then the connection is cut. */
+const LINGER_MS = 500;
+export const NOT_FOUND: HttpResponse = text(404, "404 page not found\n");
+const FROM_PAGE: HttpResponse = text(403, "web pages may not ask members' ports\n");
+const METHOD_NOT_ALLOWED: HttpResponse = text(405, "Method Not Allowed\n");
+
+export function peerRouter(port: PeerPort): RequestListener {
+  return (request, response) => {
+    if (!port.accepts(request, response)) return void response.destroy();
+    const call = callOf(request, response, port.timers);
+    const fenced = port.fence?.(call) ?? null;
+    if (fenced !== null) return call.respond(fenced);
+    // Browsers send this header with all that could change something. By DNS rebinding a page could otherwise pass for a member.
+    if (request.headers.origin !== undefined) return call.respond(FROM_PAGE);
+    const name = routeNameOf(request.method ?? "", call.path);
+    const handler = name === null ? undefined : port.handlers[name];
+    if (name === null || handler === undefined) return call.respond(NOT_FOUND);
+    const rejection = rejectionOf(name, call, port);
+    if (rejection === null) return handler(call);
+    port.rejected(name);
+    call.respond(rejection);
+  };
+}
+
+/** Every rejection is an empty 403, so a stranger learns nothing. A connection serves one request. */
+export function anonymousRouter({ handlers, timers, provesJoinSecret }: AnonymousPort): RequestListener {
+  return (request, response) => {
+    const call = callOf(request, response, timers);
+    const { method = "", headers } = request;
+    response.setHeader("connection", "close");
+    const name = routeNameOf(method, call.path);
+    const handler = name === null ? undefined : (handlers as RouteHandlers)[name];
+    if (name !== null && handler !== undefined && headers.origin === undefined && allows(ROUTES[name], method)) {
+      const { credential } = ROUTES[name];
+      if (credential === "join token" || (credential === "join secret" && provesJoinSecret(request)))
+        return handler(call);
+    }
+    call.respond(text(403, ""));
+  };
+}
+
+function rejectionOf(name: RouteName, { request, response }: PeerCall, port: PeerPort): HttpResponse | null {
+  const route = ROUTES[name];
+  if (!hasCertificate(route.credential, request, port)) return text(403, `this route needs a ${route.credential}\n`);
+  if (!allows(route, request.method ?? "")) {
+    // etcd's lease routes do not name the allowed method.
+    if (!route.path.startsWith("/leases"))
+      response.setHeader("allow", route.methods.filter((each) => each !== "HEAD").join(", "));
+    return METHOD_NOT_ALLOWED;
+  }
+  if (route.tells === "cluster ID and version") response.setHeader("x-server-version", port.local.serverVersion);
+  if (route.tells !== undefined) response.setHeader("x-etcd-cluster-id", idText(port.local.clusterId));
+  const mismatch = mismatchOf(route.match, request, port);
+  return mismatch === null ? null : text(412, `${mismatch}\n`);
+}
+
+function hasCertificate(credential: Credential, request: IncomingMessage, { roleOf }: PeerPort): boolean {
+  assert(credential !== "join token" && credential !== "join secret", "joins are served without a certificate");
+  if (credential === "peer certificate") return true;
+  const role = roleOf?.(request) ?? "member";
+  return credential === "member certificate" ? role !== "observer" : role === "voter";
+}
+
+function mismatchOf(match: Match, { headers }: IncomingMessage, { local, log }: PeerPort): string | null {
+  if (match === "nothing") return null;
+  if (match === "cluster ID and version") return incompatibilityOf(local, headers, log);
+  const clusterId = headerOf(headers, "x-etcd-cluster-id");
+  const isExcused = clusterId === "" && match === "cluster ID, if sent";
+  return isExcused || clusterId === idText(local.clusterId) ? null : PEER_TEXTS.clusterMismatch;
+}
+
+function callOf(request: IncomingMessage, response: ServerResponse, timers: Timers): PeerCall {
+  response.on("error", ignoreReset);
+  request.on("error", ignoreReset);
+  const respond = ({ status, headers, body }: HttpResponse): void => {
+    if (response.headersSent || response.destroyed) return;
+    const bytes = typeof body === "string" ? Buffer.from(body) : body;
+    response.writeHead(status, status === 204 ? headers : { ...headers, "content-length": bytes.length });
+    response.end(request.method === "HEAD" ? undefined : bytes);
+    if (request.complete) return;
+    request.resume();
+    timers.after(LINGER_MS, () => {
+      if (!request.complete) request.destroy();
+    });
+  };
+  return { request, response, path: (request.url ?? "").replace(/\?.*$/s, ""), respond };
+}
+
+/** A connection that breaks emits "close" as well, and that is what the handlers listen to. */
+function ignoreReset(): void {}
