@@ -28,10 +28,17 @@ test("writes of the old side are reported until one command has merged them", {
     for (const key of ["changed", "deleted", "both", "kept"]) await write(rescued, `put ${key} before`);
 
     for (const machine of old) machines.network.cutBothWays(rescued.host, machine.host);
-    for (const words of ["put created old", "put changed old", "del deleted", "put both old"])
+    for (const words of [
+      "put created old",
+      "put changed old",
+      "del deleted",
+      "put both old",
+      "put job old",
+      "role add r",
+    ])
       await write(old[0]!, words);
     await rescued.run("cluster rescue --yes");
-    for (const words of ["put both new", "put other new"]) await write(rescued, words);
+    for (const words of ["put both new", "put other new", "put job new", "del job"]) await write(rescued, words);
     machines.network.heal();
     await Promise.all(old.map((machine) => machine.untilEnded()));
 
@@ -43,18 +50,20 @@ test("writes of the old side are reported until one command has merged them", {
     const holder = old.find((machine) => machine.address === address)!;
     const contents = async (): Promise<string> => (await rescued.run("ctl get a z")).trim().split("\n").join(" ");
 
-    assert.match(await rescued.run("cluster merge --yes", 1), /is no data directory of the old cluster/);
+    assert.match(await rescued.run("cluster merge --yes", 1), /takes part in the cluster: run this on the machine of/);
     const aside = join(rescued.dataDirectory, "aside");
     const own = join(aside, readdirSync(aside)[0]!);
     assert.match(await rescued.run(`cluster merge ${own} --yes`, 1), /has nothing beyond the data that was rescued/);
     const plan = await holder.run(`${merge} --dry-run`);
-    assert.match(plan, /delete +deleted\n +put +created +old\n +put +changed +old\n +put +both +old +\(conflict/);
+    assert.match(plan, /put +created +old\n +put +changed +old\n +delete +deleted\n +put +both +old +\(conflict/);
     assert.equal(await contents(), "both new changed before deleted before kept before other new");
-    assert.match(await holder.run(`${merge} --yes`, 1), /except the conflicts of 1 key/);
+    assert.match(await holder.run(`${merge} --yes`, 1), /Not merged: 2 keys in conflict/);
     assert.equal(await contents(), "both new changed old created old kept before other new");
     assert.match(await rescued.run("cluster status", 1), /The old cluster went on/);
-    assert.match(await holder.run(`${merge} --overwrite --yes`), /Done: 1 change applied/);
-    assert.equal(await contents(), "both old changed old created old kept before other new");
+    assert.match(plan, /role r: only in the copy/);
+    await write(rescued, "role add r");
+    assert.match(await holder.run(`${merge} --overwrite --yes`), /Done: 2 changes applied/);
+    assert.equal(await contents(), "both old changed old created old job old kept before other new");
     await untilWell(rescued);
   });
 });

@@ -116,9 +116,15 @@ describe("a cluster of three machines", { skip: withoutNamespaces(), timeout: 48
       await b.serve().untilLogged(/holds committed entries that the leader lacks/);
       assert.match(await b.run("cluster status", 1), /Keep its data directory/);
 
-      const [list, apply] = [...status.matchAll(/^ {2}.* (reconcile.*)$/gm)].map(([, words]) => words!);
-      assert.match(await b.run(list!), /conflict +\d+ +both\n.*lost\n.*delete +\d+ +deleted\n/s);
-      assert.match(await b.run(`${apply} --yes`), /Applied \d+ changes/);
+      const merge = /^ {2}.* (cluster merge.*)$/m.exec(status)![1]!;
+      const plan = await b.run(`${merge} --dry-run`);
+      assert.match(plan, /put +both +lost +\(conflict.*delete +deleted\n.*put +job +lost +\(conflict/s);
+      assert.match(await b.run(`${merge} --yes`, 1), /\d+ changes applied. Not merged: 2 keys in conflict/);
+      assert.match(
+        await a.run(`${merge} --dismiss --yes`, 1),
+        /no diverged member is here: run this on the machine of/,
+      );
+      await b.run(`${merge} --dismiss --yes`);
       await b.untilLogged(VOTES);
       await writer.verify(t);
       const values = await Promise.all(

@@ -13,7 +13,6 @@ export const PARTS: readonly (readonly [words: string, does: string])[] = [
   ["history", "show when a key was changed, and by whom"],
   ["diff", "show what has changed under a prefix since some time"],
   ["undelete", "show who deleted keys and when, and put them back"],
-  ["reconcile", "recover writes that only the member on this machine holds"],
   ["space", "show which prefixes fill the quota, and free space"],
   ["backup list", "show the backups that members have made"],
   ["ctl", "talk to a cluster: all of etcdctl's commands"],
@@ -24,7 +23,7 @@ export const PARTS: readonly (readonly [words: string, does: string])[] = [
 ];
 
 /** The parts that operating/command.ts runs. */
-export const OPERATING_COMMANDS = ["top", "history", "undelete", "reconcile", "diff", "space", "backup"] as const;
+export const OPERATING_COMMANDS = ["top", "history", "undelete", "diff", "space", "backup"] as const;
 export type OperatingCommand = (typeof OPERATING_COMMANDS)[number];
 
 /** Commands of `quorate ctl` that are found without that word, too. */

@@ -10,6 +10,7 @@ export {
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
 export { backupsText } from "./findings/backups.ts";
 export { endsSoon, remainingText, timeText } from "./findings/certificates.ts";
+export { divergedIn } from "./findings/divergence.ts";
 export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
 export { aboutItself, conditionText, observersText, shortened } from "./findings/observers.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";
@@ -58,6 +59,7 @@ export {
   leaderOf,
   nameOf,
   type ReportedMember,
+  type RescuePoint,
   type RescueRevisions,
   reportText,
   type SelfReport,

@@ -100,20 +100,28 @@ export interface SelfReport {
   readonly observers?: ObserversReport;
   /** Present if old members have called it after a rescue, and hold writes that this cluster lacks. */
   readonly unmerged?: readonly UnmergedWrites[];
+  /** Present if a rescue has made this cluster. */
+  readonly rescuedFrom?: RescuePoint | undefined;
+}
+
+/** What a rescue has taken from the cluster that it has replaced. */
+export interface RescuePoint {
+  /** The old cluster. */
+  readonly clusterId: string;
+  /** The end of the WAL that was rescued. */
+  readonly upTo: LogEnd;
+  readonly rescue: RescueRevisions;
 }
 
 /** A member of a cluster that a rescue has replaced, and that went on taking writes. */
-export interface UnmergedWrites {
-  /** The old cluster. */
-  readonly clusterId: string;
+export interface UnmergedWrites extends RescuePoint {
   readonly peerUrl: string;
   /** The old member's revision when it called. Its WAL may have later writes, which it had not applied. */
   readonly revision: number;
   /** The end of its WAL when it called. */
   readonly lastEntry: LogEnd;
-  /** The end of the WAL that was rescued. */
-  readonly upTo: LogEnd;
-  readonly rescue: RescueRevisions;
+  /** Present if it has changed users or roles. */
+  readonly hasAuthChanges?: true;
 }
 
 /** Where a rescued cluster has left the old one. */
@@ -124,6 +132,8 @@ export interface RescueRevisions {
   readonly rescued: number;
   /** The first revision of the new cluster. */
   readonly first: number;
+  /** How far users and roles had come at `shared`, by `authVersionOf` in packages/lifecycle. */
+  readonly sharedAuthVersion: number;
 }
 
 /** A member's or a cluster's report as JSON. For anybody but root, every property named `forRoot` is left out, at any depth. */

@@ -81,7 +81,7 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
   },
   merge: {
     operands: " [COPY] [flags]",
-    does: "Apply the writes that the old cluster took beside a rescued one.",
+    does: "Apply the acknowledged writes that a data directory holds and the cluster lacks.",
     load: async () => (await import("./merge-command.ts")).mergeCommand,
   },
   roll: {

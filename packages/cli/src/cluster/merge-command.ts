@@ -1,22 +1,36 @@
-/** `quorate cluster merge`: lists the writes that an old cluster has acknowledged beside a rescued one, and applies them. */
+/**
+ * `quorate cluster merge`: lists the acknowledged writes that a data directory holds and the cluster lacks, and applies them. This file
+ * finds the copy and the cluster, and ends the finding; merge.ts compares and applies.
+ */
 import { existsSync } from "node:fs";
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
-import { compareEnds, type UnmergedWrites } from "@quorate/health";
+import type { Cluster } from "@quorate/client/cluster";
+import { compareEnds, divergedIn, nameOf, type RescuePoint, type UnmergedWrites } from "@quorate/health";
 import { coverageOf } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
-import { counted, glimpse, word } from "../operating/history/output.ts";
-import { ACCESS_OPTIONS, type Access, ASKING, accessOf } from "./access.ts";
+import { divergedDirectory } from "@quorate/server/authority";
+import type { Copy } from "@quorate/server/recovery";
+import { counted } from "../operating/history/output.ts";
+import { ACCESS_OPTIONS, type Access, ASKING, accessOf, givenDirectory } from "./access.ts";
 import { asRefusal, CONSENT_OPTIONS, isToBeDone, Refusal, say } from "./consent.ts";
-import { addressText, adviceFor, Endpoint, parseAddress } from "./endpoint.ts";
-import { applyChange, type Change, changesOf } from "./merge.ts";
-import { openHere } from "./recovery-here.ts";
+import { type Address, addressText, adviceFor, Endpoint, parseAddress } from "./endpoint.ts";
+import { type Here, openHere } from "./recovery-here.ts";
 import { survey } from "./survey.ts";
-import type { SurveyedMember } from "./survey-report.ts";
-import { type OptionTable, type OptionValues, optionsText, readOptionsAndNames, UsageError } from "./usage.ts";
+import type { SurveyedMember, SurveyReport } from "./survey-report.ts";
+import { type OptionTable, type OptionValues, optionsText, readOptionsAndNames, textOf, UsageError } from "./usage.ts";
 
 export const MERGE_OPTIONS: OptionTable = {
-  overwrite: { type: "boolean", help: "Also apply the changes of keys that the new cluster has changed too." },
-  dismiss: { type: "boolean", help: "Apply nothing, give the writes up, and end the finding." },
+  overwrite: { type: "boolean", help: "Take the copy's side in conflicts, and also put keys that have a lease." },
+  "create-missing": {
+    type: "boolean",
+    help: "Also create the keys of which it is unknown whether the cluster has deleted them.",
+  },
+  "after-revision": {
+    type: "string",
+    value: "N",
+    help: "The last revision that the copy and the cluster have in common, if the command cannot find it.",
+  },
+  dismiss: { type: "boolean", help: "Apply nothing, give up what is not merged, and end the finding." },
   ...CONSENT_OPTIONS,
   "data-dir": {
     type: "string",
@@ -31,9 +45,10 @@ export const MERGE_OPTIONS: OptionTable = {
 const HELP = `Usage:
 
   quorate cluster merge [COPY] [flags]
-    After a rescue during a network partition, list the changes that the old cluster made meanwhile, and apply them to the new one.
-    They are read from the data directory here, or from COPY: an old member's data directory, or one in aside/. --endpoints names the
-    new cluster. Keys that both clusters have changed, and keys with a lease, are listed and left as they are.
+    List the acknowledged writes that the data directory here holds and the cluster lacks, ask, and apply them. That is the case after
+    another member's VM or disk was reverted, and after a rescue or a restore that went on without this member. COPY names another
+    data directory, one in aside/, or a snapshot. --endpoints names the cluster that gets the writes.
+    Conflicts, keys with a lease, and differences of users and roles are listed and left. The command may be run again.
 
 Flags:
 ${optionsText(MERGE_OPTIONS)}
@@ -41,13 +56,13 @@ Exit codes: 0 nothing is left to merge; 1 something is, and it says what; 2 argu
 `;
 
 const CALL_MS = 10_000;
-const OBSTACLES = { conflict: "conflict: changed in the new cluster too", lease: "left out: it has a lease" } as const;
+const RELEASE = "its member moves its files to aside/, and rejoins as a new member";
 
-/** The new cluster. */
+/** The cluster that gets the writes. */
 interface Target {
   readonly access: Access;
-  readonly members: readonly SurveyedMember[];
-  /** The holder with the most up-to-date WAL first. */
+  readonly report: SurveyReport;
+  /** The superseded members that hold unmerged writes, the one with the most up-to-date WAL first. */
   readonly records: readonly UnmergedWrites[];
 }
 
@@ -59,16 +74,15 @@ export async function mergeCommand(args: readonly string[]): Promise<number> {
     return 0;
   }
   if (names.length > 1) throw new UsageError("name one data directory at most");
-  if (values.dismiss === true && (values.overwrite === true || names.length > 0)) {
-    throw new UsageError("--dismiss gives up all unmerged writes, so it takes neither a COPY nor --overwrite");
+  if (!/^[1-9]\d{0,15}$/.test(textOf(values, "after-revision") ?? "1"))
+    throw new UsageError("--after-revision takes a revision");
+  const choice = ["overwrite", "create-missing", "after-revision"].find((name) => values[name]);
+  if (values.dismiss === true && (choice !== undefined || names.length > 0)) {
+    const given = choice === undefined ? "COPY; --data-dir names the directory of a diverged member" : `--${choice}`;
+    throw new UsageError(`--dismiss gives up all unmerged writes, so it takes no ${given}`);
   }
   const target = await targetOf(await accessOf(values));
-  if (target.records.length === 0) {
-    const unheard = target.members.filter(({ report }) => report === null).map(({ endpoint }) => endpoint);
-    if (unheard.length > 0) throw new Refusal(`${unheard.join(", ")} may know of unmerged writes, and gives no report`);
-    say("No member knows of unmerged writes.");
-  } else if (values.dismiss === true) await giveUp(target, values).catch(asRefusal);
-  else await merge(target, values, names[0]).catch(asRefusal);
+  await (values.dismiss === true ? giveUp(target, values) : merge(target, values, names[0])).catch(asRefusal);
   return 0;
 }
 
@@ -76,13 +90,32 @@ async function targetOf(access: Access): Promise<Target> {
   const { report, silent } = await survey({ ...access, ...ASKING });
   if (report === null) {
     const { endpoint, problem } = silent[0]!;
-    throw new Refusal(`${endpoint}: ${problem}. ${adviceFor(problem) ?? "--endpoints names the new cluster"}`);
+    const advice = adviceFor(problem) ?? "--endpoints names the cluster that gets the writes";
+    throw new Refusal(`${endpoint}: ${problem}. ${advice}`);
   }
   const records = report.members.flatMap((member) => member.report?.unmerged ?? []);
-  return { access, members: report.members, records: records.sort((a, b) => compareEnds(b.lastEntry, a.lastEntry)) };
+  return { access, report, records: records.sort((a, b) => compareEnds(b.lastEntry, a.lastEntry)) };
+}
+
+/** Where the cluster knows of unmerged writes, as advice; null if it knows of none. */
+function elsewhere({ records, report }: Target): string | null {
+  const holder = records[0]?.peerUrl ?? divergedIn(report).map(nameOf)[0];
+  if (holder === undefined) return null;
+  return `run this on the machine of ${holder}, or name that member's data directory, which is in aside/ if it has rejoined`;
+}
+
+/** Ends a run that has found nothing to work on. Throws {@link Refusal} unless all members report that nothing is unmerged. */
+function nothingHere(target: Target, why: string): void {
+  const advice = elsewhere(target);
+  if (advice !== null) throw new Refusal(`${why}: ${advice}`);
+  const unheard = target.report.members.filter(({ report }) => report === null).map(({ endpoint }) => endpoint);
+  if (unheard.length > 0) throw new Refusal(`${unheard.join(", ")} may know of unmerged writes, and gives no report`);
+  say("No member knows of unmerged writes.");
 }
 
 async function giveUp(target: Target, values: OptionValues): Promise<void> {
+  const diverged = divergedDirectory(givenDirectory(values), process.cwd());
+  if (diverged === null && target.records.length === 0) return nothingHere(target, "no diverged member is here");
   for (const { peerUrl, rescue, revision } of target.records) {
     const what =
       revision > rescue.shared
@@ -90,69 +123,86 @@ async function giveUp(target: Target, values: OptionValues): Promise<void> {
         : `writes after revision ${rescue.shared}`;
     say(`Give up the old cluster's ${what}, which ${peerUrl} holds.`);
   }
+  if (diverged !== null) say(`Give up the unmerged writes in ${diverged}: ${RELEASE}.`);
   if (!(await isToBeDone(values))) return;
   for (const { clusterId, revision } of target.records) await dismiss(target, clusterId, revision);
+  if (diverged !== null) (await import("@quorate/server/recovery")).markMerged(diverged);
   say("Done.");
 }
 
 async function merge(target: Target, values: OptionValues, path: string | undefined): Promise<void> {
   // These flags are for the client port here, and nothing is asked at a peer port.
-  const { site } = await openHere({ ...values, cacert: undefined, cert: undefined, key: undefined });
-  const voter = target.members.find(({ report, isLearner }) => report !== null && !isLearner) ?? target.members[0]!;
-  const endpoint = endpointOf(voter, target.access);
+  const here = await openHere({ ...values, cacert: undefined, cert: undefined, key: undefined });
   try {
+    const { site, roster, isRunning } = here;
     const source = path ?? site.config.dataDirectory;
-    const there = `run this on the machine of ${target.records[0]!.peerUrl}, or name that member's old data directory`;
-    if (!existsSync(source)) throw new Refusal(`${source} does not exist: ${there}`);
-    const copy = await site.read(path).catch((error: Error) => {
+    if (!existsSync(source) && (path ?? givenDirectory(values)) !== undefined)
+      throw new Refusal(`${source} does not exist`);
+    if (path === undefined) {
+      if (!existsSync(`${source}/member`)) return nothingHere(target, "no member's data directory is here");
+      const isOwn = roster !== null && idText(roster.clusterId) === target.report.clusterId;
+      if (isOwn && isRunning && !site.isDiverged && !site.isSuperseded)
+        return nothingHere(target, `the member in ${source} takes part in the cluster`);
+    }
+    const copy = await site.read(path, textOf(values, "wal-dir")).catch((error: Error) => {
       throw new Refusal(`cannot read ${source}: ${error.message}`, { cause: error });
     });
-    const best = target.records.find(({ clusterId }) => copy.roster && clusterId === idText(copy.roster.clusterId));
-    if (best === undefined) {
-      throw new Refusal(
-        `${source} is no data directory of the old cluster: ${there}, which is in aside/ if it has rejoined`,
-      );
-    }
-    const coverage = coverageOf(copy.lastEntry, best);
-    if (coverage === "none") throw new Refusal(`${source} has nothing beyond the data that was rescued: ${there}`);
-    const lead = `${best.peerUrl} has later WAL entries than ${source}`;
-    const changes = await changesOf(copy.snapshotPath, endpoint, best.rescue);
-    const chosen = changes.filter(({ obstacle }) => obstacle === null || (obstacle === "conflict" && values.overwrite));
-    for (const change of changes) say(lineOf(change));
-    say(
-      `The old cluster has changed ${counted(changes.length)} up to revision ${copy.revision}; ${chosen.length} will be applied.`,
-    );
-    if (coverage === "part") say(`${lead}. Merge that member's data directory instead, if it can be read.`);
-    if (!(await isToBeDone(values))) return;
-
-    let conflictCount = changes.filter(({ obstacle }) => obstacle === "conflict" && !values.overwrite).length;
-    for (const change of chosen) {
-      if (await applyChange(change, endpoint)) continue;
-      say(lineOf({ ...change, obstacle: "conflict" }));
-      conflictCount++;
-    }
-    if (conflictCount > 0) {
-      const rest = "--overwrite takes the old cluster's changes, and --dismiss keeps the new cluster's";
-      throw new Refusal(`all is applied except the conflicts of ${counted(conflictCount)}: ${rest}`);
-    }
-    if (coverage === "part") throw new Refusal(`these changes are applied, but ${lead}`);
-    await dismiss(target, best.clusterId, copy.revision);
-    say(`Done: ${counted(chosen.length, "change")} applied.`);
+    await mergeFrom(copy, here, target, values);
   } finally {
-    endpoint.close();
-    site.close();
+    here.site.close();
   }
 }
 
-function lineOf({ change, key, value, obstacle }: Change): string {
-  const what = change === "put" ? `put     ${word(key)}  ${glimpse(value)}` : `delete  ${word(key)}`;
-  return obstacle === null ? `  ${what}` : `  ${what}  (${OBSTACLES[obstacle]})`;
+async function mergeFrom(copy: Copy, { site }: Here, target: Target, values: OptionValues): Promise<void> {
+  const clusterId = copy.roster === null ? null : idText(copy.roster.clusterId);
+  const record = target.records.find((each) => each.clusterId === clusterId);
+  const points = target.report.members.map(({ report }) => report?.rescuedFrom);
+  const point: RescuePoint | undefined = record ?? points.find((each) => each?.clusterId === clusterId);
+  if (point !== undefined && compareEnds(copy.lastEntry, point.upTo) <= 0) {
+    const text = `${copy.path} has nothing beyond the data that was rescued`;
+    if (record !== undefined) throw new Refusal(`${text}: ${elsewhere(target)}`);
+    return say(`${text}.`);
+  }
+  const isPart = record !== undefined && coverageOf(copy.lastEntry, record) === "part";
+  const lead = `${record?.peerUrl} has later WAL entries than ${copy.path}`;
+  const isSameCluster = clusterId === target.report.clusterId;
+  const releases = isSameCluster && divergedDirectory(copy.path, process.cwd()) !== null;
+  const afterRevision = textOf(values, "after-revision");
+  const { mergeCopy } = await import("./merge.ts");
+  const cluster = await clusterOf(target);
+  const result = await mergeCopy({
+    copy,
+    cluster,
+    scratchPath: site.freePath(),
+    rescue: point?.rescue,
+    isSameCluster,
+    afterRevision: afterRevision === undefined ? undefined : Number(afterRevision),
+    overwrites: values.overwrite === true,
+    createsMissing: values["create-missing"] === true,
+    isToBeDone() {
+      if (isPart) say(`${lead}. Merge that member's data directory instead, if it can be read.`);
+      if (releases) say(`When nothing is left to merge, ${RELEASE}.`);
+      return isToBeDone(values);
+    },
+  }).finally(() => cluster.close());
+  if (result === null) return;
+  const applied = `${counted(result.appliedCount, "change")} applied`;
+  if (result.left.length > 0) {
+    const ending = record !== undefined || releases ? ". --dismiss gives the rest up, and ends the finding" : "";
+    throw new Refusal(`${applied}. Not merged: ${result.left.join("; ")}${ending}`);
+  }
+  if (isPart) throw new Refusal(`${applied}, but ${lead}`);
+  if (record !== undefined) await dismiss(target, record.clusterId, copy.revision);
+  if (releases) (await import("@quorate/server/recovery")).markMerged(copy.path);
+  const other = record === undefined && !releases ? elsewhere(target) : null;
+  if (other !== null) throw new Refusal(`${applied}, but the cluster knows of other unmerged writes: ${other}`);
+  say(`Done: ${applied}.`);
 }
 
 /** At each member that has a record. */
-async function dismiss({ members, access }: Target, clusterId: string, revision: number): Promise<void> {
-  for (const member of members.filter(({ report }) => report?.unmerged !== undefined)) {
-    const endpoint = endpointOf(member, access);
+async function dismiss({ report, access }: Target, clusterId: string, revision: number): Promise<void> {
+  for (const member of report.members.filter((each) => each.report?.unmerged !== undefined)) {
+    const endpoint = new Endpoint(addressOf(member, access), access.credentials, CALL_MS);
     await endpoint
       .call("/quorate.Diagnosis/DismissUnmerged", DismissUnmergedRequest, DismissUnmergedResponse, {
         clusterId,
@@ -162,8 +212,24 @@ async function dismiss({ members, access }: Target, clusterId: string, revision:
   }
 }
 
-function endpointOf({ endpoint, clientUrls }: SurveyedMember, { addresses, credentials }: Access): Endpoint {
+/** A client of one voter, so that the snapshot is as new as the read before it. The caller closes it. */
+async function clusterOf({ report, access }: Target): Promise<Cluster> {
+  const [{ Cluster, readEndpoints }, { machineWorld }] = await Promise.all([
+    import("@quorate/client/cluster"),
+    import("@quorate/client/machine"),
+  ]);
+  const voters = report.members.filter(({ isLearner, relayedFor }) => !isLearner && relayedFor === undefined);
+  const voter = voters.find((each) => each.report?.leader != null) ?? voters[0] ?? report.members[0]!;
+  const address = addressOf(voter, access);
+  const { tls, user = null } = access.credentials;
+  const machine = machineWorld(undefined, "quorate cluster merge");
+  const world = address.isTls ? { ...machine, dial: () => tls.connect(address) } : machine;
+  const endpoints = readEndpoints(addressText(address), address.isTls ? "https" : "http");
+  return new Cluster(world, { endpoints, user, discovers: false, timeoutMs: CALL_MS });
+}
+
+function addressOf({ endpoint, clientUrls }: SurveyedMember, { addresses }: Access): Address {
   const given = addresses.find((address) => addressText(address) === endpoint);
   const advertised = clientUrls.map((url) => parseAddress(url, false)).find((each) => addressText(each) === endpoint);
-  return new Endpoint(given ?? advertised ?? addresses[0]!, credentials, CALL_MS);
+  return given ?? advertised ?? addresses[0]!;
 }

@@ -15,6 +15,7 @@ const copy = (path: string, term: number, index: number, more: Partial<Copy> = {
     path,
     snapshotPath: path,
     foundedAs: null,
+    committedAuthVersion: 2,
     isAuthEnabled: false,
     roster: roster(3),
     memberIds: [1n, 2n, 3n],

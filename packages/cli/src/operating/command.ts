@@ -16,7 +16,6 @@ const COMMANDS: Readonly<Record<OperatingCommand, () => Promise<CtlCommand | Ctl
   history: async () => (await import("./history/history-command.ts")).history,
   diff: async () => (await import("./history/diff-command.ts")).diff,
   undelete: async () => (await import("./history/undelete-command.ts")).undelete,
-  reconcile: async () => (await import("./history/reconcile-command.ts")).reconcile,
   top: async () => (await import("./top/command.ts")).topCommand,
   backup: async () => (await import("./backup/command.ts")).backup,
   space: async () => (await import("./space/command.ts")).space,

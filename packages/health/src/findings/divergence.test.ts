@@ -7,9 +7,9 @@ test("a member that any other reports as diverged is named, and nothing advises 
   for (const holder of [silent(3), member(3, { revision: 9, damage: "" })]) {
     const members = [member(1, { revision: 5 }), member(2, { revision: 5, divergedPeers: ["a3"] }), holder];
     const { findings } = judge(members, { alarms });
-    const { title, advice, ownCommands } = findings.find(({ kind }) => kind === "diverged")!;
+    const { title, advice, clusterCommand } = findings.find(({ kind }) => kind === "unmerged-writes")!;
     assert.match(`${title} ${advice}`, /^m3 holds acknowledged writes .* Keep its data directory/);
-    assert.deepEqual(ownCommands, ["reconcile --dry-run", "reconcile"]);
+    assert.equal(clusterCommand, "merge");
     assert.doesNotMatch(JSON.stringify(findings), /replace|member remove/);
   }
 });

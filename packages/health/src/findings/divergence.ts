@@ -21,7 +21,7 @@ export function withDivergence(report: ClusterReport, found: readonly Finding[])
     .map((each) => {
       const { kind, severity, title, alarm } = each;
       const isAboutHashes = kind === "different-data" || alarm?.type === "CORRUPT";
-      const advice = `First recover the writes that ${diverged.map(nameOf).join(", ")} holds.`;
+      const advice = `First merge the writes that ${diverged.map(nameOf).join(", ")} holds.`;
       return isAboutHashes ? finding(severity, kind, title, { advice, ...(alarm && { alarm }) }) : each;
     });
   return [...diverged.map(aboutDiverged), ...others];
@@ -31,11 +31,7 @@ function aboutDiverged(member: ReportedMember): Finding {
   const name = nameOf(member);
   const title = `${name} holds acknowledged writes that the cluster has lost, as happens when another member's VM or disk is reverted.`;
   const advice =
-    `Keep its data directory, which may be their only copy. ${name} takes no part in the cluster until they are recovered. On its machine, ` +
-    "the first command lists them, and the second applies them and releases the member. Add --data-dir if the directory is not found.";
-  return finding("degraded", "diverged", title, {
-    advice,
-    memberId: member.id,
-    ownCommands: ["reconcile --dry-run", "reconcile"],
-  });
+    `Keep its data directory, which may be their only copy. ${name} takes no part in the cluster until they are merged. On its machine, ` +
+    "this command lists them and offers to apply them. With --dismiss it gives them up. Add --data-dir if the directory is not found.";
+  return finding("degraded", "unmerged-writes", title, { advice, memberId: member.id, clusterCommand: "merge" });
 }

@@ -23,7 +23,6 @@ export type FindingKind =
   | "different-data"
   | "disagreement"
   | "disk-hangs"
-  | "diverged"
   | "even-voters"
   | "foreign-endpoint"
   | "greedy-client"

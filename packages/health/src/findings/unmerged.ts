@@ -17,8 +17,10 @@ export function aboutUnmerged(members: readonly ReportedMember[]): Finding[] {
       revision > rescue.shared
         ? `The old cluster went on beside the rescued one, and acknowledged writes that are missing here: its revisions ` +
           `${rescue.shared + 1} to ${revision} or later are held by ${holders}.`
-        : `The old cluster may have acknowledged writes that are missing here: WAL entries after its revision ${rescue.shared} ` +
-          `are held by ${holders}.`;
+        : records.some((each) => each.hasAuthChanges)
+          ? `The old cluster went on beside the rescued one, and changed users or roles. Those changes are missing here, and held by ${holders}.`
+          : `The old cluster may have acknowledged writes that are missing here: WAL entries after its revision ${rescue.shared} ` +
+            `are held by ${holders}.`;
     const advice =
       `Keep those data directories. On the machine of ${peerUrl}, this lists the changes and offers to apply them: ` +
       `"quorate cluster merge --endpoints=${asWord(endpoint, "URL")}". With --dismiss it gives them up.`;

@@ -44,7 +44,12 @@ export function newCluster(options: NewClusterOptions, newId: () => bigint, wall
     .sort((a, b) => ascending(a.id, b.id));
   const clusterId = newId();
   const bootstrap: Bootstrap = { kind: "new", clusterId, memberId: successors.get(own)!, members, token: "" };
-  const revisions = { shared: copy.committedRevision ?? copy.revision, rescued: copy.revision, first: revision };
+  const revisions = {
+    shared: copy.committedRevision ?? copy.revision,
+    rescued: copy.revision,
+    first: revision,
+    sharedAuthVersion: copy.committedAuthVersion,
+  };
   const lineage: Lineage = {
     clusterId: idText(clusterId),
     by,

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { UnmergedWrites } from "@quorate/health";
 import { coverageOf, positionIn, UNMERGED_MAX, withCaller, withoutMerged } from "./unmerged-writes.ts";
 
-const revisions = { shared: 100, rescued: 103, first: 5000 };
+const revisions = { shared: 100, rescued: 103, first: 5000, sharedAuthVersion: 6 };
 const LINEAGE = { replaces: ["c1", "c0"], upTo: { term: 2, index: 110 }, revisions };
 const CALLER = {
   clusterId: "c1",
@@ -11,6 +11,7 @@ const CALLER = {
   revision: 900,
   lastEntry: { term: 3, index: 920 },
   appliedIndex: 920,
+  authVersion: 6,
 };
 
 test("a member that has gone on beyond the rescued WAL is recorded, also if its revision is below the rescued one", () => {
@@ -32,6 +33,11 @@ test("a member that has restarted is recorded before it has applied the writes i
     withCaller([], LINEAGE, restarted).map(({ lastEntry }) => lastEntry),
     [restarted.lastEntry],
   );
+});
+
+test("a member that has changed only users or roles is recorded", () => {
+  const [record] = withCaller([], LINEAGE, { ...CALLER, revision: 100, authVersion: 7 });
+  assert.equal(record?.hasAuthChanges, true);
 });
 
 test("only a copy whose WAL is as up to date as the holder's has all of its writes", () => {
@@ -64,11 +70,12 @@ test("callers cannot make the list grow without limit, nor pass off other text a
   let known: readonly UnmergedWrites[] = [];
   for (let i = 0; i < 2 * UNMERGED_MAX; i++) known = withCaller(known, LINEAGE, { ...CALLER, peerUrl: `m${i}` });
   assert.equal(known.length, UNMERGED_MAX);
-  assert.deepEqual(positionIn("900,3,920,919"), {
+  assert.deepEqual(positionIn("900,3,920,919,7"), {
     revision: 900,
     lastEntry: { term: 3, index: 920 },
     appliedIndex: 919,
+    authVersion: 7,
   });
-  for (const text of ["", "1,2,3", "1,2,3,4,5", "-1,2,3,3", "1e3,2,3,3", "9007199254740993,2,3,3"])
+  for (const text of ["", "1,2,3,4", "1,2,3,4,5,6", "-1,2,3,3,2", "1e3,2,3,3,2", "9007199254740993,2,3,3,2"])
     assert.equal(positionIn(text), null);
 });

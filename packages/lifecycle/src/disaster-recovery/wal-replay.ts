@@ -10,6 +10,7 @@ import { type AppliedState, Member, type MemberOptions, type MemberParts, type P
 import { EMPTY_HARD_STATE } from "@quorate/raft";
 import { assert } from "@quorate/world";
 import { type Roster, rosterOf } from "../directory/roster.ts";
+import { authVersionOf } from "./auth-differences.ts";
 import { storedBackupSettings } from "./backup-settings.ts";
 import { closeDatabase } from "./database-steps.ts";
 import { storedLineage } from "./lineage.ts";
@@ -30,6 +31,8 @@ export interface CopyContents {
   readonly revision: number;
   /** Up to here its entries are known to be committed. Default: `revision`. */
   readonly committedRevision?: number;
+  /** Its `authVersionOf` at `committedRevision`. */
+  readonly committedAuthVersion: number;
   readonly isAuthEnabled: boolean;
   /** Those of the backup that it is, or that its cluster was restored from. */
   readonly backups?: BackupSettings | undefined;
@@ -49,6 +52,7 @@ export async function applyWholeLog(
   const stopped = await open();
   // A database has committed entries only.
   const committedRevision = stopped.parts.state.store.revision;
+  const committedAuthVersion = authVersionOf(stopped.parts.state.auth);
   const lastEntry = await commitAll(stopped);
   const { parts, locks } = await open();
   try {
@@ -68,7 +72,7 @@ export async function applyWholeLog(
     const known = { roster: rosterOf(member), isObservers: parts.isObserver, ...knownOf(state) };
     await settled((done) => state.backend.storage.writeSnapshot(snapshotPath, done));
     await settled((done) => member.stop(done));
-    return { snapshotPath, lastEntry, committedRevision, ...known };
+    return { snapshotPath, lastEntry, committedRevision, ...known, committedAuthVersion };
   } finally {
     for (const lock of locks) lock.release();
   }
@@ -98,6 +102,7 @@ export function knownOf(
     memberIds,
     foundedAs: storedLineage(state)?.clusterId ?? null,
     revision: store.revision,
+    committedAuthVersion: authVersionOf(state.auth),
     backups: storedBackupSettings(state) ?? storedLineage(state)?.backups,
     isAuthEnabled: state.auth.isEnabled,
   };

@@ -265,7 +265,7 @@ function afterSuperseded(state: State, news: Superseded, hasServed: boolean, { i
   if (isObserver) return take(state, CLOSE, { kind: "resync", cause: "superseded", why });
   const text =
     `${why}, as ${news.peerUrl} says, and goes on without this member. ` +
-    "Keep its data directory, which may have writes that the cluster lacks";
+    'Keep its data directory, which may have writes that the cluster lacks: "quorate cluster merge" with the cluster\'s --endpoints lists them';
   return leftOut(state, { kind: "superseded", text }, hasServed);
 }
 

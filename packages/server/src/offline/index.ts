@@ -11,6 +11,6 @@ export { type ExchangeSummary, importEtcd } from "./import-etcd.ts";
 export { exportInPlace } from "./in-place.ts";
 export { type DumpRow, InspectedDirectory } from "./inspect-directory.ts";
 export { restoreSnapshot } from "./restore-snapshot.ts";
-export { visitSnapshotRecords } from "./snapshot-records.ts";
+export { outlineOfSnapshot, type SnapshotOutline, visitSnapshotRecords } from "./snapshot-records.ts";
 export { keysHashOf, snapshotStatus } from "./snapshot-source.ts";
 export { defragmentDirectory, migrateDirectory } from "./stopped-member.ts";

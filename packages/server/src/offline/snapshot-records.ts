@@ -1,5 +1,7 @@
-/** Reads the versions of keys that a snapshot file holds, for `quorate undelete`. Memory does not grow with the file. */
+/** Reads the versions of keys that a snapshot file holds, for `quorate undelete` and `cluster merge`. Memory does not grow with the file. */
 import { KeyValue } from "@quorate/api/messages";
+import { AuthStore } from "@quorate/auth";
+import type { AuthContents } from "@quorate/lifecycle/disaster-recovery/auth-differences";
 import { BboltStorage, storedCompactions } from "@quorate/mvcc";
 import { MalformedMessage } from "@quorate/protobuf";
 import { IntegrityError } from "./errors.ts";
@@ -34,6 +36,35 @@ export async function visitSnapshotRecords(
   } catch (error) {
     if (!(error instanceof MalformedMessage)) throw error;
     throw new IntegrityError(`snapshot ${path} is damaged at revision ${revision}: ${error.message}`, { cause: error });
+  } finally {
+    source.close();
+  }
+}
+
+export interface SnapshotOutline {
+  /** At least 1, the revision of an empty store. */
+  readonly revision: number;
+  /** Below 1 if there is none. */
+  readonly compactRevision: number;
+  readonly auth: AuthContents;
+}
+
+/** Rejects as {@link visitSnapshotRecords} does, or with AuthRecordCorruptError. */
+export async function outlineOfSnapshot(path: string): Promise<SnapshotOutline> {
+  const source = await SnapshotSource.open(path);
+  try {
+    const storage = new BboltStorage(path, source);
+    const compactRevision = storedCompactions(storage).scheduled;
+    // A compaction may have removed the record of the last revision.
+    let revision = Math.max(1, compactRevision);
+    storage.scanRecords(0, 0, {
+      visit(main) {
+        revision = Math.max(revision, main);
+        return true;
+      },
+    });
+    const auth = new AuthStore({ scan: (table, visit) => storage.scan(table, visit), put: () => {} });
+    return { revision, compactRevision, auth };
   } finally {
     source.close();
   }

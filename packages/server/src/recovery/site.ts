@@ -58,7 +58,6 @@ import { writePrivateFile } from "../world/private-file.ts";
 import { clientOf } from "./comeback.ts";
 import { handedTo, isRoot, type Owner, ownerFor, ownerProblem } from "./owner.ts";
 
-export { commonRevision, type Merge, mergeOf } from "@quorate/lifecycle/disaster-recovery/reconcile";
 export type { Copy, Loss, Roster, SalvagedCopy, Sighting };
 export { readRoster };
 
@@ -167,12 +166,12 @@ export class Site {
     return path;
   }
 
-  /** Default: the directory here. Rejects with an Error that says what is wrong with the copy. */
-  read(path?: string): Promise<Copy> {
+  /** Default: the directory here. `walOfPath` defaults to its member/wal. Rejects with an Error that says what is wrong with the copy. */
+  read(path?: string, walOfPath?: string): Promise<Copy> {
     const { dataDirectory, walDirectory } = this.config;
     const scratch = this.freePath();
     return readCopy(
-      path === undefined ? { path: dataDirectory, walDirectory, scratch } : { path, scratch },
+      path === undefined ? { path: dataDirectory, walDirectory, scratch } : { path, walDirectory: walOfPath, scratch },
       this.#world,
     );
   }
@@ -258,11 +257,6 @@ export class Site {
   /** The member here holds committed entries that its cluster has lost, and does not start. */
   get isDiverged(): boolean {
     return existsSync(markerPath(this.config.dataDirectory, "diverged"));
-  }
-
-  /** Lets the diverged member here quarantine its files and rejoin. Throws the system's error. */
-  markMerged(): void {
-    writePrivateFile(markerPath(this.config.dataDirectory, "merged"), "");
   }
 
   /** The member here has heard of such a cluster. */
@@ -379,6 +373,11 @@ export class Site {
 function holdsMember({ dataDirectory, walDirectory }: MemberPaths): boolean {
   if (holdDatabase(`${dataDirectory}/member`)) return true;
   return existsSync(`${dataDirectory}/member/owner`) && Wal.exists({ disk: new NodeDisk(), directory: walDirectory });
+}
+
+/** Lets a diverged member quarantine its files and rejoin. Throws the system's error. */
+export function markMerged(dataDirectory: string): void {
+  writePrivateFile(markerPath(dataDirectory, "merged"), "");
 }
 
 /** Whether a process uses the data directory. Rejects with the system's error. */

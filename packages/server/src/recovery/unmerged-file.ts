@@ -56,7 +56,7 @@ function recordsIn(text: string): UnmergedWrites[] {
     const { clusterId, peerUrl, revision, lastEntry, upTo, rescue } = record;
     const isValid =
       [clusterId, peerUrl].every((each) => typeof each === "string") &&
-      [revision, rescue.shared, rescue.rescued, rescue.first].every(Number.isSafeInteger) &&
+      [revision, rescue.shared, rescue.rescued, rescue.first, rescue.sharedAuthVersion].every(Number.isSafeInteger) &&
       [lastEntry.term, lastEntry.index, upTo.term, upTo.index].every(Number.isSafeInteger);
     if (!isValid) throw new Error("a record is malformed");
     return record;

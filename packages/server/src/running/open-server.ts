@@ -10,7 +10,7 @@
 
 import type { RequestListener } from "node:http";
 import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
-import { positionText } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { positionText, rescuePointOf } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import {
   type AskHash,
@@ -178,6 +178,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       ...(diverged.ids.length === 0 ? {} : { divergedPeers: diverged.ids }),
       ...processReportOf({ config, tls, clientDoor: doors.client, links: transport?.links ?? [] }),
       ...(unmerged.records.length === 0 ? {} : { unmerged: unmerged.records }),
+      rescuedFrom: member.isStopping ? undefined : rescuePointOf(lineageOf(member.state)),
       ...(backups === null
         ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }
         : { backups: backups.report() }),

@@ -128,7 +128,7 @@ const SILENCE_MS = 600_000;
  * Resolves with the cluster's version; "" if the member does not tell it. Rejects with CommandError, and leaves no file then.
  * `timeoutMs`: for the whole snapshot; Infinity for no limit.
  */
-async function saveSnapshot(cluster: Cluster, path: string, timeoutMs: number): Promise<string> {
+export async function saveSnapshot(cluster: Cluster, path: string, timeoutMs: number): Promise<string> {
   const file = new SnapshotFile(path);
   try {
     const version = await receive(cluster, file, timeoutMs);
