@@ -1,25 +1,17 @@
-/** Decides which copy a rescue goes on with, and says what could be missing. Asks nobody; the result depends on the arguments alone. */
-import { compareEnds, nameOf, shortened } from "@quorate/health";
+/** Puts into words which copy a rescue goes on with, and what could be missing. lifecycle/src/disaster-recovery/rescue-copy.ts decides. */
+import { nameOf, shortened } from "@quorate/health";
+import { objectionOf, rankCopies, unseenQuorum } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { idText, type Member } from "@quorate/membership";
 import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
 import { forScreen } from "../ctl/terminal.ts";
 import { Refusal } from "./consent.ts";
 
-/**
- * The best first, by raft's own rule: the later term of the last entry, then the longer log. The revision would mislead, because a
- * deposed leader's log may be long with writes that nobody acknowledged. Throws {@link Refusal} for a copy of another cluster than `own`.
- */
+/** The best first. Throws {@link Refusal} for a copy of another cluster than `own`. */
 export function ranked(copies: readonly Copy[], own: Copy): Copy[] {
-  const order = [...copies].sort((a, b) => compareEnds(b.lastEntry, a.lastEntry) || b.writtenMs - a.writtenMs);
-  const stranger = order.find(({ roster, memberIds, foundedAs, revision }, place) => {
-    if (roster !== null && own.roster !== null) return roster.clusterId !== own.roster.clusterId;
-    // A snapshot names no cluster. One from before a restore by etcd's tools has later entries than the log, and older revisions.
-    const isOutOfOrder = order.slice(place).some((each) => each.revision > revision);
-    return foundedAs !== own.foundedAs || !memberIds.some((id) => own.memberIds.includes(id)) || isOutOfOrder;
-  });
-  if (stranger === undefined) return order;
+  const { order, foreign } = rankCopies(copies, own);
+  if (foreign === undefined) return order;
   throw new Refusal(
-    `${stranger.path} is of another cluster than ${own.path}, or from before a restore of it: leave it out, or take it by "cluster restore"`,
+    `${foreign.path} is of another cluster than ${own.path}, or from before a restore of it: leave it out, or take it by "cluster restore"`,
   );
 }
 
@@ -27,14 +19,14 @@ export function ranked(copies: readonly Copy[], own: Copy): Copy[] {
 export function refuseBetter(running: readonly Sighting[], best: Copy): void {
   for (const { member, url, report } of running) {
     const name = `${memberName(member)} at ${url}`;
-    if (report?.lastEntry === undefined)
-      throw new Refusal(`${name} runs, and does not tell how far its data goes: ${MUTE}`);
-    if (report.leader !== null) {
+    const objection = objectionOf(report, best);
+    if (objection === "unknownLog") throw new Refusal(`${name} runs, and does not tell how far its data goes: ${MUTE}`);
+    if (objection === "hasLeader") {
       throw new Refusal(`${name} still follows a leader: if the others have failed just now, try again in a moment`);
     }
-    if (compareEnds(report.lastEntry, best.lastEntry) > 0) {
+    if (objection === "newerLog") {
       const advice =
-        report.isObserver === true ? "give a copy of its data directory" : "run this command on its machine";
+        report?.isObserver === true ? "give a copy of its data directory" : "run this command on its machine";
       throw new Refusal(`${name} runs, and has newer data than ${best.path}: ${advice}`);
     }
   }
@@ -54,9 +46,8 @@ export function missingText(
   best: Copy,
   isAllRead = true,
 ): string | null {
-  const voters = members.filter(({ isLearner }) => !isLearner);
-  const unseen = voters.filter(({ id }) => !seenIds.includes(id));
-  if (2 * unseen.length <= voters.length) {
+  const unseen = unseenQuorum(members, seenIds);
+  if (unseen === null) {
     if (!isAllRead) return null;
     return "Every majority includes a member whose data was read, so no acknowledged write is missing, unless a copy is an old one.";
   }

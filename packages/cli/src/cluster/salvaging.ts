@@ -1,5 +1,5 @@
 /** The part of `quorate cluster rescue` that salvages corrupt data directories, with the help of each other, of intact copies and of backups. */
-import { compareEnds } from "@quorate/health";
+import { preferredTo } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { byTime, notedPlace, openPlace } from "@quorate/server/backups";
 import { type Copy, type CorruptDirectory, isRunningIn, readRoster, type SalvagedCopy } from "@quorate/server/recovery";
 import { isLostBytesError, lacksSpace } from "@quorate/world";
@@ -74,15 +74,8 @@ export async function salvageAndTell(
 
   const salvaged = [...results.values()];
   const leftOut: SalvagedCopy[] = [];
-  const leastLostFirst: Copy[] = [...intact, ...salvaged.toSorted(compareLosses)];
   for (const copy of salvaged) {
-    const isBetter = (other: Copy): boolean => {
-      // An earlier copy of the same member's directory is a backup, on which the salvage builds. So is that of a member that lags.
-      if (other.roster === null || other.roster.memberId === copy.roster?.memberId) return false;
-      const order = compareEnds(other.lastEntry, copy.lastEntry);
-      return order > 0 || (order === 0 && leastLostFirst.indexOf(other) < leastLostFirst.indexOf(copy));
-    };
-    const better = copy.loss === null ? undefined : leastLostFirst.find(isBetter);
+    const better = preferredTo(copy, intact, salvaged);
     if (better !== undefined) leftOut.push(copy);
     say(salvageLines(copy, names, better?.path).join("\n"));
   }
@@ -133,19 +126,6 @@ function salvageOrTell(
   throw new Refusal(
     `${stranger.path} is of another cluster than ${path}, or from before a restore of it: leave it out, or take it by "cluster restore"`,
   );
-}
-
-/** Negative if `one` has lost less: first by what may concern any key or user, then by the keys that are named. */
-function compareLosses(one: SalvagedCopy, other: SalvagedCopy): number {
-  const [sizes, otherSizes] = [one, other].map(({ loss }) => [
-    loss === null ? 0 : 1,
-    loss?.revokedRoles ? 1 : 0,
-    loss?.entries.length ?? 0,
-    loss?.unnamed.reduce((sum, { first, last }) => sum + last - first + 1, 0) ?? 0,
-    loss?.areRowsLost ? 1 : 0,
-    loss === null ? 0 : loss.keys.size + loss.uncertainKeys.length + loss.expiredKeys.length,
-  ]);
-  return sizes!.map((size, at) => size - otherSizes![at]!).find((difference) => difference !== 0) ?? 0;
 }
 
 /** With the newest backup that fits, from where the member has made its backups. Adds that to `names`. Null if there is none. */

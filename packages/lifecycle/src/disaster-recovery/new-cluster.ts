@@ -1,7 +1,17 @@
-/** Decides who the members of a rescued or restored cluster are and what they begin with. site.ts lists the invariants. */
+/**
+ * Decides who the members of a rescued or restored cluster are and what they begin with.
+ *
+ * Invariants:
+ *  - the cluster and all its members have new ids, so that no old member can vote in it or pass for one of it;
+ *  - its revisions begin above all that are known, and everything before is compacted: a client that has seen later revisions than
+ *    the copy has is told to read again, instead of missing changes in silence;
+ *  - members that are taken along vote from the start, so nothing is acknowledged by this machine alone if there are others.
+ */
+
 import type { BackupSettings } from "@quorate/health";
 import type { Bootstrap } from "@quorate/member";
 import { ascending, idText, type Member } from "@quorate/membership";
+import { assert } from "@quorate/world";
 import type { Roster } from "../directory/roster.ts";
 import { type Lineage, lineageRow } from "./lineage.ts";
 import type { Contents } from "./restored-member.ts";
@@ -68,5 +78,9 @@ export function newCluster(options: NewClusterOptions, newId: () => bigint, wall
     removedIds,
     rows: [lineageRow(lineage)],
   };
+  const isNewId = (id: bigint): boolean => !removedIds.includes(id) && id !== old?.clusterId;
+  assert([clusterId, ...successors.values()].every(isNewId), "a recovered cluster and its members have new ids");
+  assert(contents.bumpRevision > 0, "a recovered cluster begins above the revision of its copy");
+  assert(members.filter(({ isLearner }) => !isLearner).length === 1 + along.length, "all first members vote");
   return { bootstrap, contents, successors };
 }

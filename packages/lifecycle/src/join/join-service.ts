@@ -10,7 +10,7 @@
  *
  * Before it has a place nothing has changed, so whatever is wrong with it is said before.
  *
- * An observer asks for a certificate and nothing else (server/src/join/observer-admission.ts).
+ * An observer asks for a certificate and nothing else (observer-admission.ts).
  */
 import { createPublicKey, type KeyObject } from "node:crypto";
 import { isIP } from "node:net";

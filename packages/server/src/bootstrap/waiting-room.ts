@@ -2,18 +2,20 @@
  * The ports of a machine that is no member yet, and has no certificate by a cluster: the peer port answers greetings, and
  * --listen-metrics-urls answer probes. The member's own listeners take the ports over afterwards.
  */
+
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import type { RequestListener, Server } from "node:http";
 import type { TLSSocket } from "node:tls";
 import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
+import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import { type Clock, plainAddress } from "@quorate/world";
 import type { Addresses } from "../config/addresses.ts";
 import { WAITING_NAME } from "../config/own-address.ts";
 import { ListenError } from "../http/listener.ts";
 import { answerProbe } from "../http/probes.ts";
-import { issue, KeyUsage, NEVER_MS, Purpose } from "../tls/issue.ts";
+import { issue, KeyUsage, Purpose } from "../tls/issue.ts";
 
 const SILENCE_MS = 5000;
 const CONNECTIONS_MAX = 256;

@@ -11,6 +11,7 @@ import {
   type JoinServiceOptions,
   type ObserverRequest,
 } from "@quorate/lifecycle/join/join-service";
+import { admitObserver } from "@quorate/lifecycle/join/observer-admission";
 import { parseUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/world";
 import type { Handshakes } from "../bootstrap/handshake.ts";
@@ -19,7 +20,7 @@ import { json } from "../http/responses.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 import { anonymousRouter, type PeerCall } from "../peers/router.ts";
 import type { Authority } from "../pki/authority.ts";
-import { admitObserver, observerRequestOf } from "./observer-admission.ts";
+import { observerRequestOf, verifyRenewal } from "./observer-request.ts";
 
 interface JoinListenerOptions extends Omit<JoinServiceOptions, "admitObserver"> {
   readonly authority: Authority;
@@ -36,7 +37,10 @@ export class JoinListener {
   readonly #http: MemberRequests;
 
   constructor(options: JoinListenerOptions) {
-    this.#service = new JoinService({ ...options, admitObserver: (asked) => admitObserver(asked, options) });
+    this.#service = new JoinService({
+      ...options,
+      admitObserver: (asked) => admitObserver(asked, { ...options, verifyRenewal }),
+    });
     const { handshakes = null, timers } = options;
     const raw = anonymousRouter({
       handlers: {

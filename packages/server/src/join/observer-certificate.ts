@@ -7,7 +7,7 @@ import { codeIn, decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-to
 import { Backoff, throwIfBroken } from "@quorate/world";
 import type { AuthorityConfig } from "../config/own-address.ts";
 import { Authority, isObservers } from "../pki/authority.ts";
-import { signatureOf } from "./observer-admission.ts";
+import { signatureOf } from "./observer-request.ts";
 import { type CallerWorld, ReceptionCaller } from "./reception-caller.ts";
 
 /**

@@ -2,7 +2,7 @@
  * What the process of an observer does beyond that of a member. The observer itself is member/src/observing.
  *
  *   begin   before ports are bound: a certificate, by --join CODE or --join-secret (join/observer-certificate.ts)
- *   enter   without a log: finds the cluster, and an id or a learner's place (observed-cluster.ts)
+ *   enter   without a log: finds the cluster, and an id or a learner's place (lifecycle/src/observer)
  *   adopt   refuses a voter's data, and notes that the directory is an observer's (opening/observer-note.ts)
  *   start   keeps the note and the certificate fresh; while it has no leader, asks whether another cluster has replaced its own
  */
@@ -11,6 +11,11 @@ import type { Resync } from "@quorate/lifecycle";
 import { discoverAgain } from "@quorate/lifecycle/bootstrap/discover-cluster";
 import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
 import type { Decision } from "@quorate/lifecycle/bootstrap/election";
+import { observeCluster } from "@quorate/lifecycle/observer/discovery";
+import { joinAsLearner } from "@quorate/lifecycle/observer/learner";
+import { findReplacement } from "@quorate/lifecycle/observer/resync";
+import { isObserverDirectory, planObserverCertificate } from "@quorate/lifecycle/observer/start";
+import { untilDone, type Waiting } from "@quorate/lifecycle/observer/waiting";
 import {
   type Bootstrap,
   BootstrapError,
@@ -19,11 +24,12 @@ import {
   type MemberParts,
   type World,
 } from "@quorate/member";
-import { idText } from "@quorate/membership";
+import { idText, parseUrl } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { type Intervals, throwIfBroken } from "@quorate/world";
 import { discoveryWorldOf } from "../bootstrap/discover.ts";
+import { isLoopback } from "../config/addresses.ts";
 import type { Config } from "../config/config.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
 import { ObserverCertificate } from "../join/observer-certificate.ts";
@@ -36,13 +42,11 @@ import {
   writeObserverNote,
 } from "../opening/observer-note.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
+import { randomId } from "../pki/authority.ts";
 import { machineNames } from "../world/dns.ts";
 import { beginAnew } from "./fresh-start.ts";
-import { takeLearnersPlace } from "./learner-place.ts";
 import { membersApiOf } from "./members-api.ts";
-import { observeCluster } from "./observed-cluster.ts";
 import { givenSeeds, seedsInDns } from "./seeds.ts";
-import { untilDone, type Waiting } from "./waiting.ts";
 
 const LOOK_MS = 1000;
 /** A machine that has slept for months has a good certificate again within this time. */
@@ -91,9 +95,14 @@ export class ObserverDuties {
     certificate: ObserverCertificate,
   ): Promise<void> {
     const { dataDirectory, walDirectory } = this.#config;
-    const hasLog = Wal.exists({ disk: this.#world.disk, directory: walDirectory });
-    const { holder } = certificate;
-    if (holder === "member" || (holder === null && hasLog && !hasObserverNote(dataDirectory))) throw this.#votersData();
+    const step = planObserverCertificate({
+      holder: certificate.holder,
+      hasWal: Wal.exists({ disk: this.#world.disk, directory: walDirectory }),
+      isMarked: hasObserverNote(dataDirectory),
+      token: invitation === null ? "none" : certificate.isBy(invitation) ? "own" : "other",
+      hasSecret: gathering !== null,
+    });
+    if (step === "rejectVoterData") throw this.#votersData();
     if (gathering !== null) {
       const [{ askForJoinToken }, { Handshakes }] = await Promise.all([
         import("@quorate/lifecycle/bootstrap/secret-discovery"),
@@ -106,17 +115,16 @@ export class ObserverDuties {
       makePrivate(directory, this.#world);
       return certificate.obtain(code);
     };
-    if (invitation !== null && !certificate.isBy(invitation)) {
-      const keep = await obtain(invitation);
+    if (step === "redeemToken" || step === "resyncByToken") {
+      const keep = await obtain(invitation!);
       // The data goes first, or a crash could leave it with the certificate of another cluster.
-      if (hasLog)
+      if (step === "resyncByToken")
         await beginAnew(this.#config, { cause: "superseded", why: "it has a new certificate by --join" }, this.#world);
       this.#note = { clusterId: "", peerUrls: [] };
       keep();
-    } else if (invitation === null && gathering !== null && (holder === null || !hasLog)) {
-      // Without data it takes a new certificate in any case: the cluster may have another authority by now.
+    } else if (step === "askBySecret") {
       (await untilDone(() => this.#bySecret(obtain), this.#world))();
-    } else if (holder === null) {
+    } else if (step === "rejectWithoutToken") {
       throw new BootstrapError(
         'an observer begins no cluster: start it with the --join that "quorate cluster invite --observer" prints',
       );
@@ -145,20 +153,31 @@ export class ObserverDuties {
     if (stored !== null) return discoverAgain(stored, await bindPeerPort(), world);
     const config = this.#config;
     if (this.seeds.length === 0 && config.discoverySrv === null) throw new BootstrapError(noMembersText(config));
+    const mayBeLearner = config.authority === null;
     const becomeLearner = async (list: MemberList): Promise<Bootstrap | string> => {
-      if (config.authority !== null) return "waiting for a member whose release has observers";
+      if (!mayBeLearner) return "waiting for a member whose release has observers";
       const bound = await bindPeerPort().catch((error: unknown) => {
         log.warn("no member serves observers, so this one has to be a learner, which needs a peer port");
         throw error;
       });
-      return takeLearnersPlace(bound, list, membersApiOf(list, config, world), log);
+      const learner = { ...bound, isLoopback: (url: string) => isLoopback(parseUrl(url)) };
+      return joinAsLearner(learner, list, membersApiOf(list, config, world), log);
     };
     return untilDone(async () => {
       const problems = await this.#askDns();
       const { seeds } = this;
       if (seeds.length === 0) return `waiting for DNS to name a member: ${problems.join("; ")}`;
       await this.#certificate?.renewIfDue(seeds);
-      return observeCluster({ config, seeds, clusterId: this.#note.clusterId, client, world, becomeLearner });
+      return observeCluster({
+        config,
+        seeds,
+        clusterId: this.#note.clusterId,
+        client,
+        world,
+        mayBeLearner,
+        becomeLearner,
+        newId: randomId,
+      });
     }, this.#world);
   }
 
@@ -166,9 +185,8 @@ export class ObserverDuties {
   adopt({ id, isObserver, state: { membership }, firstPeers }: MemberParts): void {
     const { dataDirectory, observes } = this.#config;
     const members = firstPeers.length > 0 ? firstPeers : membership.members();
-    const isLearner =
-      members.find((each) => each.id === id)?.isLearner ?? (this.#hasEntered || hasObserverNote(dataDirectory));
-    if (isObserver || isLearner) {
+    const isLearner = members.find((each) => each.id === id)?.isLearner;
+    if (isObserverDirectory({ isObserver, isLearner, isMarked: this.#hasEntered || hasObserverNote(dataDirectory) })) {
       const peerUrls = members.length > 0 ? members.flatMap((each) => each.peerUrls) : this.seeds;
       return this.#keep({ clusterId: idText(membership.clusterId), peerUrls });
     }
@@ -207,23 +225,27 @@ export class ObserverDuties {
   /** Resolves with what has replaced the observer's cluster, for people, or with null if nobody knows of anything. */
   async #successorOf({ id, state, upstream }: Member, client: PeerClient): Promise<string | null> {
     const { clusterId } = state.membership;
-    // A member that is connected is of the same cluster, and is spared hundreds of handshakes while it elects a leader.
     const connected = upstream!.lines.flatMap(({ urls, standing }) => (standing === null ? [] : urls));
     if (connected.length === 0) await this.#askDns();
     const { seeds } = this;
-    const strangers = seeds.filter((url) => !connected.includes(url));
-    const answers = await Promise.all(strangers.map((url) => client.supersession([url], clusterId, id, ANSWER_MS)));
-    const news = answers.find((each) => each.kind === "answered")?.news;
-    if (news !== undefined) {
-      // Members of the old cluster may still answer at some of the seeds.
-      this.#keep({ clusterId: news.clusterId, peerUrls: seeds });
-      return `the cluster was ${news.by === "rescue" ? "rescued" : "restored"} at ${new Date(news.atMs).toISOString()}`;
-    }
-    // With --join CODE it would come back with the certificate that it has.
-    if (connected.length > 0 || this.#config.authority?.invitation !== null) return null;
-    const decision = await this.#askForJoinToken?.();
-    const isAnother = decision?.kind === "join" && !this.#certificate!.isBy(decision.token);
-    return isAnother ? "the names of --join lead to a new cluster with the same secret" : null;
+    const found = await findReplacement({
+      seeds,
+      connected,
+      supersession: async (url) => {
+        const answer = await client.supersession([url], clusterId, id, ANSWER_MS);
+        return answer.kind === "answered" ? answer.news : null;
+      },
+      isOtherCaFound: async () => {
+        // With --join CODE it would come back with the certificate that it has.
+        if (this.#config.authority?.invitation !== null) return false;
+        const decision = await this.#askForJoinToken?.();
+        return decision?.kind === "join" && !this.#certificate!.isBy(decision.token);
+      },
+    });
+    if (found === null) return null;
+    // Members of the old cluster may still answer at some of the seeds.
+    if (found.clusterId !== null) this.#keep({ clusterId: found.clusterId, peerUrls: seeds });
+    return found.why;
   }
 
   /** Resolves with why DNS names no member. */

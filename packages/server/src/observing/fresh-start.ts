@@ -1,14 +1,9 @@
-/**
- * An observer has only what the members have given it. So when its files are damaged, or of another history than its cluster's, it
- * moves them aside and begins again with a new id, and no operator is needed.
- *
- * Files of another history may have writes that the cluster lacks, or be the only copy of a cluster whose voters have begun again
- * empty. So the last few are kept, and the largest, which no number of empty starts displaces. Of damaged files only the last are kept,
- * and an observer that is damaged again and again waits longer each time: neither its disk nor the members are worn out.
- */
+/** Quarantines an observer's files on the machine's disk, so that it resyncs. lifecycle/src/observer/resync.ts decides which older ones are deleted. */
+
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
-import type { Resync, ResyncCause } from "@quorate/lifecycle";
+import type { Resync } from "@quorate/lifecycle";
 import { hasWalElsewhere, type MemberPaths } from "@quorate/lifecycle";
+import { displacedBy, resyncPauseMs } from "@quorate/lifecycle/observer/resync";
 import { DataDirectoryError, databasesIn, OwnerFile, type World } from "@quorate/member";
 import { Wal } from "@quorate/wal";
 import { sleep } from "@quorate/world";
@@ -16,11 +11,6 @@ import { holdDatabase } from "../opening/database-directories.ts";
 import { asideDirectoryOf, setAside } from "../opening/directories.ts";
 
 const SUFFIX = /-observer-[a-z]+$/;
-/** Damage so soon after the last is a sign of a bad disk. */
-const AGAIN_MS = 5 * 60_000;
-const PAUSE_MS_MAX = 60_000;
-/** So many sets of whole files are kept for being the last. */
-const WHOLE_KEPT = 3;
 
 /** Leaves the directory without a member. Rejects with DataDirectoryError, DirectoryLockError or the system's error. */
 export async function beginAnew(
@@ -37,10 +27,14 @@ export async function beginAnew(
   const lastMs = Math.max(0, ...earlier.map((path) => statSync(path).mtimeMs));
   const hasData = holdDatabase(`${place.dataDirectory}/member`);
   await setAside(place, `observer-${cause}`, world);
-  for (const path of hasData ? displaced(earlier, cause, world.disk) : [])
-    rmSync(path, { recursive: true, force: true });
-  const sinceMs = clock.wallMs() - lastMs;
-  if (cause === "damaged" && sinceMs < AGAIN_MS) await sleep(timers, Math.min(Math.max(0, 2 * sinceMs), PAUSE_MS_MAX));
+  const quarantined = earlier.map((path) => ({
+    path,
+    isCorrupt: path.endsWith("-damaged"),
+    sizeBytes: () => databaseBytes(`${path}/member`, world.disk),
+  }));
+  for (const { path } of hasData ? displacedBy(cause, quarantined) : []) rmSync(path, { recursive: true, force: true });
+  const pauseMs = resyncPauseMs(cause, clock.wallMs() - lastMs);
+  if (pauseMs !== null) await sleep(timers, pauseMs);
 }
 
 /** A directory that has never opened the log at --wal-dir cannot tell it from a member's. Throws {@link DataDirectoryError}. */
@@ -51,16 +45,6 @@ function refuseUnknownLog(place: MemberPaths, { disk, log }: Pick<World, "disk" 
   throw new DataDirectoryError(
     `${walDirectory} has a log of which the observer in ${dataDirectory} knows nothing, and which may be a member's: give the observer an empty --wal-dir`,
   );
-}
-
-/** Which of the `earlier` directories, oldest first, make room for one that is put aside for this reason. */
-function displaced(earlier: readonly string[], cause: ResyncCause, disk: World["disk"]): string[] {
-  const isDamaged = (path: string): boolean => path.endsWith("-damaged");
-  if (cause === "damaged") return earlier.filter(isDamaged);
-  const whole = earlier.filter((path) => !isDamaged(path));
-  const sizes = whole.map((path) => databaseBytes(`${path}/member`, disk));
-  const largest = whole[sizes.indexOf(Math.max(...sizes))];
-  return whole.slice(0, 1 - WHOLE_KEPT).filter((path) => path !== largest);
 }
 
 /** The log does not count, because its segments are filled before they are used. */

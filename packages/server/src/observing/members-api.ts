@@ -11,12 +11,12 @@ import {
   type MessageType,
 } from "@quorate/api/messages";
 import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { MembersApi } from "@quorate/lifecycle/observer/learner";
 import { isTls, parseUrl } from "@quorate/membership";
 import { RpcClient } from "@quorate/rpc";
 import { type Clock, type Timers, throwIfBroken } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import { ClientTls } from "../tls/client-tls.ts";
-import type { MembersApi } from "./learner-place.ts";
 
 type TlsConfigs = Pick<Config, "peerTls" | "tls">;
 

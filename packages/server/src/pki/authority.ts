@@ -8,11 +8,12 @@
  *                       invitation       of a member that has no vote yet
  *                       has-run          a member has run here, so a start without its data begins no cluster
  *
- * A member's certificate is good for a year, and is renewed when half of that has passed (renewal.ts). It is for the member's address, for
+ * A member's certificate is good for a year, and is renewed when half of that has passed (lifecycle/src/pki/renewal.ts). It is for the member's address, for
  * connections in both directions, and names {@link MEMBER_NAME}: the peer port lets in nobody else, also not clients with
  * certificates by the same authority. An observer's lies in the same file and names {@link OBSERVER_NAME}, with which it may call the
  * peer port, and never gets the key (observer-certificate.ts).
  */
+
 import {
   createHmac,
   createPrivateKey,
@@ -25,12 +26,20 @@ import {
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { isIP } from "node:net";
 import { encodeJoinToken, FOR_OBSERVERS, fingerprintOf, peerOf } from "@quorate/lifecycle/join/join-token";
+import {
+  isOfEarlierRelease,
+  NEVER_MS,
+  nextExpiryMs,
+  planRenewal,
+  type RenewalReason,
+  renewalReason,
+  type Validity,
+} from "@quorate/lifecycle/pki/renewal";
 import type { Clock } from "@quorate/world";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/own-address.ts";
-import { issue, KeyUsage, type Name, NEVER_MS, Purpose } from "../tls/issue.ts";
+import { issue, KeyUsage, type Name, Purpose } from "../tls/issue.ts";
 import { commonNameOf } from "../tls/remote-check.ts";
 import { writePrivateFile } from "../world/private-file.ts";
-import { isOfEarlierRelease, nextExpiryMs, type RenewalReason, renewalReason, type Validity } from "./renewal.ts";
 
 const ORGANIZATION = "quorate";
 const OWN_CA_NAME = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;
@@ -219,10 +228,11 @@ export class Authority {
    */
   renew(host: string, clock: Clock, isDue = false, names: readonly string[] = []): "renewed" | "still good" | "no key" {
     const hosts = [host, ...names];
-    const isCaDue = this.hasKey && isOfEarlierRelease(validityOf(new X509Certificate(this.certificatePem)));
-    if (!isDue && !isCaDue && this.renewalReason(hosts, clock) === null) return "still good";
-    if (!this.hasKey) return "no key";
-    if (isCaDue) this.#write("authority.pem", this.#currentCertificatePem(clock));
+    const ca = this.hasKey ? validityOf(new X509Certificate(this.certificatePem)) : null;
+    const plan = planRenewal({ ca, isRequested: isDue, reason: () => this.renewalReason(hosts, clock) });
+    if (plan === "none") return "still good";
+    if (plan === "noKey") return "no key";
+    if (plan === "caAndLeaf") this.#write("authority.pem", this.#currentCertificatePem(clock));
     const notAfterMs = nextExpiryMs(this.#ownValidity(), clock.wallMs());
     const publicKey = createPublicKey(this.memberKey());
     this.#write("member.pem", this.#sign(publicKey, MEMBER_NAME, withLocalHosts(hosts), notAfterMs, clock));

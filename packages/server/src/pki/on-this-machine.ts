@@ -11,8 +11,8 @@ import { hasObserverNote } from "../opening/observer-note.ts";
 import { MachineClock } from "../world/clock.ts";
 import { Authority, isByOwnAuthority, isOwnAuthority } from "./authority.ts";
 
+export { isOfEarlierRelease } from "@quorate/lifecycle/pki/renewal";
 export { issuedAtMsOf } from "../tls/issue.ts";
-export { isOfEarlierRelease } from "./renewal.ts";
 export { isByOwnAuthority, isOwnAuthority };
 
 /** Where packages and containers keep the data. */

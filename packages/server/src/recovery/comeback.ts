@@ -1,19 +1,10 @@
-/**
- * A member whose data is of no more use gets it from the others. It never takes its old place: it may have forgotten a vote, or an entry
- * that it has confirmed. Its files are kept aside (directories.ts), and it joins as a new member at the same address.
- * Where only the database is damaged, mending.ts is tried first.
- *
- *   what is wrong           with --address or --join                          with etcd's flags
- *   damaged files           invites itself, once the others have a leader     ┐ once the cluster awaits a new member
- *   superseded, removed     takes the new invitation of --join                ┘ at its address: `cluster replace`
- *
- * With --join-secret it waits in each case until a voter gives it an invitation, and its files stay where they are until then.
- */
+/** Carries out the readmission of a member whose data is of no more use (lifecycle/src/repair/readmission.ts), on this machine's files and sockets. */
 
 import { type RejoinCause, whenToRejoin } from "@quorate/lifecycle";
 import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
 import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import { isAwaitedReplacement, readmit } from "@quorate/lifecycle/repair/readmission";
 import { BootstrapError, type World } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import { type Config, electionMsOf } from "../config/config.ts";
@@ -40,17 +31,16 @@ export async function comeBack(
   free?: () => Promise<void>,
 ): Promise<Config | "leaderless" | null> {
   const roster = readRoster(config.dataDirectory);
-  // The wait for an invitation needs the peer port, and ends only with one.
-  if (config.authority?.gathering) await free?.();
-  const when = config.authority !== null && trouble === "damaged" ? await inviteItself(config, roster, world) : "never";
-  if (when === "later" && !config.authority?.gathering && !hasUnusedToken(config, roster)) return "leaderless";
-  const isWelcome =
-    config.authority === null
-      ? await isAwaited(config, roster, world)
-      : when === "now" || (await isInvited(config, world));
-  if (!isWelcome) return when === "later" ? "leaderless" : null;
-  await free?.();
-  await setAside(config, trouble, world);
+  const outcome = await readmit(trouble, {
+    mode: config.authority === null ? "flags" : config.authority.gathering === null ? "ca" : "secret",
+    isAwaited: () => isAwaited(config, roster, world),
+    issueToken: () => inviteItself(config, roster, world),
+    hasUnusedToken: () => hasUnusedToken(config, roster),
+    redeemToken: () => isInvited(config, world),
+    close: async () => free?.(),
+    quarantine: async () => void (await setAside(config, trouble, world)),
+  });
+  if (outcome !== "admitted") return outcome === "leaderless" ? outcome : null;
   // The directory has the invitation now. That of --join may be the one by which this machine came long ago.
   // Without any, a machine with a secret would look for the others once more.
   const invitation = config.authority?.gathering ? new Authority(config.authority.directory).invitation : null;
@@ -99,8 +89,8 @@ async function isAwaited(config: Config, roster: Roster | null, world: World): P
   const lists = await Promise.all(
     [...new Set(urls)].filter((url) => !isOwn(url)).map((url) => client.members([url], ANSWER_MS)),
   );
-  const isSuccessor = ({ id, peerUrls, clientUrls }: Member): boolean =>
-    id !== roster?.memberId && clientUrls.length === 0 && peerUrls.some(isOwn);
+  const isSuccessor = (listed: Member): boolean =>
+    isAwaitedReplacement(listed, config.advertisePeerUrls, roster?.memberId);
   return lists.some((list) => list.kind === "answered" && list.members.some(isSuccessor));
 }
 

@@ -1,8 +1,5 @@
-/**
- * A rescue may have been prepared long before its member is started. If the others have returned meanwhile, they have gone on, and the
- * new cluster would end them and lack their writes.
- */
-import { hasMajority } from "@quorate/health";
+/** Looks for the members of the old cluster before a staged rescue is adopted (lifecycle/src/disaster-recovery/staged-rescue.ts). */
+import { isRescueObsolete } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import type { World } from "@quorate/member";
 import { lookFor } from "../bootstrap/survivors.ts";
 import type { Config } from "../config/config.ts";
@@ -16,9 +13,12 @@ export async function callOffIfObsolete(config: Config, world: World): Promise<v
   if (roster === null) return;
   const around = { client: clientOf(config, world), timers: world.timers, ownUrls: config.advertisePeerUrls };
   const found = await Promise.all(roster.members.map((member) => lookFor(member, roster.clusterId, around)));
-  const seats = roster.members.map((member, i) => ({ ...member, answers: found[i] !== null }));
-  const isLed = found.some((each) => typeof each?.report?.leader === "string");
-  if ((isLed || hasMajority(seats)) && withdraw(config.dataDirectory, "rescued")) {
+  const members = roster.members.map(({ isLearner }, i) => ({
+    isLearner,
+    answers: found[i] !== null,
+    hasLeader: typeof found[i]?.report?.leader === "string",
+  }));
+  if (isRescueObsolete(members) && withdraw(config.dataDirectory, "rescued")) {
     world.log.warn("the rescue that was prepared here is called off, because most members run again");
   }
 }

@@ -1,4 +1,5 @@
 /** Mends a damaged database (member/src/opening/mending.ts) on this machine: with its locks, and over the other members' sockets. */
+import { donorsOf, waitsForDonors } from "@quorate/lifecycle/repair/donors";
 import { type Giver, LogOfMember, Mending, type World } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/world";
@@ -16,12 +17,12 @@ import { clientOf } from "./comeback.ts";
  * all, as it would wait for them to elect a leader.
  */
 export async function mend(config: Config, world: World, { canRun }: { readonly canRun: boolean }): Promise<boolean> {
-  const others = othersOf(config);
+  const others = donorsOf(readRoster(config.dataDirectory), config.initialCluster, config.advertisePeerUrls);
   if (others.length === 0) return false;
   try {
     return await withLog(config, world, async (log) => {
-      // With a secret the machine has to tell newcomers that there is a cluster, which it does while it waits for an invitation.
-      const waitsOn = !canRun && !config.forceNewCluster && !config.authority?.gathering;
+      const hasSecret = Boolean(config.authority?.gathering);
+      const waitsOn = waitsForDonors({ canRun, forcesNewCluster: config.forceNewCluster, hasSecret });
       const isCalledOff = (): boolean => stagedIn(config.dataDirectory) !== null;
       const mending = mendingOf(config, world, log);
       const isFetched = await mending.fetch(giversAt(others, config, world, log), { canRun, waitsOn, isCalledOff });
@@ -37,16 +38,6 @@ export async function mend(config: Config, world: World, { canRun }: { readonly 
 /** Takes the steps that a crash has left. Rejects with DirectoryLockError, the log's error or the system's. */
 export async function finishMending(config: Config, world: World): Promise<void> {
   await withLog(config, world, (log) => mendingOf(config, world, log).finish());
-}
-
-/** The peer URLs of each. */
-function othersOf(config: Config): (readonly string[])[] {
-  const roster = readRoster(config.dataDirectory);
-  // A member that was started with other URLs than the roster has would wait for itself.
-  const known = roster?.members.length ? roster.members.filter(({ id }) => id !== roster.memberId) : null;
-  return (known ?? config.initialCluster)
-    .map(({ peerUrls }) => peerUrls)
-    .filter((urls) => !urls.some((url) => config.advertisePeerUrls.includes(url)));
 }
 
 async function withLog<T>(config: Config, world: World, work: (log: LogOfMember) => Promise<T>): Promise<T> {

@@ -6,12 +6,9 @@
  *   read copies ─▶ look for the members ─▶ build ─▶ offer ─▶ until the new cluster serves
  *   └──────────── nothing has changed ─────────────┘
  *
- * Invariants:
- *  - the cluster and all its members have new ids, so that no old member can vote in it or pass for one of it;
- *  - its revisions begin far above all that are known, and everything before is compacted: a client that has seen later revisions than
- *    the copy has is told to read anew, instead of missing changes in silence;
- *  - members that are taken along vote from the start, so nothing is acknowledged by this machine alone if there are others.
+ * lifecycle/src/disaster-recovery/new-cluster.ts has the invariants of the new cluster.
  */
+
 import { existsSync, rmSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { BackupSettings } from "@quorate/health";
@@ -20,6 +17,7 @@ import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { type NewClusterOptions, newCluster, type OldMember } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-member";
+import { type CaSource, caSourceFor } from "@quorate/lifecycle/pki/recovered-ca";
 import type { Bootstrap, World } from "@quorate/member";
 import type { MemberFiles } from "@quorate/member/salvage";
 import { type Member, parseUrl } from "@quorate/membership";
@@ -243,10 +241,8 @@ export class Site {
 
   /** Whether the new cluster gets an authority that no client knows. A voter that is taken along would hand the old one's key over. */
   makesAuthority(founding: Founding): boolean {
-    const isVoterAlong = founding.old?.members.some(
-      ({ id, isLearner }) => !isLearner && founding.along.some((each) => each.id === id),
-    );
-    return this.#keylessAuthority() !== null && this.#copiedAuthority(founding) === undefined && isVoterAlong !== true;
+    const authority = this.#keylessAuthority();
+    return authority !== null && this.#caSource(authority, founding).kind === "create";
   }
 
   /** The member here has been shown to lack entries that it had confirmed, and does not start. */
@@ -354,18 +350,17 @@ export class Site {
     const authority = this.#keylessAuthority();
     if (authority === null) return;
     makeDurably(authority.directory, this.#world);
-    const copied = this.#copiedAuthority(founding);
-    if (copied !== undefined) authority.adopt(copied);
-    else if (this.makesAuthority(founding)) authority.create(this.#world.clock);
+    const source = this.#caSource(authority, founding);
+    if (source.kind === "copy") authority.adopt(source.from);
+    else if (source.kind === "create") authority.create(this.#world.clock);
     authority.renew(parseUrl(founding.own.peerUrls[0]!).host, this.#world.clock);
     handedTo(this.#owner, authority.directory);
   }
 
-  #copiedAuthority({ copy, others }: Founding): Authority | undefined {
-    const own = this.#keylessAuthority();
-    const fits = (each: Authority): boolean =>
-      each.hasKey && (own?.exists !== true || own.fingerprint.equals(each.fingerprint));
-    return [copy, ...others].map(({ path }) => new Authority(`${path}/authority`)).find(fits);
+  #caSource(own: Authority, { copy, others, old, along }: Founding): CaSource<Authority> {
+    const copies = [copy, ...others].map(({ path }) => new Authority(`${path}/authority`));
+    const isVoterAlong = old?.members.some(({ id, isLearner }) => !isLearner && along.some((each) => each.id === id));
+    return caSourceFor(own, copies, isVoterAlong === true);
   }
 }
 

@@ -3,12 +3,13 @@
  * cluster that has replaced its own says so when it rejects a stream (lineage.ts).
  * If its database is damaged, it also asks the others whether one of them could give it a whole one (mending.ts).
  */
+
 import { type Interruption, RepairMonitor } from "@quorate/lifecycle";
 import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/roster";
 import { LineageInquiry } from "@quorate/lifecycle/disaster-recovery/lineage";
+import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import type { Member } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
-import { NO_NODE } from "@quorate/raft";
 import { type Intervals, type Log, throwIfBroken } from "@quorate/world";
 import { stagedIn, withdraw } from "../opening/directories.ts";
 import { writeRoster } from "../opening/roster.ts";
@@ -79,10 +80,7 @@ export class RecoveryWatch {
     const { member, dataDirectory, log, replaced } = this.#options;
     const kind = stagedIn(dataDirectory);
     if (kind === null) return;
-    const { isLeader, leader } = member.consensus;
-    // A learner remembers a leader that is gone.
-    const isLed = isLeader || (leader !== NO_NODE && member.network.activeSinceMs(leader) !== null);
-    if (kind !== "rescued" || !isLed) return replaced({ kind: "staged" });
+    if (kind !== "rescued" || !hasLiveLeader(member)) return replaced({ kind: "staged" });
     // The others are back, and may have acknowledged writes that the rescued copy lacks.
     if (withdraw(dataDirectory, kind)) log.warn("the rescue is called off, because the cluster has a leader again");
   }

@@ -8,19 +8,16 @@
  * All keys are on the curve P-256, which every client and browser takes. The extensions are those that strict verifiers require, such as
  * `openssl verify -x509_strict` and Python from 3.13 on.
  */
+
 import type { KeyObject, X509Certificate } from "node:crypto";
 import { addressBytes } from "@quorate/certificates";
 import { element, objectId, Tag } from "@quorate/certificates/der";
+import { ALWAYS_MS } from "@quorate/lifecycle/pki/renewal";
 
 /** Bits of the extension "key usage". */
 export const KeyUsage = { DigitalSignature: 0x80, KeyEncipherment: 0x20, CertSign: 0x04, CrlSign: 0x02 } as const;
 
 export const Purpose = { Server: "1.3.6.1.5.5.7.3.1", Client: "1.3.6.1.5.5.7.3.2" } as const;
-
-/** The start of every certificate's validity: the beginning of 1970, so that it does not depend on the issuing machine's clock. */
-export const ALWAYS_MS = 0;
-/** The last moment a certificate can name, which means that it does not expire (RFC 5280, section 4.1.2.5). */
-export const NEVER_MS: number = Date.UTC(9999, 11, 31, 23, 59, 59);
 
 export interface Name {
   readonly organization: string;

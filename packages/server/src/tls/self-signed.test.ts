@@ -6,13 +6,13 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
 import { buildCertificate } from "@quorate/certificates/testing";
+import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import { silentLog } from "@quorate/world";
 import { without } from "../../../../tests/harness/programs.ts";
 import { makePrivate } from "../opening/data-directory.ts";
 import { tlsConfigFrom } from "../testing/certificates.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { Credentials } from "./credentials.ts";
-import { NEVER_MS } from "./issue.ts";
 import { ensureSelfSigned, makeSelfSigned } from "./self-signed.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "self-signed-"));

@@ -7,10 +7,11 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
+import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import type { Clock, Log } from "@quorate/world";
 import type { TlsConfig } from "../config/tls.ts";
 import { writePrivateFile } from "../world/private-file.ts";
-import { issue, KeyUsage, type Name, NEVER_MS, Purpose } from "./issue.ts";
+import { issue, KeyUsage, type Name, Purpose } from "./issue.ts";
 
 interface AutoTlsWorld {
   /** Makes a directory that no other user can read, unless it exists. Its parent exists. */

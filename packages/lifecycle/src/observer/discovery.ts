@@ -1,28 +1,50 @@
 /**
- * One attempt of an observer without a log to find its cluster, and to learn what it can be there:
+ * One attempt of an observer without a WAL to find its cluster, and to learn what it can be there:
  *
- *   seeds ─▶ the list of members ─┬─ a learner's place is kept for it ──────▶ that learner
- *                                 ├─ a member serves observers ─────────────▶ an observer, with an id that it makes up
- *                                 ├─ some do not say ───────────────────────▶ wait
- *                                 └─ all are etcd, or releases without them ─▶ a new learner (learner-place.ts)
+ *   seeds ─▶ the member list ─┬─ a learner was added for it ─────────────────▶ that learner
+ *                             ├─ a member serves observers ──────────────────▶ an observer, with a random id
+ *                             ├─ some members do not answer ─────────────────▶ wait
+ *                             └─ all are etcd, or releases without observers ─▶ a new learner (learner.ts)
  *
- * Only the last changes the cluster, so it takes the word of every member.
+ * Invariant: only the last changes the membership, so it needs the answer of every member.
  */
 
-import type { DiscoveryWorld, MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
-import { checkVersions } from "@quorate/lifecycle/bootstrap/running-cluster";
 import { type Bootstrap, BootstrapError } from "@quorate/member";
 import { idText, type Member, parseVersion, VERSIONS } from "@quorate/membership";
-import type { Config } from "../config/config.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
-import { randomId } from "../pki/authority.ts";
+import { assert } from "@quorate/world";
+import type { DiscoveryWorld, MemberList } from "../bootstrap/discovery-world.ts";
+import { checkVersions } from "../bootstrap/running-cluster.ts";
+import { isOwnLearner, type ObserverAddress } from "./learner.ts";
+
+type Unreachable = { readonly kind: "unreachable"; readonly message: string };
+
+/** Each call asks the first of `urls` that answers, and never rejects. */
+export interface ObserverQueries {
+  members(
+    urls: readonly string[],
+    limitMs: number,
+  ): Promise<({ readonly kind: "answered" } & MemberList) | Unreachable>;
+  /** `cluster` is null while the cluster has no version. */
+  version(
+    urls: readonly string[],
+    limitMs: number,
+  ): Promise<{ readonly kind: "answered"; readonly cluster: string | null } | Unreachable>;
+  feedsObservers(
+    urls: readonly string[],
+    limitMs: number,
+  ): Promise<{ readonly kind: "feeds" | "does not feed" } | Unreachable>;
+}
 
 export interface Search {
-  readonly config: Pick<Config, "advertisePeerUrls" | "authority" | "electionTicks" | "heartbeatMs" | "name">;
+  readonly config: ObserverAddress & { readonly electionTicks: number; readonly heartbeatMs: number };
+  /** False in a cluster with its own CA, where an observer's certificate does not allow Raft messages. */
+  readonly mayBeLearner: boolean;
+  /** Draws a random member id. */
+  readonly newId: () => bigint;
   readonly seeds: readonly string[];
   /** The cluster to prefer where the seeds lead to several, hexadecimal; "" for none. */
   readonly clusterId: string;
-  readonly client: Pick<PeerClient, "feedsObservers" | "members" | "version">;
+  readonly client: ObserverQueries;
   readonly world: DiscoveryWorld;
   /** Resolves as {@link observeCluster} does. */
   readonly becomeLearner: (list: MemberList) => Promise<Bootstrap | string>;
@@ -36,7 +58,7 @@ export async function observeCluster(search: Search): Promise<Bootstrap | string
   const list = await listOf(search);
   if (typeof list === "string") return list;
   const { clusterId, members } = list;
-  const own = config.authority === null ? members.find((each) => isPlaceOf(config, each)) : undefined;
+  const own = search.mayBeLearner ? members.find((each) => isOwnLearner(config, each)) : undefined;
   const others = members.filter((each) => each !== own);
   const answers = await Promise.all(others.map(({ peerUrls }) => client.feedsObservers(peerUrls, ANSWER_MS)));
   const silences = answers.flatMap((each) => (each.kind === "unreachable" ? [each.message] : []));
@@ -47,16 +69,14 @@ export async function observeCluster(search: Search): Promise<Bootstrap | string
   const answering = others.filter((_, i) => answers[i]!.kind !== "unreachable");
   if (!(await hasFittingVersion(answering, members, search)))
     return "waiting for the members to elect their first leader";
-  if (own !== undefined || !isFed) return becomeLearner(list);
-  return { kind: "observer", memberId: randomId(), clusterId, members, token: "" };
-}
-
-/** Whether `member` is a learner that was added for this observer, or that it was before it lost its data. */
-export function isPlaceOf(
-  own: Pick<Config, "advertisePeerUrls" | "name">,
-  { isLearner, name, peerUrls }: Member,
-): boolean {
-  return isLearner && ["", own.name].includes(name) && peerUrls.some((url) => own.advertisePeerUrls.includes(url));
+  if (own !== undefined || !isFed) {
+    assert(
+      own !== undefined || answering.length === members.length,
+      "a learner is added only if every member has answered",
+    );
+    return becomeLearner(list);
+  }
+  return { kind: "observer", memberId: search.newId(), clusterId, members, token: "" };
 }
 
 async function listOf({ seeds, clusterId, client }: Search): Promise<MemberList | string> {

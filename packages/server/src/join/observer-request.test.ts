@@ -6,11 +6,12 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import type { ObserverRequest } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import { admitObserver } from "@quorate/lifecycle/join/observer-admission";
 import { silentLog } from "@quorate/world";
 import { Authority, isFor, isObservers } from "../pki/authority.ts";
 import { MachineTimers } from "../world/clock.ts";
-import { admitObserver, observerRequestOf, signatureOf } from "./observer-admission.ts";
 import { ObserverCertificate } from "./observer-certificate.ts";
+import { observerRequestOf, signatureOf, verifyRenewal } from "./observer-request.ts";
 
 const NOW_MS = Date.UTC(2026, 5, 1);
 const clock = { wallMs: () => NOW_MS, monotonicMs: () => 0 };
@@ -33,7 +34,10 @@ function hostWith(memberIds: readonly bigint[], removedIds: readonly bigint[]) {
 
 /** "admitted", or why not. */
 function verdictOn(proof: ObserverRequest["proof"], nowMs = NOW_MS, host = hostWith([], [])): string {
-  const answer = admitObserver({ wants: "observer", hosts, nowMs, proof }, { authority, host, clock, log: silentLog });
+  const answer = admitObserver(
+    { wants: "observer", hosts, nowMs, proof },
+    { authority, verifyRenewal, host, clock, log: silentLog },
+  );
   if (answer.kind === "refused") return answer.why;
   const certificate = new X509Certificate(answer.certificate);
   assert.ok(
@@ -111,7 +115,13 @@ test("a request with missing or odd fields is none", () => {
 test("a voter whose clock is behind gives an observer no certificate that expires sooner than the one it has", () => {
   const certificate = authority.certifyObserver(createPublicKey(key), hosts, clock);
   const proof = { certificate, signature: signatureOf(hosts, key) };
-  const voter = { authority, host: hostWith([], []), clock: { ...clock, wallMs: () => 0 }, log: silentLog };
+  const voter = {
+    authority,
+    verifyRenewal,
+    host: hostWith([], []),
+    clock: { ...clock, wallMs: () => 0 },
+    log: silentLog,
+  };
   const answer = admitObserver({ wants: "observer", hosts, nowMs: NOW_MS, proof }, voter);
   assert.ok(answer.kind === "observer");
   assert.equal(new X509Certificate(answer.certificate).validTo, new X509Certificate(certificate).validTo);

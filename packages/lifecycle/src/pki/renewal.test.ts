@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ALWAYS_MS, NEVER_MS } from "../tls/issue.ts";
-import { LIFETIME_MS, nextExpiryMs, renewalReason } from "./renewal.ts";
+import { ALWAYS_MS, LIFETIME_MS, NEVER_MS, nextExpiryMs, planRenewal, renewalReason } from "./renewal.ts";
 
 const DAY_MS = 86_400_000;
 const NOW_MS = Date.UTC(2027, 0, 1);
@@ -38,5 +37,15 @@ test("a renewed certificate is not due again at the same time, and one of 1970 i
     }
   }
   assert.equal(renewalReason({ ...fresh, notAfterMs: nextExpiryMs(null, 0) }, NOW_MS), "half of its lifetime");
-  assert.equal(nextExpiryMs(null, NEVER_MS), NEVER_MS);
+  assert.equal(nextExpiryMs(null, NEVER_MS), Date.UTC(9999, 11, 31, 23, 59, 59));
+});
+
+test("a member with the CA key reissues what is due or requested, and a CA certificate of an earlier release first", () => {
+  const facts = { ca: fresh, isRequested: false, reason: () => null };
+  assert.equal(planRenewal(facts), "none");
+  assert.equal(planRenewal({ ...facts, reason: () => "missing" }), "leaf");
+  assert.equal(planRenewal({ ...facts, isRequested: true, reason: () => assert.fail("corrupt") }), "leaf");
+  assert.equal(planRenewal({ ...facts, ca: { ...fresh, notBeforeMs: NOW_MS } }), "caAndLeaf");
+  assert.equal(planRenewal({ ...facts, ca: null }), "none");
+  assert.equal(planRenewal({ ...facts, ca: null, reason: () => "missing" }), "noKey");
 });

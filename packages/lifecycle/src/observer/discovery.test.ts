@@ -1,16 +1,21 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-world";
 import type { Member } from "@quorate/membership";
 import { silentLog } from "@quorate/world";
-import { configOf } from "../config/config.ts";
-import { type MembersApi, takeLearnersPlace } from "./learner-place.ts";
-import { observeCluster, type Search } from "./observed-cluster.ts";
-import { givenSeeds, seedsInDns } from "./seeds.ts";
+import type { DiscoveryWorld } from "../bootstrap/discovery-world.ts";
+import { observeCluster, type Search } from "./discovery.ts";
+import { joinAsLearner, type MembersApi } from "./learner.ts";
 
 const OWN_URL = "http://10.0.0.9:2380";
-const configWith = (flags: Record<string, string> = {}) =>
-  configOf(new Map(Object.entries({ name: "o", "initial-advertise-peer-urls": OWN_URL, ...flags })), false);
+const configWith = (url = OWN_URL) => ({
+  name: "o",
+  advertisePeerUrls: [url],
+  electionTicks: 10,
+  heartbeatMs: 100,
+  initialClusterToken: "",
+  maxLearners: 1,
+  isLoopback: (each: string) => each.includes("localhost"),
+});
 
 /** Its name says what it is: "quorate", "etcd" or "down". */
 function member(name: string): Member {
@@ -32,7 +37,7 @@ async function outcomeAmong(members: readonly Member[], cluster: string | null =
   const down = { kind: "unreachable", message: "down does not answer" } as const;
   const client: Search["client"] = {
     members: async () => ({ kind: "answered", clusterId: 7n, members }),
-    version: async () => ({ kind: "answered", server: "3.7.1", cluster, storage: null }),
+    version: async () => ({ kind: "answered", cluster }),
     feedsObservers: async ([url]) =>
       url!.includes("down") ? down : { kind: url!.includes("quorate") ? "feeds" : "does not feed" },
   };
@@ -41,6 +46,8 @@ async function outcomeAmong(members: readonly Member[], cluster: string | null =
   const becomeLearner = async (): Promise<string> => "learner";
   const outcome = await observeCluster({
     config: configWith(),
+    mayBeLearner: true,
+    newId: () => 5n,
     seeds: ["x"],
     clusterId: "",
     client,
@@ -50,7 +57,7 @@ async function outcomeAmong(members: readonly Member[], cluster: string | null =
   return typeof outcome === "string" ? outcome : outcome.kind;
 }
 
-test("an observer becomes a learner only if every member says that it serves none, or a place is kept for it", async () => {
+test("an observer becomes a learner only if every member says that it serves none, or a learner was added for it", async () => {
   assert.equal(await outcomeAmong([member("etcd"), member("down"), member("quorate")]), "observer");
   assert.equal(await outcomeAmong([member("etcd")]), "learner");
   assert.match(await outcomeAmong([member("etcd"), member("down")]), /^waiting .*: down does not answer$/);
@@ -63,45 +70,21 @@ test("an observer waits for the cluster's version, and is refused if that is abo
   await assert.rejects(outcomeAmong([member("quorate")], "3.9.0"), { advice: /version is 3\.9\.0/ });
 });
 
-test("a learner's place is taken, renewed or added, and never where the leader could not call", async () => {
+test("a learner is taken over, replaced or added, and never where the leader could not call", async () => {
   const steps: string[] = [];
   const api: MembersApi = {
     remove: async (id) => void steps.push(`remove ${id}`),
     addLearner: async (urls) => ({ id: BigInt(steps.push(`add ${urls}`)), members: [] }),
   };
   const among = async (more: readonly Member[], config = configWith()) => {
-    const outcome = await takeLearnersPlace(
-      config,
-      { clusterId: 7n, members: [member("etcd"), ...more] },
-      api,
-      silentLog,
-    );
+    const outcome = await joinAsLearner(config, { clusterId: 7n, members: [member("etcd"), ...more] }, api, silentLog);
     return typeof outcome === "string" ? outcome : outcome.memberId;
   };
   assert.equal(await among([learner("")]), 99n);
   assert.match(String(await among([learner("another", "http://x:1")])), /has 1 and --max-learners is 1/);
   await assert.rejects(among([{ ...learner("voter"), isLearner: false }]), /the member voter has http:\/\/10\.0\.0\.9/);
-  await assert.rejects(
-    among([], configWith({ "initial-advertise-peer-urls": "http://localhost:2380" })),
-    /cannot reach/,
-  );
+  await assert.rejects(among([], configWith("http://localhost:2380")), /cannot reach/);
   assert.deepEqual(steps, []);
   assert.equal(await among([learner("o")]), 2n);
   assert.deepEqual(steps, ["remove 99", `add ${OWN_URL}`]);
-});
-
-test("flags and DNS name the members, with the observer or without it", async () => {
-  assert.deepEqual(givenSeeds(configWith()), []);
-  assert.deepEqual(givenSeeds(configWith({ "initial-cluster": `a=http://a:2380,o=${OWN_URL}` })), ["http://a:2380"]);
-  assert.deepEqual(givenSeeds(configWith({ "initial-cluster": `a=${OWN_URL}` })), [OWN_URL]);
-  const names = {
-    addresses: async () => ["10.0.0.1"],
-    services: async (name: string) =>
-      name === "_etcd-server._tcp.example.test"
-        ? [{ target: "a.example.test.", port: 2380 }]
-        : Promise.reject(new Error("none")),
-  };
-  const found = await seedsInDns(configWith({ "discovery-srv": "example.test" }), names);
-  assert.deepEqual(found, { urls: ["http://a.example.test:2380"], problems: [] });
-  assert.equal((await seedsInDns(configWith({ "discovery-srv": "other.test" }), names)).problems.length, 2);
 });

@@ -1,17 +1,16 @@
 /**
  * etcd sends its entries to members alone. So in a cluster of etcd an observer is a learner, which serves the whole API and never asks
- * for a vote. It takes the place that was added for its peer URL, or adds one through the members' client API. If it has been that
- * learner and has lost its data, the old one is removed first: a leader would take the empty log for lost entries.
+ * for a vote. It becomes the learner that was added for its peer URL, or adds one through the members' client API. If it has been that
+ * learner and has lost its data, the old one is removed first: a leader would take the empty WAL for lost entries.
+ *
+ * Invariant: an observer removes no member but its own former learner.
  */
 
-import { learnerAdvice } from "@quorate/lifecycle/bootstrap/advice";
-import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
 import { type Bootstrap, BootstrapError } from "@quorate/member";
-import { idText, type Member, parseUrl } from "@quorate/membership";
-import { type Log, throwIfBroken } from "@quorate/world";
-import { isLoopback } from "../config/addresses.ts";
-import type { Config } from "../config/config.ts";
-import { isPlaceOf } from "./observed-cluster.ts";
+import { idText, type Member } from "@quorate/membership";
+import { assert, type Log, throwIfBroken } from "@quorate/world";
+import { learnerAdvice } from "../bootstrap/advice.ts";
+import type { MemberList } from "../bootstrap/discovery-world.ts";
 
 /** The cluster's members as clients change them. Calls reject with the member's refusal, or with why none was reached. */
 export interface MembersApi {
@@ -19,21 +18,31 @@ export interface MembersApi {
   remove(id: bigint): Promise<void>;
 }
 
-type LearnerConfig = Pick<Config, "advertisePeerUrls" | "initialClusterToken" | "maxLearners" | "name">;
+export interface ObserverAddress {
+  readonly name: string;
+  readonly advertisePeerUrls: readonly string[];
+}
+
+export interface LearnerConfig extends ObserverAddress {
+  readonly initialClusterToken: string;
+  readonly maxLearners: number;
+  /** Whether other machines cannot reach this peer URL. */
+  readonly isLoopback: (peerUrl: string) => boolean;
+}
 
 const WHY = "no member serves observers, so this one has to be a learner";
 const PEER_FLAGS = "give it --listen-peer-urls and --initial-advertise-peer-urls";
 
 /** Resolves with a text for people if it has to be tried again. Rejects with {@link BootstrapError}; nothing has changed then. */
-export async function takeLearnersPlace(
+export async function joinAsLearner(
   config: LearnerConfig,
   { clusterId, members }: MemberList,
   api: MembersApi,
   log: Log,
 ): Promise<Bootstrap | string> {
   const { name, advertisePeerUrls: peerUrls, maxLearners, initialClusterToken: token } = config;
-  const place = members.find((each) => isPlaceOf(config, each));
-  const others = members.filter((each) => each !== place);
+  const own = members.find((each) => isOwnLearner(config, each));
+  const others = members.filter((each) => each !== own);
   const learnerCount = others.filter(({ isLearner }) => isLearner).length;
   if (learnerCount >= maxLearners) {
     return (
@@ -41,9 +50,10 @@ export async function takeLearnersPlace(
       "Or raise --max-learners on all members, and here"
     );
   }
-  if (place?.name === "") return { kind: "join", memberId: place.id, clusterId, members, token };
-  refuseAddress(peerUrls, others);
-  let former = place;
+  if (own?.name === "") return { kind: "join", memberId: own.id, clusterId, members, token };
+  checkAddress(config, others);
+  assert(own === undefined || (own.isLearner && own.name === name), "an observer removes only its own former learner");
+  let former = own;
   try {
     if (former !== undefined) await api.remove(former.id);
     former = undefined;
@@ -61,15 +71,20 @@ export async function takeLearnersPlace(
   }
 }
 
-/** Throws {@link BootstrapError} if the leader could not reach a learner at `peerUrls`. */
-function refuseAddress(peerUrls: readonly string[], others: readonly Member[]): void {
+/** Whether `member` is a learner that was added for this observer, or that it was before it lost its data. */
+export function isOwnLearner(own: ObserverAddress, { isLearner, name, peerUrls }: Member): boolean {
+  return isLearner && ["", own.name].includes(name) && peerUrls.some((url) => own.advertisePeerUrls.includes(url));
+}
+
+/** Throws {@link BootstrapError} if the leader could not reach this learner. */
+function checkAddress({ advertisePeerUrls: peerUrls, isLoopback }: LearnerConfig, others: readonly Member[]): void {
   const holder = others.find((each) => each.peerUrls.some((url) => peerUrls.includes(url)));
   if (holder !== undefined) {
     throw new BootstrapError(
       `${WHY}, but the member ${holder.name || idText(holder.id)} has ${peerUrls.join()}: ${PEER_FLAGS} of its own`,
     );
   }
-  const isLocal = (urls: readonly string[]): boolean => urls.every((url) => isLoopback(parseUrl(url)));
+  const isLocal = (urls: readonly string[]): boolean => urls.every(isLoopback);
   if (isLocal(peerUrls) && !others.some((each) => isLocal(each.peerUrls))) {
     throw new BootstrapError(
       `${WHY}, which the members cannot reach at ${peerUrls.join()}: ${PEER_FLAGS} with this machine's address`,

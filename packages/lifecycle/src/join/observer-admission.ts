@@ -1,0 +1,77 @@
+/**
+ * The join service's answer to an observer (join-service.ts). It gets a certificate, and nothing changes in the cluster. It shows one of two things:
+ *
+ *   a join token       of either kind, that has not expired, and that no member has used
+ *   its certificate    by this CA, expired or not, with a signature by its key over the hosts that it asks for
+ *
+ * The second is checked here, and not in a TLS handshake, so that it works after the machine was switched off for a year.
+ * Replaying such a request gains nothing: the new certificate is for the observer's key, which only the observer has.
+ */
+import { createPublicKey, type KeyObject } from "node:crypto";
+import { type Clock, type Log, throwIfBroken } from "@quorate/world";
+import type { Validity } from "../pki/renewal.ts";
+import type { ObserverAnswer, ObserverRequest } from "./join-service.ts";
+import { clockProblem, decodeJoinToken, endedText, isGenuine, NOT_GENUINE } from "./join-token.ts";
+
+/** An observer's public key, and the validity of the certificate that it has; null if it has none. */
+export interface Subject {
+  readonly key: KeyObject;
+  readonly previous: Validity | null;
+}
+
+export interface ObserverAdmission {
+  /** The cluster's CA. This member has its key. */
+  readonly authority: {
+    readonly invitationSecret: Buffer;
+    readonly certificatePem: string;
+    /** Returns an observer's certificate, followed by the CA's, as PEM. */
+    certifyObserver(publicKey: KeyObject, hosts: readonly string[], clock: Clock, previous: Validity | null): string;
+  };
+  /** Null unless the CA has issued the certificate to an observer, and its key has signed `hosts`. Throws if it is malformed. */
+  readonly verifyRenewal: (
+    proof: { readonly certificate: string; readonly signature: string },
+    hosts: readonly string[],
+    caPem: string,
+  ) => Subject | null;
+  readonly host: { isRemoved(id: bigint): boolean; members(): readonly { readonly id: bigint }[] };
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const HOSTS_MAX = 100;
+const NOT_AN_OBSERVER = "the certificate is not that of an observer of this cluster, or the key is another";
+
+export function admitObserver(asked: ObserverRequest, admission: ObserverAdmission): ObserverAnswer {
+  const { authority, clock, log } = admission;
+  const { hosts, proof, nowMs } = asked;
+  if (hosts.length > HOSTS_MAX)
+    return { kind: "refused", why: `an observer's certificate has at most ${HOSTS_MAX} names` };
+  try {
+    const subject =
+      "code" in proof
+        ? subjectByToken(proof, nowMs, admission)
+        : (admission.verifyRenewal(proof, hosts, authority.certificatePem) ?? NOT_AN_OBSERVER);
+    if (typeof subject === "string") return { kind: "refused", why: subject };
+    const certificate = authority.certifyObserver(subject.key, hosts, clock, subject.previous);
+    log.info("code" in proof ? "let an observer in" : "renewed an observer's certificate", { hosts });
+    return { kind: "observer", certificate, authority: authority.certificatePem };
+  } catch (error) {
+    throwIfBroken(error);
+    return { kind: "refused", why: `the observer's key or certificate cannot be used: ${(error as Error).message}` };
+  }
+}
+
+/** The key to certify, or why the token is rejected. */
+function subjectByToken(
+  { code, publicKey }: { readonly code: string; readonly publicKey: string },
+  nowMs: number,
+  { authority, host, clock }: ObserverAdmission,
+): Subject | string {
+  if (!isGenuine(code, authority.invitationSecret)) return NOT_GENUINE;
+  const { memberId, untilMs } = decodeJoinToken(code);
+  // People take a used token for worthless, and leave it in unit files and lists of processes.
+  if (host.isRemoved(memberId) || host.members().some(({ id }) => id === memberId))
+    return 'the invitation was used by a member: "quorate cluster invite --observer" makes one for observers';
+  if (clock.wallMs() > untilMs) return endedText(untilMs);
+  return clockProblem(nowMs, clock.wallMs()) ?? { key: createPublicKey(publicKey), previous: null };
+}

@@ -1,0 +1,69 @@
+/**
+ * Decides when a certificate of the cluster's own CA is reissued, and when the new one expires. The machine's clock may be wrong in either
+ * direction, so these rules hold whatever it says (docs/security.md):
+ *
+ *  - every certificate is valid from {@link ALWAYS_MS}, so a clock that is ahead issues none that others reject. The server's
+ *    authority.test.ts checks that;
+ *  - a renewal never moves the expiry to an earlier time, so a clock that is behind replaces no valid certificate by an expired one.
+ */
+
+import { assert } from "@quorate/world";
+
+/** The start of every certificate's validity: the beginning of 1970, so that it does not depend on the issuing machine's clock. */
+export const ALWAYS_MS = 0;
+/** The last second of the year 9999, which in a certificate means that it does not expire (RFC 5280, section 4.1.2.5). */
+export const NEVER_MS = 253_402_300_799_000;
+
+/** The lifetime of a member's or an observer's certificate. */
+export const LIFETIME_MS: number = 365 * 24 * 60 * 60 * 1000;
+
+/** In milliseconds since 1970. */
+export interface Validity {
+  readonly notBeforeMs: number;
+  readonly notAfterMs: number;
+}
+
+export type RenewalReason = "missing" | "new address or name" | "issued by an earlier release" | "half of its lifetime";
+
+/**
+ * Whether an earlier release has issued this certificate, a CA's or a leaf. It starts a day before the time of the issuing machine's clock,
+ * which may have been ahead, and a leaf lacks the authority key identifier, which strict verifiers require.
+ */
+export function isOfEarlierRelease({ notBeforeMs }: Pick<Validity, "notBeforeMs">): boolean {
+  return notBeforeMs !== ALWAYS_MS;
+}
+
+/** Why a member or an observer needs a new certificate; null if it needs none. `current`: the one that it has, if any. */
+export function renewalReason(
+  current: (Validity & { readonly namesAllHosts: boolean }) | null,
+  nowMs: number,
+): RenewalReason | null {
+  if (current === null) return "missing";
+  if (!current.namesAllHosts) return "new address or name";
+  if (isOfEarlierRelease(current)) return "issued by an earlier release";
+  return current.notAfterMs - nowMs > LIFETIME_MS / 2 ? null : "half of its lifetime";
+}
+
+/** When the certificate expires that a member or an observer gets at `nowMs` in place of `previous`. */
+export function nextExpiryMs(previous: Validity | null, nowMs: number): number {
+  const previousMs = Math.min(previous?.notAfterMs ?? ALWAYS_MS, NEVER_MS);
+  const expiryMs = Math.min(Math.max(nowMs + LIFETIME_MS, previousMs), NEVER_MS);
+  assert(!(expiryMs < previousMs), "a renewal does not move the expiry to an earlier time");
+  return expiryMs;
+}
+
+export interface RenewalFacts {
+  /** The validity of the CA certificate; null if this member lacks the CA key. */
+  readonly ca: Validity | null;
+  /** An operator has asked for a new certificate. */
+  readonly isRequested: boolean;
+  /** The {@link renewalReason} of the member's certificate. Is called only if it decides, so that a request replaces a corrupt one. */
+  readonly reason: () => RenewalReason | null;
+}
+
+/** Which certificates a member reissues for itself. A CA certificate keeps its name and key, so nothing that it has signed becomes invalid. */
+export function planRenewal({ ca, isRequested, reason }: RenewalFacts): "none" | "noKey" | "leaf" | "caAndLeaf" {
+  if (ca !== null && isOfEarlierRelease(ca)) return "caAndLeaf";
+  if (!isRequested && reason() === null) return "none";
+  return ca === null ? "noKey" : "leaf";
+}
