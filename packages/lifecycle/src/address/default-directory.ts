@@ -42,6 +42,11 @@ export function chooseDirectory(
   assert(choice.kind !== "sibling" || !choice.sibling.isRunning, "a running member keeps its directory");
   const isMove = choice.kind === "sibling" && choice.sibling.address !== "same";
   assert(!isMove || choice.sibling.isAlone, "only a cluster's only member moves by itself");
+  const isBesideStopped = siblings.some(({ isRunning, address }) => !isRunning && address !== "none");
+  assert(
+    choice.kind !== "default" || admission !== "flags" || !isBesideStopped,
+    "no cluster is founded beside a stopped member",
+  );
   return choice;
 }
 

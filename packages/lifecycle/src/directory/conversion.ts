@@ -16,6 +16,7 @@
  *  - the WAL directory always has a name that ends in ".wal". etcd bootstraps an empty member where it finds none;
  *  - new files that were not committed are never used, since the old program may have run after they were built;
  *  - no old file is deleted. The old files get a fence of their own, so that nothing starts on stale data.
+ * They are about every state that a crash can leave, so conversion.test.ts checks them with a crash before each call to the disk.
  */
 import { posix } from "node:path";
 import { databasesIn } from "@quorate/member";
@@ -112,6 +113,7 @@ export function finishConversion(paths: MemberPaths, files: Files): void {
     disk.syncDirectory(conversion);
   }
   if (disk.exists(incoming)) {
+    assert(isCommitted && disk.exists(fence), "only committed files move in, and only behind the fence");
     if (disk.exists(`${incoming}/wal`)) move(`${incoming}/wal`, walDirectory, "replace", files);
     move(incoming, `${dataDirectory}/member`, "replace", files);
     disk.syncDirectory(conversion);
@@ -135,6 +137,7 @@ function wrongWalDirectory({ dataDirectory, walDirectory }: MemberPaths): Conver
 function moveOut({ dataDirectory, walDirectory }: MemberPaths, aside: string, files: Files): void {
   const { disk } = files;
   const member = `${dataDirectory}/member`;
+  assert(disk.exists(`${walDirectory}/${FENCE_NAME}`), "old files move only behind the fence");
   for (const directory of [aside, `${aside}/wal`, `${aside}/wal/${FENCE_NAME}`]) files.makeDurably(directory);
   for (const name of disk.readDirectory(walDirectory)) {
     if (name !== FENCE_NAME && WAL_FILE.test(name))

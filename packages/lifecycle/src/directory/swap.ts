@@ -13,6 +13,7 @@
  *  - all that is copied to the member's volume is copied before the journal counts, so a full volume leaves the member as it was;
  *  - while the journal exists, `inspect` finds a staged directory, so no half of a member is opened;
  *  - nothing new is moved in before all that is old is durably in aside/.
+ * The steps assert the order. Durability cannot be asserted, so swap.test.ts crashes at every step.
  */
 import { posix } from "node:path";
 import { assert, type Disk } from "@quorate/world";
@@ -89,6 +90,7 @@ export function finishSwap(paths: MemberPaths, files: Files): void {
   const member = `${paths.dataDirectory}/member`;
   const journal = `${member}/${JOURNAL}`;
   const namesIn = (directory: string): string[] => (disk.exists(directory) ? disk.readDirectory(directory) : []);
+  assert(isSwapUnfinished(paths.dataDirectory, disk), "files are swapped only while the journal exists");
   // A process that was killed may have left its last rename unsynced.
   disk.syncDirectory(member);
   const [asideName] = namesIn(`${journal}/old`);
@@ -96,6 +98,10 @@ export function finishSwap(paths: MemberPaths, files: Files): void {
   for (const directory of [asideDirectoryOf(paths.dataDirectory, files), `${journal}/old`]) {
     if (disk.exists(directory)) disk.syncDirectory(directory);
   }
+  assert(
+    asideName === undefined || !disk.exists(`${journal}/old/${asideName}`),
+    "the old files are in aside/ before new ones move in",
+  );
   const incoming = `${journal}/new`;
   if (doesWalStay(paths, files) && disk.exists(`${incoming}/wal`)) {
     files.makeDurably(paths.walDirectory);

@@ -42,6 +42,7 @@ export class RecoveryLock {
     if (holder !== this.#holder && nowMs < this.#expiresMs) {
       return { kind: "held", holder: this.#holder, remainingMs: this.#expiresMs - nowMs };
     }
+    assert(holder === this.#holder || nowMs >= this.#expiresMs, "a lock changes its holder only when it has expired");
     this.#holder = holder;
     this.#expiresMs = nowMs + RECOVERY_LOCK_MS;
     return { kind: "granted" };

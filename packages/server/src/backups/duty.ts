@@ -7,6 +7,7 @@
  *  - only a member whose state a majority has just confirmed makes a backup or removes one;
  *  - only a backup that the ledger records counts as the cluster's latest, or is removed (series.ts);
  *  - whatever has a backup's name was restored, had the member's hash, and was whole when it got that name.
+ * The second is asserted here and the third in series.ts. tests/backups.test.ts checks the first, and attempt.test.ts the last.
  */
 import { rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
@@ -15,7 +16,7 @@ import { type BackupsReport, FAR_BEHIND_ENTRIES, type LastBackup } from "@quorat
 import type { BackupListing, MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
-import { formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/world";
+import { assert, formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/world";
 import type { Backup } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
@@ -79,6 +80,8 @@ export class BackupDuty {
   #answeringIds: readonly string[] = [];
   /** The first look into the place counts as work: the others have to wait for what it finds. */
   #workingSinceMs: number | null = null;
+  /** A linearizable read has succeeded since the work under way began. */
+  #isConfirmed = false;
   #isStarted = false;
   #isAsking = false;
   #listing: Promise<BackupListing> | null = null;
@@ -237,7 +240,9 @@ export class BackupDuty {
     const { store, backend } = member.state;
     const neededBytes = attemptBytes(store.index.memoryBytes(), backend.sizeInUseBytes());
     const isTight = await this.#memory.isTight(neededBytes);
-    if ((isTight && this.#nowMs() < this.#cautiousUntilMs) || !(await isUpToDate(member))) {
+    const isCautious = isTight && this.#nowMs() < this.#cautiousUntilMs;
+    this.#isConfirmed = !isCautious && (await isUpToDate(member));
+    if (!this.#isConfirmed) {
       // That is no failure of backups. The rest lets another member have its turn.
       this.#restsUntilMs = this.#nowMs() + pauseMsAfter(1, config.everyMs);
       return;
@@ -263,6 +268,7 @@ export class BackupDuty {
   }
 
   #attempt(neededBytes: number): Promise<Made> {
+    assert(this.#isConfirmed, "a quorum has confirmed the state of a member that makes or deletes a backup");
     const { config, member, log } = this.#options;
     return this.#withWorker(neededBytes, (ask, signal) =>
       attemptBackup({
@@ -316,6 +322,7 @@ export class BackupDuty {
       log.warn("failed to make a backup", { place: config.place, error: cause });
     } finally {
       this.#workingSinceMs = null;
+      this.#isConfirmed = false;
     }
   }
 

@@ -9,12 +9,14 @@
  *
  * A member that was only moved gets its records back from the other members.
  */
+
 import { randomBytes } from "node:crypto";
 import { readFileSync, realpathSync, statSync } from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import type { BackupSeries } from "@quorate/health";
+import { assert } from "@quorate/world";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import { syncDirectory } from "./folder.ts";
 import { merged, type Policy, recordsIn, seriesToContinue } from "./series.ts";
@@ -77,7 +79,10 @@ export class Ledger {
     listed: readonly Backup[],
     hasHeardAll: boolean,
   ): Promise<Backup> {
-    const id = seriesToContinue(this.#records, listed, hasHeardAll) ?? randomBytes(4).toString("hex");
+    const continued = seriesToContinue(this.#records, listed, hasHeardAll);
+    const isOwn = this.#records.some(({ id, isInherited }) => id === continued && !isInherited);
+    assert(continued === null || isOwn, "an inherited series is not continued");
+    const id = continued ?? randomBytes(4).toString("hex");
     const backup = { ...backupOf(backupName(snapshot), snapshot.sizeBytes)!, series: id };
     const record = { id, lastTimeMs: backup.timeMs, lastRevision: backup.revision, isInherited: false, everyMs, keep };
     this.#records = merged(this.#records, [record]);

@@ -11,6 +11,7 @@
  *  - a writer lists a name's markers after it has written its own, and goes on only if there is no other, so two never share a name;
  *  - a backup with no marker, or with markers of several series, has no series and is never deleted;
  *  - a backup is deleted only if it has the digest in its marker: an earlier release ignores markers, and may have replaced the file.
+ * series.ts asserts the third. The others are about a destination that other writers change, so markers.test.ts checks them.
  */
 import { type Backup, backupOf } from "../config/backup-names.ts";
 import type { Place } from "./place.ts";

@@ -5,6 +5,7 @@
  * So neither a month without backups nor a clock that jumps ahead empties a place.
  */
 
+import { assert } from "@quorate/world";
 import { type Backup, byTime } from "../config/backup-names.ts";
 import type { Keep } from "../config/backups.ts";
 
@@ -39,7 +40,9 @@ export function expiredOf(backups: readonly Backup[], viewpoint: Viewpoint, keep
     const lastByPeriod = new Map(own.map((backup) => [Math.floor(backup.timeMs / periodMs), backup]));
     for (const backup of [...lastByPeriod.values()].slice(-count)) kept.add(backup);
   }
-  return own.filter((backup) => !kept.has(backup));
+  const expired = own.filter((backup) => !kept.has(backup));
+  assert(own.length === 0 || expired.length < own.length, "retention never deletes all backups");
+  return expired;
 }
 
 /**

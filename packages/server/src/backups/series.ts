@@ -13,9 +13,11 @@
  *  - an inherited series is never continued, so a clone's backups have another series than the original's;
  *  - a backup of an inherited series is deleted only if the settings under which it was written let it expire too, and the original has
  *    had two of its intervals to write another backup, and has not.
+ * {@link review} asserts the first and the last, and ledger.ts the second. ledger.test.ts plays them through with clones.
  */
 
 import type { BackupSeries, KeptBackups } from "@quorate/health";
+import { assert } from "@quorate/world";
 import type { Backup } from "../config/backup-names.ts";
 import type { Keep } from "../config/backups.ts";
 import { expiredOf, type Viewpoint } from "./retention.ts";
@@ -74,7 +76,14 @@ export function review(
     // A backup without a series may be from a member of this cluster that runs an earlier release.
     isShared: foreign.some(({ series, timeMs }) => series !== "" && timeMs >= startedMs),
   };
-  return { expired: due.filter((backup) => deletable.has(backup)), kept: kept.length === 0 ? null : summary };
+  const expired = due.filter((backup) => deletable.has(backup));
+  for (const backup of expired) {
+    assert(backup.series !== "" && isRecorded(backup, records), "only a backup that a record covers is deleted");
+    const allows = ({ id, isInherited, everyMs }: BackupSeries): boolean =>
+      id === backup.series && (!isInherited || runningMs >= 2 * everyMs);
+    assert(records.some(allows), "a backup of an inherited series is kept until the original has missed two intervals");
+  }
+  return { expired, kept: kept.length === 0 ? null : summary };
 }
 
 /** Whether another cluster seems to have this record too: it has continued the series, or has written after an inherited one. */
