@@ -140,20 +140,23 @@ export class Machines {
 /** One client, which stays connected through all days. */
 export class Writer {
   readonly store: Store;
+  readonly #prefix: string;
   #acknowledged: string[] = [];
   #longestPauseMs = 0;
   #isStopped = false;
   #isResting = false;
   #writing: Promise<unknown> = Promise.resolve();
 
-  constructor(urls: readonly string[], options: ConnectOptions = {}) {
+  /** `prefix`: of its keys. */
+  constructor(urls: readonly string[], options: ConnectOptions = {}, prefix = "load/") {
+    this.#prefix = prefix;
     this.store = connect(urls.join(), { timeout: "2s", ...options });
     void this.#write();
   }
 
   async #write(): Promise<void> {
     for (let count = 0, lastMs = performance.now(); !this.#isStopped; count++) {
-      const key = `load/${count}`;
+      const key = `${this.#prefix}${count}`;
       if (this.#isResting) lastMs = performance.now();
       else {
         this.#writing = this.store.put(key, "").then(
@@ -168,6 +171,10 @@ export class Writer {
       }
       await sleep(10);
     }
+  }
+
+  get acknowledged(): readonly string[] {
+    return this.#acknowledged;
   }
 
   async untilWritten(count = 20): Promise<void> {
@@ -187,21 +194,27 @@ export class Writer {
   /** Writes go on, and the store has all that were acknowledged. Tells the test's reader the longest pause since the last call. */
   async verify(t: TestContext): Promise<void> {
     await this.untilWritten();
-    const expected = [...this.#acknowledged];
-    const stored = new Set(await until("the store answers", () => this.#stored().catch(() => null)));
-    assert.deepEqual(
-      expected.filter((key) => !stored.has(key)),
-      [],
-    );
+    const count = await this.verifyAt(this.store);
     t.diagnostic(
-      `${expected.length} acknowledged writes are there; the longest pause was ${Math.round(this.#longestPauseMs)} ms`,
+      `${count} acknowledged writes are there; the longest pause was ${Math.round(this.#longestPauseMs)} ms`,
     );
     this.#longestPauseMs = 0;
   }
 
-  async #stored(): Promise<string[]> {
+  /** `store` has all writes that were acknowledged so far. Resolves with their number. */
+  async verifyAt(store: Store): Promise<number> {
+    const expected = [...this.#acknowledged];
+    const stored = new Set(await until("the store answers", () => this.#stored(store).catch(() => null)));
+    assert.deepEqual(
+      expected.filter((key) => !stored.has(key)),
+      [],
+    );
+    return expected.length;
+  }
+
+  async #stored(store: Store = this.store): Promise<string[]> {
     const keys: string[] = [];
-    for await (const { key } of this.store.entries("load/", { keysOnly: true })) keys.push(key);
+    for await (const { key } of store.entries(this.#prefix, { keysOnly: true })) keys.push(key);
     return keys;
   }
 

@@ -37,7 +37,7 @@ const PROGRAMS: Readonly<Record<string, Program>> = {
 
 /** The other pages that list flags. */
 const PAGES: readonly (readonly string[])[] =
-  "up status start stop add remove invite client certificates replace resize rescue restore merge roll"
+  "up status start stop add remove invite client certificates replace resize rescue restore merge rejoin roll"
     .split(" ")
     .map((command) => ["cluster", command, "--help"])
     .concat([["gateway", "start", "--help"]]);

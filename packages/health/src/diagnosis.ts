@@ -26,6 +26,7 @@ import { aboutResources } from "./findings/resources.ts";
 import { aboutRevision } from "./findings/revision.ts";
 import { aboutShape } from "./findings/shape.ts";
 import { aboutSpace } from "./findings/space.ts";
+import { withDisplaced, withSplits } from "./findings/split.ts";
 import { aboutUnmerged } from "./findings/unmerged.ts";
 import { aboutVolumes } from "./findings/volumes.ts";
 import { type ClusterReport, isObserving, leaderOf, nameOf, type ReportedMember } from "./report.ts";
@@ -54,10 +55,10 @@ const RANK = { down: 0, unknown: 1, degraded: 2, note: 3 } as const;
 export function diagnose(given: ClusterReport, nowMs: number, options: DiagnosisOptions = {}): Diagnosis {
   // An observer's network is no trouble of the cluster's. Such members count as those that answer and tell nothing.
   const vouched = vouchedFor(given);
-  const members = given.members.map(
-    (each): ReportedMember => (vouched.includes(each) ? { ...each, kind: "foreign" } : each),
+  const members = withDisplaced(
+    given.members.map((each): ReportedMember => (vouched.includes(each) ? { ...each, kind: "foreign" } : each)),
   );
-  const report = vouched.length === 0 ? given : { ...given, members };
+  const report = members.every((each, i) => each === given.members[i]) ? given : { ...given, members };
   const { earlier = report, others = [] } = options;
   const quorum = quorumOf(members);
   const observing: readonly (string | undefined)[] = members.filter(isObserving).map(({ id }) => id);
@@ -86,7 +87,8 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...aboutVouched(vouched),
     ...aboutObservers(report, nowMs),
   ].map((each) => (observing.includes(each.memberId) ? { ...each, isAboutObserver: true } : each));
-  const findings = [...withDivergence(report, found), ...aboutMargin(members, quorum, found)].sort(
+  const explained = withDivergence(report, withSplits(report, quorum.reachable >= quorum.needed, found));
+  const findings = [...explained, ...aboutMargin(members, quorum, found)].sort(
     (a, b) => RANK[a.severity] - RANK[b.severity],
   );
   const gravest = findings[0]?.severity ?? "note";

@@ -16,6 +16,7 @@ export { aboutItself, conditionText, observersText, shortened } from "./findings
 export { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";
 export { doubtAbout, isQuorumKnownLost } from "./findings/quorum.ts";
 export { ROUNDED_FROM_REVISION } from "./findings/revision.ts";
+export { clusterAt, isLone, splitText, withDisplaced } from "./findings/split.ts";
 export {
   type Fullness,
   fullnessOf,
@@ -51,6 +52,7 @@ export {
   damageIn,
   entriesBehind,
   type FollowerProgress,
+  type ForeignCluster,
   type GreedyClient,
   hasOwnCa,
   isObserving,

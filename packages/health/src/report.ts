@@ -100,8 +100,27 @@ export interface SelfReport {
   readonly observers?: ObserversReport;
   /** Present if old members have called it after a rescue, and hold writes that this cluster lacks. */
   readonly unmerged?: readonly UnmergedWrites[];
+  /** Present if other clusters claim the address of a member of this one. */
+  readonly foreignClusters?: readonly ForeignCluster[];
   /** Present if a rescue has made this cluster. */
   readonly rescuedFrom?: RescuePoint | undefined;
+}
+
+/** Another cluster, as it describes itself. Nothing of this is authenticated. */
+export interface ForeignCluster {
+  /** "" if it does not tell. */
+  readonly clusterId: string;
+  /** The peer URL that both clusters have a member at. */
+  readonly claimedUrl: string;
+  /** True: it has called the reporting member. False: it answers at the address of another member. */
+  readonly isCaller: boolean;
+  /** One of its members. */
+  readonly peerUrl: string;
+  /** etcd and earlier releases do not tell these. */
+  readonly memberCount?: number;
+  readonly hasWrites?: boolean;
+  /** Present if a restore or rescue has made one of the two clusters in place of the other: what that cluster is to this one. */
+  readonly lineage?: "predecessor" | "successor";
 }
 
 /** What a rescue has taken from the cluster that it has replaced. */

@@ -84,6 +84,11 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
     does: "Apply the acknowledged writes that a data directory holds and the cluster lacks.",
     load: async () => (await import("./merge-command.ts")).mergeCommand,
   },
+  rejoin: {
+    operands: " TOKEN|PEER-URLS [flags]",
+    does: "End a split: move the only member of a cluster to the cluster that claims its address.",
+    load: async () => (await import("./rejoin-command.ts")).rejoinCommand,
+  },
   roll: {
     operands: " --run COMMAND [flags]",
     does: "Restart or upgrade all members, one after the other.",

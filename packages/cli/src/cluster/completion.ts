@@ -11,6 +11,7 @@ import { INVITE_OPTIONS } from "./invite-command.ts";
 import { ADD_OPTIONS, REMOVE_OPTIONS, START_OPTIONS, STOP_OPTIONS } from "./member-commands.ts";
 import { MERGE_OPTIONS } from "./merge-command.ts";
 import { RECOVERY_OPTIONS, RESTORE_OPTIONS } from "./recovery-commands.ts";
+import { REJOIN_OPTIONS } from "./rejoin-command.ts";
 import { REPLACE_OPTIONS, RESIZE_OPTIONS } from "./reshape-commands.ts";
 import { ROLL_OPTIONS } from "./roll-command.ts";
 import { STATUS_OPTIONS } from "./status-command.ts";
@@ -32,6 +33,7 @@ export type ClusterCommand =
   | "rescue"
   | "restore"
   | "merge"
+  | "rejoin"
   | "roll";
 
 const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
@@ -49,6 +51,7 @@ const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
   rescue: RECOVERY_OPTIONS,
   restore: RESTORE_OPTIONS,
   merge: MERGE_OPTIONS,
+  rejoin: REJOIN_OPTIONS,
   roll: ROLL_OPTIONS,
 };
 

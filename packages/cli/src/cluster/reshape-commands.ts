@@ -1,6 +1,15 @@
 /** `quorate cluster replace` and `resize`: read what is wished, and say what has to be run on the new machines. reshaping.ts does the rest. */
 import { isIP } from "node:net";
-import { backupFlags, backupSettingsOf, type Change, hasOwnCa, placeOf, planOf } from "@quorate/health";
+import {
+  backupFlags,
+  backupSettingsOf,
+  type Change,
+  clusterAt,
+  hasOwnCa,
+  isLone,
+  placeOf,
+  planOf,
+} from "@quorate/health";
 import { parseUrl } from "@quorate/membership";
 import { invite, isOfAuthority } from "@quorate/server/authority";
 import { ACCESS_OPTIONS, accessOf, authorityFileOf } from "./access.ts";
@@ -133,11 +142,13 @@ function byInvitation(
   const down = members.filter(({ id, kind }) => goes.includes(id) && kind !== "reported");
   const lines = missing.map((peerUrl, i) => {
     const { host, port } = parseUrl(peerUrl);
-    if (isIP(host) === 0)
+    const isSplit = runsLoneCluster(peerUrl, members);
+    if (isIP(host) === 0 && !isSplit)
       throw new UsageError(`${placeOf(peerUrl)} is no member, and a new one is named by its IP address`);
     const ports = port === 2380 ? "" : ` --listen-peer-urls ${peerUrl} --initial-advertise-peer-urls ${peerUrl}`;
     try {
       const code = invite(directoryHere(values), well, Date.now() + waitMs, BigInt(`0x${down[i]?.id ?? 0}`));
+      if (isSplit) return `On ${host}, within ${durationText(waitMs)}:  ${rejoinLine(code, members)}`;
       return `On ${host}, within ${durationText(waitMs)}:  ${ownCommand()} serve --address ${host}${ports} --join ${code}${backupFlagsOf(members)}`;
     } catch (error) {
       throw new Refusal(`new members are invited on the machine of a voter: ${(error as Error).message}`, {
@@ -152,6 +163,10 @@ function byInvitation(
 function byFlags(before: SurveyReport): Arrivals {
   const start = (peerUrl: string, { members }: SurveyReport): void => {
     const { host, port } = parseUrl(peerUrl);
+    if (runsLoneCluster(peerUrl, before.members)) {
+      const voters = members.filter(({ kind, isLearner }) => kind === "reported" && !isLearner);
+      return say(`On ${host}:  ${rejoinLine(voters.flatMap(({ peerUrls }) => peerUrls).join(), before.members)}`);
+    }
     const predecessor = before.members.find(({ name, peerUrls }) => name !== "" && peerUrls.includes(peerUrl));
     const name = predecessor?.name ?? placeOf(peerUrl).replaceAll(":", "-").replace(/[[\]]/g, "");
     const isTls = members.some(({ clientUrls }) => clientUrls.some((url) => url.startsWith("https:")));
@@ -177,6 +192,19 @@ function byFlags(before: SurveyReport): Arrivals {
     );
   };
   return { areInvited: false, start };
+}
+
+/** Whether the machine of the member at `peerUrl` runs a cluster of its own, and so cannot start another member. */
+function runsLoneCluster(peerUrl: string, members: SurveyReport["members"]): boolean {
+  const member = members.find(({ peerUrls }) => peerUrls.includes(peerUrl));
+  const other = member && clusterAt(member, members);
+  return other !== undefined && isLone(other);
+}
+
+function rejoinLine(operand: string, members: SurveyReport["members"]): string {
+  const flags = backupFlagsOf(members);
+  const backups = flags === "" ? "" : `\nThat member keeps its flags. The others make backups with${flags}`;
+  return `${ownCommand()} cluster rejoin ${shellWord(operand)}${backups}`;
 }
 
 /** Without them, a cluster stops making backups once all of its members have been replaced. */

@@ -24,6 +24,7 @@ import {
   FAR_BEHIND_ENTRIES,
   type Finding,
   type SelfReport,
+  withDisplaced,
 } from "@quorate/health";
 import { idText, VERSIONS } from "@quorate/membership";
 import type { Metadata } from "@quorate/rpc";
@@ -102,7 +103,7 @@ async function surveyOnce(options: SurveyOptions): Promise<Survey> {
     const [looks, observers] = await Promise.all([
       Promise.all(
         best.members!.members.map((member) =>
-          look(member, voices, (address) => reach(address, best.endpoint)).then(withReport),
+          look(member, clusterIdOf(best), voices, (address) => reach(address, best.endpoint)).then(withReport),
         ),
       ),
       observersAmong(own, best.members!.members),
@@ -176,8 +177,16 @@ async function observersAmong(
 }
 
 /** Takes the answer of a given endpoint if the member answered there, or else asks at the addresses that it advertises. */
-async function look(member: Member, voices: readonly Voice[], reach: (address: Address) => Endpoint): Promise<Look> {
-  const known = voices.find(({ status }) => status?.header?.memberId === member.ID);
+async function look(
+  member: Member,
+  clusterId: bigint | null,
+  voices: readonly Voice[],
+  reach: (address: Address) => Endpoint,
+): Promise<Look> {
+  // With etcd's flags a member's ID follows from its peer URL, so a member of another cluster at the same address may have it too.
+  const known = voices.find(
+    (voice) => voice.status?.header?.memberId === member.ID && clusterIdOf(voice) === clusterId,
+  );
   if (known !== undefined) return { member, answer: { at: known.endpoint, status: known.status! } };
   if (member.clientURLs.length === 0) return { member, answer: { problem: "it has never started" } };
   const problems: string[] = [];
@@ -191,6 +200,7 @@ async function look(member: Member, voices: readonly Voice[], reach: (address: A
       const status = await statusOf(at);
       const answered = status.header?.memberId ?? 0n;
       if (answered !== member.ID) throw new Error(`${url} is answered by member ${idText(answered)}`);
+      if (status.header?.clusterId !== clusterId) throw new Error(`${url} is answered by a member of another cluster`);
       return { member, answer: { at, status } };
     } catch (error) {
       problems.push((error as Error).message);
@@ -208,7 +218,7 @@ async function reportOf(best: Voice, looks: readonly Look[], secondLookMs: numbe
     clusterId: idText(clusterId),
     askedId: idText(memberId),
     revision: Math.max(0, ...statuses.map(({ header }) => header?.revision ?? 0)),
-    members: looks.map(memberOf).sort(byName),
+    members: withDisplaced(looks.map(memberOf).sort(byName)),
     alarms: alarmsOf(statuses),
   };
   const isLate = ({ member }: Look): boolean => {
@@ -222,7 +232,7 @@ async function reportOf(best: Voice, looks: readonly Look[], secondLookMs: numbe
     const { at, status } = each.answer;
     return { ...each, answer: { at, status: await statusOf(at).catch(() => status) } };
   });
-  return { ...report, later: { ...report, members: (await Promise.all(again)).map(memberOf) } };
+  return { ...report, later: { ...report, members: withDisplaced((await Promise.all(again)).map(memberOf)) } };
 }
 
 function memberOf({ member, answer, own }: Look): SurveyedMember {

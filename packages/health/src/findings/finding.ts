@@ -46,6 +46,7 @@ export type FindingKind =
   | "silent-endpoint"
   | "slow"
   | "slow-disk"
+  | "split"
   | "unmerged-writes"
   | "unreachable"
   | "unsynced"

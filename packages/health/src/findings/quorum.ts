@@ -1,6 +1,7 @@
 /** Findings about who answers and who leads: whether the cluster has a majority, and how much more it survives. */
 import { type ClusterReport, isObserving, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { type Finding, type FindingKind, finding, isReachable, replacement, toldBy } from "./finding.ts";
+import { LONE_CLUSTER_THERE } from "./split.ts";
 
 export interface Quorum {
   readonly voters: number;
@@ -43,6 +44,7 @@ const TIMEOUT = /no answer within|timed out|ETIMEDOUT/;
  */
 function isKnownDown({ kind, problem, clientUrls }: ReportedMember): boolean {
   if (kind !== "silent") return false;
+  if (problem === LONE_CLUSTER_THERE) return true;
   // A member has one problem for each of its URLs.
   return clientUrls.length === 0 || (problem ?? "").split("; ").every((each) => ABSENCE.test(each));
 }

@@ -19,6 +19,8 @@ export type Contents =
   | { readonly kind: "superseded"; readonly text: string }
   | { readonly kind: "removed" }
   | { readonly kind: "rolledBack"; readonly markerPath: string }
+  /** An operator has asked the member to leave its cluster for another (join/cluster-switch.ts). */
+  | { readonly kind: "switchRequested" }
   | { readonly kind: "databaseWithoutWal" }
   /** A crash has interrupted the repair of the database. */
   | { readonly kind: "repairUnfinished" }
@@ -65,6 +67,7 @@ function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): C
   if (disk.exists(markerPath(dataDirectory, "removed"))) return { kind: "removed" };
   const rolledBack = markerPath(dataDirectory, "rolledBack");
   if (disk.exists(rolledBack)) return { kind: "rolledBack", markerPath: rolledBack };
+  if (disk.exists(markerPath(dataDirectory, "switchRequested"))) return { kind: "switchRequested" };
   const memberDirectory = `${dataDirectory}/member`;
   if (Wal.exists({ disk, directory: walDirectory })) {
     return { kind: isMendingUnfinished(disk, memberDirectory) ? "repairUnfinished" : "member" };

@@ -10,6 +10,7 @@
  *                     merged              marker: an operator has merged or dismissed those writes, so the member may rejoin
  *                     diverged-peers      the ids of other members that are diverged, for `cluster status`
  *                     damaged             marker: the database is corrupt; the text says where. The member serves until it is repaired
+ *                     rejoin              marker: an operator asks the member to leave its cluster for another; the text says which
  *                     conversion/         the directory is being converted from or to etcd's format (conversion.ts)
  *                     snap/db             etcd's database
  *                     swap/               journal of a replacement in place, if member/ or member/wal is a mount point or link (swap.ts)
@@ -35,6 +36,7 @@ const MARKER_FILES = {
   merged: "merged",
   divergedPeers: "diverged-peers",
   corrupt: "damaged",
+  switchRequested: "rejoin",
 } as const;
 
 /** A fact about the member that outlasts its process. */

@@ -59,8 +59,14 @@ export type ObserverAnswer =
   | { readonly kind: "refused"; readonly why: string };
 
 export type JoinAnswer =
-  /** PEM; the newcomer's certificate is followed by the authority's. */
-  | { readonly kind: "certificate"; readonly certificate: string; readonly authority: string; readonly version: string }
+  /** PEM; the newcomer's certificate is followed by the authority's. `hasMemberThere`: the newcomer has the address of a member. */
+  | {
+      readonly kind: "certificate";
+      readonly certificate: string;
+      readonly authority: string;
+      readonly version: string;
+      readonly hasMemberThere?: boolean;
+    }
   /** `members`: each as members tell each other of it (membership/src/member-json.ts). */
   | { readonly kind: "place"; readonly clusterId: string; readonly members: readonly string[] }
   | { readonly kind: "vote" }
@@ -199,7 +205,14 @@ export class JoinService {
     const taken = host.members().flatMap(({ peerUrls }) => peerUrls.map((url) => parseUrl(url).host));
     const names = this.#options.names?.filter((name) => !taken.includes(name));
     const certificate = authority.certify(createPublicKey(publicKey), parseUrl(peerUrl).host, clock, names);
-    return { kind: "certificate", certificate, authority: authority.certificatePem, version: host.clusterVersion() };
+    const hasMemberThere = host.members().some(({ peerUrls }) => peerUrls.includes(peerUrl));
+    return {
+      kind: "certificate",
+      certificate,
+      authority: authority.certificatePem,
+      version: host.clusterVersion(),
+      hasMemberThere,
+    };
   }
 
   async #place(peerUrl: string, id: bigint, known: Member | undefined, there: Member | undefined): Promise<JoinAnswer> {

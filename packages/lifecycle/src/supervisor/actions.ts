@@ -35,6 +35,11 @@ export type Action =
   | { readonly kind: "mark"; readonly marker: Marker; readonly text: string }
   /** If the cluster admits a new member at this address: close the member, and quarantine its files. Otherwise change nothing. */
   | { readonly kind: "rejoin"; readonly cause: RejoinCause; readonly error: Error | null }
+  /**
+   * If another cluster admits this member, which is the only one of its own: quarantine its files. Otherwise change nothing. `error`: why
+   * the start with that cluster's join token has failed; null if the directory holds the request, which is deleted in either case.
+   */
+  | { readonly kind: "switchCluster"; readonly error: Error | null }
   /** Tell the other members that this one is diverged, or that its writes are merged. Declined if its cluster no longer has it as a member. */
   | { readonly kind: "announce"; readonly isMerged: boolean }
   /** Let this time pass, and answer probes meanwhile. `why`: a sentence for the log that says what the member waits for. */
@@ -71,7 +76,7 @@ export interface Superseded {
 
 /** Why a running member cannot go on as it is. */
 export type Interruption =
-  /** A staged directory waits in its data directory. */
+  /** A staged directory, or a request to switch clusters, waits in its data directory. */
   | { readonly kind: "staged" }
   /** Its database is corrupt, and another member offers an intact one. */
   | { readonly kind: "repairOffered" }
@@ -89,7 +94,7 @@ export type Interruption =
 /** How an action has ended. */
 export type Outcome =
   | { readonly kind: "done" }
-  /** A `repair`, `rejoin` or `announce` was not possible, and has changed nothing. */
+  /** A `repair`, `rejoin`, `switchCluster` or `announce` was not possible, and has changed nothing. */
   | { readonly kind: "declined" }
   /** A `rejoin` has changed nothing, and will be possible once the other members have a leader. */
   | { readonly kind: "leaderless" }

@@ -218,6 +218,7 @@ property("no sequence of outcomes breaks an invariant, or has a start try a reme
     { kind: "etcd" },
     { kind: "conversionUnfinished" },
     ROLLED_BACK,
+    { kind: "switchRequested" },
     { kind: "superseded", text: "restored" },
   );
   const errors = [errorOf("StorageDamaged"), errorOf("WalCorrupt"), new BootstrapError("no"), new Error("EIO")];
@@ -228,7 +229,8 @@ property("no sequence of outcomes breaks an invariant, or has a start try a reme
   ];
   const outcomesOf = (action: Action | null): Outcome[] => {
     if (action?.kind === "serve") return interruptions.flatMap((each) => [interrupted(each), interrupted(each, false)]);
-    if (action?.kind === "repair" || action?.kind === "rejoin") return [DONE, DECLINED];
+    if (action?.kind === "repair" || action?.kind === "rejoin" || action?.kind === "switchCluster")
+      return [DONE, DECLINED];
     return action?.kind === "open" ? [DONE, DONE, ...errors.map(failed)] : [DONE];
   };
   const admissions = fc.constantFrom<Admission>("flags", "token", "secret");
@@ -247,4 +249,27 @@ property("no sequence of outcomes breaks an invariant, or has a start try a reme
     }
   });
   fc.assert(holds, round.runs(2000));
+});
+
+test("a member switches clusters only while it is closed, and serves on if the other cluster rejects it", () => {
+  for (const [outcome, contents] of [
+    [DONE, EMPTY],
+    [DECLINED, MEMBER],
+  ] as const) {
+    const process = Process.serving();
+    assert.equal(process.on(interrupted({ kind: "staged" }), { kind: "switchRequested" }), "close");
+    assert.equal(process.on(DONE), "switchCluster");
+    assert.equal(process.on(outcome, contents), "open");
+  }
+  const stuck = new Process({ kind: "switchRequested" });
+  assert.deepEqual([stuck.on(DONE), stuck.on(DECLINED)], ["switchCluster", "exit failed"]);
+});
+
+test("a start with another cluster's join token tries to switch once", () => {
+  const foreign = failed(Object.assign(new BootstrapError("another cluster"), { hasForeignToken: true }));
+  const process = new Process(MEMBER, { admission: "token" });
+  assert.deepEqual(
+    [process.on(DONE), process.on(foreign), process.on(DONE), process.on(foreign)],
+    ["open", "switchCluster", "open", "exit failed"],
+  );
 });

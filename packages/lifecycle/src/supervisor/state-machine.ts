@@ -16,6 +16,7 @@
  *     └─ otherwise: exit
  *
  * A member that holds committed entries which its leader lacks is diverged: mark, close, and then announce and wait in turns.
+ * The only member of a cluster switches to another cluster if an operator asks for that, by a marker or by that cluster's join token.
  *
  * Invariants, which {@link next} asserts for each action:
  *  - no file is replaced or deleted while the member is open;
@@ -139,6 +140,7 @@ function afterDone(state: State, directory: Inspection): Step {
     case "announce":
       return afterAnnouncement(state, true, directory);
     case "rejoin":
+    case "switchCluster":
     case "resync":
       return start({ ...state, isOpen: false, remedy: "rejoin", corruption: null }, directory);
     default:
@@ -152,7 +154,11 @@ function afterDeclined(state: State, directory: Inspection): Step {
     return start({ ...state, failedRepairCount: state.failedRepairCount + 1 }, directory);
   }
   if (action?.kind === "announce") return afterAnnouncement(state, false, directory);
-  assert(action?.kind === "rejoin", "only a repair, an announcement and a rejoin may be declined");
+  if (action?.kind === "switchCluster") {
+    if (directory.kind !== "switchRequested" && action.error === null) return start(state, directory);
+    return exit(state, { kind: "failed", error: action.error ?? new Error("cannot delete the request to rejoin") });
+  }
+  assert(action?.kind === "rejoin", "only a repair, an announcement, a switch and a rejoin may be declined");
   if (state.queued.length > 0) return proceed(state, directory);
   const { cause, error } = action;
   if (error !== null) return exit(state, { kind: "cannotRejoin", cause, error });
@@ -215,6 +221,7 @@ function start(state: State, directory: Inspection): Step {
     const text = `${ROLLED_BACK} (only if all members were put back, delete ${directory.markerPath})`;
     return giveUpFiles(state, directory, "damaged", new Error(text));
   }
+  if (directory.kind === "switchRequested") return take(state, { kind: "switchCluster", error: null });
   if (state.corruption !== null) return giveUpFiles(state, directory, "damaged", state.corruption);
   if (directory.kind === "databaseWithoutWal" && directory.isObserver) {
     return giveUpFiles(state, directory, "damaged", new Error("it has a database but no log"));
@@ -281,6 +288,8 @@ function afterFailure(state: State, error: Error, directory: Inspection): Step {
   const wasOpening = state.action?.kind === "open" || state.action?.kind === "finishRepair";
   if (!wasOpening || state.remedy === "rejoin") return exit(state, failed);
   if (error instanceof BootstrapError) {
+    const hasForeignToken = (error as { hasForeignToken?: boolean }).hasForeignToken === true;
+    if (hasForeignToken && directory.kind === "member") return take(state, { kind: "switchCluster", error });
     // The member was removed before it had received any data.
     const wasRemoved = (error as { wasRemoved?: boolean }).wasRemoved === true;
     if (wasRemoved && (directory.kind === "member" || state.admission === "secret")) {

@@ -11,6 +11,7 @@ import type { IncomingMessage } from "node:http";
 import { dirname } from "node:path";
 import type { TLSSocket } from "node:tls";
 import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
+import type { SplitDetector } from "@quorate/lifecycle/identity/split-detector";
 import { hostOf } from "@quorate/lifecycle/join/join-service";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { type Bootstrap, BootstrapError, type LogIdentity, type Member } from "@quorate/member";
@@ -41,6 +42,11 @@ interface DutiesWorld {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
+}
+
+/** The join token is not one of the member's own cluster. */
+class ForeignToken extends BootstrapError {
+  readonly hasForeignToken = true;
 }
 
 export class AuthorityDuties {
@@ -95,7 +101,7 @@ export class AuthorityDuties {
     if (hasBegun) {
       // The same command brings a member back, so an invitation by its own cluster is no mistake.
       if (invitation !== null && !decodeJoinToken(invitation).authority.equals(authority.fingerprint)) {
-        throw new BootstrapError(
+        throw new ForeignToken(
           `the invitation is to another cluster than that of the member in ${dirname(config.directory)}: start it without --join, ` +
             "or give the new member another --data-dir",
         );
@@ -154,7 +160,7 @@ export class AuthorityDuties {
   }
 
   /** Lets newcomers in, once the member serves. Before that it tells those who greet that a cluster exists. */
-  reception(member: Member, client: PeerClient): JoinListener {
+  reception(member: Member, client: PeerClient, splits: SplitDetector): JoinListener {
     const { clock, timers, log } = this.#world;
     return new JoinListener({
       timers,
@@ -165,6 +171,7 @@ export class AuthorityDuties {
       log,
       names: this.#config.names,
       handshakes: this.#handshakes,
+      splits,
       isServing: () => this.#isServing,
     });
   }

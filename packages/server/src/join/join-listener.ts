@@ -5,6 +5,7 @@
 
 import type { TLSSocket } from "node:tls";
 import { statusOfMember } from "@quorate/lifecycle/bootstrap/peer-status";
+import type { SplitDetector } from "@quorate/lifecycle/identity/split-detector";
 import {
   type JoinRequest,
   JoinService,
@@ -19,12 +20,14 @@ import { MemberRequests } from "../http/member-requests.ts";
 import { json } from "../http/responses.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 import { anonymousRouter, type PeerCall } from "../peers/router.ts";
+import { answerSummary } from "../peers/summary-exchange.ts";
 import type { Authority } from "../pki/authority.ts";
 import { observerRequestOf, verifyRenewal } from "./observer-request.ts";
 
 interface JoinListenerOptions extends Omit<JoinServiceOptions, "admitObserver"> {
   readonly authority: Authority;
   readonly timers: Timers;
+  readonly splits: SplitDetector;
   /** Default: handshakes are rejected. */
   readonly handshakes?: Handshakes | null;
 }
@@ -45,6 +48,7 @@ export class JoinListener {
     const raw = anonymousRouter({
       handlers: {
         join: (call) => this.#join(call),
+        summary: (call) => answerSummary(options.splits, call),
         ...(handshakes && { greet: (call) => handshakes.answer(call, (id) => statusOfMember(options, id)) }),
       },
       timers,

@@ -1,5 +1,6 @@
 /** A new member's side of the join service (join-service.ts): it asks for a certificate, a place and a vote. */
 import { createPublicKey } from "node:crypto";
+import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { type Bootstrap, BootstrapError } from "@quorate/member";
 import { decodeMember, mayJoin, VERSIONS } from "@quorate/membership";
@@ -21,12 +22,18 @@ export class Newcomer {
 
   /** Gets this member's certificate. Rejects with {@link BootstrapError}; nothing has changed then. */
   async introduce(authority: Authority): Promise<void> {
+    const answer = await this.certificateFor(authority);
+    authority.accept(answer.certificate, answer.authority, this.#own.code);
+  }
+
+  /** As {@link introduce}, but the caller stores the certificate. */
+  async certificateFor(authority: Authority): Promise<Extract<JoinAnswer, { readonly kind: "certificate" }>> {
     const publicKey = createPublicKey(authority.memberKey()).export({ type: "spki", format: "pem" }) as string;
     const answer = await this.#caller.ask({ ...this.#own, wants: "certificate", publicKey });
     if (!mayJoin(VERSIONS.etcd, [answer.version], false)) {
       throw new BootstrapError(`the cluster's version is ${answer.version}, which this release cannot join`);
     }
-    authority.accept(answer.certificate, answer.authority, this.#own.code);
+    return answer;
   }
 
   /** Becomes a learner of the cluster. The peer port has to be open. Rejects with {@link BootstrapError}. */

@@ -103,6 +103,18 @@ export function isInUse(error: unknown): boolean {
   return error instanceof DirectoryLockError;
 }
 
+/** Whether a process uses the data directory. Rejects with the system's error. */
+export async function isRunningIn(dataDirectory: string): Promise<boolean> {
+  if (!existsSync(`${dataDirectory}/member/lock`)) return false;
+  try {
+    (await DirectoryLock.acquire(`${dataDirectory}/member`)).release();
+    return false;
+  } catch (error) {
+    if (isInUse(error) && (error as Error).cause === undefined) return true;
+    throw error;
+  }
+}
+
 /**
  * `quorate utl defrag`: makes the database of a stopped member as small as its contents.
  *

@@ -19,6 +19,7 @@ import type { LockAnswer } from "@quorate/lifecycle";
 import type { Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, idOf, type LocalIdentity, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
+import { type CallerSummary, type Summary, summaryIn } from "@quorate/lifecycle/identity/split-detector";
 import type { VoterState } from "@quorate/lifecycle/stateful-set/stop-decision";
 import {
   type AskHash,
@@ -219,6 +220,30 @@ export class PeerClient {
     return this.#ask(urls, ask, ({ status, body }) => {
       const news = status === 200 ? supersessionIn(body.toString("utf8")) : null;
       return news === null ? null : ({ kind: "answered", news } as const);
+    });
+  }
+
+  /** Exchanges summaries with the process at `own.claimedUrl`. "unsupported": that is etcd, or an earlier release. */
+  summary(
+    own: CallerSummary,
+    limitMs: number,
+  ): Promise<
+    { readonly kind: "answered"; readonly summary: Summary } | { readonly kind: "unsupported" } | Unreachable
+  > {
+    // By this header a cluster that has replaced the caller's rejects it, and neither reports a split.
+    const headers = { "X-Etcd-Cluster-ID": own.clusterId };
+    const ask: Ask = {
+      method: "POST",
+      path: ROUTES.summary.path,
+      headers,
+      body: Buffer.from(JSON.stringify(own)),
+      limitMs,
+      limitBytes: REPORT_BYTES,
+    };
+    return this.#ask([own.claimedUrl], ask, ({ status, body }) => {
+      if (status === 404) return { kind: "unsupported" } as const;
+      const summary = status === 200 ? summaryIn(textOf(body)) : null;
+      return summary && ({ kind: "answered", summary } as const);
     });
   }
 

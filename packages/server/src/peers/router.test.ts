@@ -56,12 +56,16 @@ test("each route rejects a certificate that is less than its credential, also wi
   }
 });
 
-test("a caller without a certificate reaches the join service, and with the join secret the greeting", async (t) => {
+test("a caller without a certificate reaches the join service and the summary, and with the join secret the greeting", async (t) => {
   for (const knowsSecret of [false, true]) {
     const handlers = handlersFor(ROWS);
     const call = await callerOf(t, anonymousRouter({ handlers, timers, provesJoinSecret: () => knowsSecret }));
     for (const [name, route] of ROWS) {
-      assert.equal(await call(route), name === "join" || (name === "greet" && knowsSecret) ? name : 403, name);
+      assert.equal(
+        await call(route),
+        name === "join" || name === "summary" || (name === "greet" && knowsSecret) ? name : 403,
+        name,
+      );
       assert.equal(await call({ ...route, methods: ["PUT"] }), 403, name);
     }
   }

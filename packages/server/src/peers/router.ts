@@ -44,7 +44,7 @@ export interface PeerPort {
 
 /** The peer port for callers without a certificate. */
 export interface AnonymousPort {
-  readonly handlers: Pick<RouteHandlers, "join" | "greet">;
+  readonly handlers: Pick<RouteHandlers, "join" | "greet" | "summary">;
   readonly timers: Timers;
   readonly provesJoinSecret: (request: IncomingMessage) => boolean;
 }
@@ -83,7 +83,11 @@ export function anonymousRouter({ handlers, timers, provesJoinSecret }: Anonymou
     const handler = name === null ? undefined : (handlers as RouteHandlers)[name];
     if (name !== null && handler !== undefined && headers.origin === undefined && allows(ROUTES[name], method)) {
       const { credential } = ROUTES[name];
-      if (credential === "join token" || (credential === "join secret" && provesJoinSecret(request)))
+      if (
+        credential === "none" ||
+        credential === "join token" ||
+        (credential === "join secret" && provesJoinSecret(request))
+      )
         return handler(call);
     }
     call.respond(text(403, ""));
@@ -107,7 +111,7 @@ function rejectionOf(name: RouteName, { request, response }: PeerCall, port: Pee
 
 function hasCertificate(credential: Credential, request: IncomingMessage, { roleOf }: PeerPort): boolean {
   assert(credential !== "join token" && credential !== "join secret", "joins are served without a certificate");
-  if (credential === "peer certificate") return true;
+  if (credential === "none" || credential === "peer certificate") return true;
   const role = roleOf?.(request) ?? "member";
   return credential === "member certificate" ? role !== "observer" : role === "voter";
 }

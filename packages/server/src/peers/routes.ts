@@ -5,8 +5,9 @@
 import { FORMAT } from "@quorate/mvcc";
 
 /**
- * What a caller has to present. The first two are for callers without a certificate.
+ * What a caller has to present. The first three are for callers without a certificate.
  *
+ *  - none: the route is served to callers with a certificate and without, and what they send changes nothing
  *  - join token: in the body, where the join service judges it (lifecycle/src/join/join-service.ts). An observer may instead sign the
  *    request with the key of its earlier certificate.
  *  - join secret: a proof of --join-secret that is bound to the TLS connection
@@ -14,7 +15,13 @@ import { FORMAT } from "@quorate/mvcc";
  *  - member certificate: the same, but not an observer's from the cluster's own CA
  *  - voter certificate: a member certificate from the cluster's own CA for the host of a current voter
  */
-export type Credential = "join token" | "join secret" | "peer certificate" | "member certificate" | "voter certificate";
+export type Credential =
+  | "none"
+  | "join token"
+  | "join secret"
+  | "peer certificate"
+  | "member certificate"
+  | "voter certificate";
 
 /** What a caller's headers have to match. A cluster ID is no secret: it prevents accidents. */
 export type Match = "cluster ID and version" | "cluster ID" | "cluster ID, if sent" | "nothing";
@@ -34,7 +41,7 @@ export type RouteName =
   | ("message" | "stream" | "probe" | "snapshot" | "filesFormat" | "filesSnapshot")
   | ("version" | "members" | "promote" | "hashKv" | "leaseKeepAlive" | "leaseTimeToLive" | "downgradeEnabled")
   | ("report" | "database" | "checkpoint" | "observe" | "stopState" | "lineage")
-  | ("leave" | "diverged" | "recoveryLock" | "renew" | "caKey" | "join" | "greet");
+  | ("leave" | "diverged" | "recoveryLock" | "renew" | "caKey" | "join" | "greet" | "summary");
 
 /** The format of storage's own files, as members name it to each other. */
 export const FILES_FORMAT: string = FORMAT.replace(" ", "-");
@@ -72,6 +79,7 @@ export const ROUTES: Readonly<Record<RouteName, Route>> = {
   caKey: route("GET", "/members/authority", "voter certificate"),
   join: route("POST", "/join", "join token"),
   greet: route("POST", "/greet", "join secret"),
+  summary: route("POST", "/members/summary", "none"),
 };
 
 const NAMES = Object.keys(ROUTES) as readonly RouteName[];

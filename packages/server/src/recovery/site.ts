@@ -31,7 +31,7 @@ import type { Settings } from "../config/settings.ts";
 import { newDirectoryProblem } from "../config/unexpanded.ts";
 import { type Copy, readCopy } from "../offline/copies.ts";
 import type { Loss, SalvagedCopy, SalvageSources } from "../offline/salvaged-copy.ts";
-import { isInUse } from "../offline/stopped-member.ts";
+import { isRunningIn } from "../offline/stopped-member.ts";
 import { machineWorld } from "../offline/unfinished-member.ts";
 import { makeDurably, refuseForeign } from "../opening/data-directory.ts";
 import { holdDatabase } from "../opening/database-directories.ts";
@@ -56,8 +56,9 @@ import { writePrivateFile } from "../world/private-file.ts";
 import { clientOf } from "./comeback.ts";
 import { handedTo, isRoot, type Owner, ownerFor, ownerProblem } from "./owner.ts";
 
+export { requestSwitch, switchOutcomeIn, withdrawSwitch } from "./cluster-switch.ts";
 export type { Copy, Loss, Roster, SalvagedCopy, Sighting };
-export { readRoster };
+export { isRunningIn, readRoster };
 
 export interface SiteOptions {
   /** Flags of `quorate serve` without their dashes, which say where the data is and, for an empty directory, who its member will be. */
@@ -373,16 +374,4 @@ function holdsMember({ dataDirectory, walDirectory }: MemberPaths): boolean {
 /** Lets a diverged member quarantine its files and rejoin. Throws the system's error. */
 export function markMerged(dataDirectory: string): void {
   writePrivateFile(markerPath(dataDirectory, "merged"), "");
-}
-
-/** Whether a process uses the data directory. Rejects with the system's error. */
-export async function isRunningIn(dataDirectory: string): Promise<boolean> {
-  if (!existsSync(`${dataDirectory}/member/lock`)) return false;
-  try {
-    (await DirectoryLock.acquire(`${dataDirectory}/member`)).release();
-    return false;
-  } catch (error) {
-    if (isInUse(error) && (error as Error).cause === undefined) return true;
-    throw error;
-  }
 }

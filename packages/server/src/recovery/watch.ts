@@ -4,7 +4,8 @@
  * If its database is damaged, it also asks the others whether one of them could give it a whole one (mending.ts).
  */
 
-import { type Interruption, RepairMonitor } from "@quorate/lifecycle";
+import { existsSync } from "node:fs";
+import { type Interruption, markerPath, RepairMonitor } from "@quorate/lifecycle";
 import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/roster";
 import { LineageInquiry } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
@@ -78,6 +79,7 @@ export class RecoveryWatch {
 
   #lookForSuccessor(): void {
     const { member, dataDirectory, log, replaced } = this.#options;
+    if (existsSync(markerPath(dataDirectory, "switchRequested"))) return replaced({ kind: "staged" });
     const kind = stagedIn(dataDirectory);
     if (kind === null) return;
     if (kind !== "rescued" || !hasLiveLeader(member)) return replaced({ kind: "staged" });

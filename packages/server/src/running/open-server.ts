@@ -12,6 +12,7 @@ import type { RequestListener } from "node:http";
 import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { positionText, rescuePointOf } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
+import { disconnectedFrom, ownClusterOf, SplitDetector } from "@quorate/lifecycle/identity/split-detector";
 import {
   type AskHash,
   type Bootstrap,
@@ -45,6 +46,7 @@ import { upstreamLinkOf } from "../peers/observer-lines.ts";
 import { askHashOf, askVersionsOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-hooks.ts";
 import { type PeerPort, peerRouter } from "../peers/router.ts";
+import { answerSummary, exchangeSummary } from "../peers/summary-exchange.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import { noteDamage, recallDamage } from "../recovery/damage-mark.ts";
 import { DivergedPeers } from "../recovery/diverged-peers.ts";
@@ -88,6 +90,7 @@ export interface Opened {
   /** Null unless this is an observer. It has no `duties` then. */
   readonly observing: ObserverDuties | null;
   readonly client: PeerClient;
+  readonly splits: SplitDetector;
 }
 
 /** Hears from the member, which says nothing before it is started. */
@@ -174,7 +177,9 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       (): Membership => member.state.membership,
       log.for("recovery"),
     );
+    const splits = splitDetectorOf(() => member, client, config, { ...world, log: log.for("recovery") });
     const ofProcess = (): ProcessReport => ({
+      ...(splits.foreignClusters.length === 0 ? {} : { foreignClusters: splits.foreignClusters }),
       ...(diverged.ids.length === 0 ? {} : { divergedPeers: diverged.ids }),
       ...processReportOf({ config, tls, clientDoor: doors.client, links: transport?.links ?? [] }),
       ...(unmerged.records.length === 0 ? {} : { unmerged: unmerged.records }),
@@ -259,6 +264,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
           ...(guard && { stopState: (call) => guard.answer(call) }),
           diverged: (call) => diverged.answer(call),
           recoveryLock: answerRecoveryLock,
+          summary: (call) => answerSummary(splits, call),
         },
         fence: (call) => supersededResponse(member, unmerged, call),
         ...(duties && { roleOf: (request) => duties.roleOf(member, request) }),
@@ -297,11 +303,29 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       duties,
       observing,
       client,
+      splits,
     };
   } catch (error) {
     letGo(listeners, locks);
     throw error;
   }
+}
+
+function splitDetectorOf(
+  member: () => Member,
+  client: PeerClient,
+  config: Config,
+  { clock, log }: World,
+): SplitDetector {
+  const electionTimeoutMs = electionMsOf(config);
+  return new SplitDetector({
+    own: () => ownClusterOf(member()),
+    disconnected: () => disconnectedFrom(member()),
+    exchange: (summary) => exchangeSummary(client, summary, electionTimeoutMs),
+    electionTimeoutMs,
+    clock,
+    log,
+  });
 }
 
 /** Null, and nothing loaded, unless --address or --join asks for an authority of the cluster's own. */

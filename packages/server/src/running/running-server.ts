@@ -8,6 +8,7 @@
  * An opened server can be stopped at any time, even while it waits for a quorum.
  */
 import { type Interruption, interruptionOf, type ResyncCause } from "@quorate/lifecycle";
+import { CHECK_EVERY_MS } from "@quorate/lifecycle/identity/split-detector";
 import { checkBeforeServing } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { Intervals } from "@quorate/world";
@@ -139,6 +140,7 @@ export class RunningServer {
     if (config.authority?.gathering) this.#openToNewcomers();
     corruption.start();
     if (isMember) this.#watch.start(this.#intervals);
+    if (isMember) this.#intervals.every(CHECK_EVERY_MS, () => void this.#opened.splits.check());
     observing?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
     const waiting = new StartWait(member, world.timers, log, (text) => this.onWaiting(text));
     await Promise.all([this.#ready, this.#warmUp()]).finally(() => waiting.end());
@@ -157,8 +159,8 @@ export class RunningServer {
   }
 
   #openToNewcomers(): void {
-    const { member, listeners, duties, client } = this.#opened;
-    const reception = duties?.reception(member, client);
+    const { member, listeners, duties, client, splits } = this.#opened;
+    const reception = duties?.reception(member, client, splits);
     if (reception !== undefined) listeners.openToNewcomers((socket) => reception.accept(socket));
   }
 

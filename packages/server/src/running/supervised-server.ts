@@ -116,6 +116,8 @@ export class SupervisedServer implements Host {
         return this.#repair(action);
       case "rejoin":
         return this.#rejoin(action);
+      case "switchCluster":
+        return this.#switchCluster(action);
       case "announce": {
         const { announceDivergence } = await import("../recovery/comeback.ts");
         await this.#wait.begin();
@@ -241,6 +243,16 @@ export class SupervisedServer implements Host {
     if (admitted === null) return DECLINED;
     if (admitted === "leaderless") return { kind: admitted };
     if (error !== null) log.warn("this member gets its data from the others", { error });
+    this.#config = admitted;
+    return DONE;
+  }
+
+  async #switchCluster({ error }: ActionOf<"switchCluster">): Promise<Outcome> {
+    const { switchAsRequested, switchAtStart } = await import("../recovery/cluster-switch.ts");
+    const admitted = await (error === null
+      ? this.#answeringProbes(() => switchAsRequested(this.#config, this.#world))
+      : switchAtStart(this.#config, error, this.#world));
+    if (admitted === null) return DECLINED;
     this.#config = admitted;
     return DONE;
   }

@@ -1,0 +1,58 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { ForeignCluster, ReportedMember } from "../report.ts";
+import { judge, kinds, member, silent } from "../testing/reports.ts";
+import { sentencesOf } from "./finding.ts";
+
+const M3 = "http://m3:2380";
+const LONE: ForeignCluster = {
+  clusterId: "b",
+  claimedUrl: M3,
+  peerUrl: M3,
+  isCaller: false,
+  memberCount: 1,
+  hasWrites: true,
+};
+const REFUSING = silent(3, { kind: "refusing", problem: "unknown authority. Give --cacert" });
+
+function seeing(other: ForeignCluster, third: ReportedMember = REFUSING): ReturnType<typeof judge> {
+  return judge([member(1, { foreignClusters: [other] }), member(2, { foreignClusters: [other] }), third]);
+}
+
+test("a lone cluster at a member's address is one finding, which advises replacing the member and no certificate", () => {
+  for (const third of [REFUSING, silent(3), silent(3, { kind: "foreign" })]) {
+    const diagnosis = seeing(LONE, third);
+    assert.deepEqual([kinds(diagnosis), diagnosis.quorum.reachable], [["split"], 2]);
+    const [finding] = diagnosis.findings;
+    assert.match(finding!.title, /says that it has 1 member and has taken writes; this one has 3 members/);
+    assert.doesNotMatch(sentencesOf(finding!), /cacert/);
+    assert.equal(finding!.clusterCommand, "replace m3");
+  }
+  assert.deepEqual(kinds(seeing(LONE, member(3))), []);
+});
+
+test("nothing advises ending a cluster that has other members, or that a restore has made", () => {
+  assert.equal(seeing({ ...LONE, memberCount: 5 }).findings[0]!.clusterCommand, "replace m3 --with ADDRESS");
+  const [restored] = seeing({ ...LONE, lineage: "successor" }).findings;
+  assert.equal(restored!.clusterCommand, undefined);
+  assert.match(restored!.advice!, /stop the old cluster's members, and keep their data/);
+});
+
+test("a member whose peers all answer as one larger cluster is not advised to rescue", () => {
+  const foreignClusters = [2, 3].map((n) => ({ ...LONE, memberCount: 3, claimedUrl: `http://m${n}:2380` }));
+  const { findings } = judge([member(1, { leader: null, foreignClusters }), silent(2), silent(3)]);
+  assert.deepEqual(
+    findings.flatMap(({ clusterCommand }) => clusterCommand ?? []),
+    [],
+  );
+});
+
+test("a caller's word is a claim, for which nothing is to be run on this side", () => {
+  const caller = { ...LONE, isCaller: true, memberCount: 3, peerUrl: "http://x:2380", claimedUrl: "http://m1:2380" };
+  const { findings, quorum } = judge([member(1, { foreignClusters: [caller] })]);
+  assert.deepEqual([findings.length, findings[0]!.clusterCommand, quorum.reachable], [1, undefined, 1]);
+  assert.match(
+    sentencesOf(findings[0]!),
+    /may be split: a caller .* claims .* run "quorate cluster replace http:\/\/m1:2380" there/,
+  );
+});

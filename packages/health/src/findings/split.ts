@@ -1,0 +1,129 @@
+/**
+ * The findings about a split: two clusters claim one address, as when a machine is reinstalled and starts a cluster of its own while the
+ * other members are down. What the other cluster says is not authenticated, so each finding words it as a claim.
+ */
+import { type ClusterReport, type ForeignCluster, nameOf, type ReportedMember } from "../report.ts";
+import { asWord, type Finding, finding, replacement } from "./finding.ts";
+
+/** The problem of a member whose machine has started over. It shows that the member does not run. */
+export const LONE_CLUSTER_THERE = "a new cluster of one member answers at its address";
+const OTHER_CLUSTER_THERE = "another cluster answers at its address";
+
+/** The cluster that other members find at the address of `member`; undefined if they find none, or the member itself has reported. */
+export function clusterAt(member: ReportedMember, members: readonly ReportedMember[]): ForeignCluster | undefined {
+  if (member.kind === "reported") return undefined;
+  return foreignClustersIn(members).find((each) => !each.isCaller && member.peerUrls.includes(each.claimedUrl));
+}
+
+/** Whether `cluster rejoin` on its machine can end that cluster. A restored cluster is meant to go on. */
+export function isLone({ memberCount, lineage }: ForeignCluster): boolean {
+  return memberCount === 1 && lineage === undefined;
+}
+
+/** `members`, of which those at whose address another cluster answers count as silent: no credentials would help to ask them. */
+export function withDisplaced<Member extends ReportedMember>(members: readonly Member[]): readonly Member[] {
+  if (foreignClustersIn(members).length === 0) return members;
+  return members.map((member) => {
+    const other = clusterAt(member, members);
+    if (other === undefined) return member;
+    return { ...member, kind: "silent", problem: isLone(other) ? LONE_CLUSTER_THERE : OTHER_CLUSTER_THERE };
+  });
+}
+
+/** Adds the findings about splits to `found`. They take the place of those that call a displaced member unreachable. */
+export function withSplits(report: ClusterReport, hasQuorum: boolean, found: readonly Finding[]): readonly Finding[] {
+  const { members } = report;
+  const all = foreignClustersIn(members);
+  const displaced = members.flatMap((member) => {
+    const other = clusterAt(member, members);
+    return other === undefined ? [] : aboutDisplaced(member, other, report, hasQuorum);
+  });
+  // One finding for each cluster that calls, unless it also answers at a member's address.
+  const callers = all.filter((each) => {
+    const same = all.filter(({ clusterId }) => clusterId === each.clusterId);
+    return same[0] === each && same.every(({ isCaller }) => isCaller);
+  });
+  const isExplained = ({ kind, memberId }: Finding): boolean =>
+    kind === "unreachable" && displaced.some((each) => each.memberId === memberId);
+  return [
+    ...displaced,
+    ...callers.map((each) => aboutCaller(each, report)),
+    ...found.filter((each) => !isExplained(each)),
+  ];
+}
+
+/** One sentence that names a split. `own`: the number of this cluster's members, and its revision. */
+export function splitText(
+  other: ForeignCluster,
+  own: { readonly memberCount: number; readonly revision: number },
+): string {
+  const size =
+    other.memberCount === undefined ? "does not tell its size" : `says that it has ${membersText(other.memberCount)}`;
+  const writes = other.hasWrites === undefined ? "" : ` and has taken ${other.hasWrites ? "writes" : "no writes"}`;
+  const ownWrites = own.revision > 1 ? `has taken writes up to revision ${own.revision}` : "has taken no writes";
+  const claim = other.isCaller
+    ? `a caller that gives its address as ${other.peerUrl} claims ${other.claimedUrl} for a member of another cluster`
+    : `another cluster answers at ${other.claimedUrl}, the address of a member of this one`;
+  return `The cluster ${other.isCaller ? "may be" : "is"} split: ${claim}. That cluster ${size}${writes}; this one has ${membersText(own.memberCount)} and ${ownWrites}.`;
+}
+
+function aboutDisplaced(
+  member: ReportedMember,
+  other: ForeignCluster,
+  report: ClusterReport,
+  hasQuorum: boolean,
+): Finding {
+  const name = nameOf(member);
+  const about = (advice: string, clusterCommand?: string): Finding =>
+    finding("degraded", "split", titleOf(other, report), {
+      advice,
+      memberId: member.id,
+      ...(clusterCommand !== undefined && hasQuorum ? { clusterCommand } : {}),
+    });
+  if (other.lineage === "successor") {
+    return about(
+      `It also says that a restore or rescue has made it in place of this cluster. If that is true, ${RETIRE}`,
+    );
+  }
+  const when = hasQuorum ? "This command" : 'Once this cluster has a quorum, "quorate cluster replace"';
+  if (isLone(other)) {
+    return about(
+      `That happens when the machine of ${name} is reinstalled and started while the other members are down. Clients that reach it use ` +
+        `other data. ${when} prints the command that ends the split there, and keeps that data in quarantine.`,
+      replacement(member, report),
+    );
+  }
+  return about(
+    `Check on the machine of ${name} which cluster it should belong to, and remove it from the other one. ${when} moves ${name} to another machine.`,
+    `${replacement(member, report)} --with ADDRESS`,
+  );
+}
+
+function aboutCaller(other: ForeignCluster, report: ClusterReport): Finding {
+  const replace = `quorate cluster replace ${asWord(other.claimedUrl, "MEMBER")}`;
+  const there = `"quorate cluster status" on the machine of ${other.peerUrl} shows whether the claim is true.`;
+  const remedy =
+    other.lineage === "predecessor"
+      ? `This cluster has replaced that one by a restore or rescue, and cannot fence it: ${RETIRE}`
+      : report.members.length === 1
+        ? `If this machine was reinstalled and belongs to that cluster, run "${replace}" there. It prints the command that ends the split ` +
+          "here, and keeps this cluster's data in quarantine."
+        : `If this machine belongs to this cluster, run "${replace} --with ADDRESS" there.`;
+  return finding("degraded", "split", titleOf(other, report), { advice: `${there} ${remedy}` });
+}
+
+const RETIRE =
+  "stop the old cluster's members, and keep their data directories, which may have writes that the new one lacks. Their machines can join " +
+  "the new cluster with another --data-dir.";
+
+function titleOf(other: ForeignCluster, { members, revision }: ClusterReport): string {
+  return splitText(other, { memberCount: members.length, revision });
+}
+
+function foreignClustersIn(members: readonly ReportedMember[]): ForeignCluster[] {
+  return members.flatMap(({ report }) => report?.foreignClusters ?? []);
+}
+
+function membersText(count: number): string {
+  return count === 1 ? "1 member" : `${count} members`;
+}

@@ -1,0 +1,121 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Member } from "@quorate/membership";
+import { silentLog } from "@quorate/world";
+import { property } from "@quorate/world/testing";
+import {
+  CALLERS_MAX,
+  type CallerSummary,
+  callerSummaryIn,
+  type OwnCluster,
+  SplitDetector,
+  type Summary,
+} from "./split-detector.ts";
+
+const memberOf = (n: number, hasRun = true): Member => ({
+  id: BigInt(n),
+  name: `m${n}`,
+  peerUrls: [`https://m${n}:2380`],
+  clientUrls: hasRun ? [`https://m${n}:2379`] : [],
+  isLearner: false,
+});
+const THREE: OwnCluster = {
+  clusterId: 0xan,
+  memberId: 2n,
+  members: [1, 2, 3].map((n) => memberOf(n)),
+  revision: 9,
+  lineage: null,
+};
+const LONE: OwnCluster = { clusterId: 0xbn, memberId: 1n, members: [memberOf(1)], revision: 1, lineage: null };
+const CALLER: CallerSummary = {
+  clusterId: "a",
+  memberCount: 3,
+  hasWrites: true,
+  peerUrl: "https://m2:2380",
+  claimedUrl: "https://m1:2380",
+};
+
+/** A member with a detector. `there` answers at the addresses of its disconnected peers. */
+class Side {
+  readonly detector: SplitDetector;
+  readonly warnings: string[] = [];
+  disconnected: readonly Member[] = [];
+  there: (summary: CallerSummary) => Summary | null = () => null;
+  nowMs = 0;
+
+  constructor(own: OwnCluster) {
+    this.detector = new SplitDetector({
+      own: () => own,
+      disconnected: () => this.disconnected,
+      exchange: async (summary) => this.there(summary),
+      electionTimeoutMs: 1000,
+      clock: { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs },
+      log: Object.assign(Object.create(silentLog), { warn: (text: string) => this.warnings.push(text) }),
+    });
+  }
+}
+
+function meeting(own: OwnCluster, other: OwnCluster): [Side, Side] {
+  const [caller, called] = [new Side(own), new Side(other)];
+  caller.disconnected = [own.members[0]!];
+  caller.there = (summary) => called.detector.answer(summary);
+  return [caller, called];
+}
+
+test("one exchange tells both sides of the split, and both forget it when it has ended", async () => {
+  const [many, lone] = meeting(THREE, LONE);
+  await many.detector.check();
+  const place = { peerUrl: "https://m1:2380", claimedUrl: "https://m1:2380" };
+  assert.deepEqual(many.detector.foreignClusters, [
+    { clusterId: "b", memberCount: 1, hasWrites: false, ...place, isCaller: false },
+  ]);
+  assert.deepEqual(lone.detector.foreignClusters, [{ ...CALLER, isCaller: true }]);
+  await many.detector.check();
+  assert.deepEqual([many.warnings.length, lone.warnings.length], [1, 1]);
+  many.there = () => null;
+  await many.detector.check();
+  lone.nowMs += 10_000;
+  assert.deepEqual([many.detector.foreignClusters, lone.detector.foreignClusters], [[], []]);
+});
+
+test("a disconnected member of the same cluster is no split", async () => {
+  const sides = meeting(THREE, { ...THREE, memberId: 1n });
+  await sides[0].detector.check();
+  assert.deepEqual(
+    sides.flatMap(({ detector }) => detector.foreignClusters),
+    [],
+  );
+});
+
+test("both sides learn that a restore has made one of them, which does not ask where it awaits old members", async () => {
+  const lineage = { replaces: ["a"], successors: { "2": "5" } };
+  const [old, restored] = meeting(THREE, { ...LONE, lineage });
+  await old.detector.check();
+  assert.deepEqual(
+    [old, restored].map(({ detector }) => detector.foreignClusters[0]?.lineage),
+    ["successor", "predecessor"],
+  );
+  restored.disconnected = [memberOf(5, false)];
+  restored.there = () => assert.fail("it has asked");
+  await restored.detector.check();
+});
+
+test("a flood of callers fills neither the memory nor the log", () => {
+  const { detector, warnings } = new Side(LONE);
+  for (let i = 100; i < 1000; i++) detector.answer({ ...CALLER, clusterId: i.toString(16) });
+  assert.deepEqual([detector.foreignClusters.length, warnings.length], [CALLERS_MAX, 1]);
+});
+
+property(
+  "a caller's summary is read as it was sent, and a changed one brings no text for a shell or a terminal",
+  (round) => {
+    const text = JSON.stringify(CALLER);
+    assert.deepEqual(callerSummaryIn(text), { ...CALLER, isSuccessor: false });
+    for (const bad of ["", "null", "[]", JSON.stringify({ ...CALLER, claimedUrl: "https://m1:2380; rm x" })])
+      assert.equal(callerSummaryIn(bad), null);
+    for (const chance of round.cases(500)) {
+      const read = callerSummaryIn(chance.mutatedText(text));
+      assert.match(Object.values(read ?? {}).join(""), /^[\w.:/[\]-]*$/);
+    }
+  },
+);

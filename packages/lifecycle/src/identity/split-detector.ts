@@ -1,0 +1,186 @@
+/**
+ * Detects a split: two clusters that claim one address, as after a machine was reinstalled and has started a cluster of its own. Raft's
+ * requests cannot show that if the two have different CAs, because no handshake succeeds. So a member sends a summary of its cluster to
+ * each peer that it has no connection to, if need be without certificates, and gets a summary in return.
+ *
+ *   member ── POST /members/summary ──▶ the process at a peer's address        both record the other if the cluster IDs differ
+ *
+ * Invariants:
+ *  - summaries are not authenticated, so they only lead to findings and log lines. This file has no means to stop or change a member;
+ *  - a summary holds no key, no name and no revision;
+ *  - the records are limited in number and size, and expire when the other cluster falls silent.
+ */
+import { type ForeignCluster, splitText } from "@quorate/health";
+import type { MemberView } from "@quorate/member";
+import { idText, type Member } from "@quorate/membership";
+import { assert, type Clock, type Log } from "@quorate/world";
+import { type Lineage, lineageOf } from "../disaster-recovery/lineage.ts";
+
+/** What one cluster tells another about itself. etcd and earlier releases tell less, or nothing. */
+export interface Summary {
+  /** Hexadecimal; "" if it is only known to be another cluster. */
+  readonly clusterId: string;
+  readonly memberCount?: number;
+  readonly hasWrites?: boolean;
+  /** A restore or rescue has made the answering cluster in place of the caller's. */
+  readonly isSuccessor?: boolean;
+}
+
+export interface CallerSummary extends Summary {
+  /** The caller's own peer URL. */
+  readonly peerUrl: string;
+  /** The peer URL that it has called. */
+  readonly claimedUrl: string;
+}
+
+/** The member's own cluster, at this moment. */
+export interface OwnCluster {
+  readonly clusterId: bigint;
+  readonly memberId: bigint;
+  readonly members: readonly Member[];
+  readonly revision: number;
+  readonly lineage: Pick<Lineage, "replaces" | "successors"> | null;
+}
+
+export interface SplitDetectorOptions {
+  /** Null while the member stops, when its database may be closed. */
+  readonly own: () => OwnCluster | null;
+  /** The peers that have no connection to this member. */
+  readonly disconnected: () => readonly Member[];
+  /** Sends the summary to its `claimedUrl`. Resolves with null if no cluster answers there. Never rejects. */
+  readonly exchange: (summary: CallerSummary) => Promise<Summary | null>;
+  readonly electionTimeoutMs: number;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+export const CALLERS_MAX = 8;
+/** How often {@link SplitDetector.check} should be called. */
+export const CHECK_EVERY_MS = 1000;
+/** A caller's record lasts for this many of its checks, each of which may take an election timeout. */
+const CHECKS_REMEMBERED = 5;
+const LOG_EVERY_MS = 60_000;
+const MEMBER_COUNT_MAX = 10_000;
+
+export class SplitDetector {
+  readonly #options: SplitDetectorOptions;
+  /** By the peer URL at which they answer. */
+  readonly #answering = new Map<string, ForeignCluster>();
+  /** By cluster ID, the last caller last. */
+  readonly #callers = new Map<string, { readonly other: ForeignCluster; readonly atMs: number }>();
+  readonly #asking = new Set<string>();
+  #loggedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: SplitDetectorOptions) {
+    this.#options = options;
+  }
+
+  /** For the member's report. */
+  get foreignClusters(): ForeignCluster[] {
+    const { clock, electionTimeoutMs } = this.#options;
+    const sinceMs = clock.monotonicMs() - CHECKS_REMEMBERED * (CHECK_EVERY_MS + electionTimeoutMs);
+    const callers = [...this.#callers.values()].filter(({ atMs }) => atMs > sinceMs);
+    return [...this.#answering.values(), ...callers.map(({ other }) => other)];
+  }
+
+  /** Asks at the addresses of all disconnected peers. Resolves when these questions have ended. */
+  async check(): Promise<void> {
+    const peers = this.#options.disconnected();
+    if (peers.length === 0) return this.#answering.clear();
+    const own = this.#options.own();
+    if (own === null) return;
+    // After a rescue or a restore, old members run at these addresses until they are fenced.
+    const awaited = Object.values(own.lineage?.successors ?? {});
+    const urls = peers
+      .filter(({ id, clientUrls }) => clientUrls.length > 0 || !awaited.includes(idText(id)))
+      .flatMap(({ peerUrls }) => peerUrls);
+    for (const url of this.#answering.keys()) if (!urls.includes(url)) this.#answering.delete(url);
+    await Promise.all(urls.filter((url) => !this.#asking.has(url)).map((url) => this.#ask(url, own)));
+  }
+
+  /** Records a caller of another cluster, and returns the answer to it; null while the member stops. */
+  answer(caller: CallerSummary): Summary | null {
+    const own = this.#options.own();
+    if (own === null) return null;
+    const isSuccessor = own.lineage?.replaces.includes(caller.clusterId) === true;
+    if (caller.clusterId !== idText(own.clusterId)) {
+      const { isSuccessor: _, ...told } = caller;
+      const other: ForeignCluster = { ...told, isCaller: true, ...(isSuccessor ? { lineage: "predecessor" } : {}) };
+      this.#callers.delete(caller.clusterId);
+      if (this.#callers.size === CALLERS_MAX) this.#callers.delete(this.#callers.keys().next().value!);
+      this.#callers.set(caller.clusterId, { other, atMs: this.#options.clock.monotonicMs() });
+      assert(this.#callers.size <= CALLERS_MAX, "callers cannot fill the memory");
+      this.#log(other, own);
+    }
+    return { ...summaryOf(own), isSuccessor };
+  }
+
+  async #ask(claimedUrl: string, own: OwnCluster): Promise<void> {
+    const peerUrl = own.members.find(({ id }) => id === own.memberId)?.peerUrls[0];
+    if (peerUrl === undefined) return;
+    this.#asking.add(claimedUrl);
+    const answer = await this.#options.exchange({ ...summaryOf(own), peerUrl, claimedUrl });
+    this.#asking.delete(claimedUrl);
+    if (answer === null || answer.clusterId === idText(own.clusterId)) return void this.#answering.delete(claimedUrl);
+    const { isSuccessor, ...told } = answer;
+    const place = { peerUrl: claimedUrl, claimedUrl, isCaller: false };
+    const other: ForeignCluster = { ...told, ...place, ...(isSuccessor === true ? { lineage: "successor" } : {}) };
+    this.#answering.set(claimedUrl, other);
+    this.#log(other, own);
+  }
+
+  /** A member without a quorum logs no findings, so the split gets a line of its own. */
+  #log(other: ForeignCluster, { members, revision }: OwnCluster): void {
+    const { clock, log } = this.#options;
+    if (clock.monotonicMs() - this.#loggedMs < LOG_EVERY_MS) return;
+    this.#loggedMs = clock.monotonicMs();
+    log.warn('two clusters claim one address; "quorate cluster status" tells how to end the split', {
+      finding: splitText(other, { memberCount: members.length, revision }),
+      "remote-peer-cluster-id": other.clusterId,
+    });
+  }
+}
+
+export function ownClusterOf({ id, state, isStopping }: MemberView): OwnCluster | null {
+  if (isStopping) return null;
+  const { membership, store } = state;
+  const ids = { clusterId: membership.clusterId, memberId: id };
+  return { ...ids, members: membership.members(), revision: store.revision, lineage: lineageOf(state) };
+}
+
+export function disconnectedFrom({ id, state, network }: MemberView): Member[] {
+  return state.membership.members().filter((each) => each.id !== id && network.activeSinceMs(each.id) === null);
+}
+
+function summaryOf({ clusterId, members, revision }: OwnCluster): Summary {
+  return { clusterId: idText(clusterId), memberCount: members.length, hasWrites: revision > 1 };
+}
+
+/** Null unless `text` is a {@link Summary} in JSON. Unknown fields are dropped. */
+export function summaryIn(text: string): Summary | null {
+  const { clusterId, memberCount, hasWrites, isSuccessor } = fieldsIn(text);
+  if (typeof clusterId !== "string" || !/^[0-9a-f]{1,16}$/.test(clusterId) || typeof hasWrites !== "boolean")
+    return null;
+  if (typeof memberCount !== "number" || !Number.isInteger(memberCount)) return null;
+  if (memberCount < 1 || memberCount > MEMBER_COUNT_MAX) return null;
+  return { clusterId, memberCount, hasWrites, isSuccessor: isSuccessor === true };
+}
+
+/** The same for a {@link CallerSummary}. Its URLs appear in advice, so they may have no blank, quote or control character. */
+export function callerSummaryIn(text: string): CallerSummary | null {
+  const summary = summaryIn(text);
+  const { peerUrl, claimedUrl } = fieldsIn(text);
+  return summary !== null && isPlainUrl(peerUrl) && isPlainUrl(claimedUrl) ? { ...summary, peerUrl, claimedUrl } : null;
+}
+
+function isPlainUrl(value: unknown): value is string {
+  return typeof value === "string" && /^(https?|unixs?):\/\/[\w.:/[\]-]{1,260}$/.test(value);
+}
+
+function fieldsIn(text: string): Readonly<Record<string, unknown>> {
+  try {
+    return { ...JSON.parse(text) };
+  } catch {
+    return {};
+  }
+}

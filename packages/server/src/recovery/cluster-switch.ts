@@ -1,0 +1,213 @@
+/**
+ * Carries out the end of a split (lifecycle/src/join/cluster-switch.ts) in the member's process, and passes the request and its outcome
+ * between that process and `quorate cluster rejoin`:
+ *
+ *   <data-dir>/member/rejoin     the request. The member deletes it before it begins, so a request is tried once
+ *   <data-dir>/rejoin.json       the outcome
+ *
+ * The files are quarantined before the CA is replaced. After a crash between the two, a start finds that the machine has been a member
+ * and has no data, and asks for a join token.
+ */
+import { chownSync, cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { markerPath } from "@quorate/lifecycle";
+import type { Roster } from "@quorate/lifecycle/directory/roster";
+import {
+  awaitedIdentity,
+  heldText,
+  type SwitchRequest,
+  switchProblem,
+  switchRequestIn,
+} from "@quorate/lifecycle/join/cluster-switch";
+import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import { BootstrapError, type World } from "@quorate/member";
+import { shellWord, silentLog, throwIfBroken } from "@quorate/world";
+import { type Config, electionMsOf } from "../config/config.ts";
+import { Newcomer } from "../join/newcomer.ts";
+import { readCopy } from "../offline/copies.ts";
+import { isRunningIn } from "../offline/stopped-member.ts";
+import {
+  adoptStaged,
+  asideDirectoryOf,
+  buildFollower,
+  layoutProblem,
+  setAside,
+  stage,
+} from "../opening/directories.ts";
+import { readRoster } from "../opening/roster.ts";
+import { Authority } from "../pki/authority.ts";
+import { writePrivateFile } from "../world/private-file.ts";
+import { clientOf } from "./comeback.ts";
+import { isRoot, ownerFor } from "./owner.ts";
+
+export interface SwitchOutcome {
+  /** False: nothing has changed. */
+  readonly isDone: boolean;
+  /** For people: where the data is and how to get it, or why nothing has changed. */
+  readonly text: string;
+}
+
+/** The other cluster has admitted the member. Calling this quarantines its files, and resolves with the configuration to open it with. */
+type Leave = () => Promise<Config>;
+
+const ANSWER_MS_MIN = 2000;
+
+/** Leaves a request for the member of the directory, which takes it at once or at its next start. Throws the system's error. */
+export function requestSwitch(dataDirectory: string, text: string): void {
+  const path = markerPath(dataDirectory, "switchRequested");
+  for (const each of [outcomePath(dataDirectory), `${path}.new`]) rmSync(each, { force: true });
+  writeFileSync(`${path}.new`, text, { mode: 0o600, flag: "wx", flush: true });
+  const { uid, gid } = ownerFor(dataDirectory);
+  if (isRoot()) chownSync(`${path}.new`, uid, gid);
+  renameSync(`${path}.new`, path);
+}
+
+/** False if the member has taken the request already. */
+export function withdrawSwitch(dataDirectory: string): boolean {
+  try {
+    rmSync(markerPath(dataDirectory, "switchRequested"));
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return false;
+    throw error;
+  }
+}
+
+/** The outcome of the last request; null while there is none. */
+export function switchOutcomeIn(dataDirectory: string): SwitchOutcome | null {
+  const path = outcomePath(dataDirectory);
+  return existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as SwitchOutcome) : null;
+}
+
+/**
+ * Carries out the request in the directory. The member is closed. Resolves with the configuration to open it with, or with null if nothing
+ * has changed. Rejects with the system's error.
+ */
+export async function switchAsRequested(config: Config, world: World): Promise<Config | null> {
+  const { dataDirectory } = config;
+  const path = markerPath(dataDirectory, "switchRequested");
+  const tell = (outcome: SwitchOutcome): void => writePrivateFile(outcomePath(dataDirectory), JSON.stringify(outcome));
+  let leave: Leave;
+  try {
+    const text = readFileSync(path, "utf8");
+    rmSync(path);
+    world.disk.syncDirectory(`${dataDirectory}/member`);
+    leave = await admission(config, switchRequestIn(text), true, world);
+  } catch (error) {
+    throwIfBroken(error);
+    world.log.warn("this member stays in its cluster", { error });
+    tell({ isDone: false, text: (error as Error).message });
+    return null;
+  }
+  const { admitted, text } = await leaveCluster(config, leave, world);
+  tell({ isDone: true, text });
+  return admitted;
+}
+
+/** The same for a start whose --join has another cluster's token, which has failed with `failure`. Rejects with BootstrapError instead of null. */
+export async function switchAtStart(config: Config, failure: Error, world: World): Promise<Config> {
+  const leave = await admission(config, { token: config.authority!.invitation! }, false, world).catch(
+    (error: Error) => {
+      if (!(error instanceof BootstrapError)) throw error;
+      const text = `${failure.message}. This member does not move to that cluster, because ${error.message}`;
+      throw new BootstrapError(text, { cause: error });
+    },
+  );
+  return (await leaveCluster(config, leave, world)).admitted;
+}
+
+/** Changes nothing. `isExplicit`: the operator has asked to leave the cluster. Rejects with BootstrapError, whose message is a clause. */
+async function admission(config: Config, request: SwitchRequest, isExplicit: boolean, world: World): Promise<Leave> {
+  const roster = readRoster(config.dataDirectory);
+  const problem = switchProblem(roster, request, config.authority !== null) ?? layoutProblem(config, world);
+  if (problem !== null) throw new BootstrapError(problem);
+  if (await isRunningIn(config.dataDirectory)) {
+    throw new BootstrapError('it runs in another process: "quorate cluster rejoin TOKEN" moves a running member');
+  }
+  return "token" in request
+    ? admissionByToken(config, request.token, isExplicit, world)
+    : admissionByFlags(config, request.peerUrls, roster!, world);
+}
+
+async function admissionByToken(config: Config, token: string, isExplicit: boolean, world: World): Promise<Leave> {
+  const authority = new Authority(config.authority!.directory);
+  if (decodeJoinToken(token).authority.equals(authority.fingerprint)) {
+    throw new BootstrapError("the join token is one of its own cluster");
+  }
+  const answer = await new Newcomer(token, config.advertisePeerUrls[0]!, world).certificateFor(authority);
+  // Otherwise this may be an unrelated cluster, in whose directory the command was typed by mistake.
+  if (!isExplicit && answer.hasMemberThere !== true) {
+    throw new BootstrapError('that has no member at this address: "quorate cluster rejoin TOKEN" moves it anyway');
+  }
+  return async () => {
+    // Client files of the cluster that ends are valid only with its CA.
+    cpSync(authority.directory, `${config.dataDirectory}/member/authority`, { recursive: true });
+    await setAside(config, "split", world);
+    authority.accept(answer.certificate, answer.authority, codeIn(token));
+    return { ...config, authority: { ...config.authority!, invitation: token } };
+  };
+}
+
+async function admissionByFlags(
+  config: Config,
+  peerUrls: readonly string[],
+  own: Roster,
+  world: World,
+): Promise<Leave> {
+  const client = clientOf(config, world);
+  const limitMs = Math.max(ANSWER_MS_MIN, electionMsOf(config));
+  const lists = await Promise.all(peerUrls.map((url) => client.members([url], limitMs)));
+  const answered = lists.flatMap((list) => (list.kind === "answered" ? list : []));
+  if (answered.length === 0) {
+    throw new BootstrapError(lists.flatMap((list) => (list.kind === "answered" ? [] : list.message)).join("; "));
+  }
+  const identity = awaitedIdentity(answered, own, config.advertisePeerUrls);
+  if (identity === null) {
+    const place = config.advertisePeerUrls.join();
+    throw new BootstrapError(
+      `no other cluster awaits a new member at ${place}: run "quorate cluster replace" there first`,
+    );
+  }
+  return async () => {
+    // A WAL with the new identity outranks the flags, which would start another empty cluster.
+    stage(buildFollower(config.dataDirectory, identity, world), config.dataDirectory, "following", world);
+    await adoptStaged(config, world);
+    return config;
+  };
+}
+
+async function leaveCluster(config: Config, leave: Leave, world: World): Promise<{ admitted: Config; text: string }> {
+  const held = heldText(await revisionOf(config, world), readRoster(config.dataDirectory)!);
+  const aside = resolve(asideDirectoryOf(config.dataDirectory));
+  const names = (): string[] => (existsSync(aside) ? readdirSync(aside) : []);
+  const before = names();
+  const admitted = await leave();
+  const directory = shellWord(resolve(aside, names().find((name) => !before.includes(name)) ?? ""));
+  // Both clusters have started empty, at revision 1, and share nothing else.
+  const text =
+    `The data of the cluster that ran here is quarantined in ${directory}. It holds ${held}. To list them and apply them to the other ` +
+    `cluster, run here: quorate cluster merge ${directory} --after-revision 1`;
+  world.log.warn("this member has left its cluster, and joins the one that claims its address", { advice: text });
+  return { admitted, text };
+}
+
+/** With every entry of the WAL applied. Null if the data cannot be read, which is no reason to keep two clusters. */
+async function revisionOf({ dataDirectory, walDirectory }: Config, world: World): Promise<number | null> {
+  const scratch = `${dataDirectory}/member.counting`;
+  rmSync(scratch, { recursive: true, force: true });
+  try {
+    return (
+      await readCopy({ path: dataDirectory, walDirectory, scratch }, { ...world, log: silentLog, raftLog: silentLog })
+    ).revision;
+  } catch (error) {
+    throwIfBroken(error);
+    world.log.warn("cannot count the changes of this member's cluster", { error });
+    return null;
+  } finally {
+    rmSync(scratch, { recursive: true, force: true });
+  }
+}
+
+function outcomePath(dataDirectory: string): string {
+  return `${dataDirectory}/rejoin.json`;
+}
