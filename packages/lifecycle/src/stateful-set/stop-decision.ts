@@ -2,7 +2,7 @@
  * Decides whether a pod of a StatefulSet can stop without costing its cluster the quorum. quorum-guard.ts collects the facts.
  *
  * Invariant: a voter whose cluster has a quorum only with it stops only if waiting cannot help, which is when the StatefulSet is too
- * small to tolerate a restart, or is being shut down.
+ * small to tolerate a restart, or is being shut down. quorum-guard.test.ts checks that with whole clusters.
  */
 
 /**

@@ -11,9 +11,12 @@ import type { IncomingMessage } from "node:http";
 import { dirname } from "node:path";
 import type { TLSSocket } from "node:tls";
 import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
+import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import type { SplitDetector } from "@quorate/lifecycle/identity/split-detector";
 import { hostOf } from "@quorate/lifecycle/join/join-service";
-import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import { planEntry, planStart } from "@quorate/lifecycle/join/start-plan";
+import type { ScaleDown } from "@quorate/lifecycle/stateful-set/scale-down";
 import { type Bootstrap, BootstrapError, type LogIdentity, type Member } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import { Wal } from "@quorate/wal";
@@ -24,7 +27,6 @@ import type { Config } from "../config/config.ts";
 import type { GatheringConfig } from "../config/gathering.ts";
 import type { AuthorityConfig } from "../config/own-address.ts";
 import { text } from "../http/responses.ts";
-import type { Shrinking } from "../kubernetes/shrinking.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { NOT_FOUND, type RouteHandlers } from "../peers/router.ts";
 import { Authority, isFor, isObservers, randomId } from "../pki/authority.ts";
@@ -59,8 +61,8 @@ export class AuthorityDuties {
   /** Null, and not loaded, without --join-secret. */
   #handshakes: Handshakes | null = null;
   /** Null, and not loaded, without --follow-stateful-set, and until the member starts. */
-  #makeShrinking: ((member: Member, client: PeerClient) => Shrinking) | null = null;
-  #shrinking: Shrinking | null = null;
+  #makeScaleDown: ((member: Member, client: PeerClient) => ScaleDown) | null = null;
+  #scaleDown: ScaleDown | null = null;
 
   private constructor(authority: Authority, config: AuthorityConfig, peerUrl: string, world: DutiesWorld) {
     this.#authority = authority;
@@ -81,13 +83,14 @@ export class AuthorityDuties {
     const { walDirectory, advertisePeerUrls, listenPeerUrls, authority: config } = all;
     const authority = new Authority(config.directory);
     const duties = new AuthorityDuties(authority, config, advertisePeerUrls[0]!, world);
-    const hasBegun = Wal.exists({ disk: world.disk, directory: walDirectory });
-    if (!authority.exists && hasBegun) {
+    const { invitation, gathering } = config;
+    const hasWal = Wal.exists({ disk: world.disk, directory: walDirectory });
+    const plan = planStart({ hasWal, ca: authority, token: invitation, hasSecret: gathering !== null });
+    if (plan.kind === "rejectOtherFlags") {
       throw new BootstrapError(
         "--address and --join are for a member's first start, and this one has begun without them: start it with the flags that it had",
       );
     }
-    const { invitation, gathering } = config;
     const introduce = (code: string): Promise<void> => {
       makePrivate(config.directory);
       return duties.#newcomer(code).introduce(authority);
@@ -98,31 +101,24 @@ export class AuthorityDuties {
       authority.create(world.clock);
       world.log.info("made an authority for this cluster's certificates", { directory: config.directory });
     };
-    if (hasBegun) {
-      // The same command brings a member back, so an invitation by its own cluster is no mistake.
-      if (invitation !== null && !decodeJoinToken(invitation).authority.equals(authority.fingerprint)) {
-        throw new ForeignToken(
-          `the invitation is to another cluster than that of the member in ${dirname(config.directory)}: start it without --join, ` +
-            "or give the new member another --data-dir",
-        );
-      }
-    } else if (invitation !== null && authority.invitation !== codeIn(invitation)) {
-      // What an earlier attempt has left, with another invitation or as a cluster of its own, has no data yet.
-      await introduce(invitation).catch((error: unknown) => {
-        // A member with damaged files has invited itself, and was interrupted. The code of --join is that of its first start.
-        if (!(error instanceof BootstrapError && authority.hasKey && authority.invitation !== null)) throw error;
+    if (plan.kind === "rejectForeignToken") {
+      throw new ForeignToken(
+        `the invitation is to another cluster than that of the member in ${dirname(config.directory)}: start it without --join, ` +
+          "or give the new member another --data-dir",
+      );
+    } else if (plan.kind === "rejectLostData") {
+      throw new BootstrapError(
+        `this machine has been a member, and its data is gone: ${BY_INVITATION}. A new cluster begins in another --data-dir`,
+      );
+    } else if (plan.kind === "redeemToken") {
+      await introduce(plan.token).catch((error: unknown) => {
+        if (!(error instanceof BootstrapError && plan.hasFallback)) throw error;
       });
-    } else if (invitation === null && gathering !== null) {
+    } else if (plan.kind === "discover") {
       const { findCluster } = await import("../bootstrap/by-secret.ts");
-      // It was let into a cluster, or has been a member of one.
-      const knowsCluster = (authority.exists && !authority.hasKey) || authority.hasRun;
-      if ((await findCluster(all, { gathering, knowsCluster, redeem: introduce }, world)) === null) create();
-    } else if (authority.invitation === null) {
-      if (authority.hasRun) {
-        throw new BootstrapError(
-          `this machine has been a member, and its data is gone: ${BY_INVITATION}. A new cluster begins in another --data-dir`,
-        );
-      }
+      const options = { gathering: gathering!, knowsCluster: plan.knowsCluster, redeem: introduce };
+      if ((await findCluster(all, options, world)) === null) create();
+    } else if (plan.kind === "bootstrapUnlessDialed") {
       const caller = await callerAt(listenPeerUrls[0]!, world.timers);
       if (caller !== null) {
         throw new BootstrapError(
@@ -141,22 +137,24 @@ export class AuthorityDuties {
     const { Handshakes } = await import("../bootstrap/handshake.ts");
     this.#handshakes = await Handshakes.of(secret, this.#world.timers);
     if (!followsStatefulSet) return;
-    const { Shrinking } = await import("../kubernetes/shrinking.ts");
-    this.#makeShrinking = (member, client) => new Shrinking(member, client, pod!.set, this.#world);
+    const { ScaleDown } = await import("@quorate/lifecycle/stateful-set/scale-down");
+    const { StatefulSet } = await import("../kubernetes/stateful-set.ts");
+    this.#makeScaleDown = (member, client) =>
+      new ScaleDown(member, client, new StatefulSet(pod!.set, this.#world), this.#world);
   }
 
   /** Resolves with who a member without entries is, and whom it knows; with null if its log says that, and the leader will call. */
   async enter(stored: LogIdentity | null, name: string): Promise<Bootstrap | null> {
     const { invitation } = this.#authority;
-    if (stored === null ? invitation === null : stored.kind === "new") {
+    const entry = planEntry(stored, invitation);
+    if (entry === "bootstrap") {
       // Ids that follow from the address would be those of an earlier cluster here, whose members would take this one for theirs.
       const { memberId, clusterId } = stored ?? { memberId: randomId(), clusterId: randomId() };
       const own = { id: memberId, name, peerUrls: [this.#peerUrl], clientUrls: [], isLearner: false };
       return { kind: "new", memberId, clusterId, members: [own], token: "" };
     }
-    if (invitation === null || (stored !== null && stored.memberId !== decodeJoinToken(invitation).memberId))
-      return null;
-    return { ...(await this.#newcomer(invitation).enter()), ...stored };
+    if (entry === "awaitLeader") return null;
+    return { ...(await this.#newcomer(invitation!).enter()), ...stored };
   }
 
   /** Lets newcomers in, once the member serves. Before that it tells those who greet that a cluster exists. */
@@ -180,8 +178,8 @@ export class AuthorityDuties {
   start(member: Member, client: PeerClient, intervals: Intervals, removed: () => void): void {
     this.#authority.noteRun();
     if (this.#config.gathering !== null) void this.#askIfRemoved(member, this.#config.gathering, removed);
-    this.#shrinking = this.#makeShrinking?.(member, client) ?? null;
-    this.#shrinking?.start(intervals);
+    this.#scaleDown = this.#makeScaleDown?.(member, client) ?? null;
+    this.#scaleDown?.start(intervals);
   }
 
   async #askIfRemoved(member: Member, { places }: GatheringConfig, removed: () => void): Promise<void> {
@@ -197,7 +195,7 @@ export class AuthorityDuties {
 
   /** Call before the member stops for good. Resolves with whether it has left its cluster. */
   async leave(): Promise<boolean> {
-    return (await this.#shrinking?.leave()) ?? false;
+    return (await this.#scaleDown?.leave()) ?? false;
   }
 
   /** Begins what lasts as long as the member runs. */
@@ -218,7 +216,12 @@ export class AuthorityDuties {
     return {
       caKey: ({ respond }) => respond(authority.hasKey ? text(200, authority.keyPem) : text(404, "")),
       renew: ({ respond }) => respond(text(this.#renew(true) ? 200 : 409, "")),
-      leave: (call) => (this.#shrinking === null ? call.respond(NOT_FOUND) : this.#shrinking.answer(call)),
+      leave: ({ request: { headers }, respond }) => {
+        if (this.#scaleDown === null) return respond(NOT_FOUND);
+        void this.#scaleDown
+          .removeLeaving(headerOf(headers, "x-server-from"), Number(headerOf(headers, "x-quorate-replicas")))
+          .then((why) => respond(text(why === null ? 200 : 409, why ?? "")));
+      },
     };
   }
 

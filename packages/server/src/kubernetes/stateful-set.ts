@@ -2,7 +2,9 @@
  * Asks Kubernetes how many replicas a pod's StatefulSet should have, and whether it is being deleted. The pod's service account needs `get`
  * on `statefulsets/scale`, on the StatefulSet and on its own namespace.
  */
+
 import { existsSync, readFileSync } from "node:fs";
+import type { StatefulSetView } from "@quorate/lifecycle/stateful-set/pod";
 import type { Log, Timers } from "@quorate/world";
 import { readSmallBody } from "../peers/dialer.ts";
 
@@ -17,7 +19,7 @@ interface StatefulSetWorld {
   readonly log: Log;
 }
 
-export class StatefulSet {
+export class StatefulSet implements StatefulSetView {
   readonly name: string;
   readonly #world: StatefulSetWorld;
   #problem = "";

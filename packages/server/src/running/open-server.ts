@@ -13,6 +13,7 @@ import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { positionText, rescuePointOf } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import { disconnectedFrom, ownClusterOf, SplitDetector } from "@quorate/lifecycle/identity/split-detector";
+import type { QuorumGuard } from "@quorate/lifecycle/stateful-set/quorum-guard";
 import {
   type AskHash,
   type Bootstrap,
@@ -34,8 +35,8 @@ import type { BackupDuty } from "../backups/duty.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
 import type { FindingLog } from "../diagnosis/finding-log.ts";
 import { processReportOf } from "../diagnosis/process-report.ts";
+import { text } from "../http/responses.ts";
 import type { AuthorityDuties } from "../join/duties.ts";
-import type { QuorumGuard } from "../kubernetes/quorum-guard.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
 import type { ObserverDuties } from "../observing/duties.ts";
@@ -261,7 +262,9 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
         handlers: {
           ...port.handlers,
           ...duties?.handlers(),
-          ...(guard && { stopState: (call) => guard.answer(call) }),
+          ...(guard && {
+            stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),
+          }),
           diverged: (call) => diverged.answer(call),
           recoveryLock: answerRecoveryLock,
           summary: (call) => answerSummary(splits, call),
@@ -360,8 +363,16 @@ async function backupDutyOf(
 async function guardOf(config: Config, member: Member, client: PeerClient, world: World): Promise<QuorumGuard | null> {
   const { guardedPod: pod } = config;
   if (pod === null) return null;
-  const { QuorumGuard } = await import("../kubernetes/quorum-guard.ts");
-  return new QuorumGuard({ member, client, pod, electionTimeoutMs: electionMsOf(config), world });
+  const { QuorumGuard } = await import("@quorate/lifecycle/stateful-set/quorum-guard");
+  const { StatefulSet } = await import("../kubernetes/stateful-set.ts");
+  return new QuorumGuard({
+    member,
+    client,
+    pod,
+    set: new StatefulSet(pod.set, world),
+    electionTimeoutMs: electionMsOf(config),
+    world,
+  });
 }
 
 /** Null, and nothing loaded, unless the configuration asks for tracing. */

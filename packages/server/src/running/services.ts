@@ -1,5 +1,6 @@
 /** Puts together what answers a member's clients: the methods of all services, the HTTP endpoints and the web. */
 
+import type { QuorumGuard } from "@quorate/lifecycle/stateful-set/quorum-guard";
 import {
   type AdmissionOptions,
   allMethods,
@@ -19,7 +20,6 @@ import { FindingLog } from "../diagnosis/finding-log.ts";
 import { debugRoutesOf } from "../http/debug-routes.ts";
 import { Endpoints } from "../http/endpoints.ts";
 import { Access, Origins, PageNames } from "../http/web-pages.ts";
-import type { QuorumGuard } from "../kubernetes/quorum-guard.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { leaderLinkOf, type PeerClient } from "../peers/peer-client.ts";

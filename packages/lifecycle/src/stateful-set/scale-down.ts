@@ -1,29 +1,36 @@
 /**
  * With --follow-stateful-set the cluster shrinks with its StatefulSet. A member is surplus if its pod's ordinal is not below the
- * number of replicas; with 0 replicas none is, because the cluster only rests.
+ * number of replicas; with 0 replicas none is, because the cluster is only shut down.
  *
  *   a surplus member is told to stop ─▶ hands over, if it leads ─▶ asks the leader to remove it, and votes until that is done
  *   a surplus member is gone already ─▶ the leader removes it
  *
  * The leader makes one change at a time, by the plan that never gives up the majority (health/src/plan.ts). Kubernetes is asked only at a
  * start, at a stop, and by a leader that misses a member.
+ *
+ * Invariant: the leader never removes itself unasked, and no member while the StatefulSet has 0 replicas.
  */
 
-import { headerOf } from "@quorate/lifecycle/identity/compatibility";
-import { podOf } from "@quorate/lifecycle/stateful-set/pod";
 import { type Member, reshape } from "@quorate/member";
 import { type Member as ClusterMember, idText, parseUrl } from "@quorate/membership";
 import type { Clock, Intervals, Log, Timers } from "@quorate/world";
-import { sleep } from "@quorate/world";
-import { text } from "../http/responses.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
-import type { PeerCall } from "../peers/router.ts";
-import { StatefulSet } from "./stateful-set.ts";
+import { assert, sleep } from "@quorate/world";
+import { podOf, type StatefulSetView } from "./pod.ts";
 
-interface ShrinkingWorld {
+interface ScaleDownWorld {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
+}
+
+export interface LeaveClient {
+  /** Asks the member at `peerUrls` for {@link ScaleDown.removeLeaving}. Never rejects. */
+  leave(
+    peerUrls: readonly string[],
+    id: bigint,
+    replicas: number,
+    limitMs: number,
+  ): Promise<{ readonly kind: "left" } | { readonly kind: "failed" | "unreachable"; readonly message: string }>;
 }
 
 const LOOK_EVERY_MS = 2000;
@@ -36,23 +43,28 @@ const ANSWER_MS = 2000;
 const CHANGE_MS = 5000;
 const STOPS = "the member that was asked stops";
 
-export class Shrinking {
+export class ScaleDown {
   readonly #member: Member;
-  readonly #client: Pick<PeerClient, "leave">;
-  readonly #set: StatefulSet;
-  readonly #world: ShrinkingWorld;
+  readonly #client: LeaveClient;
+  readonly #set: Pick<StatefulSetView, "name" | "replicas">;
+  readonly #world: ScaleDownWorld;
   #isChanging = false;
   #isLooking = false;
 
-  constructor(member: Member, client: Pick<PeerClient, "leave">, setName: string, world: ShrinkingWorld) {
+  constructor(
+    member: Member,
+    client: LeaveClient,
+    set: Pick<StatefulSetView, "name" | "replicas">,
+    world: ScaleDownWorld,
+  ) {
     this.#member = member;
     this.#client = client;
-    this.#set = new StatefulSet(setName, world);
+    this.#set = set;
     this.#world = world;
   }
 
   start(intervals: Intervals): void {
-    // A missing right is in the log long before it is needed.
+    // A missing permission is in the log long before it is needed.
     void this.#set.replicas();
     intervals.every(LOOK_EVERY_MS, () => void this.#removeGone());
   }
@@ -84,11 +96,12 @@ export class Shrinking {
     return false;
   }
 
-  /** Answers a member that asks to leave. */
-  answer({ request, respond }: Pick<PeerCall, "request" | "respond">): void {
-    const id = headerOf(request.headers, "x-server-from");
-    const replicas = Number(headerOf(request.headers, "x-quorate-replicas"));
-    void this.#remove([id, ...this.#gone(replicas)]).then((why) => respond(text(why === null ? 200 : 409, why ?? "")));
+  /**
+   * Removes a member that asks to leave (`id`, hexadecimal), and the surplus members that are gone. Resolves with null once the removal is
+   * durable here, or with why it is not.
+   */
+  removeLeaving(id: string, replicas: number): Promise<string | null> {
+    return this.#remove([id, ...this.#gone(replicas)]);
   }
 
   /** Resolves with why this member has not left yet; null if it has. */
@@ -97,10 +110,10 @@ export class Shrinking {
     const { membership } = member.state;
     const others = membership.voters().filter(({ id }) => id !== member.id);
     if (member.consensus.isLeader) {
-      const heir = others.find((each) => this.#isConnected(each) && !this.#isSurplus(each, replicas));
-      if (heir === undefined) return "no voter that stays answers";
+      const transferee = others.find((each) => this.#isConnected(each) && !this.#isSurplus(each, replicas));
+      if (transferee === undefined) return "no voter that stays answers";
       await new Promise((resolve) => {
-        member.leadership.transfer(heir.id, ANSWER_MS, resolve);
+        member.leadership.transfer(transferee.id, ANSWER_MS, resolve);
         member.flush();
       });
       return "this member leads";
@@ -125,6 +138,10 @@ export class Shrinking {
     this.#isLooking = true;
     const replicas = await this.#set.replicas();
     const gone = replicas === null || member.isStopping ? [] : this.#gone(replicas);
+    assert(
+      gone.length === 0 || (replicas !== 0 && !gone.includes(idText(member.id))),
+      "only members that a scale-down has stopped are removed unasked",
+    );
     if (gone.length > 0 && (await this.#remove(gone)) === null) {
       this.#world.log.info("removed members that are gone, because the StatefulSet has shrunk", {
         ids: gone,

@@ -1,12 +1,11 @@
 /** Guards of several members ask each other directly, with delays that a seed decides. tests/kubernetes runs them in real pods. */
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
+import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { VoterState } from "@quorate/lifecycle/stateful-set/stop-decision";
 import { silentLog } from "@quorate/world";
 import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import { QuorumGuard } from "./quorum-guard.ts";
-import { StatefulSet } from "./stateful-set.ts";
+import type { VoterState } from "./stop-decision.ts";
 
 class Cluster {
   /** What Kubernetes says; null if it does not answer. */
@@ -19,10 +18,14 @@ class Cluster {
   readonly guards: readonly QuorumGuard[];
   readonly #world: ManualWorld = new ManualWorld();
 
-  constructor(t: TestContext, size: number, seed = 1) {
+  constructor(size: number, seed = 1) {
     this.replicas = size;
-    t.mock.method(StatefulSet.prototype, "replicas", async () => this.replicas);
-    t.mock.method(StatefulSet.prototype, "isBeingDeleted", async () => this.isBeingDeleted);
+    const set = {
+      name: "db",
+      isDenied: false,
+      replicas: async () => this.replicas,
+      isBeingDeleted: async () => this.isBeingDeleted,
+    };
     const voters = Array.from({ length: size }, (_, at) => ({ id: BigInt(at), name: `db-${at}`, peerUrls: [] }));
     this.running = new Set(voters.keys());
     const world = { clock: this.#world, timers: this.#world, random: new SeededRandom(seed), log: silentLog };
@@ -41,6 +44,7 @@ class Cluster {
       return new QuorumGuard({
         member,
         client: { stopState },
+        set,
         pod: { set: "db", ordinal },
         electionTimeoutMs: 1000,
         world,
@@ -51,9 +55,11 @@ class Cluster {
   #stateOf(ordinal: number): VoterState {
     if (!this.running.has(ordinal)) return "down";
     if (this.unguarded.has(ordinal)) return "unguarded";
-    let body = "";
-    this.guards[ordinal]!.answer({ respond: (answer) => (body = String(answer.body)) });
-    return body.split(" ")[1] as VoterState;
+    let reported: VoterState = "down";
+    this.guards[ordinal]!.report((state) => {
+      reported = state;
+    });
+    return reported;
   }
 
   terminate(...ordinals: readonly number[]): void {
@@ -80,8 +86,8 @@ class Cluster {
   }
 }
 
-test("a member waits while the quorum needs it, also without Kubernetes, and stops when the other is back", async (t) => {
-  const cluster = new Cluster(t, 3);
+test("a member waits while the quorum needs it, also without Kubernetes, and stops when the other is back", async () => {
+  const cluster = new Cluster(3);
   cluster.running.delete(0);
   cluster.terminate(2);
   for (const replicas of [3, null, 0]) {
@@ -92,22 +98,22 @@ test("a member waits while the quorum needs it, also without Kubernetes, and sto
   assert.deepEqual(await cluster.settled(), [0, 1]);
 });
 
-test("of members that are told to stop together, as many stop as the quorum can spare", async (t) => {
+test("of members that are told to stop together, as many stop as the quorum can spare", async () => {
   for (let seed = 1; seed <= 10; seed++) {
     for (const [size, quorum] of [
       [3, 2],
       [4, 3],
       [5, 3],
     ] as const) {
-      const cluster = new Cluster(t, size, seed);
+      const cluster = new Cluster(size, seed);
       cluster.terminate(...cluster.running);
       assert.equal((await cluster.settled()).length, quorum, `seed ${seed}, ${size} members`);
     }
   }
 });
 
-test("all stop when the StatefulSet is scaled to 0 while they wait", async (t) => {
-  const cluster = new Cluster(t, 3);
+test("all stop when the StatefulSet is scaled to 0 while they wait", async () => {
+  const cluster = new Cluster(3);
   cluster.running.delete(0);
   cluster.terminate(1, 2);
   assert.deepEqual(await cluster.settled(), [1, 2]);
@@ -115,18 +121,18 @@ test("all stop when the StatefulSet is scaled to 0 while they wait", async (t) =
   assert.deepEqual(await cluster.settled(), []);
 });
 
-test("all stop when their StatefulSet or namespace is being deleted, although the StatefulSet keeps its replicas", async (t) => {
+test("all stop when their StatefulSet or namespace is being deleted, although the StatefulSet keeps its replicas", async () => {
   for (const size of [3, 5]) {
-    const cluster = new Cluster(t, size);
+    const cluster = new Cluster(size);
     cluster.isBeingDeleted = true;
     cluster.terminate(...cluster.running);
     assert.deepEqual(await cluster.settled(), []);
   }
 });
 
-test("a member stops if there is no quorum to lose, but not if the quorum is lost while it waits", async (t) => {
+test("a member stops if there is no quorum to lose, but not if the quorum is lost while it waits", async () => {
   for (const isLostBefore of [true, false]) {
-    const cluster = new Cluster(t, 3);
+    const cluster = new Cluster(3);
     cluster.running.delete(0);
     if (isLostBefore) cluster.running.delete(1);
     cluster.terminate(2);
@@ -136,8 +142,8 @@ test("a member stops if there is no quorum to lose, but not if the quorum is los
   }
 });
 
-test("a member waits for a slow election among the voters that are left, but not for ever", async (t) => {
-  const cluster = new Cluster(t, 3);
+test("a member waits for a slow election among the voters that are left, but not for ever", async () => {
+  const cluster = new Cluster(3);
   cluster.running.delete(0);
   cluster.hasLeader = false;
   cluster.terminate(2);
@@ -146,9 +152,9 @@ test("a member waits for a slow election among the voters that are left, but not
   assert.deepEqual(await cluster.settled(), [1]);
 });
 
-test("one or two voters do not wait, unless the StatefulSet has another size", async (t) => {
+test("one or two voters do not wait, unless the StatefulSet has another size", async () => {
   for (const size of [1, 2]) {
-    const cluster = new Cluster(t, size);
+    const cluster = new Cluster(size);
     cluster.replicas = 3;
     cluster.terminate(size - 1);
     assert.equal((await cluster.settled()).length, size);
@@ -157,17 +163,17 @@ test("one or two voters do not wait, unless the StatefulSet has another size", a
   }
 });
 
-test("while Kubernetes does not answer a lone voter stops, and one of two waits", async (t) => {
+test("while Kubernetes does not answer a lone voter stops, and one of two waits", async () => {
   for (const size of [1, 2]) {
-    const cluster = new Cluster(t, size);
+    const cluster = new Cluster(size);
     cluster.replicas = null;
     cluster.terminate(size - 1);
     assert.deepEqual(await cluster.settled(), size === 1 ? [] : [0, 1]);
   }
 });
 
-test("a pod pauses the rollout only to protect a lower ordinal that would not wait", async (t) => {
-  const cluster = new Cluster(t, 3);
+test("a pod pauses the rollout only to protect a lower ordinal that would not wait", async () => {
+  const cluster = new Cluster(3);
   cluster.unguarded.add(1);
   assert.equal(await cluster.rolloutProblem(2), null);
   cluster.running.delete(0);

@@ -4,14 +4,14 @@ import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { silentLog } from "@quorate/world";
 import { ManualWorld } from "@quorate/world/simulated";
-import { Shrinking } from "./shrinking.ts";
-import { StatefulSet } from "./stateful-set.ts";
+import { ScaleDown } from "./scale-down.ts";
 
 const STAYING = { id: 1n, name: "db-0", peerUrls: ["http://db-0:2380"], clientUrls: [], isLearner: false };
 const LEAVING = { ...STAYING, id: 2n, name: "db-1", peerUrls: ["http://db-1:2380"] };
 
-function shrinkingOf(member: object, client: object, world: ManualWorld): Shrinking {
-  return new Shrinking(member as never, client as never, "db", { clock: world, timers: world, log: silentLog });
+function scaleDownOf(member: object, client: object, world: ManualWorld, replicas: number | null = 1): ScaleDown {
+  const set = { name: "db", replicas: async () => replicas };
+  return new ScaleDown(member as never, client as never, set, { clock: world, timers: world, log: silentLog });
 }
 
 test("the member that stays says that the other has left only when its database has the removal", async () => {
@@ -21,22 +21,19 @@ test("the member that stays says that the other has left only when its database 
     const membership = { members: () => [STAYING], isRemoved: () => isRemoved };
     const state = { membership, whenFlushed: (done: () => void) => waiting.push(done) };
     const member = { id: STAYING.id, state, consensus: { isLeader: true, progress: [], commitIndex: 0 } };
-    const statuses: number[] = [];
-    const request = { headers: { "x-server-from": "2", "x-quorate-replicas": "1" } };
-    shrinkingOf(member, {}, new ManualWorld()).answer({
-      request: request as never,
-      respond: ({ status }) => statuses.push(status),
-    });
+    const answers: (string | null)[] = [];
+    void scaleDownOf(member, {}, new ManualWorld())
+      .removeLeaving("2", 1)
+      .then((why) => answers.push(why));
     await nextTurn();
-    assert.equal(statuses.length, 0);
+    assert.equal(answers.length, 0);
     for (const done of waiting) done();
     await nextTurn();
-    assert.deepEqual(statuses, [200]);
+    assert.deepEqual(answers, [null]);
   }
 });
 
-test("a member that has applied its own removal goes on asking until the last voter says that it has left", async (t) => {
-  t.mock.method(StatefulSet.prototype, "replicas", async () => 1);
+test("a member that has applied its own removal goes on asking until the last voter says that it has left", async () => {
   let members = [STAYING, LEAVING];
   const membership = { members: () => members, voters: () => members, isRemoved: () => members.length === 1 };
   const member = { id: LEAVING.id, state: { membership }, consensus: { isLeader: false, leader: STAYING.id } };
@@ -46,9 +43,25 @@ test("a member that has applied its own removal goes on asking until the last vo
     return answers.shift();
   };
   const world = new ManualWorld();
-  const leaving = shrinkingOf(member, { leave }, world).leave();
+  const leaving = scaleDownOf(member, { leave }, world).leave();
   await nextTurn();
   world.fireNext(Number.POSITIVE_INFINITY);
   assert.equal(await leaving, true);
   assert.deepEqual(answers, []);
+});
+
+test("a member stays if its pod is among the replicas or of another StatefulSet, with 0 replicas, and if Kubernetes does not answer", async () => {
+  for (const [name, replicas] of [
+    ["db-1", 2],
+    ["other-1", 1],
+    ["db-1", 0],
+    ["db-1", null],
+  ] as const) {
+    const member = { id: LEAVING.id, state: { membership: { members: () => [STAYING, { ...LEAVING, name }] } } };
+    const world = new ManualWorld();
+    const leaving = scaleDownOf(member, { leave: assert.fail }, world, replicas).leave();
+    do await nextTurn();
+    while (world.fireNext(Number.POSITIVE_INFINITY));
+    assert.equal(await leaving, false);
+  }
 });

@@ -13,24 +13,20 @@
  *
  * Pods without the flag stop at once. A pod with it protects those of lower ordinals by not being ready, which pauses the rollout too.
  */
-import { type Pod, podOf } from "@quorate/lifecycle/stateful-set/pod";
-import {
-  isQuorumWithout,
-  isWaitingUseless,
-  stays,
-  type VoterState,
-} from "@quorate/lifecycle/stateful-set/stop-decision";
+
 import type { Member, World } from "@quorate/member";
 import { type Member as ClusterMember, idText } from "@quorate/membership";
-import { sleep } from "@quorate/world";
-import { text } from "../http/responses.ts";
-import type { PeerClient } from "../peers/peer-client.ts";
-import type { PeerCall } from "../peers/router.ts";
-import { StatefulSet } from "./stateful-set.ts";
+import { assert, sleep } from "@quorate/world";
+import { type Pod, podOf, type StatefulSetView } from "./pod.ts";
+import { isQuorumWithout, isWaitingUseless, stays, type VoterState } from "./stop-decision.ts";
 
 export interface QuorumGuardParts {
   readonly member: Member;
-  readonly client: Pick<PeerClient, "stopState">;
+  readonly client: {
+    /** Asks another voter for its {@link QuorumGuard.report}. Never rejects. */
+    stopState(voter: ClusterMember, limitMs: number): Promise<VoterState>;
+  };
+  readonly set: StatefulSetView;
   readonly pod: Pod;
   readonly electionTimeoutMs: number;
   readonly world: Pick<World, "clock" | "timers" | "random" | "log">;
@@ -46,7 +42,6 @@ const LOG_EVERY_MS = 60_000;
 
 export class QuorumGuard {
   readonly #parts: QuorumGuardParts;
-  readonly #set: StatefulSet;
   #state: "serving" | "waiting" | "stopping" = "serving";
   #signalledMs = 0;
   /** A linearizable read has succeeded since the signal. */
@@ -55,10 +50,9 @@ export class QuorumGuard {
 
   constructor(parts: QuorumGuardParts) {
     this.#parts = parts;
-    this.#set = new StatefulSet(parts.pod.set, parts.world);
   }
 
-  /** Resolves with true if the member may stop, which it then must. Otherwise it resolves with false after a pause; call it again. */
+  /** Resolves with true if the member may stop, which it then must. Otherwise it resolves with false after a pause; call it again then. */
   async tryToStop(): Promise<boolean> {
     const { member, electionTimeoutMs, world } = this.#parts;
     const startMs = world.clock.monotonicMs();
@@ -74,6 +68,7 @@ export class QuorumGuard {
     if (isQuorumWithout([...others.values()])) {
       this.#state = "stopping";
       others = await this.#askOthers();
+      assert(this.#state === "stopping", "a member reports that it stops throughout its last check");
       if (isQuorumWithout([...others.values()])) return true;
       this.#state = "waiting";
     }
@@ -105,18 +100,18 @@ export class QuorumGuard {
     return `the rollout waits for ${namesOf(down)}, because a restart of ${namesOf(unguarded)} would cost the quorum`;
   }
 
-  /** Answers another member that asks for this one's {@link VoterState}. */
-  answer({ respond }: Pick<PeerCall, "respond">): void {
+  /** Gives this member's state to `tell`, now or later, for another voter that asks. */
+  report(tell: (state: VoterState) => void): void {
     const { member } = this.#parts;
-    const tell = (state: VoterState): void => respond(text(200, `${idText(member.id)} ${state}`));
     if (this.#state === "stopping" || member.isStopping) tell("stopping");
     else this.#read((succeeded) => tell(succeeded ? this.#state : "down"));
   }
 
   /** 0 if the StatefulSet or its namespace is deleted, and null if Kubernetes does not answer. */
   async #replicas(): Promise<number | null> {
-    if (await this.#set.isBeingDeleted()) return 0;
-    return (await this.#set.replicas()) ?? (this.#set.isDenied ? 0 : null);
+    const { set } = this.#parts;
+    if (await set.isBeingDeleted()) return 0;
+    return (await set.replicas()) ?? (set.isDenied ? 0 : null);
   }
 
   #hasNoQuorumToLose(nowMs: number): boolean {
