@@ -2,10 +2,12 @@
  * Our transport beside a real etcd: the same wrong requests get the same answers from both, and as a learner of etcd's
  * cluster it dials, is dialled, and exchanges messages.
  */
+
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { freePort } from "@quorate/local-cluster/ports";
 import { Message, MessageType } from "../packages/raft/src/index.ts";
+import { LeaderClient } from "../packages/server/src/peers/leader-client.ts";
 import { PeerClient } from "../packages/server/src/peers/peer-client.ts";
 import { noCredentials } from "../packages/server/src/testing/certificates.ts";
 import { CLUSTER_ID, ESTABLISHED, PeerNode } from "../packages/server/src/testing/peer-node.ts";
@@ -25,6 +27,7 @@ describe("the peer port beside etcd's", { skip: without("etcd") }, () => {
   let clusterId = 0n;
   let node: PeerNode;
   const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new MachineTimers() });
+  const leader = new LeaderClient(client.http);
   const peerUrl = (): string => `http://127.0.0.1:${server.ports.peer}`;
 
   before(async () => {
@@ -133,9 +136,9 @@ describe("the peer port beside etcd's", { skip: without("etcd") }, () => {
     const hash = await client.hashKv(urls, clusterId, 0, 5000);
     assert.ok(hash.kind === "hashed" && hash.hashed.hash === 1084519789, "the hash of an empty store");
     assert.deepEqual(await client.hashKv(urls, clusterId, 77, 5000), { kind: "future revision" });
-    assert.deepEqual(await client.leaseKeepAlive(urls, [5n], 5000), { kind: "not found" });
-    assert.deepEqual(await client.leaseTimeToLive(urls, 5n, true, 5000), { kind: "not found" });
-    assert.deepEqual(await client.promote(urls, 5n, null, 5000), { kind: "not found" });
+    assert.deepEqual(await leader.leaseKeepAlive(urls, [5n], 5000), { kind: "not found" });
+    assert.deepEqual(await leader.leaseTimeToLive(urls, 5n, true, 5000), { kind: "not found" });
+    assert.deepEqual(await leader.promote(urls, 5n, null, 5000), { kind: "not found" });
   });
 
   it("as a learner it hears etcd's messages, and etcd hears its answers", async () => {

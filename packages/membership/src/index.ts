@@ -29,6 +29,7 @@ export {
 export { addedMemberIdOf, ascending, clusterIdOf, idText, memberIdOf } from "./identity.ts";
 export {
   decodeMember,
+  decodeMembers,
   encodeMember,
   encodePromotion,
   encodeV2Store,

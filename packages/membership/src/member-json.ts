@@ -45,6 +45,16 @@ export function decodeMember(text: string): Member {
   return memberOf(parse(text), text);
 }
 
+/** Decodes a JSON list of members; null if the text is other JSON. Throws SyntaxError or {@link MalformedMember}. */
+export function decodeMembers(text: string): Member[] | null {
+  const parsed: unknown = JSON.parse(text);
+  if (!Array.isArray(parsed)) return null;
+  const quoted = withoutNumbers(text) as { id: string }[];
+  return parsed.map((each, at) =>
+    memberOf(typeof each?.id === "number" ? { ...each, id: exactId(quoted[at]!) } : each, text),
+  );
+}
+
 /** Decodes the context of a configuration change. Throws {@link MalformedMember}. */
 export function decodeChangeContext(text: string): { readonly member: Member; readonly isPromote: boolean } {
   const parsed = parse(text);
@@ -81,7 +91,7 @@ function parse(text: string): unknown {
   try {
     const parsed: unknown = JSON.parse(text);
     const hasId = typeof parsed === "object" && parsed !== null && "id" in parsed && typeof parsed.id === "number";
-    return hasId ? { ...parsed, id: exactId(text) } : parsed;
+    return hasId ? { ...parsed, id: exactId(withoutNumbers(text) as { id: string }) } : parsed;
   } catch (error) {
     throw new MalformedMember(`member is not JSON: ${excerpt(text)}`, { cause: error });
   }
@@ -90,10 +100,13 @@ function parse(text: string): unknown {
 /** Matches each string and each number in valid JSON. */
 const STRING_OR_NUMBER = /"(?:\\.|[^"\\])*"|[-\d][-+.\deE]*/g;
 
-/** The number `id` of a valid JSON object; null if it is negative or a fraction. */
-function exactId(text: string): bigint | null {
-  const withoutNumbers = text.replace(STRING_OR_NUMBER, (token) => (token.startsWith('"') ? token : `"${token}"`));
-  const { id } = JSON.parse(withoutNumbers) as { id: string };
+/** Parses valid JSON, and gives each number as a string. */
+function withoutNumbers(text: string): unknown {
+  return JSON.parse(text.replace(STRING_OR_NUMBER, (token) => (token.startsWith('"') ? token : `"${token}"`)));
+}
+
+/** Null if the id is negative or a fraction. */
+function exactId({ id }: { id: string }): bigint | null {
   return /^\d{1,20}$/.test(id) ? BigInt(id) : null;
 }
 

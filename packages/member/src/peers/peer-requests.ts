@@ -155,7 +155,7 @@ export const PEER_TEXTS = {
 
 /**
  * What a follower asks the leader on behalf of its own clients, over the leader's peer port: only the
- * leader keeps the time of leases, and only it knows how far a learner has caught up. server/src/peers/peer-client.ts
+ * leader keeps the time of leases, and only it knows how far a learner has caught up. server/src/peers/leader-client.ts
  * makes the link that uses sockets.
  *
  * Each question goes to the URLs in order until one answers with something else than "failed". `done` is called once,

@@ -10,15 +10,15 @@
 
 import { createHmac, scrypt, timingSafeEqual } from "node:crypto";
 import type { IncomingMessage, RequestListener } from "node:http";
-import { connect } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { clientContext, connectVerified } from "@quorate/certificates/machine";
 import type { PeerStatus } from "@quorate/lifecycle/bootstrap/peer-status";
 import type { DiscoveryNetwork, Endpoint } from "@quorate/lifecycle/bootstrap/secret-discovery";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import { idText } from "@quorate/membership";
 import type { Timers } from "@quorate/world";
-import { readSmallBody } from "../peers/dialer.ts";
+import { Dialer } from "../peers/dialer.ts";
+import { HttpClient } from "../peers/http-client.ts";
+import { SMALL_BODY_BYTES } from "../peers/limits.ts";
 import { anonymousRouter, type PeerCall } from "../peers/router.ts";
 import { ROUTES } from "../peers/routes.ts";
 import { machineNames } from "../world/dns.ts";
@@ -50,40 +50,23 @@ export class Handshakes implements DiscoveryNetwork {
   }
 
   /** Rejects with an Error for people unless a machine with the same secret answers. `id`: of the member that asks; 0n: it is none. */
-  handshake({ host, port }: Endpoint, id = 0n): Promise<PeerStatus> {
-    const raw = connect({ host, port });
-    const secure = connectVerified({ socket: raw, context: clientContext({}), host }, () => null);
-    const answered = new Promise<PeerStatus>((resolve, reject) => {
-      const limit = this.#timers.after(ANSWER_MS, () => reject(new Error("no answer in time")));
-      raw.on("error", reject).on("close", () => limit.cancel());
-      secure.on("error", reject).on("close", () => reject(new Error("connection closed")));
-      secure.once("secureConnect", () => {
-        const material = materialOf(secure);
-        const headers = {
-          [PROOF_HEADER]: this.#proof("asks", material, Buffer.from(idText(id))),
-          [ID_HEADER]: idText(id),
-          "content-length": 0,
-        };
-        const { request } = process.getBuiltinModule("node:http");
-        const asked = request({
-          method: "POST",
-          path: ROUTES.greet.path,
-          host,
-          port,
-          headers,
-          createConnection: () => secure,
-        });
-        asked.on("error", reject).end();
-        asked.on("response", (response) => {
-          readSmallBody(response, { silenceMs: ANSWER_MS }, (body) => {
-            if (body === null) reject(new Error("its answer is cut off"));
-            else if (this.#isProven(response, "answers", material, body)) resolve(JSON.parse(body.toString("utf8")));
-            else reject(new Error("it has another --join-secret, or none"));
-          });
-        });
-      });
+  async handshake({ host, port }: Endpoint, id = 0n): Promise<PeerStatus> {
+    const url = { scheme: "https", host, port, path: "", text: `${host}, port ${port}` } as const;
+    let material: Buffer = Buffer.alloc(0);
+    const answer = await new HttpClient(new Dialer(() => null, ANSWER_MS, this.#timers)).exchange(url, {
+      method: "POST",
+      path: ROUTES.greet.path,
+      headers: { [ID_HEADER]: idText(id) },
+      boundHeaders: (socket) => {
+        material = materialOf(socket);
+        return { [PROOF_HEADER]: this.#proof("asks", material, Buffer.from(idText(id))) };
+      },
+      limitMs: ANSWER_MS,
+      limitBytes: SMALL_BODY_BYTES,
     });
-    return answered.finally(() => secure.destroy());
+    if (!this.#isProven(answer, "answers", material, answer.body))
+      throw new Error("it has another --join-secret, or none");
+    return JSON.parse(answer.body.toString("utf8"));
   }
 
   /** Whether the sender of a request that has come over TLS knows the secret. */
@@ -113,7 +96,12 @@ export class Handshakes implements DiscoveryNetwork {
     return createHmac("sha256", this.#key).update(role).update(material).update(body).digest("hex");
   }
 
-  #isProven({ headers }: IncomingMessage, role: "asks" | "answers", material: Buffer, body: Buffer): boolean {
+  #isProven(
+    { headers }: Pick<IncomingMessage, "headers">,
+    role: "asks" | "answers",
+    material: Buffer,
+    body: Buffer,
+  ): boolean {
     const shown = Buffer.from(String(headers[PROOF_HEADER]));
     const right = Buffer.from(this.#proof(role, material, body));
     return shown.length === right.length && timingSafeEqual(shown, right);

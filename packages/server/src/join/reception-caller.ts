@@ -1,16 +1,16 @@
 /** Calls the join service of a cluster (join-service.ts) without a certificate: asks whichever member can answer, until one has. */
-import type { ClientRequest } from "node:http";
-import { connect } from "node:net";
 import { Authorities, judge, readCertificate } from "@quorate/certificates";
-import { clientContext, connectVerified } from "@quorate/certificates/machine";
 import type { JoinAnswer, JoinRequest, ObserverRequest } from "@quorate/lifecycle/join/join-service";
 import { fingerprintOf, type JoinToken } from "@quorate/lifecycle/join/join-token";
 import { BootstrapError } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/world";
 import { sleep } from "@quorate/world";
-import { readSmallBody } from "../peers/dialer.ts";
+import { Dialer } from "../peers/dialer.ts";
+import { HttpClient } from "../peers/http-client.ts";
+import { ROUTES } from "../peers/routes.ts";
 import { isObservers } from "../pki/authority.ts";
+import type { ServerCheck } from "../tls/dial.ts";
 
 export interface CallerWorld {
   readonly clock: Clock;
@@ -111,49 +111,27 @@ export class ReceptionCaller {
     return { kind: "silence", why: problems.join("; ") };
   }
 
-  #post(peer: string, body: string): Promise<string> {
-    const { host, port } = parseUrl(`https://${peer}`);
+  async #post(peer: string, body: string): Promise<string> {
+    const url = parseUrl(`https://${peer}`);
     const { clock, timers } = this.#world;
     const { authority } = this.#invitation;
-    return new Promise((resolve, reject) => {
-      const raw = connect({ host, port });
-      const secure = connectVerified({ socket: raw, context: clientContext({}), host }, (shown) => {
-        const own = shown.find(({ publicKey }) => fingerprintOf(publicKey).equals(authority));
-        if (own === undefined || isObservers(shown[0]!))
-          return { text: "another cluster, or somebody in between", code: "CERT_REJECTED" };
-        const authorities = new Authorities([readCertificate(own)]);
-        const verdict = judge(shown, { authorities, purpose: "server", wallMs: clock.wallMs() }, host);
-        return "refusal" in verdict ? verdict.refusal : null;
-      });
-      const { request: begin } = process.getBuiltinModule("node:http");
-      const headers = { "content-type": "application/json", "content-length": Buffer.byteLength(body) };
-      const request: ClientRequest = begin({
-        method: "POST",
-        path: "/join",
-        host,
-        port,
-        headers,
-        createConnection: () => secure,
-      });
-      const limit = timers.after(ANSWER_MS, () => {
-        reject(new Error("no answer in time"));
-        request.destroy();
-      });
-      const end = (settle: () => void): void => {
-        limit.cancel();
-        settle();
-      };
-      raw.on("error", (error) => end(() => reject(error)));
-      request.on("error", (error) => end(() => reject(error)));
-      request.on("response", (response) => {
-        readSmallBody(response, { silenceMs: ANSWER_MS }, (bytes) => {
-          if (bytes === null || response.statusCode !== 200)
-            end(() => reject(new Error(`status ${response.statusCode}`, { cause: response.statusCode })));
-          else end(() => resolve(bytes.toString("utf8")));
-        });
-      });
-      request.end(body);
+    const check: ServerCheck = (shown) => {
+      const own = shown.find(({ publicKey }) => fingerprintOf(publicKey).equals(authority));
+      if (own === undefined || isObservers(shown[0]!))
+        return { text: "another cluster, or somebody in between", code: "CERT_REJECTED" };
+      const authorities = new Authorities([readCertificate(own)]);
+      const verdict = judge(shown, { authorities, purpose: "server", wallMs: clock.wallMs() }, url.host);
+      return "refusal" in verdict ? verdict.refusal : null;
+    };
+    const { status, body: answer } = await new HttpClient(new Dialer(check, ANSWER_MS, timers)).exchange(url, {
+      method: "POST",
+      path: ROUTES.join.path,
+      headers: { "content-type": "application/json" },
+      body: Buffer.from(body),
+      limitMs: ANSWER_MS,
     });
+    if (status !== 200) throw new Error(`status ${status}`, { cause: status });
+    return answer.toString("utf8");
   }
 }
 

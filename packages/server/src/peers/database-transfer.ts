@@ -8,43 +8,50 @@
  * Both carry the headers of raft's requests and pass the same checks. X-Quorate-Least-Index names the entry that the database must
  * have applied. The file is bbolt, unless X-Quorate-Format names the format of the giver's own files. The answer's
  * X-Quorate-Snapshot has raft's description of it, in base64.
+ *
+ * A new observer also asks for the member's checkpoint of the key index (member/src/state/index-file.ts). It then reads only the newer
+ * records, as the member itself would at a start. A checkpoint is a cache with checksums of its own, and its reader checks it against the
+ * database, so no failure of this request is more than a slower start.
+ *
+ *   GET  /members/key-index  200 and the file as it is; anything else: there is none to be had
  */
-
-import { createReadStream, createWriteStream } from "node:fs";
-import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
-import { crc32 } from "node:zlib";
-import { headerOf, idOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
+import { createReadStream } from "node:fs";
+import { open } from "node:fs/promises";
+import type { ServerResponse } from "node:http";
+import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot, PeerRequests } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { decodeSnapshot, encodeSnapshot, NO_NODE, type NodeId, type SnapshotMetadata } from "@quorate/raft";
-import { NO_BYTES } from "@quorate/world";
-import { text } from "../http/responses.ts";
-import { OUTGOING_SNAPSHOTS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
+import { encodeSnapshot, NO_NODE, type NodeId } from "@quorate/raft";
+import { NO_BYTES, throwIfBroken } from "@quorate/world";
+import { type HttpResponse, text } from "../http/responses.ts";
+import { CHECKSUM_TRAILER, sendFile } from "./file-transfer.ts";
+import { CHECKPOINT_BYTES, CHECKPOINT_SILENCE_MS, OUTGOING_SNAPSHOTS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
 import type { PeerSurroundings } from "./peer-surroundings.ts";
 import type { PeerCall } from "./router.ts";
 import { FILES_FORMAT } from "./routes.ts";
-import { CHECKSUM_TRAILER } from "./snapshot-sender.ts";
 
 /** The status of a member that has not applied enough yet. */
 export const BEHIND = 409;
-
-export function databaseHeaders(local: LocalIdentity, leastIndex: number): OutgoingHttpHeaders {
-  return { ...requestHeaders(local), "X-Quorate-Least-Index": leastIndex, "X-Quorate-Format": FILES_FORMAT };
-}
+const NO_CHECKPOINT: HttpResponse = text(404, "this member has no checkpoint of its key index to give\n");
 
 export class DatabaseGiver {
   readonly #around: PeerSurroundings;
   readonly #requests: PeerRequests;
   /** One transfer for each member: a second one ends the first. */
   readonly #responses = new Map<NodeId, ServerResponse>();
+  readonly #checkpointPath: string | null;
   #observerCount = 0;
+  #checkpointCount = 0;
 
-  constructor(around: PeerSurroundings, requests: PeerRequests) {
+  /** `checkpointPath`: where the member keeps its checkpoint; null if it keeps none. */
+  constructor(around: PeerSurroundings, requests: PeerRequests, checkpointPath: string | null) {
+    this.#checkpointPath = checkpointPath;
     this.#around = around;
     this.#requests = requests;
   }
 
-  answer({ request, response, respond }: PeerCall): void {
+  answer(call: PeerCall): void {
+    const { request, response, respond } = call;
     const { headers, method } = request;
     const memberId = idOf(headerOf(headers, "x-server-from"));
     const least = headerOf(headers, "x-quorate-least-index");
@@ -62,12 +69,12 @@ export class DatabaseGiver {
       else if (outcome.kind === "failed") respond(text(500, `${outcome.message}\n`));
       else if (outcome.snapshot === null) respond(text(200, ""));
       else if (response.destroyed) outcome.snapshot.release();
-      else this.#give(memberId, outcome.snapshot, request, response);
+      else this.#give(memberId, outcome.snapshot, call);
     });
   }
 
-  #give(to: NodeId, snapshot: OutgoingSnapshot, request: IncomingMessage, response: ServerResponse): void {
-    const { log, timeouts } = this.#around;
+  #give(to: NodeId, snapshot: OutgoingSnapshot, { request, response }: PeerCall): void {
+    const { log, timers, timeouts } = this.#around;
     const { metadata } = snapshot.message.snapshot!;
     const { index } = metadata;
     // The id is only what the caller claims.
@@ -86,10 +93,8 @@ export class DatabaseGiver {
     }
     request.resume();
     const file = createReadStream(snapshot.path, { highWaterMark: SNAPSHOT_CHUNK_BYTES });
-    response.setTimeout(6 * timeouts.writeMs, () => response.destroy());
     response.on("close", () => {
       if (this.#responses.get(to) === response) this.#responses.delete(to);
-      file.destroy();
       snapshot.release();
     });
     response.writeHead(200, {
@@ -98,48 +103,31 @@ export class DatabaseGiver {
       "x-quorate-snapshot": Buffer.from(encodeSnapshot({ data: NO_BYTES, metadata })).toString("base64"),
       trailer: CHECKSUM_TRAILER,
     });
-    let checksum = 0;
-    file.on("data", (chunk) => {
-      checksum = crc32(chunk as Buffer, checksum);
-    });
-    file.on("error", (error) => {
-      log.warn("failed to give the database", { ...fields, error });
-      response.destroy();
-    });
-    file.on("end", () => {
-      response.addTrailers({ [CHECKSUM_TRAILER]: checksum.toString(16).padStart(8, "0") });
-      response.end();
-    });
-    file.pipe(response, { end: false });
+    sendFile(response, { file, sizeBytes: snapshot.sizeBytes, timers, stallMs: 6 * timeouts.writeMs }).catch(
+      (error: unknown) => {
+        log.warn("failed to give the database", { ...fields, error });
+        response.destroy();
+      },
+    );
   }
-}
 
-/** What a giver says of its file. */
-export interface SavedDatabase {
-  readonly index: number;
-  /** Null from a release without observers. */
-  readonly metadata: SnapshotMetadata | null;
-}
-
-/**
- * Writes the file of an answer with status 200 to `path`, not synced, and resolves with what its giver says of it. Rejects if the
- * answer is cut off or damaged, or with the system's error; the caller removes the file then.
- */
-export async function saveDatabase(response: IncomingMessage, path: string): Promise<SavedDatabase> {
-  const { pipeline } = process.getBuiltinModule("node:stream/promises");
-  const index = headerOf(response.headers, "x-quorate-index");
-  if (!/^\d{1,15}$/.test(index)) throw new Error("the answer is no database");
-  let checksum = 0;
-  response.on("data", (chunk: Buffer) => {
-    checksum = crc32(chunk, checksum);
-  });
-  await pipeline(response, createWriteStream(path, { mode: 0o600, highWaterMark: SNAPSHOT_CHUNK_BYTES }));
-  const expected = response.trailers[CHECKSUM_TRAILER.toLowerCase()];
-  const actual = checksum.toString(16).padStart(8, "0");
-  if (expected !== actual) throw new Error(`checksum is ${actual}, sender's is ${expected}`);
-  const snapshot = headerOf(response.headers, "x-quorate-snapshot");
-  return {
-    index: Number(index),
-    metadata: snapshot === "" ? null : decodeSnapshot(Buffer.from(snapshot, "base64")).metadata,
-  };
+  async answerCheckpoint({ response, respond }: PeerCall): Promise<void> {
+    if (this.#checkpointPath === null || this.#checkpointCount >= OUTGOING_SNAPSHOTS) return respond(NO_CHECKPOINT);
+    this.#checkpointCount++;
+    // A newer checkpoint takes the name of this one, and never changes its bytes.
+    const handle = await open(this.#checkpointPath).catch(() => null);
+    try {
+      const sizeBytes = (await handle?.stat())?.size ?? 0;
+      if (handle === null || sizeBytes > CHECKPOINT_BYTES) return respond(NO_CHECKPOINT);
+      response.writeHead(200, { "content-type": "application/octet-stream", "content-length": sizeBytes });
+      const file = handle.createReadStream({ highWaterMark: SNAPSHOT_CHUNK_BYTES, autoClose: false });
+      await sendFile(response, { file, sizeBytes, timers: this.#around.timers, stallMs: CHECKPOINT_SILENCE_MS });
+    } catch (error) {
+      throwIfBroken(error);
+      response.destroy();
+    } finally {
+      this.#checkpointCount--;
+      await handle?.close().catch(() => {});
+    }
+  }
 }

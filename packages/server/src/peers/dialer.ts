@@ -11,7 +11,7 @@ import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { Timer, Timers } from "@quorate/world";
 import type { Credentials } from "../tls/credentials.ts";
-import { dialMember } from "../tls/dial.ts";
+import { dialAnonymously, dialMember, type ServerCheck } from "../tls/dial.ts";
 import { KEEP_ALIVE_MS, keepAlive } from "../world/sockets.ts";
 import { AnswerSocket } from "./answer-socket.ts";
 import { DIAL_EXTRA_MS, IDLE_CONNECTION_MS, SMALL_BODY_BYTES, TLS_HANDSHAKE_MS } from "./limits.ts";
@@ -26,20 +26,21 @@ interface DialRequest {
 }
 
 export class Dialer {
-  readonly #tls: Credentials;
+  readonly timers: Timers;
+  readonly #tls: Credentials | ServerCheck;
   readonly #dialMs: number;
-  readonly #timers: Timers;
   readonly #followed: FollowedRequests | null;
   /** The local address of our connections; without one the system chooses. */
   readonly #from: { readonly localAddress?: string };
   readonly #isObserver: boolean;
 
   /**
+   * With a {@link ServerCheck} as `tls`, connections show no certificate.
    * `followed` is told of every request. `localAddress` is the address of this machine that our connections come from;
    * null leaves that to the system. With `isObserver` connections carry {@link OBSERVER_MARK}.
    */
   constructor(
-    tls: Credentials,
+    tls: Credentials | ServerCheck,
     electionTimeoutMs: number,
     timers: Timers,
     followed: FollowedRequests | null = null,
@@ -51,7 +52,7 @@ export class Dialer {
     this.#from = localAddress === null ? {} : { localAddress };
     this.#tls = tls;
     this.#dialMs = DIAL_EXTRA_MS + electionTimeoutMs;
-    this.#timers = timers;
+    this.timers = timers;
   }
 
   /** Begins a request, which the caller has to end. Failures come as its "error" event. */
@@ -112,13 +113,16 @@ export class Dialer {
     }
     const raw = connect({ ...target, noDelay: true });
     keepAlive(raw);
-    socket = dialMember(this.#tls, hostOf(url), raw, this.#isObserver ? ["http/1.1", OBSERVER_MARK] : []);
+    socket =
+      typeof this.#tls === "function"
+        ? dialAnonymously(this.#tls, hostOf(url), raw)
+        : dialMember(this.#tls, hostOf(url), raw, this.#isObserver ? ["http/1.1", OBSERVER_MARK] : []);
     this.#limit(socket, "secureConnect", this.#dialMs + TLS_HANDSHAKE_MS);
     return socket;
   }
 
   #limit(socket: Socket, established: "connect" | "secureConnect", limitMs: number): void {
-    const timer: Timer = this.#timers.after(limitMs, () => socket.destroy(new Error("dial tcp: i/o timeout")));
+    const timer: Timer = this.timers.after(limitMs, () => socket.destroy(new Error("dial tcp: i/o timeout")));
     const cancel = (): void => timer.cancel();
     socket.once(established, cancel);
     socket.once("close", cancel);

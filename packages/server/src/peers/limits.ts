@@ -72,6 +72,9 @@ export const SNAPSHOT_CHUNK_BYTES: number = 256 * 1024;
 export const SNAPSHOT_PIECE_BYTES: number = 1024 * 1024;
 /** The most chunks that gather for such a write, because a chunk costs memory however few its bytes. */
 export const SNAPSHOT_PIECE_CHUNKS = 1024;
+/** An observer keeps a checkpoint in memory and reads it within one turn. This is enough for some four million short keys. */
+export const CHECKPOINT_BYTES: number = 256 * 1024 * 1024;
+export const CHECKPOINT_SILENCE_MS = 5_000;
 
 /** Senders that are no members and have told us their URLs, so that we can answer them. */
 export const REMOTES = 128;

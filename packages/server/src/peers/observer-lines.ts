@@ -12,10 +12,10 @@ import { rmSync } from "node:fs";
 import type { ClientRequest, IncomingMessage, ServerResponse } from "node:http";
 import { type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { Line, LineOwner, PeerRequests, UpstreamLink } from "@quorate/member";
-import { fetchCheckpoint } from "./checkpoint-transfer.ts";
+import { fetchCheckpoint, fetchDatabase } from "./database-fetcher.ts";
 import { readSmallBody, urlsOf } from "./dialer.ts";
+import type { HttpClient } from "./http-client.ts";
 import { MESSAGE_BYTES } from "./limits.ts";
-import type { PeerClient } from "./peer-client.ts";
 import { FrameTooLarge, ReceivedBytes } from "./received-bytes.ts";
 import { ROUTES } from "./routes.ts";
 
@@ -40,12 +40,12 @@ export interface UpstreamLinkOptions {
   readonly local: LocalIdentity;
   /** See {@link UpstreamLink.seeds}. They may change, as DNS does. */
   readonly seeds: () => readonly string[];
-  readonly client: Pick<PeerClient, "database" | "dialer">;
+  readonly http: HttpClient;
   /** Databases are fetched into this directory. */
   readonly snapshotDirectory: string;
 }
 
-export function upstreamLinkOf({ local, seeds, client, snapshotDirectory }: UpstreamLinkOptions): UpstreamLink {
+export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: UpstreamLinkOptions): UpstreamLink {
   /** By a member's URLs, how often it was dialled: each dial takes the next of them. */
   const dials = new WeakMap<readonly string[], number>();
   let fetchCount = 0;
@@ -59,7 +59,7 @@ export function upstreamLinkOf({ local, seeds, client, snapshotDirectory }: Upst
       const parsed = urlsOf(urls);
       if (parsed === null) return NO_LINE;
       const url = parsed[count % parsed.length]!;
-      const request = client.dialer.request(url, {
+      const request = http.dialer.request(url, {
         method: "POST",
         path: ROUTES.observe.path,
         headers: requestHeaders(local),
@@ -80,19 +80,17 @@ export function upstreamLinkOf({ local, seeds, client, snapshotDirectory }: Upst
       const asker = { ...local, memberId: 0n };
       // Reading a checkpoint holds the loop, which an observer that has entries, and so may have clients, cannot afford.
       const url = leastIndex === 1 ? urlsOf(urls)?.[0] : undefined;
-      const checkpoint = url === undefined ? null : fetchCheckpoint(client.dialer, url, asker, cancel.signal);
+      const checkpoint = url === undefined ? null : fetchCheckpoint(http, url, asker, cancel.signal);
       const failed = (error: Error): void => {
         cancel.abort();
         done(removed(path, error));
       };
-      void Promise.all([client.database(urls, asker, leastIndex, path, cancel.signal), checkpoint]).then(
-        ([{ metadata }, checkpoint]) => {
-          if (metadata === null) failed(new Error("the answer is no database"));
-          else if (cancel.signal.aborted) failed(new Error("the transfer was given up"));
-          else done({ path, metadata, checkpoint: checkpoint ?? undefined });
-        },
-        failed,
-      );
+      const database = fetchDatabase(http, { urls, local: asker, leastIndex, path, signal: cancel.signal });
+      void Promise.all([database, checkpoint]).then(([{ metadata }, checkpoint]) => {
+        if (metadata === null) failed(new Error("the answer is no database"));
+        else if (cancel.signal.aborted) failed(new Error("the transfer was given up"));
+        else done({ path, metadata, checkpoint: checkpoint ?? undefined });
+      }, failed);
       return () => cancel.abort();
     },
   };

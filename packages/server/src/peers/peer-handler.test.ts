@@ -19,6 +19,7 @@ import { CLUSTER_ID, PeerNode } from "../testing/peer-node.ts";
 import { askPort, type PortRequest, peerHeaders } from "../testing/peer-port.ts";
 import { MachineTimers } from "../world/clock.ts";
 import { encodeFrame } from "./frames.ts";
+import { LeaderClient } from "./leader-client.ts";
 import { PeerClient } from "./peer-client.ts";
 
 /** Beyond what a number holds. */
@@ -422,6 +423,7 @@ const LIMIT_MS = 60_000;
 
 test("our questions understand our answers", async () => {
   const client = new PeerClient({ tls: noCredentials(), electionTimeoutMs: 1000, timers: new MachineTimers() });
+  const leader = new LeaderClient(client.http);
   const urls = ["http://127.0.0.1:1", node.url];
   const members = await client.members(urls, LIMIT_MS);
   assert.deepEqual(members, { kind: "answered", clusterId: CLUSTER_ID, members: requests.members() });
@@ -431,25 +433,25 @@ test("our questions understand our answers", async () => {
     cluster: null,
     storage: "3.7.0",
   });
-  assert.deepEqual(await client.promote(urls, BIG_ID, null, LIMIT_MS), { kind: "promoted", members: [MEMBER] });
-  assert.deepEqual(await client.promote(urls, 1n, null, LIMIT_MS), { kind: "not found" });
-  assert.deepEqual(await client.promote(urls, 2n, null, LIMIT_MS), { kind: "not a learner" });
-  assert.deepEqual(await client.promote(urls, 3n, null, LIMIT_MS), { kind: "not in sync" });
-  assert.equal((await client.promote(urls, 4n, "token", LIMIT_MS)).kind, "failed");
+  assert.deepEqual(await leader.promote(urls, BIG_ID, null, LIMIT_MS), { kind: "promoted", members: [MEMBER] });
+  assert.deepEqual(await leader.promote(urls, 1n, null, LIMIT_MS), { kind: "not found" });
+  assert.deepEqual(await leader.promote(urls, 2n, null, LIMIT_MS), { kind: "not a learner" });
+  assert.deepEqual(await leader.promote(urls, 3n, null, LIMIT_MS), { kind: "not in sync" });
+  assert.equal((await leader.promote(urls, 4n, "token", LIMIT_MS)).kind, "failed");
   const hashed = { revision: 7, hash: 4084519789, compactRevision: -1, hashRevision: 5 };
   assert.deepEqual(await client.hashKv(urls, CLUSTER_ID, 5, LIMIT_MS), { kind: "hashed", hashed });
   assert.deepEqual(await client.hashKv(urls, CLUSTER_ID, 1, LIMIT_MS), { kind: "compacted" });
   assert.deepEqual(await client.hashKv(urls, CLUSTER_ID, 99, LIMIT_MS), { kind: "future revision" });
   assert.deepEqual(await client.hashKv(urls, 3n, 99, LIMIT_MS), { kind: "cluster mismatch" });
-  assert.deepEqual(await client.leaseKeepAlive(urls, [8n, -9n, 8n, -7n], LIMIT_MS), {
+  assert.deepEqual(await leader.leaseKeepAlive(urls, [8n, -9n, 8n, -7n], LIMIT_MS), {
     kind: "renewed",
     ttlSeconds: 60,
     furtherTtlsSeconds: [9],
   });
-  assert.deepEqual(await client.leaseKeepAlive(urls, [404n], LIMIT_MS), { kind: "not found" });
-  assert.deepEqual(await client.leaseKeepAlive(urls, [408n], LIMIT_MS), { kind: "timed out" });
-  assert.equal((await client.leaseKeepAlive(urls, [400n], LIMIT_MS)).kind, "failed");
-  const found = await client.leaseTimeToLive(urls, -8n, true, LIMIT_MS);
+  assert.deepEqual(await leader.leaseKeepAlive(urls, [404n], LIMIT_MS), { kind: "not found" });
+  assert.deepEqual(await leader.leaseKeepAlive(urls, [408n], LIMIT_MS), { kind: "timed out" });
+  assert.equal((await leader.leaseKeepAlive(urls, [400n], LIMIT_MS)).kind, "failed");
+  const found = await leader.leaseTimeToLive(urls, -8n, true, LIMIT_MS);
   assert.ok(found.kind === "found" && found.keys.length === 2 && found.ttlSeconds === 9);
   assert.deepEqual(await client.downgradeEnabled(urls, LIMIT_MS), { kind: "answered", isEnabled: true });
   const report = await client.report({ id: 0xabn, peerUrls: urls }, CLUSTER_ID, LIMIT_MS);

@@ -17,7 +17,6 @@ import { encodeMember, idText, type Member } from "@quorate/membership";
 import { MalformedMessage as MalformedProto } from "@quorate/protobuf";
 import { decodeMessage, MalformedMessage, type Message, type NodeId } from "@quorate/raft";
 import { type HttpResponse, json, text } from "../http/responses.ts";
-import type { CheckpointGiver } from "./checkpoint-transfer.ts";
 import { DatabaseGiver } from "./database-transfer.ts";
 import { readSmallBody } from "./dialer.ts";
 import { furtherIn, withFurther } from "./lease-renewals.ts";
@@ -47,7 +46,6 @@ export class PeerHandler {
   readonly #requests: PeerRequests;
   readonly #snapshots: SnapshotReceiver;
   readonly #giver: DatabaseGiver;
-  readonly #checkpoints: CheckpointGiver;
   /** How much memory the messages that are being posted may take together. */
   #reservedBytes = 0;
 
@@ -56,14 +54,13 @@ export class PeerHandler {
     streams: StreamsOfPeers,
     requests: PeerRequests,
     snapshots: SnapshotReceiver,
-    checkpoints: CheckpointGiver,
+    checkpointPath: string | null,
   ) {
     this.#around = around;
     this.#streams = streams;
     this.#requests = requests;
     this.#snapshots = snapshots;
-    this.#checkpoints = checkpoints;
-    this.#giver = new DatabaseGiver(around, requests);
+    this.#giver = new DatabaseGiver(around, requests, checkpointPath);
   }
 
   get handlers(): RouteHandlers {
@@ -94,7 +91,7 @@ export class PeerHandler {
       filesSnapshot: (call) => this.#snapshot(call),
       report: ({ respond }) => respond(json(200, JSON.stringify(forPeerPort(requests.selfReport())))),
       database: (call) => this.#giver.answer(call),
-      checkpoint: (call) => void this.#checkpoints.answer(call),
+      checkpoint: (call) => void this.#giver.answerCheckpoint(call),
       observe: (call) => this.#observe(call),
     };
   }

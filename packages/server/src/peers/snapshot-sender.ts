@@ -1,6 +1,5 @@
 /**
- * Sends snapshots to members, POST /raft/snapshot. The body is the message and then the file, which is read from the
- * disk as fast as the connection takes it, so that only a chunk of it is in memory:
+ * Sends snapshots to members, POST /raft/snapshot. The body is the message and then the file (file-transfer.ts):
  *
  *   u64be length | MsgSnap | bbolt file … end        trailer X-Quorate-Crc32: checksum of the whole body
  *
@@ -14,27 +13,22 @@
 
 import { createReadStream } from "node:fs";
 import type { ClientRequest } from "node:http";
-import { crc32 } from "node:zlib";
 import { headerOf, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { idText } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
 import type { Message, NodeId } from "@quorate/raft";
-import type { Timer } from "@quorate/world";
+import { type Timer, throwIfBroken } from "@quorate/world";
 import type { PeerSeries } from "../metrics/peer-metrics.ts";
 import { readSmallBody } from "./dialer.ts";
+import { CHECKSUM_TRAILER, sendFile } from "./file-transfer.ts";
 import { encodeFrame } from "./frames.ts";
+import { HttpClient } from "./http-client.ts";
 import { OUTGOING_SNAPSHOTS, SNAPSHOT_ANSWER_MS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
 import type { Peer } from "./peer.ts";
 import type { PeerSurroundings } from "./peer-surroundings.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
-
-/**
- * The trailer with the body's CRC-32, which is fast in Node, as eight hex digits. A Quorate member checks it, so that a
- * snapshot damaged on its way is not installed; etcd ignores it.
- */
-export const CHECKSUM_TRAILER = "X-Quorate-Crc32";
 
 export class SnapshotSender {
   readonly #around: PeerSurroundings;
@@ -82,25 +76,12 @@ export class SnapshotSender {
   }
 
   /** Asks the member. Anything but a clear yes means bbolt. */
-  #formFor(peer: Peer): Promise<SnapshotForm> {
-    const { dialer, local, timers, timeouts } = this.#around;
-    return new Promise((resolve) => {
-      const headers = requestHeaders(local);
-      const request = dialer.request(peer.picker.pick(), { method: "GET", path: ROUTES.filesFormat.path, headers });
-      const timer = timers.after(timeouts.readMs, () => end("bbolt"));
-      const end = (form: SnapshotForm): void => {
-        timer.cancel();
-        request.destroy();
-        resolve(form);
-      };
-      request.on("error", () => end("bbolt"));
-      request.on("response", (response) => {
-        readSmallBody(response, { silenceMs: timeouts.readMs }, (body) => {
-          end(response.statusCode === 200 && body?.toString() === FILES_FORMAT ? "files" : "bbolt");
-        });
-      });
-      request.end();
-    });
+  async #formFor(peer: Peer): Promise<SnapshotForm> {
+    const { dialer, local, timeouts } = this.#around;
+    const headers = requestHeaders(local);
+    const ask = { method: "GET", path: ROUTES.filesFormat.path, headers, limitMs: timeouts.readMs } as const;
+    const answer = await new HttpClient(dialer).exchange(peer.picker.pick(), ask).catch(throwIfBroken);
+    return answer?.status === 200 && answer.body.toString() === FILES_FORMAT ? "files" : "bbolt";
   }
 
   /** Ends the transfer to a member that was removed, or, with null, all transfers. */
@@ -129,12 +110,8 @@ class Transfer {
   readonly #startedMs: number;
   readonly #url: ServiceUrl;
   readonly #request: ClientRequest;
-  readonly #file: ReturnType<typeof createReadStream>;
   #isFinished = false;
-  /** When the connection last took bytes, on the monotonic clock. */
-  #movedMs: number;
-  #isSent = false;
-  #stalls: Timer | null = null;
+  #answerLimit: Timer | null = null;
 
   constructor(snapshot: OutgoingSnapshot, form: SnapshotForm, peer: Peer, around: PeerSurroundings, ended: () => void) {
     this.#snapshot = snapshot;
@@ -145,7 +122,6 @@ class Transfer {
     this.#series.snapshots.inFlight.value++;
     this.#envelope = encodeFrame(snapshot.message);
     this.#startedMs = around.clock.monotonicMs();
-    this.#movedMs = this.#startedMs;
     around.log.info("sending database snapshot", { ...this.#fields(), form });
     this.#url = peer.picker.pick();
     this.#request = around.dialer.request(this.#url, {
@@ -167,47 +143,21 @@ class Transfer {
         this.finish(this.#peer.pipeline.problemOf(response.statusCode ?? 0, text, clusterId));
       });
     });
-    this.#file = createReadStream(snapshot.path, { highWaterMark: SNAPSHOT_CHUNK_BYTES });
-    this.#file.on("error", (error) => this.finish(error.message));
-    this.#upload();
-    this.#watch();
-  }
-
-  #upload(): void {
-    const request = this.#request;
-    const envelope = this.#envelope;
-    let checksum = crc32(envelope);
-    let sentBytes = 0;
-    request.write(envelope);
-    request.on("drain", () => {
-      this.#movedMs = this.#around.clock.monotonicMs();
-      this.#file.resume();
-    });
-    this.#file.on("data", (chunk) => {
-      checksum = crc32(chunk as Buffer, checksum);
-      sentBytes += chunk.length;
-      if (!request.write(chunk)) this.#file.pause();
-    });
-    this.#file.on("end", () => {
-      if (sentBytes !== this.#snapshot.sizeBytes) {
-        this.finish(`snapshot file has ${sentBytes} bytes, not ${this.#snapshot.sizeBytes}`);
-        return;
-      }
-      this.#isSent = true;
-      this.#movedMs = this.#around.clock.monotonicMs();
-      request.addTrailers({ [CHECKSUM_TRAILER]: checksum.toString(16).padStart(8, "0") });
-      request.end();
-    });
-  }
-
-  /** Ends the transfer if the other side stops reading, or takes longer than SNAPSHOT_ANSWER_MS to install the file. */
-  #watch(): void {
-    const { writeMs } = this.#around.timeouts;
-    this.#stalls = this.#around.timers.after(writeMs, () => {
-      const limitMs = this.#isSent ? SNAPSHOT_ANSWER_MS : 6 * writeMs;
-      if (this.#around.clock.monotonicMs() - this.#movedMs > limitMs) this.finish("i/o timeout");
-      else this.#watch();
-    });
+    const { timers, timeouts } = around;
+    const file = createReadStream(snapshot.path, { highWaterMark: SNAPSHOT_CHUNK_BYTES });
+    const outgoing = {
+      file,
+      sizeBytes: snapshot.sizeBytes,
+      prefix: this.#envelope,
+      timers,
+      stallMs: 6 * timeouts.writeMs,
+    };
+    sendFile(this.#request, outgoing).then(
+      () => {
+        if (!this.#isFinished) this.#answerLimit = timers.after(SNAPSHOT_ANSWER_MS, () => this.finish("i/o timeout"));
+      },
+      (error: Error) => this.finish(error.message),
+    );
   }
 
   /**
@@ -221,8 +171,7 @@ class Transfer {
     this.#count(problem === null);
     const { log, news } = this.#around;
     const { to } = this.#snapshot.message;
-    this.#stalls?.cancel();
-    this.#file.destroy();
+    this.#answerLimit?.cancel();
     this.#request.destroy();
     this.#snapshot.release();
     if (problem === null) {

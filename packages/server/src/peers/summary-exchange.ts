@@ -1,5 +1,4 @@
 /** The HTTP of split detection (lifecycle/src/identity/split-detector.ts), for both sides, with certificates and without. */
-import { connect } from "node:net";
 import {
   type CallerSummary,
   callerSummaryIn,
@@ -8,18 +7,18 @@ import {
   summaryIn,
 } from "@quorate/lifecycle/identity/split-detector";
 import { idText, parseUrl } from "@quorate/membership";
-import type { Timers } from "@quorate/world";
+import { type Timers, throwIfBroken } from "@quorate/world";
 import { MEMBER_NAME } from "../config/own-address.ts";
 import { json } from "../http/responses.ts";
-import { readSmallBody } from "./dialer.ts";
+import type { ServerCheck } from "../tls/dial.ts";
+import { Dialer, readSmallBody } from "./dialer.ts";
+import { type Ask, HttpClient, textOf } from "./http-client.ts";
 import type { PeerClient } from "./peer-client.ts";
 import type { PeerCall } from "./router.ts";
 import { ROUTES } from "./routes.ts";
 
 const SUMMARY_BYTES = 2048;
 const SILENCE_MS = 5000;
-/** Connecting, the handshake and the request take a round trip each. */
-const ROUND_TRIPS = 3;
 
 /** Answers the route `summary`. The caller needs no certificate. */
 export function answerSummary(detector: SplitDetector, { request, respond }: PeerCall): void {
@@ -40,7 +39,7 @@ export async function exchangeSummary(
   if (outcome.kind === "answered") return outcome.summary;
   if (outcome.kind === "unreachable") {
     const hasOtherCa = outcome.message.includes("signed by unknown authority");
-    return hasOtherCa ? exchangeWithoutCertificates(own, client.timers, ROUND_TRIPS * limitMs) : null;
+    return hasOtherCa ? exchangeWithoutCertificates(own, client.http.timers, limitMs) : null;
   }
   const list = await client.members([own.claimedUrl], limitMs);
   return list.kind === "answered" ? { clusterId: idText(list.clusterId), memberCount: list.members.length } : null;
@@ -52,41 +51,17 @@ async function exchangeWithoutCertificates(
   timers: Timers,
   limitMs: number,
 ): Promise<Summary | null> {
-  const { clientContext, connectVerified } = await import("@quorate/certificates/machine");
-  const { host, port, path } = parseUrl(own.claimedUrl);
-  if (path !== "") return null;
-  return new Promise((resolve) => {
-    // An earlier release does not answer, but its certificate shows that it is a member of another cluster.
-    let fallback: Summary | null = null;
-    const raw = connect({ host, port });
-    const secure = connectVerified({ socket: raw, context: clientContext({}), host }, ([shown]) => {
-      if (!shown?.subject.endsWith(`CN=${MEMBER_NAME}`)) return { text: "no member", code: "CERT_REJECTED" };
-      fallback = { clusterId: "" };
-      return null;
-    });
-    const body = JSON.stringify(own);
-    const request = process.getBuiltinModule("node:http").request({
-      method: "POST",
-      path: ROUTES.summary.path,
-      host,
-      port,
-      headers: { "content-length": Buffer.byteLength(body) },
-      createConnection: () => secure,
-    });
-    const end = (summary: Summary | null = null): void => {
-      limit.cancel();
-      request.destroy();
-      raw.destroy();
-      resolve(summary ?? fallback);
-    };
-    const limit = timers.after(limitMs, () => end());
-    raw.on("error", () => end());
-    request.on("error", () => end());
-    request.on("response", (response) =>
-      readSmallBody(response, { silenceMs: limitMs, sizeBytes: SUMMARY_BYTES }, (bytes) =>
-        end(bytes && summaryIn(bytes.toString("utf8"))),
-      ),
-    );
-    request.end(body);
-  });
+  const url = parseUrl(own.claimedUrl);
+  if (url.path !== "") return null;
+  // An earlier release does not answer, but its certificate shows that it is a member of another cluster.
+  let fallback: Summary | null = null;
+  const check: ServerCheck = ([shown]) => {
+    if (!shown?.subject.endsWith(`CN=${MEMBER_NAME}`)) return { text: "no member", code: "CERT_REJECTED" };
+    fallback = { clusterId: "" };
+    return null;
+  };
+  const body = Buffer.from(JSON.stringify(own));
+  const ask: Ask = { method: "POST", path: ROUTES.summary.path, body, limitMs, limitBytes: SUMMARY_BYTES };
+  const answer = await new HttpClient(new Dialer(check, limitMs, timers)).exchange(url, ask).catch(throwIfBroken);
+  return (answer ? summaryIn(textOf(answer.body)) : null) ?? fallback;
 }

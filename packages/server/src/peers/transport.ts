@@ -35,7 +35,6 @@ import type { Clock, Log, Timers } from "@quorate/world";
 import { Intervals } from "@quorate/world";
 import { type PeerMetrics, UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
 import type { Credentials } from "../tls/credentials.ts";
-import { CheckpointGiver } from "./checkpoint-transfer.ts";
 import { Dialer, urlsOf } from "./dialer.ts";
 import { EncodedEntries } from "./frames.ts";
 import { type LinkTimeouts, linkHeartbeatMs, REMOTES } from "./limits.ts";
@@ -139,9 +138,8 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       introduce: (id: NodeId, urls: readonly string[]) => this.#introduce(id, urls),
       attach: (id: NodeId, kind: StreamKind, response: ServerResponse) => this.#attach(id, kind, response),
     };
-    const checkpoints = new CheckpointGiver(options.checkpointPath ?? null);
     this.port = {
-      handlers: new PeerHandler(this.#around, streams, requests, receiver, checkpoints).handlers,
+      handlers: new PeerHandler(this.#around, streams, requests, receiver, options.checkpointPath ?? null).handlers,
       local: options,
       timers,
       log,

@@ -7,6 +7,7 @@ import type { Config } from "../config/config.ts";
 import { DatabaseDirectories } from "../opening/database-directories.ts";
 import { stagedIn } from "../opening/directories.ts";
 import { readRoster } from "../opening/roster.ts";
+import { fetchDatabase } from "../peers/database-fetcher.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../world/directory-lock.ts";
 import { clientOf } from "./comeback.ts";
@@ -66,6 +67,7 @@ function giversAt(others: readonly (readonly string[])[], config: Config, world:
   return others.map((peerUrls) => ({
     peerUrls,
     offer: (leastIndex) => client.databaseOffer(peerUrls, local, leastIndex),
-    give: async (leastIndex, path) => (await client.database(peerUrls, local, leastIndex, path)).index,
+    give: async (leastIndex, path) =>
+      (await fetchDatabase(client.http, { urls: peerUrls, local, leastIndex, path })).index,
   }));
 }

@@ -204,7 +204,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       { ...memberOptionsOf(config, world, { tokens, passwords }), traffic: metrics.traffic, observes },
       {
         askVersions: askVersionsOf(client),
-        upstream: upstreamLinkOf({ local, seeds, client, snapshotDirectory }),
+        upstream: upstreamLinkOf({ local, seeds, http: client.http, snapshotDirectory }),
         network: (networkOwner, view) => {
           transport = new PeerTransport({
             ...local,

@@ -22,7 +22,8 @@ import { Endpoints } from "../http/endpoints.ts";
 import { Access, Origins, PageNames } from "../http/web-pages.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
-import { leaderLinkOf, type PeerClient } from "../peers/peer-client.ts";
+import { leaderLinkOf } from "../peers/leader-client.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
 import type { UnmergedFile } from "../recovery/unmerged-file.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import { loadFaces } from "../web/faces.ts";
@@ -61,7 +62,7 @@ export function servicesOf(parts: ServiceParts): Services {
   const { clock } = world;
   const { clusterId } = member.state.membership;
   const counting: AdmissionOptions = { clientRequests: (type, version) => metrics.clientRequests(type, version) };
-  const leaderLink = leaderLinkOf(client, member.requestTimeoutMs);
+  const leaderLink = leaderLinkOf(client.http, member.requestTimeoutMs);
   const access = new Access(config);
   const rollout = guard && (() => guard.rolloutProblem());
   const endpoints = new Endpoints(conditionOf(member, metrics), access, debugRoutesOf(member, config, world), rollout);

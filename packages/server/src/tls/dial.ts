@@ -1,7 +1,7 @@
 /** Makes TLS connections to other members. */
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { connectVerified } from "@quorate/certificates/machine";
+import { clientContext, connectVerified } from "@quorate/certificates/machine";
 import type { Credentials } from "./credentials.ts";
 import { refusalOfDialled } from "./remote-check.ts";
 
@@ -20,4 +20,12 @@ export function dialMember(
   return connectVerified({ socket: raw, context: files.dialContext(), host: name, protocols }, (shown) =>
     refusalOfDialled(credentials, files, name, shown),
   );
+}
+
+/** Judges the certificates that a server shows, its own first. Null accepts them. */
+export type ServerCheck = Parameters<typeof connectVerified>[1];
+
+/** As {@link dialMember}, for a machine that has no certificate to show. */
+export function dialAnonymously(check: ServerCheck, host: string, raw: Socket): TLSSocket {
+  return connectVerified({ socket: raw, context: clientContext({}), host }, check);
 }

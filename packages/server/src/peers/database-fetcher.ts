@@ -1,0 +1,91 @@
+/** Fetches another member's database, for a repair or for an observer, and its checkpoint. database-transfer.ts describes the requests. */
+import type { IncomingMessage, OutgoingHttpHeaders } from "node:http";
+import { headerOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
+import { parseUrls, type ServiceUrl } from "@quorate/membership";
+import { decodeSnapshot, type SnapshotMetadata } from "@quorate/raft";
+import { throwIfBroken } from "@quorate/world";
+import { IncomingBody } from "./file-transfer.ts";
+import { type Ask, answerOf, type HttpClient, textOf } from "./http-client.ts";
+import { CHECKPOINT_BYTES, CHECKPOINT_SILENCE_MS, SNAPSHOT_ANSWER_MS } from "./limits.ts";
+import { FILES_FORMAT, ROUTES } from "./routes.ts";
+
+export interface DatabaseRequest {
+  readonly urls: readonly string[];
+  readonly local: LocalIdentity;
+  /** The database must have applied this entry. */
+  readonly leastIndex: number;
+  /** No file may exist here. */
+  readonly path: string;
+  readonly signal?: AbortSignal;
+}
+
+/** What the donor says of its file. */
+export interface SavedDatabase {
+  readonly index: number;
+  /** Null from a release without observers. */
+  readonly metadata: SnapshotMetadata | null;
+}
+
+/** The longest pause within a database's file. */
+const DATABASE_SILENCE_MS = 30_000;
+
+export function databaseHeaders(local: LocalIdentity, leastIndex: number): OutgoingHttpHeaders {
+  return { ...requestHeaders(local), "X-Quorate-Least-Index": leastIndex, "X-Quorate-Format": FILES_FORMAT };
+}
+
+/** Tries the URLs in turn, and writes the database to `path`, not synced. Rejects with the last failure, and leaves no file then. */
+export async function fetchDatabase(http: HttpClient, request: DatabaseRequest): Promise<SavedDatabase> {
+  const { urls, local, leastIndex, path, signal } = request;
+  const headers = databaseHeaders(local, leastIndex);
+  // The donor writes the file before it responds.
+  const ask: Ask = { method: "POST", path: ROUTES.database.path, headers, limitMs: SNAPSHOT_ANSWER_MS, signal };
+  const save = async (response: IncomingMessage): Promise<SavedDatabase> => {
+    if (response.statusCode !== 200) throw new Error(textOf((await answerOf(response)).body));
+    const index = headerOf(response.headers, "x-quorate-index");
+    if (!/^\d{1,15}$/.test(index)) throw new Error("the answer is no database");
+    const body = new IncomingBody(response, http.timers, DATABASE_SILENCE_MS);
+    await body.saveTo(path, "required").finally(() => body.done());
+    const snapshot = headerOf(response.headers, "x-quorate-snapshot");
+    const metadata = snapshot === "" ? null : decodeSnapshot(Buffer.from(snapshot, "base64")).metadata;
+    return { index: Number(index), metadata };
+  };
+  let problem: unknown;
+  for (const url of parseUrls(urls.join(","))) {
+    try {
+      return await http.download(url, ask, save);
+    } catch (error) {
+      throwIfBroken(error);
+      problem = error;
+      await process.getBuiltinModule("node:fs/promises").rm(path, { force: true });
+    }
+  }
+  throw problem;
+}
+
+/** Resolves with the checkpoint of the member at `url`; with null if that gives none, falls silent, or `signal` ends the transfer. */
+export function fetchCheckpoint(
+  http: HttpClient,
+  url: ServiceUrl,
+  local: LocalIdentity,
+  signal: AbortSignal,
+): Promise<Uint8Array | null> {
+  const headers = requestHeaders(local);
+  const ask: Ask = { method: "GET", path: ROUTES.checkpoint.path, headers, limitMs: CHECKPOINT_SILENCE_MS, signal };
+  const read = async (response: IncomingMessage): Promise<Uint8Array | null> => {
+    const sizeBytes = Number(response.headers["content-length"]);
+    if (response.statusCode !== 200 || !(sizeBytes <= CHECKPOINT_BYTES)) return null;
+    const checkpoint = Buffer.allocUnsafeSlow(sizeBytes);
+    const body = new IncomingBody(response, http.timers, CHECKPOINT_SILENCE_MS);
+    let at = 0;
+    try {
+      for (let chunk = await body.next(); chunk !== null; chunk = await body.next()) at += chunk.copy(checkpoint, at);
+    } finally {
+      body.done();
+    }
+    return at === sizeBytes ? checkpoint : null;
+  };
+  return http.download(url, ask, read).catch((error: unknown) => {
+    throwIfBroken(error);
+    return null;
+  });
+}

@@ -1,0 +1,134 @@
+/** The requests that a follower passes to the leader for its clients. What goes wrong is a value, never a rejected promise. */
+import type { OutgoingHttpHeaders } from "node:http";
+import {
+  LeaseInternalRequest,
+  LeaseInternalResponse,
+  LeaseKeepAliveRequest,
+  LeaseKeepAliveResponse,
+} from "@quorate/api/messages";
+import {
+  type Failed,
+  type KeepAliveOutcome,
+  type LeaderLink,
+  PEER_TEXTS,
+  type PromoteOutcome,
+  type TimeToLiveOutcome,
+  type Unreachable,
+} from "@quorate/member";
+import { decodeMembers } from "@quorate/membership";
+import { type Ask, type HttpClient, textOf } from "./http-client.ts";
+import { furtherIn, LeaseRenewals, withFurther } from "./lease-renewals.ts";
+import { ROUTES } from "./routes.ts";
+
+/** The largest answer that lists all keys of a lease; etcd's limit. */
+const LEASE_ANSWER_BYTES = 100 * 1024 * 1024;
+const PROTOBUF: OutgoingHttpHeaders = { "Content-Type": "application/protobuf" };
+
+export class LeaderClient {
+  readonly #http: HttpClient;
+
+  constructor(http: HttpClient) {
+    this.#http = http;
+  }
+
+  /** `token`: the auth token of the client that asked us; null if it sent none. */
+  promote(
+    urls: readonly string[],
+    id: bigint,
+    token: string | null,
+    limitMs: number,
+  ): Promise<PromoteOutcome | Unreachable> {
+    const headers = token === null ? {} : { Authorization: token };
+    const ask: Ask = { method: "POST", path: ROUTES.promote.path + id, headers, limitMs };
+    return this.#http.ask(urls, ask, ({ status, body }): PromoteOutcome | null => {
+      const text = textOf(body);
+      if (status === 404) return { kind: "not found" };
+      if (status === 412 && text.includes(PEER_TEXTS.learnerNotReady)) return { kind: "not in sync" };
+      if (status === 412 && text.includes(PEER_TEXTS.notLearner)) return { kind: "not a learner" };
+      if (status !== 200) return { kind: "failed", message: `member promote: unknown error(${text})` };
+      const members = decodeMembers(text);
+      return members === null ? null : { kind: "promoted", members };
+    });
+  }
+
+  leaseKeepAlive(
+    urls: readonly string[],
+    ids: readonly bigint[],
+    limitMs: number,
+  ): Promise<KeepAliveOutcome | Unreachable> {
+    const id = ids[0]!;
+    const ask: Ask = {
+      method: "POST",
+      path: ROUTES.leaseKeepAlive.path,
+      headers: PROTOBUF,
+      body: withFurther(LeaseKeepAliveRequest.encode({ ID: id }), ids.slice(1)),
+      limitMs,
+      isFrequent: true,
+    };
+    return this.#http.ask(urls, ask, ({ status, body }): KeepAliveOutcome | null => {
+      const refusal = leaseRefusal(status, body);
+      if (refusal !== null) return refusal;
+      const { ID, TTL } = LeaseKeepAliveResponse.decode(body);
+      return ID === id ? { kind: "renewed", ttlSeconds: TTL, furtherTtlsSeconds: furtherIn(body).map(Number) } : null;
+    });
+  }
+
+  leaseTimeToLive(
+    urls: readonly string[],
+    id: bigint,
+    withKeys: boolean,
+    limitMs: number,
+  ): Promise<TimeToLiveOutcome | Unreachable> {
+    const ask: Ask = {
+      method: "POST",
+      path: ROUTES.leaseTimeToLive.path,
+      headers: PROTOBUF,
+      body: LeaseInternalRequest.encode({ LeaseTimeToLiveRequest: { ID: id, keys: withKeys } }),
+      limitMs,
+      limitBytes: LEASE_ANSWER_BYTES,
+    };
+    return this.#http.ask(urls, ask, ({ status, body }): TimeToLiveOutcome | null => {
+      const refusal = leaseRefusal(status, body);
+      if (refusal !== null) return refusal;
+      const said = LeaseInternalResponse.decode(body).LeaseTimeToLiveResponse;
+      if (said?.ID !== id) return null;
+      return { kind: "found", ttlSeconds: said.TTL, grantedTtlSeconds: said.grantedTTL, keys: said.keys };
+    });
+  }
+}
+
+/**
+ * Requests that only the leader can answer. Each fails after `limitMs`; services try again for as long as their callers may
+ * wait.
+ */
+export function leaderLinkOf(http: HttpClient, limitMs: number): LeaderLink {
+  const client = new LeaderClient(http);
+  const tell = <Outcome extends { readonly kind: string }>(
+    asked: Promise<Outcome | Unreachable>,
+    done: (outcome: Exclude<Outcome, Unreachable> | Failed) => void,
+  ): void => {
+    void asked.then((outcome) => {
+      const { kind, message } = outcome as Unreachable;
+      done(kind === "unreachable" ? { kind: "failed", message } : (outcome as Exclude<Outcome, Unreachable>));
+    });
+  };
+  const renewals = new LeaseRenewals(
+    (urls, ids) => new Promise((resolve) => tell(client.leaseKeepAlive(urls, ids, limitMs), resolve)),
+    http.timers,
+    limitMs,
+  );
+  return {
+    leaseKeepAlive: (urls, ids, done) => renewals.renew(urls, ids, done),
+    leaseTimeToLive: (urls, id, withKeys, done) => tell(client.leaseTimeToLive(urls, id, withKeys, limitMs), done),
+    promote: (urls, id, token, done) => tell(client.promote(urls, id, token, limitMs), done),
+  };
+}
+
+function leaseRefusal(
+  status: number,
+  body: Buffer,
+): { readonly kind: "not found" } | { readonly kind: "timed out" } | { kind: "failed"; message: string } | null {
+  if (status === 408) return { kind: "timed out" };
+  if (status === 404) return { kind: "not found" };
+  return status === 200 ? null : { kind: "failed", message: `lease: unknown error(${textOf(body)})` };
+}
