@@ -45,7 +45,7 @@ const ROOMS: Readonly<Record<string, string>> = {
     "world crc32c protobuf api raft wal etcd-wal bbolt mvcc auth lease membership health rpc certificates gateway member lifecycle bcryptjs jose koffi yaml node:*",
   // The AWS SDK is compiled into one file with these, and into no other.
   "server/src/backups/bucket":
-    "@aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
+    "world @aws-sdk/client-s3 @aws-sdk/credential-provider-http @aws-sdk/credential-provider-node @aws-sdk/lib-storage @smithy/core @smithy/node-http-handler node:*",
   console: "health preact uplot",
   client: "world protobuf api rpc node:stream{Duplex}",
   "client/src/machine": "world api rpc certificates node:*",

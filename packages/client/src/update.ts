@@ -3,7 +3,7 @@
  * of them succeeds.
  */
 
-import type { Random } from "@quorate/world";
+import { Backoff, type Random } from "@quorate/world";
 import type { ClientCore } from "./core.ts";
 import { NotFoundError, TimeoutError } from "./errors.ts";
 import type { Entry } from "./keys/entry.ts";
@@ -63,13 +63,12 @@ export async function updateKey<Value>(
 
 /** Attempts in a row without a pause. With fewer, those who have paused lose to those who have not. */
 const ATTEMPTS = 4;
-/** The longest pause. The first ones are shorter. */
-const PAUSE_MS_MAX = 100;
+const BACKOFF = new Backoff({ minMs: 2, maxMs: 100 });
 
 /**
  * Milliseconds until the next attempt, when others were faster `losses` times in a row. 0: write over what the lost attempt has found.
  * After a pause that has aged and would lose again, so the key has to be read anew.
  */
 export function pauseAfter(losses: number, random: Random): number {
-  return losses % ATTEMPTS === 0 ? random.below(Math.min(2 ** losses, PAUSE_MS_MAX) + 1) : 0;
+  return losses % ATTEMPTS === 0 ? random.below(BACKOFF.delayMs(losses) + 1) : 0;
 }

@@ -1,4 +1,7 @@
-/** Exponential backoff. The caller counts the failures, so one policy can be shared, and can be used by a pure state machine. */
+/**
+ * Exponential backoff. The caller counts the failures, so one policy can be shared, and can be used by a pure state machine. A caller
+ * that counts time in ticks may give and take all durations in ticks.
+ */
 import { assert } from "./errors.ts";
 
 export interface BackoffOptions {

@@ -17,7 +17,7 @@
 import { isServing, type Listed, membersAt } from "@quorate/local-cluster/answers";
 import { PLACE_FLAGS } from "@quorate/local-cluster/flags";
 import { type MemberEnd, MemberProcess, STOP_LIMIT_MS } from "@quorate/local-cluster/member-process";
-import { throwIfBroken } from "@quorate/world";
+import { Backoff, throwIfBroken } from "@quorate/world";
 import { ignoresHangup } from "../head.ts";
 import { type Controlled, ControlServer, type Outcome } from "./control.ts";
 import { MemberLines } from "./member-lines.ts";
@@ -58,8 +58,7 @@ const HEALTH_EVERY_MS = 100;
 /** An alarm is the cluster's trouble, and mending it may take the commands that need this one. */
 const DESPITE_ALARMS = "?exclude=NOSPACE&exclude=CORRUPT";
 const STILL_WAITING_EVERY_MS = 10_000;
-const RESTART_LEAST_MS = 1000;
-const RESTART_MOST_MS = 30_000;
+const RESTART_BACKOFF = new Backoff({ minMs: 1000, maxMs: 30_000 });
 /** After a member has run for this long, the delay before its next restart begins anew at the least one. */
 const LIVED_MS = 10_000;
 const COLOURS = [36, 33, 35, 32, 34, 31, 96] as const;
@@ -70,7 +69,7 @@ interface Member {
   readonly lines: MemberLines;
   process: MemberProcess;
   startedMs: number;
-  restartDelayMs: number;
+  restartCount: number;
   isReady: boolean;
   /** It was stopped by name. */
   isHeld: boolean;
@@ -458,8 +457,8 @@ export class LocalCluster implements Controlled {
       return;
     }
     const lived = performance.now() - member.startedMs > LIVED_MS;
-    const delayMs = lived ? RESTART_LEAST_MS : member.restartDelayMs;
-    member.restartDelayMs = Math.min(2 * delayMs, RESTART_MOST_MS);
+    member.restartCount = lived ? 1 : member.restartCount + 1;
+    const delayMs = RESTART_BACKOFF.delayMs(member.restartCount);
     this.#tell(member, `is started again in ${delayMs / 1000} s`);
     setTimeout(() => {
       // `quorate cluster start` may have been quicker.
@@ -545,7 +544,7 @@ function memberOf(plan: MemberPlan, i: number): Member {
     lines: new MemberLines(),
     process: new MemberProcess(plan.name),
     startedMs: 0,
-    restartDelayMs: RESTART_LEAST_MS,
+    restartCount: 0,
     isReady: false,
     isHeld: false,
     isGone: false,

@@ -12,7 +12,7 @@
  *                                           └────────────────────────────────────────────────────┘ left
  */
 import type { Metadata, RpcError } from "@quorate/rpc";
-import type { Timer } from "@quorate/world";
+import { Backoff, type Timer } from "@quorate/world";
 import { ClosedError, type StoreError, UnavailableError } from "../errors.ts";
 import { answerError, isAloneOnly, isBehind } from "./answer-error.ts";
 import type { Seen } from "./bounds.ts";
@@ -29,8 +29,7 @@ import type { ClientWorld } from "./world.ts";
 /** How old the list of members may become while one serves. `quorate cluster resize` keeps the last old member for longer than this. */
 const LIST_AGE_MS = 5_000;
 /** The pause after the list could not be had. It doubles with each failure, up to the maximum. */
-const LIST_AGAIN_MS = 1_000;
-const LIST_AGAIN_MS_MAX = 60_000;
+const LIST_BACKOFF = new Backoff({ minMs: 1_000, maxMs: 60_000 });
 /** A member that is left sooner counts as one that could not serve, so that no client runs from member to member without a pause. */
 const HASTY_MS = 1_000;
 /** How often the connection of a member that was left is looked at, to be closed after its last call. */
@@ -339,7 +338,7 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
       if (learned.length > 0) await mark.keep(member);
     } catch {
       // The addresses that are known still hold. After another member was found at a given address, there are none.
-      [nextFailures, pauseMs] = [failures + 1, Math.min(LIST_AGAIN_MS * 2 ** failures, LIST_AGAIN_MS_MAX)];
+      [nextFailures, pauseMs] = [failures + 1, LIST_BACKOFF.delayMs(failures + 1)];
     }
     if (!this.#isServing(member)) return;
     this.#listing = timers.after(pauseMs, () => void this.#learn(member, nextFailures));

@@ -9,13 +9,13 @@
  * first pause grows.
  */
 import { StatusCode } from "@quorate/rpc";
-import { NO_BYTES, type Timer } from "@quorate/world";
+import { Backoff, NO_BYTES, type Timer } from "@quorate/world";
 import type { Endpoint } from "./endpoints.ts";
 import { HEALTH, Member } from "./member.ts";
 import type { ClientWorld } from "./world.ts";
 
-const PAUSE_MS_MIN = 1_000;
 const PAUSE_MS_MAX = 60_000;
+const BACKOFF = new Backoff({ minMs: 1_000, maxMs: PAUSE_MS_MAX });
 /** The shortest of so many round trips counts. The first one includes connecting. */
 const TRIPS = 4;
 /** Another member is clearly nearer if its round trip is shorter by this time and by this part. Less is noise. */
@@ -48,7 +48,7 @@ export class Nearness {
   #round = 0;
   /** When the client last had to look for a member; null before the first. */
   #foundMs: number | null = null;
-  #firstPauseMs = 0;
+  #firstAttempt = 0;
 
   constructor(owner: NearnessOwner) {
     this.#owner = owner;
@@ -66,10 +66,10 @@ export class Nearness {
     const nowMs = this.#owner.world.clock.monotonicMs();
     if (this.#foundMs !== null) {
       const isAgain = nowMs - this.#foundMs < 2 * PAUSE_MS_MAX;
-      this.#firstPauseMs = doubled(isAgain ? this.#firstPauseMs : 0);
+      this.#firstAttempt = isAgain ? this.#firstAttempt + 1 : 1;
     }
     this.#foundMs = nowMs;
-    this.#measureAfter(this.#firstPauseMs);
+    this.#measureAfter(this.#firstAttempt);
   }
 
   stop(): void {
@@ -79,7 +79,8 @@ export class Nearness {
     this.#probes.clear();
   }
 
-  #measureAfter(pauseMs: number): void {
+  #measureAfter(attempt: number): void {
+    const pauseMs = BACKOFF.delayMs(attempt);
     const { random, timers } = this.#owner.world;
     const round = this.#round;
     // Clients that have lost the same member should not all come back at the same moment.
@@ -87,7 +88,7 @@ export class Nearness {
       await this.#measure(round);
       if (round !== this.#round) return;
       this.stop();
-      this.#measureAfter(doubled(pauseMs));
+      this.#measureAfter(attempt + 1);
     });
   }
 
@@ -144,8 +145,4 @@ export class Nearness {
       return false;
     }
   }
-}
-
-function doubled(pauseMs: number): number {
-  return Math.min(Math.max(2 * pauseMs, PAUSE_MS_MIN), PAUSE_MS_MAX);
 }

@@ -1,5 +1,5 @@
 /** Waiting: for a signal, for an event that may come too late, or for the next attempt. */
-import type { Random, Timer, Timers } from "@quorate/world";
+import { Backoff, type Random, type Timer, type Timers } from "@quorate/world";
 import { TimeoutError } from "../errors.ts";
 
 /**
@@ -109,14 +109,13 @@ export function pause(timers: Timers, delayMs: number, signal?: AbortSignal): Pr
   });
 }
 
-const FIRST_MS = 50;
-const LONGEST_MS = 1_000;
+const BACKOFF = new Backoff({ minMs: 50, maxMs: 1_000 });
 
 /**
  * A random time up to twice as long as after the failure before, at most a second. `failures`: how many there were before. Clients
  * that lost the same member at the same time thus come back at different ones.
  */
 export function pauseWithin(random: Random, failures: number): number {
-  const longestMs = Math.min(FIRST_MS * 2 ** failures, LONGEST_MS);
+  const longestMs = BACKOFF.delayMs(failures + 1);
   return longestMs / 2 + random.below(longestMs / 2 + 1);
 }

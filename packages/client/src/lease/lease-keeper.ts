@@ -3,7 +3,7 @@
  * one begins on whichever member serves then.
  */
 import { LeaseKeepAliveResponse } from "@quorate/api/messages";
-import type { Timer } from "@quorate/world";
+import { Backoff, type Timer } from "@quorate/world";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream } from "../cluster/cluster-stream.ts";
 import { leaseKeepAlive } from "../cluster/methods.ts";
@@ -21,8 +21,7 @@ export interface KeptLease {
 }
 
 /** The pause before the next stream, doubled each time while none brings an answer. */
-const REOPEN_MS = 50;
-const REOPEN_MOST_MS = 1_000;
+const REOPEN_BACKOFF = new Backoff({ minMs: 50, maxMs: 1_000 });
 /**
  * How many renewals a member is asked for at once. It answers one after the other, and a lease lives from when it was asked for: in a
  * long queue at a busy member, thousands of leases would use up their time.
@@ -38,7 +37,7 @@ export class LeaseKeeper {
   readonly #askedMs: Map<bigint, number> = new Map();
   #stream: ClusterStream<{ readonly ID: bigint }> | null = null;
   #reopening: Timer | null = null;
-  #reopenMs: number = REOPEN_MS;
+  #failureCount = 0;
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
@@ -109,7 +108,7 @@ export class LeaseKeeper {
     return this.#cluster.stream(leaseKeepAlive, {
       message: (buffer, start, end) => {
         const { ID, TTL } = LeaseKeepAliveResponse.decode(buffer, start, end);
-        this.#reopenMs = REOPEN_MS;
+        this.#failureCount = 0;
         const askedMs = this.#askedMs.get(ID);
         this.#askedMs.delete(ID);
         if (askedMs !== undefined) this.#leases.get(ID)?.renewed(TTL, askedMs);
@@ -128,11 +127,10 @@ export class LeaseKeeper {
     this.#stream = null;
     if (this.#leases.size === 0) return;
     // Before a lease is refused, which makes room for the next to be asked for.
-    this.#reopening = this.#cluster.world.timers.after(this.#reopenMs, () => {
+    this.#reopening = this.#cluster.world.timers.after(REOPEN_BACKOFF.delayMs(++this.#failureCount), () => {
       this.#reopening = null;
       this.#askAgain();
     });
-    this.#reopenMs = Math.min(this.#reopenMs * 2, REOPEN_MOST_MS);
     // The member answers one after the other, and ends the stream if the user may not renew the lease that is next.
     const [next] = this.#askedMs.keys();
     if (error?.code === "PERMISSION_DENIED" && next !== undefined) this.#leases.get(next)!.refused(error);
@@ -144,6 +142,6 @@ export class LeaseKeeper {
     this.#stream = null;
     this.#reopening?.cancel();
     this.#reopening = null;
-    this.#reopenMs = REOPEN_MS;
+    this.#failureCount = 0;
   }
 }

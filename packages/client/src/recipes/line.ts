@@ -11,7 +11,7 @@
  */
 import { CompareResult, CompareTarget, SortOrder, SortTarget } from "@quorate/api";
 import type { Compare, Init, KeyValue, RangeRequest, TxnRequest, TxnResponse } from "@quorate/api/messages";
-import { NO_BYTES } from "@quorate/world";
+import { Backoff, NO_BYTES } from "@quorate/world";
 import { txn } from "../cluster/methods.ts";
 import { repeatable } from "../cluster/unary-call.ts";
 import { type Abortable, listen, stopListening } from "../cluster/waits.ts";
@@ -384,8 +384,7 @@ export interface Ahead {
 }
 
 /** Waits that end sooner cost no further request. */
-const FIRST_LOOK_MS = 250;
-const PAUSE_MOST_MS = 30_000;
+const LOOK_BACKOFF = new Backoff({ minMs: 250, maxMs: 30_000 });
 /** Longer lines are only known by their beginning. */
 const KEYS_MOST = 100;
 const VALUE_SHOWN = 200;
@@ -420,8 +419,8 @@ export class Lookout {
     const { key, createRevision } = known.at(-1)!;
     // Whether it has a lease is not known yet.
     this.#ahead = aheadOf({ key: this.#store.space.name(key), createRevision }, true, "");
-    for (let pauseMs = FIRST_LOOK_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MOST_MS)) {
-      await pause(this.#store, pauseMs, signal);
+    for (let count = 1; ; count++) {
+      await pause(this.#store, LOOK_BACKOFF.delayMs(count), signal);
       if (signal.aborted) return;
       await this.look(revision, signal);
     }

@@ -7,7 +7,7 @@
  */
 import { idText } from "@quorate/membership";
 import { Message, MessageType, NO_NODE, term } from "@quorate/raft";
-import { NO_BYTES } from "@quorate/world";
+import { Backoff, NO_BYTES } from "@quorate/world";
 import type { MemberOptions } from "../member-options.ts";
 import type { Consensus } from "../turn/consensus.ts";
 import type { PeerNetworkOwner } from "../turn/peer-network.ts";
@@ -28,7 +28,7 @@ export interface DatabaseFetchOwner {
   ended(): void;
 }
 
-/** After a failure the next attempt waits: twice as long each time, up to so many election timeouts. */
+/** After a failure the next attempt waits: 1, 3, 7 … ticks, up to so many election timeouts. */
 const PAUSE_ELECTIONS_MAX = 30;
 
 export class DatabaseFetch {
@@ -41,7 +41,9 @@ export class DatabaseFetch {
   #underWay: { readonly giver: MemberLine; readonly cancel: () => void; index: number } | null = null;
   /** How often each member's database could not be fetched since the last success. */
   #failures = new WeakMap<MemberLine, number>();
-  #pauseTicks = 0;
+  /** In ticks. */
+  readonly #backoff: Backoff;
+  #failureCount = 0;
   #waitTicks = 0;
   #isStopped = false;
 
@@ -53,6 +55,7 @@ export class DatabaseFetch {
     this.#parts = parts;
     this.#options = options;
     this.#owner = owner;
+    this.#backoff = new Backoff({ minMs: 1, maxMs: PAUSE_ELECTIONS_MAX * options.electionTicks + 1 });
   }
 
   get isUnderWay(): boolean {
@@ -122,20 +125,20 @@ export class DatabaseFetch {
   }
 
   #end(error: Error | null): void {
-    const { electionTicks, log } = this.#options;
+    const { log } = this.#options;
     if (this.#isStopped) return;
     const { giver } = this.#underWay!;
     this.#underWay = null;
     if (error === null) {
       this.count++;
       this.#failures = new WeakMap();
-      this.#pauseTicks = 0;
+      this.#failureCount = 0;
     } else {
       log.warn("failed to get the database of a member", { error });
       this.#failures.set(giver, this.#failuresOf(giver) + 1);
-      this.#pauseTicks = Math.min(2 * this.#pauseTicks + 1, PAUSE_ELECTIONS_MAX * electionTicks);
+      this.#failureCount++;
     }
-    this.#waitTicks = this.#pauseTicks;
+    this.#waitTicks = this.#backoff.delayMs(this.#failureCount + 1) - 1;
     this.#owner.ended();
   }
 }

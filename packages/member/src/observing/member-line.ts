@@ -1,5 +1,7 @@
 /** An observer's line to one member: it dials again when the line has ended, and remembers what the member said last. */
+
 import type { MemberStanding } from "@quorate/api/messages";
+import { Backoff } from "@quorate/world";
 import type { MemberOptions } from "../member-options.ts";
 import { FrameKind, isMalformed, type Line, SILENT_ELECTIONS_MAX, type UpstreamLink } from "./line.ts";
 
@@ -36,6 +38,7 @@ export class MemberLine {
   #silentTicks = 0;
   #ticksSinceStanding = 0;
   #pauseTicks = 1;
+  #failureCount = 0;
 
   constructor(
     urls: readonly string[],
@@ -137,7 +140,10 @@ export class MemberLine {
     if (why !== this.problem) log.warn("no line to a member", { "remote-peer-urls": this.urls, error: why });
     this.problem = why;
     const hasLasted = this.standing !== null && clock.monotonicMs() - this.sinceMs > electionTicks * heartbeatMs;
-    this.#pauseTicks = hasLasted ? 1 : Math.min(2 * this.#pauseTicks, PAUSE_ELECTIONS_MAX * electionTicks);
+    this.#failureCount = hasLasted ? 0 : this.#failureCount + 1;
+    this.#pauseTicks = new Backoff({ minMs: 1, maxMs: PAUSE_ELECTIONS_MAX * electionTicks }).delayMs(
+      this.#failureCount + 1,
+    );
     this.close();
     this.#owner.ended(this);
   }

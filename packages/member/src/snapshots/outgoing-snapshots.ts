@@ -14,7 +14,7 @@
 import { encodeV2Store } from "@quorate/membership";
 import type { DatabaseCut, SnapshotForm } from "@quorate/mvcc";
 import { type ConfState, EMPTY_CONF_STATE, index, Message, MessageType, NO_NODE, type Term } from "@quorate/raft";
-import type { Clock, Timer, Timers } from "@quorate/world";
+import { Backoff, type Clock, type Timer, type Timers } from "@quorate/world";
 import type { Histogram } from "../counters/instruments.ts";
 import { parseConfState } from "../state/applied-state.ts";
 import type { Databases } from "../state/databases.ts";
@@ -50,8 +50,7 @@ type OpenDone = (error: Error | null, snapshot: OutgoingSnapshot | null) => void
 /** After a transfer, the log keeps the entries that its receiver needs next for this long, as in etcd. */
 const HOLD_MS = 30_000;
 /** When a file could not be written, the next attempt waits: first this long, then twice as long each time, up to a limit. */
-const RETRY_FIRST_MS = 1000;
-const RETRY_LAST_MS = 30_000;
+const RETRY_BACKOFF = new Backoff({ minMs: 1000, maxMs: 30_000 });
 
 interface Waiter {
   readonly message: Message;
@@ -78,8 +77,8 @@ export class OutgoingSnapshots {
   readonly #files = new Set<OutgoingFile>();
   /** The file that was removed last: until `untilMs`, the log still keeps the entries after its `index`. */
   #lately = { index: Number.POSITIVE_INFINITY, untilMs: Number.NEGATIVE_INFINITY };
-  /** The wait after the last failed attempt; 0 after one that succeeded. It holds for all followers: the disk is the same. */
-  #retryMs = 0;
+  /** Failed attempts in a row. The backoff holds for all followers: the disk is the same. */
+  #failureCount = 0;
   /** Until this fires no file is written, and followers that need one wait. */
   #retry: Timer | null = null;
   /** One for each follower, for raft asks for one snapshot at a time. */
@@ -136,7 +135,7 @@ export class OutgoingSnapshots {
         for (const each of waiters) each.done(problem, null);
         return;
       }
-      this.#retryMs = 0;
+      this.#failureCount = 0;
       file.cut = cut;
       file.keepsIndex = cut.appliedIndex;
       // The first waiter may release the file at once. This keeps it until all waiters are served.
@@ -156,8 +155,7 @@ export class OutgoingSnapshots {
   }
 
   #holdBack(cause: Error): SnapshotNotWritten {
-    const retryMs = this.#retryMs === 0 ? RETRY_FIRST_MS : Math.min(2 * this.#retryMs, RETRY_LAST_MS);
-    this.#retryMs = retryMs;
+    const retryMs = RETRY_BACKOFF.delayMs(++this.#failureCount);
     this.#retry = this.#options.timers.after(retryMs, () => {
       this.#retry = null;
       for (const { message, done, form } of this.#waiting.splice(0)) this.open(message, done, form);

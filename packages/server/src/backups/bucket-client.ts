@@ -1,7 +1,9 @@
 /** Configures the AWS SDK's S3 client so that Amazon and the servers of other providers all accept its requests. */
+
 import { createHash, getFips } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
+import { Backoff } from "@quorate/world";
 import { BucketCredentials } from "./bucket-credentials.ts";
 import { StalledError } from "./bucket-errors.ts";
 import { BucketRequests, type Timeouts } from "./bucket-requests.ts";
@@ -65,7 +67,8 @@ export async function openClient(
 
 /** Waits before a retry; `count` is the number of retries so far. Members that have failed together do not retry together. */
 export function backOff({ backoffMs }: Timing, count: number): Promise<void> {
-  return sleep(backoffMs * 2 ** count * (0.5 + Math.random() / 2));
+  const backoff = new Backoff({ minMs: backoffMs, maxMs: backoffMs * 2 ** RETRIES_MAX });
+  return sleep(backoff.delayMs(count + 1) * (0.5 + Math.random() / 2));
 }
 
 /** The credential chain reads the variables of the process itself, so they are cleaned in place. */

@@ -8,7 +8,7 @@
  */
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
-import { type Timer, type Timers, throwIfBroken } from "@quorate/world";
+import { Backoff, type Timer, type Timers, throwIfBroken } from "@quorate/world";
 import type { FreeMemory } from "../world/free-memory.ts";
 
 const MIB = 1024 * 1024;
@@ -27,8 +27,7 @@ const CHECK_MS_MIN = 10;
 const CHECK_MS_MAX = 1000;
 /** With so many times the estimated need free, a member's death is not put down to its backup. */
 const AMPLE_FACTOR = 4;
-const FIRST_PAUSE_MS = 5 * 60_000;
-const LONGEST_PAUSE_MS = 6 * 3_600_000;
+const KILL_BACKOFF = new Backoff({ minMs: 5 * 60_000, maxMs: 6 * 3_600_000, factor: 4 });
 
 /** An estimate of what one attempt needs. The trial builds a second key index. */
 export function attemptBytes(indexBytes: number, databaseBytes: number): number {
@@ -37,7 +36,7 @@ export function attemptBytes(indexBytes: number, databaseBytes: number): number 
 
 /** How long backups pause after a member was killed during `killCount` of them in a row. */
 export function pauseMsAfterKills(killCount: number): number {
-  return Math.min(FIRST_PAUSE_MS * 4 ** (killCount - 1), LONGEST_PAUSE_MS);
+  return KILL_BACKOFF.delayMs(killCount);
 }
 
 export class MemoryGuard {

@@ -4,7 +4,9 @@
  *
  * Reports tell ages and no times, so the members' clocks need not agree.
  */
+
 import type { BackupsReport } from "@quorate/health";
+import { Backoff } from "@quorate/world";
 
 /** A member that answers and has --backup-to. */
 export interface Candidate {
@@ -15,8 +17,8 @@ export interface Candidate {
 /** The others wait for a member at work for one interval, and at least this long. */
 const PATIENCE_MS = 10 * 60_000;
 const RESTART_MS = 5 * 60_000;
-const FIRST_PAUSE_MS = 5000;
 const LONGEST_PAUSE_MS = 15 * 60_000;
+const BACKOFF = new Backoff({ minMs: 5000, maxMs: LONGEST_PAUSE_MS });
 
 /** The id of the member that should begin a backup; null if none is due, one is under way, or nobody can. */
 export function whoseTurn(candidates: readonly Candidate[]): string | null {
@@ -52,5 +54,5 @@ export function cautionMs(earlierIds: readonly string[], others: readonly Candid
 
 /** How long a member rests after `failureCount` failures in a row. Each attempt may cost it a whole snapshot. */
 export function pauseMsAfter(failureCount: number, everyMs: number): number {
-  return Math.min(FIRST_PAUSE_MS * 2 ** (failureCount - 1), LONGEST_PAUSE_MS, everyMs);
+  return Math.min(BACKOFF.delayMs(failureCount), everyMs);
 }

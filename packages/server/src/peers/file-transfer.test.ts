@@ -81,9 +81,11 @@ test("a fetch ends when its donor falls silent, or when it is cancelled, and lea
     const [timers, cancel] = [new ManualWorld(), new AbortController()];
     const { path, fetched } = await fetching(t, [(response) => response.write("x")], timers, cancel.signal);
     let hasEnded = false;
-    const ended = assert.rejects(fetched, isCancelled ? /aborted|Premature close|given up/ : /i\/o timeout|Premature close/).finally(() => {
-      hasEnded = true;
-    });
+    const ended = assert
+      .rejects(fetched, isCancelled ? /aborted|Premature close|given up/ : /i\/o timeout|Premature close/)
+      .finally(() => {
+        hasEnded = true;
+      });
     while (!existsSync(path)) await nextTurn();
     if (isCancelled) cancel.abort();
     else for (; !hasEnded; await nextTurn()) timers.pass(1000);
