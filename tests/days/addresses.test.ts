@@ -55,6 +55,10 @@ describe("addresses", { skip: withoutNamespaces(), timeout: 240_000, concurrency
 
     await next.serve().untilLogged(READY);
     assert.match(await next.run("get greeting"), /hello/);
+    assert.match(
+      await next.run("ctl member list"),
+      new RegExp(`https://${next.address}:2380, https://${next.address}:2379`),
+    );
     assert.deepEqual(readdirSync(next.directory), [`${first.address}.etcd`]);
   });
 
@@ -80,6 +84,24 @@ describe("addresses", { skip: withoutNamespaces(), timeout: 240_000, concurrency
     await next.serve([next.address]).untilLogged(READY);
     assert.match(await next.run("get greeting"), /hello/);
   });
+
+  scene(
+    "status and replace tell of a member with etcd's flags that has moved, until the list is updated",
+    async (machines) => {
+      const flagsOf = ({ address }: Machine): string[] =>
+        ["--listen-peer-urls", "--initial-advertise-peer-urls"].flatMap((flag) => [flag, `http://${address}:2380`]);
+      const first = await machines.add();
+      await first.serve(flagsOf(first)).untilLogged(READY);
+      const next = await renumber(machines, first);
+      await next.serve(flagsOf(next)).untilLogged(READY);
+      assert.match(
+        await next.run(`cluster replace ${first.address} --with ${next.address} --yes`, 1),
+        /but the member list has/,
+      );
+      await next.run(/ctl .*member update .*/.exec(await next.run("cluster status", 1))![0]);
+      await next.run("cluster status");
+    },
+  );
 
   scene("errors about an address name the flag that helps", async (machines) => {
     const [a, b] = [await machines.add(), await machines.add()];

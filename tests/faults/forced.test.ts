@@ -70,13 +70,14 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
       await Promise.all(others.map((member) => member.start()));
       await cluster.untilHealthy();
       await load.untilAnswered(200);
+      await until("the forced member has yielded", () => forced.hasEnded);
+      assert.match(forced.lastWords, /the cluster goes on at http:.*, with a leader and another history/);
       await sleep(WOULD_HAVE_ENDED_MS);
       assert.deepEqual(
         others.map(({ hasEnded }) => hasEnded),
         [false, false],
       );
       assert.ok(others.some(({ log }) => log.includes("this one goes on until most of the others say so")));
-      await forced.end("SIGKILL");
       await verify(cluster, load);
     }));
 });

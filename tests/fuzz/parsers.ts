@@ -22,6 +22,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "tls-hello": "server/src/tls/client-hello.test.ts",
   jwt: "server/src/auth/jwt-tokens.property.test.ts",
   invitations: "lifecycle/src/join/join-token.test.ts",
+  identities: "lifecycle/src/identity/member-identity.test.ts",
   summaries: "lifecycle/src/identity/split-detector.test.ts",
   // Bytes from disks.
   wal: "wal/src/damage.property.test.ts",

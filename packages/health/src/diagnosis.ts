@@ -2,6 +2,7 @@
  * Makes findings of a report: what is wrong with a cluster, or soon will be, and what to do about it. `quorate cluster status`, the
  * page at /ui/ and the members' logs show these same findings. Asks nobody; the result depends on the arguments alone.
  */
+import { aboutAddresses } from "./findings/addresses.ts";
 import { aboutBackups } from "./findings/backups.ts";
 import { aboutCertificates } from "./findings/certificates.ts";
 import { aboutClients } from "./findings/clients.ts";
@@ -72,6 +73,7 @@ export function diagnose(given: ClusterReport, nowMs: number, options: Diagnosis
     ...aboutUnmerged(members),
     ...others,
     ...aboutDisks(report),
+    ...aboutAddresses(members),
     ...aboutCuts(report),
     ...aboutPace(report, earlier),
     ...aboutRoundTrips(members),

@@ -8,6 +8,7 @@ export {
   type LastBackup,
 } from "./backups.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
+export { aboutAddresses } from "./findings/addresses.ts";
 export { backupsText } from "./findings/backups.ts";
 export { endsSoon, remainingText, timeText } from "./findings/certificates.ts";
 export { divergedIn } from "./findings/divergence.ts";

@@ -82,6 +82,8 @@ export interface SelfReport {
   readonly writes?: Readonly<Record<"log" | "database", WriteTimes>>;
   readonly electionTimeoutMs?: number;
   readonly greedyClients?: readonly GreedyClient[];
+  /** The peer URLs that it advertises. Absent if it was given none, and in earlier versions. */
+  readonly peerUrls?: readonly string[];
   /** The other members that it has probed. */
   readonly links?: readonly Link[];
   /** Open files and sockets. Absent if there is no limit, or the system does not tell. */
@@ -132,8 +134,13 @@ export interface RescuePoint {
   readonly rescue: RescueRevisions;
 }
 
-/** A member of a cluster that a rescue has replaced, and that went on taking writes. */
+/** A member of a history that a recovery has replaced, and that went on taking writes. */
 export interface UnmergedWrites extends RescuePoint {
+  /**
+   * Absent after a rescue. "force": the revisions are those of --force-new-cluster, and `rescue.shared` may be too low. "secondRecovery":
+   * the member's cluster was made by another rescue or restore of the same cluster, and has no revision in common with this one.
+   */
+  readonly cause?: "force" | "secondRecovery";
   readonly peerUrl: string;
   /** The old member's revision when it called. Its WAL may have later writes, which it had not applied. */
   readonly revision: number;

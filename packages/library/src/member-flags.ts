@@ -24,6 +24,8 @@ export interface MemberFlags {
   readonly keepQuorum?: boolean | undefined;
   /** More names for the certificate of a member that makes its own. */
   readonly certificateNames?: readonly string[] | undefined;
+  /** When members with --address move together: the new addresses of all of them. */
+  readonly newAddresses?: readonly string[] | undefined;
   /** Human-readable name for this member. Default: `"default"`. */
   readonly name?: string | undefined;
   /**

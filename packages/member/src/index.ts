@@ -21,7 +21,7 @@ export type { AutoCompaction, MemberOptions, MemberSettings } from "./member-opt
 export type { MemberView } from "./member-view.ts";
 export { type ConnectedObserver, OBSERVERS_MAX } from "./observing/feeds.ts";
 export type { FetchedDatabase, Line, LineOwner, UpstreamLink } from "./observing/line.ts";
-export { ObserverDiverged, type UpstreamLine } from "./observing/upstream.ts";
+export { ObserverCloned, ObserverDiverged, type UpstreamLine } from "./observing/upstream.ts";
 export {
   type Bootstrap,
   BootstrapError,
@@ -31,7 +31,7 @@ export {
   type LogIdentity,
 } from "./opening/bootstrap.ts";
 export { DatabaseSet, databasesIn, removeSnapshotFiles } from "./opening/database-set.ts";
-export { type FindSurvivors, ForcedMark, type Survivor } from "./opening/forced-start.ts";
+export { type FindSurvivors, ForcedMark, type Forcing, type Survivor } from "./opening/forced-start.ts";
 export { LogOfMember } from "./opening/log-of-member.ts";
 export { type DatabaseOffer, type Giver, isMendingUnfinished, Mending, mayStopToMend } from "./opening/mending.ts";
 export {
@@ -40,6 +40,7 @@ export {
   decodeIdentity,
   isDatabaseDamage,
   type MemberParts,
+  membersAtLogEnd,
   type OpeningSettings,
   openMember,
   type World,

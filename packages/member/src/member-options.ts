@@ -105,6 +105,8 @@ export interface MemberOptions extends MemberSettings {
   readonly lineLimits?: LineLimits | undefined;
   /** Counts what clients use. It comes from the server, which sees all their calls. Default: nothing is counted. */
   readonly traffic?: Traffic;
+  /** What observers and members tell each other of themselves (lifecycle/src/identity). 0 stands for unknown. Default: both are. */
+  readonly identity?: { readonly historyId: bigint; readonly process: bigint } | undefined;
   readonly tokens: Tokens;
   /** What a log-in is told that gets no token. */
   readonly refusalToIssue: ErrorKind;

@@ -64,8 +64,8 @@ export interface MemberOwner {
   /** Sends the answers that were given since the last call. */
   flush(): void;
   /**
-   * The member cannot go on: end the process. After {@link MemberHalted}, EntriesForgotten, HistoryDiverged or ObserverDiverged it
-   * is enough to cut all connections at once and to stop the member.
+   * The member cannot go on: end the process. After {@link MemberHalted}, EntriesForgotten, HistoryDiverged, ObserverDiverged or
+   * ObserverCloned it is enough to cut all connections at once and to stop the member.
    */
   failed(error: Error): void;
   /** The database is damaged; the member goes on if it can (state/damage.ts). Must not call the member. Default: nothing. */

@@ -45,6 +45,10 @@ export interface ObserverHello {
   readonly position: LogPosition | undefined;
   /** Its release of Quorate. */
   readonly version: string;
+  /** The history that its data belongs to; 0 if it does not know. */
+  readonly historyId: bigint;
+  /** Drawn at each start, so that a copy of the observer differs from it; 0 in earlier releases. */
+  readonly process: bigint;
 }
 export const ObserverHello: MessageType<ObserverHello> = message("quorate.ObserverHello", {
   id: uid(1),
@@ -52,6 +56,8 @@ export const ObserverHello: MessageType<ObserverHello> = message("quorate.Observ
   clientUrls: repeated(string(3, "client_urls")),
   position: embedded(4, () => LogPosition),
   version: string(5),
+  historyId: uid(6, "history_id"),
+  process: uid(7),
 });
 
 /** The observer tells every member this several times in an election timeout, and its source whenever it has stored much. */
@@ -127,6 +133,10 @@ export interface MemberStanding {
   readonly electionTimeoutMs: number;
   /** Changes of the membership are applied by this setting, so the observer needs the same. */
   readonly maxLearners: number;
+  /** 0 if it does not know. */
+  readonly historyId: bigint;
+  /** Another process with this observer's id was here first, and still runs. */
+  readonly isDuplicate: boolean;
 }
 export const MemberStanding: MessageType<MemberStanding> = message("quorate.MemberStanding", {
   id: uid(1),
@@ -139,4 +149,6 @@ export const MemberStanding: MessageType<MemberStanding> = message("quorate.Memb
   hasDiverged: bool(8, "has_diverged"),
   electionTimeoutMs: uint64(9, "election_timeout_ms"),
   maxLearners: int64(10, "max_learners"),
+  historyId: uid(11, "history_id"),
+  isDuplicate: bool(12, "is_duplicate"),
 });

@@ -116,11 +116,13 @@ function nothingHere(target: Target, why: string): void {
 async function giveUp(target: Target, values: OptionValues): Promise<void> {
   const diverged = divergedDirectory(givenDirectory(values), process.cwd());
   if (diverged === null && target.records.length === 0) return nothingHere(target, "no diverged member is here");
-  for (const { peerUrl, rescue, revision } of target.records) {
+  for (const { peerUrl, rescue, revision, cause } of target.records) {
     const what =
-      revision > rescue.shared
-        ? `revisions ${rescue.shared + 1} to ${revision}`
-        : `writes after revision ${rescue.shared}`;
+      cause === "secondRecovery"
+        ? "writes"
+        : revision > rescue.shared
+          ? `revisions ${rescue.shared + 1} to ${revision}`
+          : `writes after revision ${rescue.shared}`;
     say(`Give up the old cluster's ${what}, which ${peerUrl} holds.`);
   }
   if (diverged !== null) say(`Give up the unmerged writes in ${diverged}: ${RELEASE}.`);
@@ -174,7 +176,7 @@ async function mergeFrom(copy: Copy, { site }: Here, target: Target, values: Opt
     copy,
     cluster,
     scratchPath: site.freePath(),
-    rescue: point?.rescue,
+    rescue: record?.cause === undefined ? point?.rescue : undefined,
     isSameCluster,
     afterRevision: afterRevision === undefined ? undefined : Number(afterRevision),
     overwrites: values.overwrite === true,

@@ -1,6 +1,7 @@
 /** `quorate cluster replace` and `resize`: read what is wished, and say what has to be run on the new machines. reshaping.ts does the rest. */
 import { isIP } from "node:net";
 import {
+  aboutAddresses,
   backupFlags,
   backupSettingsOf,
   type Change,
@@ -9,6 +10,7 @@ import {
   isLone,
   placeOf,
   planOf,
+  sentencesOf,
 } from "@quorate/health";
 import { parseUrl } from "@quorate/membership";
 import { invite, isOfAuthority } from "@quorate/server/authority";
@@ -23,7 +25,7 @@ import { ownCommand, shellWord } from "./own-command.ts";
 import { type Arrivals, corruptIdsIn, Reshaping, requireMajority, seatsIn } from "./reshaping.ts";
 import type { SurveyReport } from "./survey-report.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptionsAndNames, textOf, UsageError } from "./usage.ts";
-import { hostOf, replacing, resizing } from "./wishes.ts";
+import { hostOf, replacing, resizing, seatNamed } from "./wishes.ts";
 
 export const RESIZE_OPTIONS: OptionTable = {
   wait: { type: "string", value: "1h", help: "How long a new member may take to be started and to catch up." },
@@ -74,9 +76,11 @@ export async function replaceCommand(args: readonly string[]): Promise<number> {
   if (name === undefined || names.length > 1) throw new UsageError("name one member; --with names its successor");
   if (values.with === "") throw new UsageError("--with has no value");
   const locally = (view: LocalView): LocalWish => replacingLocally(view, name, textOf(values, "with"));
-  return run(values, locally, (report) => {
+  let isUnknown = false;
+  const code = await run(values, locally, (report) => {
     const change = replacing(seatsIn(report), name, textOf(values, "with"), corruptIdsIn(report));
     const { steps, refusal } = planOf(seatsIn(report), change);
+    isUnknown = steps.length === 0 && seatNamed(seatsIn(report), name) === undefined;
     if (values.with === undefined && steps.length === 0 && refusal === null && change.goes.length === 0) {
       say(
         `${name} answers and votes, so it stays. To give it a new disk, stop it first; --with moves it to another machine.`,
@@ -84,6 +88,9 @@ export async function replaceCommand(args: readonly string[]): Promise<number> {
     }
     return change;
   });
+  if (isUnknown)
+    say(`The cluster has no member ${JSON.stringify(name)}: it has moved or was replaced, or its name is mistyped.`);
+  return code;
 }
 
 export async function resizeCommand(args: readonly string[]): Promise<number> {
@@ -117,6 +124,14 @@ async function run(
   });
   requireMajority(report);
   const change = wishOf(report);
+  // A member that stays under a peer URL which it does not have would make a change look finished, or be added a second time.
+  const [moved] = aboutAddresses(report.members).filter(({ memberId }) => {
+    const { peerUrls, report: own } = report.members.find(({ id }) => id === memberId)!;
+    const urls = change.goes.includes(memberId!) ? own!.peerUrls! : [...peerUrls, ...own!.peerUrls!];
+    return change.comes.some((url) => urls.includes(url));
+  });
+  if (moved !== undefined)
+    throw new Refusal(`${sentencesOf(moved)} "${ownCommand()} cluster status" prints the command`);
   const authorityFile = authorityFileOf(values);
   const isInvited =
     (authorityFile === null ? hasOwnCa(report.members) : isOfAuthority(authorityFile)) &&

@@ -58,7 +58,7 @@ export function resizing(seats: readonly Seat[], words: readonly string[]): Chan
 }
 
 /** Throws {@link UsageError} if the word fits several. */
-function seatNamed(seats: readonly Seat[], given: string): Seat | undefined {
+export function seatNamed(seats: readonly Seat[], given: string): Seat | undefined {
   const word = given.trim();
   const isAt = (url: string): boolean =>
     [url, url.replace(/^[a-z]+:\/\//, ""), hostOf(url), `[${hostOf(url)}]`].includes(word.toLowerCase());

@@ -41,6 +41,7 @@ export type FindingKind =
   | "observer-follows-nobody"
   | "observer-gone"
   | "observer-silent"
+  | "peer-url-differs"
   | "relayed"
   | "round-trip"
   | "silent-endpoint"

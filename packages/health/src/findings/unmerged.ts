@@ -1,4 +1,4 @@
-/** The finding about writes that the old cluster has acknowledged beside a rescued one. */
+/** The finding about writes that the old cluster has acknowledged beside the one that has replaced it. */
 import { compareEnds, type ReportedMember } from "../report.ts";
 import { asWord, type Finding, finding } from "./finding.ts";
 
@@ -9,18 +9,21 @@ export function aboutUnmerged(members: readonly ReportedMember[]): Finding[] {
     .sort((a, b) => compareEnds(b.lastEntry, a.lastEntry));
   const endpoint = members.find(({ kind, isLearner }) => kind === "reported" && !isLearner)?.clientUrls[0];
   const best = all.filter((each) => each === all.find(({ clusterId }) => clusterId === each.clusterId));
-  return best.map(({ clusterId, peerUrl, rescue }) => {
+  return best.map(({ clusterId, peerUrl, rescue, cause }) => {
     const records = all.filter((each) => each.clusterId === clusterId);
     const holders = [...new Set(records.map((each) => each.peerUrl))].join(" and ");
     const revision = Math.max(...records.map((each) => each.revision));
+    const beside = `The old cluster went on beside the ${cause === "force" ? "forced" : "rescued"} one`;
     const title =
-      revision > rescue.shared
-        ? `The old cluster went on beside the rescued one, and acknowledged writes that are missing here: its revisions ` +
-          `${rescue.shared + 1} to ${revision} or later are held by ${holders}.`
-        : records.some((each) => each.hasAuthChanges)
-          ? `The old cluster went on beside the rescued one, and changed users or roles. Those changes are missing here, and held by ${holders}.`
-          : `The old cluster may have acknowledged writes that are missing here: WAL entries after its revision ${rescue.shared} ` +
-            `are held by ${holders}.`;
+      cause === "secondRecovery"
+        ? `Another rescue or restore made a second cluster, which has stopped. The writes that it acknowledged are missing here: its revisions up to ${revision} or later are held by ${holders}.`
+        : revision > rescue.shared
+          ? `${beside}, and acknowledged writes that are missing here: its revisions ` +
+            `${rescue.shared + 1} to ${revision} or later are held by ${holders}.`
+          : records.some((each) => each.hasAuthChanges)
+            ? `${beside}, and changed users or roles. Those changes are missing here, and held by ${holders}.`
+            : `The old cluster may have acknowledged writes that are missing here: WAL entries after its revision ${rescue.shared} ` +
+              `are held by ${holders}.`;
     const advice =
       `Keep those data directories. On the machine of ${peerUrl}, this lists the changes and offers to apply them: ` +
       `"quorate cluster merge --endpoints=${asWord(endpoint, "URL")}". With --dismiss it gives them up.`;

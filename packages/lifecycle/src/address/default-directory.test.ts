@@ -3,19 +3,13 @@ import { test } from "node:test";
 import { chooseDirectory, type Sibling } from "./default-directory.ts";
 
 function sibling(address: Sibling["address"], more: Partial<Sibling> = {}): Sibling {
-  return { path: "old.etcd", memberId: 7n, isRunning: false, isAlone: true, address, ...more };
+  return { path: "old.etcd", memberId: 7n, isRunning: false, address, ...more };
 }
 
 test("the only stopped member, whose address the machine has lost, is the one that starts", () => {
   const old = sibling("gone");
   assert.deepEqual(chooseDirectory([old, sibling("none")], "flags", null), { kind: "sibling", sibling: old });
   assert.equal(chooseDirectory([old], "secret", null).kind, "sibling");
-});
-
-test("a member that has others does not start at a new address by itself, since the machine may be a clone", () => {
-  const old = sibling("gone", { isAlone: false });
-  for (const admission of ["flags", "token", "secret"] as const)
-    assert.deepEqual(chooseDirectory([old], admission, 7n), { kind: "ambiguous", candidates: [old] });
 });
 
 test("a member that has moved is found again among others", () => {

@@ -1,10 +1,9 @@
 /**
  * Chooses the data directory of a member that has neither --data-dir nor --name. The default is named after the member's address, so
- * after a change of address it is empty, and the data is in a sibling directory.
+ * after a change of address it is empty, and the data is in a sibling directory. Whether that is a clone's is decided later (move.ts).
  *
  * Invariants:
  *  - the directory of a running member is never chosen;
- *  - a member that has others is never started at a new address by itself, because the machine may be a clone of one that runs;
  *  - no cluster is founded beside a stopped member that was started with --address or --join.
  */
 import { assert } from "@quorate/world";
@@ -16,8 +15,6 @@ export interface Sibling {
   /** Null if it is not known. */
   readonly memberId: bigint | null;
   readonly isRunning: boolean;
-  /** Its member list has no other member. */
-  readonly isAlone: boolean;
   /**
    * The address in its member list. "same": the one of this start. "gone": an IP address that this machine does not have. "other": any
    * other, or unknown. "none": the member was started with etcd's flags.
@@ -40,8 +37,6 @@ export function chooseDirectory(
 ): DirectoryChoice {
   const choice = choose(siblings, admission, tokenMemberId);
   assert(choice.kind !== "sibling" || !choice.sibling.isRunning, "a running member keeps its directory");
-  const isMove = choice.kind === "sibling" && choice.sibling.address !== "same";
-  assert(!isMove || choice.sibling.isAlone, "only a cluster's only member moves by itself");
   const isBesideStopped = siblings.some(({ isRunning, address }) => !isRunning && address !== "none");
   assert(
     choice.kind !== "default" || admission !== "flags" || !isBesideStopped,
@@ -61,16 +56,12 @@ function choose(siblings: readonly Sibling[], admission: Admission, tokenMemberI
     const own = stopped.find(
       ({ address, memberId }) => address === "gone" && memberId !== null && memberId === tokenMemberId,
     );
-    return own === undefined ? { kind: "default", beside: siblings } : moveOf(own);
+    return own === undefined ? { kind: "default", beside: siblings } : { kind: "sibling", sibling: own };
   }
-  if (addressed.length === 1 && stopped[0]?.address === "gone") return moveOf(stopped[0]);
+  if (addressed.length === 1 && stopped[0]?.address === "gone") return { kind: "sibling", sibling: stopped[0] };
   // A machine with a join secret joins the members that run.
   const joins = admission === "secret" && stopped.length < addressed.length;
   return stopped.length === 0 || joins
     ? { kind: "default", beside: siblings }
     : { kind: "ambiguous", candidates: stopped };
-}
-
-function moveOf(sibling: Sibling): DirectoryChoice {
-  return sibling.isAlone ? { kind: "sibling", sibling } : { kind: "ambiguous", candidates: [sibling] };
 }

@@ -11,6 +11,7 @@
  *                     diverged-peers      the ids of other members that are diverged, for `cluster status`
  *                     damaged             marker: the database is corrupt; the text says where. The member serves until it is repaired
  *                     rejoin              marker: an operator asks the member to leave its cluster for another; the text says which
+ *                     identity            the history ID, and the incarnations of members that have moved (identity/member-identity.ts)
  *                     conversion/         the directory is being converted from or to etcd's format (conversion.ts)
  *                     snap/db             etcd's database
  *                     swap/               journal of a replacement in place, if member/ or member/wal is a mount point or link (swap.ts)
@@ -28,7 +29,7 @@ export interface MemberPaths {
   readonly walDirectory: string;
 }
 
-const MARKER_FILES = {
+export const MARKER_FILES = {
   superseded: "superseded",
   removed: "removed",
   rolledBack: "forgetful",
@@ -37,6 +38,7 @@ const MARKER_FILES = {
   divergedPeers: "diverged-peers",
   corrupt: "damaged",
   switchRequested: "rejoin",
+  identity: "identity",
 } as const;
 
 /** A fact about the member that outlasts its process. */

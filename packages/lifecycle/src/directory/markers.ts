@@ -5,11 +5,11 @@ import { type Marker, markerPath } from "./layout.ts";
 
 type MarkerWorld = Pick<World, "disk" | "log">;
 
-/** A marker's text is a few sentences. */
-const MARKER_BYTES_MAX = 4096;
+/** A marker's text is a few sentences, or a short record for each member. */
+const MARKER_BYTES_MAX = 64 * 1024;
 
-/** Atomically and durably. A failure is a warning, because the member is about to exit anyway, or finds the fact out again. */
-export function writeMarker(dataDirectory: string, marker: Marker, text: string, { disk, log }: MarkerWorld): void {
+/** Atomically and durably. A failure is a warning and returns false, because the member is about to exit anyway, or finds the fact out again. */
+export function writeMarker(dataDirectory: string, marker: Marker, text: string, { disk, log }: MarkerWorld): boolean {
   const path = markerPath(dataDirectory, marker);
   const temporary = `${path}.new`;
   try {
@@ -24,9 +24,11 @@ export function writeMarker(dataDirectory: string, marker: Marker, text: string,
     }
     disk.rename(temporary, path);
     disk.syncDirectory(`${dataDirectory}/member`);
+    return true;
   } catch (error) {
     throwIfBroken(error);
     log.warn("cannot write a marker file", { marker, error });
+    return false;
   }
 }
 

@@ -77,10 +77,19 @@ export function newCluster(options: NewClusterOptions, newId: () => bigint, wall
     bumpRevision: revision - copy.revision,
     removedIds,
     rows: [lineageRow(lineage)],
+    origin: { by, atMs: wallMs, formerUrls: formerUrlsOf(options) },
   };
   const isNewId = (id: bigint): boolean => !removedIds.includes(id) && id !== old?.clusterId;
   assert([clusterId, ...successors.values()].every(isNewId), "a recovered cluster and its members have new ids");
   assert(contents.bumpRevision > 0, "a recovered cluster begins above the revision of its copy");
   assert(members.filter(({ isLearner }) => !isLearner).length === 1 + along.length, "all first members vote");
   return { bootstrap, contents, successors };
+}
+
+/** A copy that is restored at another address, as for a test, is no rival of the recoveries on the members' own machines. */
+function formerUrlsOf({ old, own, along }: NewClusterOptions): string[] {
+  const members = old?.members ?? [];
+  if (!members.some(({ peerUrls }) => peerUrls.some((url) => own.peerUrls.includes(url)))) return [];
+  const isLeftOut = ({ id }: Member): boolean => [own, ...along].every((each) => each.id !== id);
+  return members.filter(isLeftOut).flatMap(({ peerUrls }) => peerUrls.slice(0, 1));
 }

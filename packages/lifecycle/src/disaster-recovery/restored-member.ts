@@ -16,6 +16,8 @@ import { Backend, type Storage, type StorageMachine, type Table, type TableChang
 import { EMPTY_CONF_STATE, index, type Term, term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { type Log, NO_BYTES, silentLog } from "@quorate/world";
+import { type History, restoredHistoryId } from "../identity/history.ts";
+import { newIdentity, writeFirstIdentity } from "../identity/member-identity.ts";
 import { closeDatabase, commitRows, databaseFromSnapshot } from "./database-steps.ts";
 import { RefusedError } from "./refused-error.ts";
 
@@ -28,6 +30,8 @@ export interface Contents {
   readonly removedIds?: readonly bigint[];
   /** More rows for the small tables. Default: none. */
   readonly rows?: readonly TableChange[];
+  /** How the new history begins. Default: by a restore, now, and with no former members. */
+  readonly origin?: Pick<History, "atMs" | "by" | "formerUrls">;
 }
 
 /**
@@ -37,13 +41,17 @@ export interface Contents {
 export async function buildMember(
   memberDirectory: string,
   walDirectory: string,
-  { snapshotPath, bumpRevision, removedIds = [], rows = [] }: Contents,
+  { snapshotPath, bumpRevision, removedIds = [], rows = [], origin }: Contents,
   bootstrap: Bootstrap,
   world: World & { readonly storage: StorageMachine },
 ): Promise<void> {
   const storage = await databaseFromSnapshot(snapshotPath, `${memberDirectory}/db`, world.storage);
   try {
-    if (bumpRevision > 0) await raiseRevision(storage, bumpRevision, world.log);
+    const revision = latestRevisionOf(storage);
+    const id = restoredHistoryId(bootstrap.clusterId, revision + bumpRevision);
+    const history: History = { id, ...(origin ?? { by: "restore", atMs: world.clock.wallMs(), formerUrls: [] }) };
+    writeFirstIdentity(memberDirectory, newIdentity(bootstrap, history), world.disk);
+    if (bumpRevision > 0) await raiseRevision(storage, revision, bumpRevision, world.log);
     await commitRows(storage, newClusterChanges(storage, bootstrap));
     const removals = [...new Set(removedIds)].map(
       (id): TableChange => ({ table: "members_removed", key: Buffer.from(idText(id)), value: Buffer.from("removed") }),
@@ -56,8 +64,7 @@ export async function buildMember(
 }
 
 /** Writes an empty record at the raised revision, and schedules a compaction up to it, which the first start carries out. */
-async function raiseRevision(storage: Storage, amount: number, log: Log): Promise<void> {
-  const latest = latestRevisionOf(storage);
+async function raiseRevision(storage: Storage, latest: number, amount: number, log: Log): Promise<void> {
   const raised = latest + amount;
   if (!Number.isSafeInteger(raised)) {
     throw new RefusedError(`--bump-revision ${amount} takes revision ${latest} beyond 2^53`);

@@ -8,6 +8,7 @@
 import { compareEnds, type LogEnd, type RescuePoint, type RescueRevisions, type UnmergedWrites } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
 import { assert } from "@quorate/world";
+import type { HistoryView } from "../identity/history.ts";
 import { authVersionOf } from "./auth-differences.ts";
 
 /** Carries a {@link Position} as "revision,term,index,appliedIndex,authVersion". */
@@ -39,9 +40,22 @@ interface Rescue {
 /** Far more than the members of one cluster. */
 export const UNMERGED_MAX = 32;
 
-export function positionText({ state, consensus }: Pick<MemberView, "consensus" | "state">): string {
-  const { term, index } = consensus.lastEntry;
-  return `${state.store.revision},${term},${index},${consensus.appliedIndex},${authVersionOf(state.auth)}`;
+export function positionOf({ state, consensus }: Pick<MemberView, "consensus" | "state">): Position {
+  const {
+    lastEntry: { term, index },
+    appliedIndex,
+  } = consensus;
+  return {
+    revision: state.store.revision,
+    lastEntry: { term, index },
+    appliedIndex,
+    authVersion: authVersionOf(state.auth),
+  };
+}
+
+export function positionText(member: Pick<MemberView, "consensus" | "state">): string {
+  const { revision, lastEntry, appliedIndex, authVersion } = positionOf(member);
+  return `${revision},${lastEntry.term},${lastEntry.index},${appliedIndex},${authVersion}`;
 }
 
 /** Null unless `text` is what {@link positionText} returns. */
@@ -64,27 +78,61 @@ export function rescuePointOf(lineage: Rescue | null): RescuePoint | undefined {
 export function withCaller(
   known: readonly UnmergedWrites[],
   lineage: Rescue,
-  { clusterId, peerUrl, revision, lastEntry, appliedIndex, authVersion }: OldCaller,
+  caller: OldCaller,
 ): readonly UnmergedWrites[] {
   const point = rescuePointOf(lineage);
   // A restore gives later writes up on purpose.
-  if (point?.clusterId !== clusterId) return known;
-  const { rescue: revisions, upTo } = point;
-  assert(revisions.shared <= revisions.rescued && revisions.rescued < revisions.first, "a rescue only adds revisions");
-  // By Raft's election rule, a WAL that is at least as up to date as the caller's has all that the caller has committed.
-  if (compareEnds(lastEntry, upTo) <= 0) return known;
-  const hasAuthChanges = authVersion > revisions.sharedAuthVersion;
-  if (revision <= revisions.shared && !hasAuthChanges && appliedIndex >= lastEntry.index) return known;
-  const earlier = known.find((each) => each.clusterId === clusterId && each.peerUrl === peerUrl);
-  if (earlier === undefined && known.length >= UNMERGED_MAX) return known;
-  const isLonger = earlier === undefined || compareEnds(lastEntry, earlier.lastEntry) > 0;
-  if (!isLonger && earlier.revision >= revision) return known;
+  if (point?.clusterId !== caller.clusterId) return known;
+  const { shared, rescued, first } = point.rescue;
+  assert(shared <= rescued && rescued < first, "a rescue only adds revisions");
+  const record = writesBeyond(point, caller);
+  return record === null ? known : withRecord(known, record);
+}
+
+/** What the member of a rival history holds that `own` lacks (identity/history.ts); null if it is nothing, or was given up on purpose. */
+export function unmergedOfRival(own: HistoryView, { history }: HistoryView, caller: OldCaller): UnmergedWrites | null {
+  const { clusterId } = caller;
+  if (clusterId !== own.clusterId) {
+    const rescue = { shared: 0, rescued: 0, first: 1, sharedAuthVersion: caller.authVersion };
+    const record = writesBeyond({ clusterId, upTo: { term: 0, index: 0 }, rescue }, caller);
+    return record && { ...record, cause: "secondRecovery" };
+  }
+  const { fork, unusedAtRevision: rescued } = own.history ?? {};
+  if (fork === undefined || rescued === undefined) return null;
+  // Another member of the same history was forced, too. The two logs have no order.
+  const isSibling = history?.fork !== undefined && history.id !== fork.formerId;
+  // An entry makes one revision at most.
+  const shared = Math.max(
+    0,
+    Math.min(rescued, (isSibling && history.unusedAtRevision) || rescued) - fork.uncommittedCount,
+  );
+  const rescue = { shared, rescued, first: rescued + 1, sharedAuthVersion: fork.authVersion };
+  const upTo = isSibling ? { term: 0, index: 0 } : fork.upTo;
+  const record = writesBeyond({ clusterId, upTo, rescue }, caller);
+  return record && { ...record, cause: "force" };
+}
+
+/** `known` with `record`, which replaces an earlier one of its member. Returns `known` itself if there is nothing new. */
+export function withRecord(known: readonly UnmergedWrites[], record: UnmergedWrites): readonly UnmergedWrites[] {
+  const earlier = known.find((each) => each.clusterId === record.clusterId && each.peerUrl === record.peerUrl);
+  if (earlier === undefined) return known.length < UNMERGED_MAX ? [...known, record] : known;
+  const isLonger = compareEnds(record.lastEntry, earlier.lastEntry) > 0;
+  if (!isLonger && earlier.revision >= record.revision) return known;
   const furthest = {
-    revision: Math.max(revision, earlier?.revision ?? 0),
-    lastEntry: isLonger ? lastEntry : earlier.lastEntry,
-    ...((hasAuthChanges || earlier?.hasAuthChanges) && { hasAuthChanges: true as const }),
+    revision: Math.max(record.revision, earlier.revision),
+    lastEntry: isLonger ? record.lastEntry : earlier.lastEntry,
+    ...(earlier.hasAuthChanges && { hasAuthChanges: true as const }),
   };
-  return [...known.filter((each) => each !== earlier), { ...point, peerUrl, ...furthest }];
+  return [...known.filter((each) => each !== earlier), { ...record, ...furthest }];
+}
+
+function writesBeyond(point: RescuePoint, caller: OldCaller): UnmergedWrites | null {
+  const { peerUrl, revision, lastEntry, appliedIndex, authVersion } = caller;
+  // By Raft's election rule, a WAL that is at least as up to date as the caller's has all that the caller has committed.
+  if (compareEnds(lastEntry, point.upTo) <= 0) return null;
+  const hasAuthChanges = authVersion > point.rescue.sharedAuthVersion;
+  if (revision <= point.rescue.shared && !hasAuthChanges && appliedIndex >= lastEntry.index) return null;
+  return { ...point, peerUrl, revision, lastEntry, ...(hasAuthChanges && { hasAuthChanges: true as const }) };
 }
 
 /**

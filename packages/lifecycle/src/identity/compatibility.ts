@@ -5,6 +5,7 @@
  */
 import { idText } from "@quorate/membership";
 import type { Log } from "@quorate/world";
+import { IDENTITY_HEADER } from "./claim.ts";
 
 /** By their names in lower case. */
 type ReceivedHeaders = Readonly<Record<string, string | string[] | undefined>>;
@@ -17,6 +18,8 @@ export interface LocalIdentity {
   readonly minClusterVersion: string;
   /** The URLs that this member advertises to others. */
   readonly peerUrls: readonly string[];
+  /** Returns the value of IDENTITY_HEADER. Default: the header is not sent. */
+  readonly claim?: (() => string) | undefined;
 }
 
 export type Incompatibility = "incompatible version" | "cluster ID mismatch";
@@ -42,6 +45,7 @@ export function requestHeaders(local: LocalIdentity): Record<string, string> {
     "X-Min-Cluster-Version": local.minClusterVersion,
     "X-Etcd-Cluster-ID": idText(local.clusterId),
     "X-PeerURLs": local.peerUrls.join(","),
+    ...(local.claim && { [IDENTITY_HEADER]: local.claim() }),
   };
 }
 

@@ -4,7 +4,7 @@ import type { Marker } from "../directory/layout.ts";
 import type { StagedKind } from "../directory/staging.ts";
 
 /** Why a member's files are of no more use. The quarantine directory is named after it. */
-export type RejoinCause = "damaged" | "superseded" | "removed";
+export type RejoinCause = "cloned" | "damaged" | "superseded" | "removed";
 /** "diverged": an observer's history differs from its cluster's. */
 export type ResyncCause = RejoinCause | "diverged";
 
@@ -89,6 +89,10 @@ export type Interruption =
   /** An observer's data is of no more use. */
   | ({ readonly kind: "obsolete" } & Resync)
   | { readonly kind: "removed" }
+  /** Its data directory is a copy of a member that runs elsewhere. `text` says where, as a sentence. */
+  | { readonly kind: "duplicate"; readonly text: string }
+  /** A rival history of its lineage goes on in place of its own (identity/history.ts). `text` says which, as a sentence. */
+  | { readonly kind: "historyReplaced"; readonly text: string }
   | Superseded;
 
 /** How an action has ended. */

@@ -1,5 +1,5 @@
 /** Decides which failures of a running member its supervisor can remedy. */
-import { MemberHalted, ObserverDiverged } from "@quorate/member";
+import { MemberHalted, ObserverCloned, ObserverDiverged } from "@quorate/member";
 import { EntriesForgotten, HistoryDiverged } from "@quorate/raft";
 import type { Interruption } from "./actions.ts";
 
@@ -8,6 +8,7 @@ export function interruptionOf(error: Error, isObserver: boolean): Interruption 
   if (error instanceof EntriesForgotten) return { kind: "rolledBack" };
   if (error instanceof HistoryDiverged) return { kind: "diverged", text: error.message };
   if (error instanceof ObserverDiverged) return { kind: "obsolete", cause: "diverged", why: error.message };
+  if (error instanceof ObserverCloned) return { kind: "obsolete", cause: "cloned", why: error.message };
   if (!(error instanceof MemberHalted)) return null;
   return isObserver ? { kind: "obsolete", cause: "damaged", why: error.message } : { kind: "halted", error };
 }

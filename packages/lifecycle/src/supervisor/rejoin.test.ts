@@ -20,3 +20,8 @@ test("a member rejoins once a quorum of the other voters has a leader, and waits
 test("a removed member, and one without which there is no quorum, does not wait", () => {
   assert.deepEqual([when("LLL", 9n), when("-"), when("-l"), when("-L")], ["never", "never", "never", "never"]);
 });
+
+test("a member at another URL than its listed one does not issue itself a join token", () => {
+  const views = [1n, 2n, 3n].map((id) => ({ id, isLearner: false, hasLeader: id !== 1n }));
+  assert.deepEqual([whenToRejoin(1n, views), whenToRejoin(1n, views, true)], ["now", "never"]);
+});

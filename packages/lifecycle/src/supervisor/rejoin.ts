@@ -10,11 +10,16 @@ export interface PeerView {
 
 /**
  * `members`: the member list that another member has sent, or else the last one that this member knew.
- * "never": the member was removed, or the other voters are no quorum without it, so that no wait would help.
+ * "never": the member was removed, or the other voters are no quorum without it, so that no wait would help. Or it `isElsewhere`, at
+ * another URL than the list has: the machine may be a clone, which must not make itself a further voter.
  */
-export function whenToRejoin(memberId: bigint, members: readonly PeerView[]): "now" | "later" | "never" {
+export function whenToRejoin(
+  memberId: bigint,
+  members: readonly PeerView[],
+  isElsewhere = false,
+): "now" | "later" | "never" {
   const own = members.find(({ id }) => id === memberId);
-  if (own === undefined) return "never";
+  if (own === undefined || isElsewhere) return "never";
   assert(!own.hasLeader, "a member that rejoins takes no part in its cluster");
   const voters = members.filter(({ isLearner }) => !isLearner);
   const quorum = Math.floor(voters.length / 2) + 1;

@@ -258,6 +258,19 @@ function afterInterruption(state: State, interruption: Interruption, hasServed: 
       return take(state, CLOSE, { kind: "resync", cause: interruption.cause, why: interruption.why });
     case "removed":
       return leftOut(state, { kind: "removed" }, hasServed);
+    case "duplicate":
+      // No marker bars the directory: the operator may stop the original in its favour.
+      return take(
+        state,
+        CLOSE,
+        directory.isObserver
+          ? { kind: "resync", cause: "cloned", why: interruption.text }
+          : { kind: "rejoin", cause: "cloned", error: new Error(interruption.text) },
+      );
+    case "historyReplaced":
+      if (directory.isObserver)
+        return take(state, CLOSE, { kind: "resync", cause: "superseded", why: interruption.text });
+      return leftOut(state, { kind: "superseded", text: interruption.text }, hasServed);
     case "superseded":
       return afterSuperseded(state, interruption, hasServed, directory);
   }

@@ -6,7 +6,7 @@
  *
  * Invariants:
  *  - only applied entries are sent: they are committed, and the log in memory has them in their final form;
- *  - entries and read indexes go only to an observer whose log is a beginning of this member's (position.ts);
+ *  - entries and read indexes go only to an observer of this member's history, whose log is a beginning of this member's (position.ts);
  *  - a read index is given after a round of consensus that began after the question came;
  *  - what an observer costs is bounded: a window of entries, a few reads, and no more of the log than followers may hold.
  */
@@ -62,11 +62,11 @@ export interface FeedsParts extends History {
 
 export type FeedsOptions = Pick<
   MemberOptions,
-  "electionTicks" | "heartbeatMs" | "lineLimits" | "log" | "maxLearners" | "timers"
+  "electionTicks" | "heartbeatMs" | "identity" | "lineLimits" | "log" | "maxLearners" | "timers"
 >;
 
 /** An observer that has a line to this member. All but the last field are what it has said of itself. */
-export interface ConnectedObserver extends Omit<ObserverHello, "position">, ObserverProgress {
+export interface ConnectedObserver extends Omit<ObserverHello, "historyId" | "position" | "process">, ObserverProgress {
   /** The time since it last said anything, in steps of a heartbeat. */
   readonly silentMs: number;
 }
@@ -156,6 +156,7 @@ export class Feeds {
     const { electionTicks } = this.#options;
     for (const feed of this.#feeds) {
       if (++feed.silentTicks > SILENT_ELECTIONS_MAX * electionTicks) this.#end(feed, "it has fallen silent");
+      else if (feed.hello !== null) this.#checkIdentity(feed, feed.hello);
     }
     if (++this.#ticks % wordTicksOf(electionTicks) === 0) this.tellStanding();
   }
@@ -195,6 +196,8 @@ export class Feeds {
         feed.unchecked = feed.hello.position ?? null;
         this.#departures.returned(feed.hello);
         this.#options.log.info("an observer has connected", fieldsOf(feed.hello));
+        feed.helloTick = this.#ticks;
+        this.#checkIdentity(feed, feed.hello);
         this.#check(feed);
         return this.#tell(feed);
       case FrameKind.Follow:
@@ -257,6 +260,18 @@ export class Feeds {
       if (!leadsThrough(this.#parts, position)) this.#refuse(feed);
     }
     return !feed.hasDiverged;
+  }
+
+  /** A line outlives a process whose machine has lost power, so an observer is a copy only if the earlier line goes on speaking. */
+  #checkIdentity(feed: Feed, { id, historyId, process }: ObserverHello): void {
+    const { electionTicks, identity, log } = this.#options;
+    const own = identity?.historyId ?? 0n;
+    if (own !== 0n && historyId !== 0n && historyId !== own) this.#refuse(feed);
+    if (this.#ticks !== feed.helloTick + 2 * electionTicks) return;
+    const isOriginal = ({ hello, silentTicks, isDuplicate }: Feed): boolean =>
+      hello?.id === id && hello.process !== process && silentTicks < electionTicks && !isDuplicate;
+    feed.isDuplicate = this.#feeds.slice(0, this.#feeds.indexOf(feed)).some(isOriginal);
+    if (feed.isDuplicate) log.warn("an observer is a copy of another one that runs", fieldsOf(feed.hello!));
   }
 
   #refuse(feed: Feed): void {
@@ -324,6 +339,8 @@ export class Feeds {
       hasDiverged: feed.hasDiverged,
       electionTimeoutMs: electionTicks * heartbeatMs,
       maxLearners,
+      historyId: this.#options.identity?.historyId ?? 0n,
+      isDuplicate: feed.isDuplicate,
     };
     feed.line.send(frameOf(FrameKind.Standing, MemberStanding, standing));
   }
@@ -350,6 +367,8 @@ class Feed {
   /** A position of the observer that lies beyond what this member has applied. */
   unchecked: LogPosition | null = null;
   hasDiverged = false;
+  isDuplicate = false;
+  helloTick = 0;
   readCount = 0;
   silentTicks = 0;
 

@@ -1,7 +1,7 @@
 /**
  * Tells whether an observer's log is a beginning of a member's. Within one cluster it always is. But a cluster that was forced anew,
  * or wiped and begun again, has the id of the one before, and may have other entries under the same index and term. An observer that
- * went on from there would serve a mixture of two histories.
+ * went on from there would serve a mixture of two histories. History IDs show that at once, but not every member or observer knows its own.
  */
 import type { LogPosition } from "@quorate/api/messages";
 import type { Store } from "@quorate/mvcc";

@@ -56,6 +56,7 @@ export type UpstreamOptions = Pick<
   | "clock"
   | "electionTicks"
   | "heartbeatMs"
+  | "identity"
   | "lineLimits"
   | "log"
   | "maxLearners"
@@ -66,6 +67,11 @@ export type UpstreamOptions = Pick<
 /** The cluster has another history than the observer's log. The observer can only begin again without its data. */
 export class ObserverDiverged extends Error {
   readonly kind = "ObserverDiverged";
+}
+
+/** Another process runs with this observer's id, as after a copy of its machine. The copy can only begin again with an id of its own. */
+export class ObserverCloned extends Error {
+  readonly kind = "ObserverCloned";
 }
 
 /** How an observer stands with one member. */
@@ -112,7 +118,7 @@ export class Upstream implements PeerNetwork {
   #isRejected = false;
   #isStopped = false;
 
-  /** `failed` gets {@link ObserverDiverged}, or an error that names a setting which differs from the cluster's. */
+  /** `failed` gets {@link ObserverDiverged}, {@link ObserverCloned}, or an error that names a setting which differs from the cluster's. */
   constructor(parts: UpstreamParts, options: UpstreamOptions, failed: (error: Error) => void) {
     this.#parts = parts;
     this.#options = options;
@@ -129,6 +135,8 @@ export class Upstream implements PeerNetwork {
           clientUrls,
           position: this.#position,
           version: VERSIONS.own,
+          historyId: options.identity?.historyId ?? 0n,
+          process: options.identity?.process ?? 0n,
         });
       },
       received: (line, frame) => this.#received(line, frame),
@@ -411,9 +419,13 @@ export class Upstream implements PeerNetwork {
     else this.#append(NO_ENTRIES);
   }
 
-  /** Ends the observer if, twice in a row, the only members with a leader are those that it cannot follow. */
+  /** Ends the observer if it is a copy, or if, twice in a row, the only members with a leader are those that it cannot follow. */
   #judgeRejection(): void {
     const { maxLearners } = this.#options;
+    if (this.#heard().some(({ standing }) => standing!.isDuplicate)) {
+      this.stop();
+      return this.#failed(new ObserverCloned("another observer runs with this one's id, so this one is a copy of it"));
+    }
     const led = this.#heard().flatMap(({ standing }) => (standing!.leader === NO_NODE ? [] : [standing!]));
     const other = led.find((each) => each.maxLearners !== maxLearners);
     const hasDiverged = led.some((each) => each.hasDiverged);

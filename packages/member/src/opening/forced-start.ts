@@ -54,6 +54,21 @@ export type FindSurvivors = (
   membership: Pick<Membership, "clusterId" | "isRemoved">,
 ) => Promise<readonly Survivor[]>;
 
+/** A forced start that is about to change the log. */
+export interface Forcing {
+  readonly clusterId: bigint;
+  readonly memberId: bigint;
+  /** Undefined if the log does not name this member. */
+  readonly own: Member | undefined;
+  /** The members that will be removed. */
+  readonly others: readonly Member[];
+  readonly lastEntry: { readonly term: number; readonly index: number };
+  /** So many of the last entries are not known to be committed. */
+  readonly uncommittedCount: number;
+  /** The state that storage holds, borrowed until the call returns. */
+  readonly state: Pick<AppliedState, "auth">;
+}
+
 interface ForcedStart {
   readonly self: bigint;
   /** All members once the log is applied, learners included. */
@@ -94,6 +109,7 @@ interface ForceOptions {
   readonly maxLearners: number;
   readonly mark: ForcedMark;
   readonly findSurvivors: FindSurvivors;
+  readonly onForcing?: ((forcing: Forcing) => void) | undefined;
   readonly log: Log;
 }
 
@@ -129,6 +145,16 @@ export async function forceNewCluster(options: ForceOptions): Promise<Replay> {
   if (others.length > 0) await refuseSurvivors(others, options);
   const saved = replay.hardState ?? EMPTY_HARD_STATE;
   const at: Term = term(Math.max(saved.term, state.backend.flushedTerm));
+  const { flushedIndex, flushedTerm } = state.backend;
+  options.onForcing?.({
+    clusterId: state.membership.clusterId,
+    memberId,
+    own: members.find(({ id }) => id === memberId),
+    others,
+    lastEntry: { term: replay.entries.at(-1)?.term ?? flushedTerm, index: replay.lastIndex },
+    uncommittedCount: replay.lastIndex - Math.max(saved.commit, flushedIndex),
+    state,
+  });
   const entries = forcedEntries({ self: memberId, members, term: at, lastIndex: replay.lastIndex });
   const last = index(replay.lastIndex + entries.length);
   const hardState: HardState = { term: at, vote: saved.vote, commit: last };
@@ -167,7 +193,8 @@ async function refuseSurvivors(others: readonly Member[], options: ForceOptions)
   );
 }
 
-function changesAfter(appliedIndex: number, entries: readonly Entry[]): MembershipChange[] {
+/** The changes of the membership among the entries that follow `appliedIndex`. */
+export function changesAfter(appliedIndex: number, entries: readonly Entry[]): MembershipChange[] {
   return entries
     .filter(({ index, type }) => index > appliedIndex && type === EntryType.ConfChange)
     .map(({ data }) => decodeChange(decodeConfChange(data)));

@@ -26,7 +26,7 @@ import { RequestIds } from "../turn/request-ids.ts";
 import { StoredLog } from "../turn/stored-log.ts";
 import type { VolumePlaces } from "../volumes/volumes.ts";
 import { type Bootstrap, bootstrapEntries, bootstrapHardState, type LogIdentity } from "./bootstrap.ts";
-import { type FindSurvivors, ForcedMark, forceNewCluster } from "./forced-start.ts";
+import { changesAfter, type FindSurvivors, ForcedMark, type Forcing, forceNewCluster } from "./forced-start.ts";
 import { isOwnedBy, OwnerFile } from "./owner-file.ts";
 
 /** The data directory cannot be used as it is. The message is one line that tells the operator why. */
@@ -77,6 +77,8 @@ export interface MemberParts {
   readonly markedIndex: number;
   /** The log had entries before this start. */
   readonly isInitialized: boolean;
+  /** This start has written the entries that begin a new cluster. */
+  readonly hasBootstrapped: boolean;
   /** The members to connect to while the log does not name any yet. */
   readonly firstPeers: readonly ClusterMember[];
 }
@@ -107,6 +109,8 @@ export interface OpenOptions {
   readonly serverVersion?: string | undefined;
   /** Called before `forceNewCluster` removes other members. */
   readonly findSurvivors: FindSurvivors;
+  /** Called when `forceNewCluster` has been allowed, before it changes the log. Default: nothing. */
+  readonly onForcing?: ((forcing: Forcing) => void) | undefined;
 }
 
 const MESSAGE_BYTES_MAX = 1024 * 1024;
@@ -254,8 +258,9 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
       logStorage.setHardState(hardState);
     }
   } else {
-    const { findSurvivors } = options;
-    const forced = { replay, wal, state, memberId, maxLearners: settings.maxLearners, mark, findSurvivors, log };
+    const { findSurvivors, onForcing } = options;
+    const { maxLearners } = settings;
+    const forced = { replay, wal, state, memberId, maxLearners, mark, findSurvivors, onForcing, log };
     logStorage.restore(settings.forceNewCluster ? await forceNewCluster(forced) : replay, flushedIndex);
   }
   const raft = new RawNode({
@@ -298,8 +303,16 @@ async function openHolding(options: OpenOptions, held: Held): Promise<MemberPart
     indexFile,
     markedIndex: replay.snapshotMark?.index ?? 0,
     isInitialized: replay.lastIndex > 0,
+    hasBootstrapped: replay.lastIndex === 0 && identity.kind === "new",
     firstPeers,
   };
+}
+
+/** The members once the whole log is applied. Call before the member starts, when the state lacks the last entries. */
+export function membersAtLogEnd({ state, logStorage }: MemberParts, maxLearners: number): ClusterMember[] {
+  const [first, end] = [logStorage.firstIndex(), index(logStorage.lastIndex() + 1)];
+  const entries = first < end ? logStorage.entries(first, end, Number.MAX_SAFE_INTEGER)! : [];
+  return state.membership.after(changesAfter(state.backend.flushedIndex, entries), maxLearners).members();
 }
 
 /** Throws {@link DataDirectoryError} if the log with this metadata is not that of the database's `owner`. */

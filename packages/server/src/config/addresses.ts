@@ -15,6 +15,8 @@ export interface Addresses {
   readonly listenClientHttpUrls: readonly ServiceUrl[];
   readonly listenMetricsUrls: readonly ServiceUrl[];
   readonly advertisePeerUrls: readonly string[];
+  /** False if `advertisePeerUrls` is the default, as for an etcd member that is restarted without the flags of its first start. */
+  readonly isPeerUrlGiven: boolean;
   readonly advertiseClientUrls: readonly string[];
 }
 
@@ -49,6 +51,7 @@ export function addressesOf(values: SettingValues, fromFile: boolean, defaultHos
     listenClientHttpUrls,
     listenMetricsUrls,
     advertisePeerUrls: advertisedBy(listenPeerUrls, peer, "initial-advertise-peer-urls", defaultHost),
+    isPeerUrlGiven: values.isSet("initial-advertise-peer-urls"),
     advertiseClientUrls: advertisedBy(listenClientUrls, client, "advertise-client-urls", defaultHost),
   };
 }

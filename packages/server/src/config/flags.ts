@@ -73,6 +73,7 @@ export const FLAGS: readonly Flag[] = [
   own("follow-stateful-set", "boolean", "false", "With names to join: members leave when their StatefulSet shrinks."),
   own("keep-quorum", "boolean", "false", "In a StatefulSet: after SIGTERM, serve on while the quorum needs it."),
   own("certificate-names", "list", "", "More names for the certificate of a member that makes its own."),
+  own("new-addresses", "list", "", "When members with --address move together: the new addresses of all of them."),
   flag("name", "string", "default", "Human-readable name for this member."),
   flag("data-dir", "string", "", "Directory of all data; <name>.etcd if empty."),
   flag("wal-dir", "string", "", "Path to a dedicated directory for the log."),

@@ -23,6 +23,7 @@ export interface Place {
 }
 
 export const PEER_PORT = 2380;
+const NEW_ADDRESSES_MAX = 32;
 const SECRET_CHARACTERS_MIN = 16;
 const WITH_SECRET = ["join-secret", "join-count", "follow-stateful-set"] as const;
 
@@ -107,6 +108,25 @@ export function certificateNamesOf(values: SettingValues): string[] {
       `--certificate-names takes names or addresses without ports, and ${JSON.stringify(text)} is none`,
     );
   });
+}
+
+/** The peer URLs that --new-addresses stands for. Throws {@link ConfigError}. */
+export function newPeerUrlsOf(values: SettingValues): string[] {
+  const texts = listOf(values.text("new-addresses"));
+  if (texts.length > NEW_ADDRESSES_MAX)
+    throw new ConfigError(`--new-addresses takes at most ${NEW_ADDRESSES_MAX} addresses`);
+  return texts.map((text) => {
+    const place = placeIn(text.replace(/^https:\/\//, ""));
+    if (place !== null) return peerUrlOf(place);
+    throw new ConfigError(
+      `--new-addresses takes addresses or names, with the peer port if that is not ${PEER_PORT}, and ${JSON.stringify(text)} is none`,
+    );
+  });
+}
+
+export function peerUrlOf(place: Place): string {
+  const host = hostIn(place.host)!;
+  return `https://${isIP(host) === 6 ? `[${host}]` : host}:${place.port}`;
 }
 
 /** An IP address or a DNS name, as a certificate has it; null if the text is neither. */

@@ -18,6 +18,7 @@ import {
   gatheringOf,
   hostIn,
   invitationOf,
+  newPeerUrlsOf,
   PEER_PORT,
   placesOf,
 } from "./gathering.ts";
@@ -35,6 +36,8 @@ export interface AuthorityConfig {
   readonly invitation: string | null;
   /** The flags that were not given and follow from the address, and "address" itself if it was detected. Errors do not blame them. */
   readonly impliedFlags: readonly string[];
+  /** From --new-addresses: where members that have moved may be found. */
+  readonly newPeerUrls: readonly string[];
   /** Null without --join-secret. */
   readonly gathering: GatheringConfig | null;
 }
@@ -55,11 +58,13 @@ export function withAddress(
   const values = new SettingValues(settings);
   const given = values.text("address");
   const more = certificateNamesOf(values);
+  const newPeerUrls = newPeerUrlsOf(values);
   // Perhaps a shell variable that is not set. Without this the member would begin a cluster of its own.
   const empty = ["address", "join"].find((each) => settings.get(each) === "");
   if (empty !== undefined) throw new ConfigError(`--${empty} has no value`);
   if (given === "" && !values.isSet("join")) {
     if (more.length > 0) throw new ConfigError("--certificate-names is for the certificates that --address makes");
+    if (newPeerUrls.length > 0) throw new ConfigError("--new-addresses is for members with --address or --join");
     // This refuses the flags that need --join.
     gatheringOf(values, { name: "", host: "" });
     return { settings, authority: null };
@@ -122,7 +127,7 @@ export function withAddress(
   const impliedFlags = ["address", ...filled.keys()].filter((flag) => !settings.has(flag));
   return {
     settings: filled,
-    authority: { directory, host, names, givenNames: more, invitation, impliedFlags, gathering },
+    authority: { directory, host, names, givenNames: more, invitation, impliedFlags, newPeerUrls, gathering },
   };
 }
 

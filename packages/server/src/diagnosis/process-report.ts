@@ -8,7 +8,7 @@ import { expiriesOf } from "../tls/expiries.ts";
 import { descriptorLimit, descriptorsUsed, memoryLimit } from "../world/process-figures.ts";
 
 export interface ProcessSources {
-  readonly config: Pick<Config, "authority" | "isSynced">;
+  readonly config: Pick<Config, "advertisePeerUrls" | "authority" | "isPeerUrlGiven" | "isSynced">;
   readonly tls: PortCredentials;
   readonly clientDoor: Pick<Door, "count" | "places">;
   readonly links: readonly Link[];
@@ -21,6 +21,7 @@ export function processReportOf({ config, tls, clientDoor, links }: ProcessSourc
   return {
     certificates: expiriesOf(tls, config.authority?.directory ?? null),
     links,
+    ...(config.isPeerUrlGiven ? { peerUrls: config.advertisePeerUrls } : {}),
     // JSON has no room for NaN and infinity.
     ...(Number.isFinite(descriptors.used + descriptors.limit) ? { descriptors } : {}),
     ...(Number.isFinite(clientDoor.places) ? { connections } : {}),

@@ -74,6 +74,7 @@ test("an observer that has crashed between a new authority and its certificate b
     givenNames: [],
     invitation: null,
     impliedFlags: [],
+    newPeerUrls: [],
     gathering: null,
   };
   const certificate = new ObserverCertificate(config, { clock, timers: new MachineTimers(), log: silentLog });

@@ -29,11 +29,13 @@ import { constants, existsSync, mkdirSync, realpathSync, statSync } from "node:f
 import { dirname } from "node:path";
 import { BboltDamagedError, BboltReader } from "@quorate/bbolt";
 import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "@quorate/lifecycle";
+import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
 import {
   type Bootstrap,
   createLog,
   DataDirectoryError,
   type FindSurvivors,
+  type Forcing,
   type LogIdentity,
   type MemberParts,
   makeRoomForStart,
@@ -111,7 +113,9 @@ export async function openDataDirectory(
     await databases.convert(onConverting);
     const storages = databases.open();
     const options = { settings: config, storages, databases, memberDirectory, world, created, findSurvivors };
-    return { parts: await openMember({ ...options, identify: discover }), locks };
+    const onForcing = (forcing: Forcing): void =>
+      recordForcedStart(forcing, config.advertisePeerUrls, config.dataDirectory, world);
+    return { parts: await openMember({ ...options, identify: discover, onForcing }), locks };
   } catch (error) {
     for (const lock of locks) lock.release();
     throw error;

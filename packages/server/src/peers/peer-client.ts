@@ -7,6 +7,7 @@ import type { LockAnswer } from "@quorate/lifecycle";
 import type { Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { headerOf, idOf, type LocalIdentity, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
+import { answerIn, INQUIRY_BYTES_MAX, type InquiryOutcome, type Question } from "@quorate/lifecycle/identity/inquiry";
 import { type CallerSummary, type Summary, summaryIn } from "@quorate/lifecycle/identity/split-detector";
 import type { VoterState } from "@quorate/lifecycle/stateful-set/stop-decision";
 import {
@@ -198,6 +199,26 @@ export class PeerClient {
       if (status === 404) return { kind: "unsupported" } as const;
       const summary = status === 200 ? summaryIn(textOf(body)) : null;
       return summary && ({ kind: "answered", summary } as const);
+    });
+  }
+
+  /** As `Inquire` of lifecycle/src/identity/inquiry.ts. */
+  async inquire(url: string, question: Question, limitMs: number): Promise<InquiryOutcome> {
+    const limits = { limitMs, limitBytes: INQUIRY_BYTES_MAX };
+    const body = Buffer.from(JSON.stringify(question));
+    const outcome = await this.#ask(
+      [url],
+      { method: "POST", path: ROUTES.identity.path, body, ...limits },
+      ({ status, body }) => {
+        if (status === 404) return { kind: "earlierRelease" } as const;
+        const answer = status === 200 ? answerIn(body.toString("utf8")) : null;
+        return answer && ({ kind: "answered", answer } as const);
+      },
+    );
+    if (outcome.kind !== "earlierRelease") return outcome;
+    return this.#ask([url], { method: "GET", path: ROUTES.report.path, ...limits }, ({ status, body }) => {
+      const id = status === 200 ? objectIn(body)?.id : null;
+      return { kind: "earlierRelease", memberId: typeof id === "string" ? id : null } as const;
     });
   }
 

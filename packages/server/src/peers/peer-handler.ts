@@ -11,6 +11,7 @@ import {
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
 import { forPeerPort } from "@quorate/health";
+import { DUPLICATE_HEADER, IDENTITY_HEADER } from "@quorate/lifecycle/identity/claim";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import { type HashKv, OBSERVERS_MAX, PEER_TEXTS, type PeerRequests, renewInTurn } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
@@ -97,6 +98,8 @@ export class PeerHandler {
   }
 
   #message({ request, respond }: PeerCall): void {
+    const rejection = this.#rejectionOf(request);
+    if (rejection !== null) return respond(rejection);
     const reserved = reservationOf(request);
     if (this.#reservedBytes + reserved > POSTED_BYTES) return respond(text(503, "too many requests\n"));
     this.#reservedBytes += reserved;
@@ -130,6 +133,8 @@ export class PeerHandler {
   }
 
   #snapshot({ request, respond }: PeerCall): void {
+    const rejection = this.#rejectionOf(request);
+    if (rejection !== null) return respond(rejection);
     this.#introduceSender(request);
     // A rejection can only be a bug of ours. Nothing catches it, so that it ends the process.
     void this.#snapshots.receive(request).then(respond);
@@ -142,7 +147,8 @@ export class PeerHandler {
   }
 
   #stream({ path, request, response, respond }: PeerCall): void {
-    const { local, log } = this.#around;
+    const { gate, local, log } = this.#around;
+    if (gate !== undefined) response.setHeader(IDENTITY_HEADER, gate.header);
     const refuse = (status: number, body: string): void => respond(text(status, body));
     const slash = path.lastIndexOf("/");
     const kind = kindOf(path.slice(0, slash));
@@ -170,9 +176,24 @@ export class PeerHandler {
       log.warn("ignored streaming request; ID mismatch", { ...fields, "remote-peer-id-header": to });
       return refuse(412, "to field mismatch\n");
     }
+    const rejection = this.#rejectionOf(request, from);
+    if (rejection !== null) return respond(rejection);
     response.writeHead(200).flushHeaders();
     request.resume();
     this.#streams.attach(from, kind, response);
+  }
+
+  /** Null if the gate admits the caller as the member `from`. etcd and earlier releases try again after 409. */
+  #rejectionOf({ headers }: IncomingMessage, from = idOf(headerOf(headers, "x-server-from"))): HttpResponse | null {
+    const { gate } = this.#around;
+    if (gate === undefined || from === null || this.#streams.isRemoved(from)) return null;
+    const peerUrl = headerOf(headers, "x-peerurls").split(",")[0]!;
+    const verdict = gate.judgeRequest(from, headerOf(headers, IDENTITY_HEADER), peerUrl);
+    if (verdict.kind === "admitted") return null;
+    if (verdict.kind === "otherHistory") return text(409, "history ID mismatch\n");
+    const response = text(409, "another process runs as this member\n");
+    if (verdict.kind === "undecided") return response;
+    return { ...response, headers: { ...response.headers, [DUPLICATE_HEADER]: encodeURIComponent(verdict.peerUrl) } };
   }
 
   #introduceSender(request: IncomingMessage): void {

@@ -4,6 +4,7 @@
  */
 
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
+import type { PeerGate } from "@quorate/lifecycle/identity/peer-gate";
 import type { OutgoingSnapshot } from "@quorate/member";
 import { idText, type ServiceUrl } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
@@ -22,6 +23,8 @@ export interface PeerSurroundings {
   readonly timeouts: LinkTimeouts;
   readonly metrics: PeerMetrics;
   readonly news: PeerNews;
+  /** Judges who is at the other end of each request and stream. Default: every process passes for the member that it names. */
+  readonly gate?: PeerGate | undefined;
   /** How far this member has come, for a cluster that has replaced its own (unmerged-writes.ts). Default: it does not say. */
   readonly position?: (() => string) | undefined;
 }

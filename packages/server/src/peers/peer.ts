@@ -88,6 +88,14 @@ export class Peer {
     return true;
   }
 
+  /** Closes the streams that are open, in both directions. They are dialled again. */
+  disconnect(): void {
+    this.#appendReader.disconnect();
+    this.#messageReader.disconnect();
+    this.appendWriter.close();
+    this.messageWriter.close();
+  }
+
   stop(): void {
     this.#prober.stop();
     this.#appendReader.stop();

@@ -41,7 +41,7 @@ export type RouteName =
   | ("message" | "stream" | "probe" | "snapshot" | "filesFormat" | "filesSnapshot")
   | ("version" | "members" | "promote" | "hashKv" | "leaseKeepAlive" | "leaseTimeToLive" | "downgradeEnabled")
   | ("report" | "database" | "checkpoint" | "observe" | "stopState" | "lineage")
-  | ("leave" | "diverged" | "recoveryLock" | "renew" | "caKey" | "join" | "greet" | "summary");
+  | ("identity" | "leave" | "diverged" | "recoveryLock" | "renew" | "caKey" | "join" | "greet" | "summary");
 
 /** The format of storage's own files, as members name it to each other. */
 export const FILES_FORMAT: string = FORMAT.replace(" ", "-");
@@ -72,6 +72,7 @@ export const ROUTES: Readonly<Record<RouteName, Route>> = {
   stopState: route("GET", "/members/stop-state", "peer certificate"),
   // This route has no handler, because only members of a replaced cluster get an answer, from PeerPort.fence.
   lineage: route("GET", "/members/lineage", "peer certificate"),
+  identity: route("POST", "/members/identity", "member certificate"),
   leave: route("POST", "/members/leave", "member certificate"),
   diverged: route("POST DELETE", "/members/diverged", "member certificate", "cluster ID"),
   recoveryLock: route("POST", "/members/recovery-lock", "member certificate", "cluster ID"),

@@ -10,6 +10,7 @@
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { POSITION_HEADER } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { DUPLICATE_HEADER, IDENTITY_HEADER, urlIn } from "@quorate/lifecycle/identity/claim";
 import { headerOf, requestHeaders, SUPERSEDED_HEADER, servesStreams } from "@quorate/lifecycle/identity/compatibility";
 import type { Counter } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
@@ -45,6 +46,8 @@ export class StreamReader {
   #heardMs = 0;
   /** Called when the present request ends: first that is a failed dial, and once a stream is open, a lost one. */
   #onEnd: (reason: string) => void = () => {};
+  /** The gate has accepted the stream of the present request. */
+  #isOpen = false;
   #isStopped = false;
 
   constructor(kind: StreamKind, peer: NodeId, around: PeerSurroundings, status: PeerStatus, picker: UrlPicker) {
@@ -63,6 +66,12 @@ export class StreamReader {
     this.#silence?.cancel();
     this.#request?.destroy();
     this.#request = null;
+    this.#noteClosed();
+  }
+
+  /** Closes the stream if it is open, and dials again. */
+  disconnect(): void {
+    if (this.#isOpen) this.#endOf(this.#request!, "another process answers as the member");
   }
 
   /** The member's URLs have changed. A stream from a URL that it no longer has is closed and dialled anew. */
@@ -77,7 +86,7 @@ export class StreamReader {
   #wasRead = false;
 
   #dial(): void {
-    const { clock, dialer, local, log, position } = this.#around;
+    const { clock, dialer, gate, local, log, position } = this.#around;
     const url = this.#picker.pick();
     this.#dialled = url;
     this.#dialledMs = clock.monotonicMs();
@@ -114,11 +123,20 @@ export class StreamReader {
     });
     request.on("response", (response) => {
       this.#heardMs = clock.monotonicMs();
-      if (response.statusCode === 200 && servesStreams(response.headers) && isInChunks(response)) {
-        this.#read(request, response, answer);
-      } else {
+      if (this.#request !== request) return;
+      const claim = headerOf(response.headers, IDENTITY_HEADER);
+      if (response.statusCode !== 200 || !servesStreams(response.headers) || !isInChunks(response)) {
+        gate?.dialRejected(url.text, claim, urlIn(headerOf(response.headers, DUPLICATE_HEADER)) ?? "");
         answer.leaveBody();
         this.#refused(request, url, response);
+      } else if (gate?.acceptsStream(this.#peer, claim, url.text) === false) {
+        this.#failed(request, url, "a copy of the member answers, or a member of another history");
+        request.destroy();
+      } else {
+        this.#isOpen = true;
+        // The gate may have learned of a new URL, which ends this request.
+        if (this.#request === request) this.#read(request, response, answer);
+        else this.#noteClosed();
       }
     });
     request.end();
@@ -218,6 +236,9 @@ export class StreamReader {
           }
           this.#failed(request, url, text);
           break;
+        case 409:
+          this.#failed(request, url, text);
+          break;
         default:
           this.#failed(request, url, `unhandled http status ${response.statusCode}`);
       }
@@ -239,9 +260,15 @@ export class StreamReader {
   #ended(request: ClientRequest): boolean {
     if (this.#request !== request) return false;
     this.#request = null;
+    this.#noteClosed();
     this.#silence?.cancel();
     if (!this.#isStopped) this.#retryLater();
     return true;
+  }
+
+  #noteClosed(): void {
+    if (this.#isOpen) this.#around.gate?.streamClosed(this.#peer);
+    this.#isOpen = false;
   }
 
   #retryLater(): void {

@@ -67,6 +67,8 @@ export interface PeerTransportOptions extends LocalIdentity {
   readonly followed?: FollowedRequests;
   /** See {@link PeerNews.streamRejected}. Default: nothing. */
   readonly streamRejected?: PeerNews["streamRejected"];
+  /** See {@link PeerSurroundings.gate}. */
+  readonly gate?: PeerSurroundings["gate"];
   /** See {@link PeerSurroundings.position}. */
   readonly position?: () => string;
   /** Hears of a follower that has committed entries beyond this leader's log. Default: its message is logged as refused. */
@@ -94,6 +96,8 @@ export class PeerTransport implements PeerNetwork, PeerNews {
   readonly #snapshots: SnapshotSender;
   readonly #encoded = new EncodedEntries();
   readonly #peers = new Map<NodeId, Peer>();
+  /** The peers' URLs in the member list. */
+  readonly #listedUrls = new Map<NodeId, readonly string[]>();
   /** All peers as a list, because every turn walks through them. */
   #peerList: readonly Peer[] = [];
   readonly #remotes = new Map<NodeId, Remote>();
@@ -124,8 +128,16 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       timeouts,
       metrics,
       news: this,
+      gate: options.gate,
       position: options.position,
     };
+    options.gate?.attach({
+      disconnect: (id) => this.#peers.get(id)?.disconnect(),
+      moved: (id) => {
+        const listed = this.#listedUrls.get(id);
+        if (listed !== undefined) this.addPeer(id, listed);
+      },
+    });
     this.#snapshots = new SnapshotSender(this.#around);
     const receiver = new SnapshotReceiver(this.#around, {
       directory: snapshotDirectory,
@@ -187,9 +199,10 @@ export class PeerTransport implements PeerNetwork, PeerNews {
   }
 
   addPeer(id: NodeId, urls: readonly string[]): void {
-    const { local, log } = this.#around;
-    const parsed = urlsOf(urls);
+    const { gate, local, log } = this.#around;
+    const parsed = urlsOf(gate?.urlsOf(id, urls) ?? urls) ?? urlsOf(urls);
     if (this.#isStopped || id === local.memberId) return;
+    this.#listedUrls.set(id, urls);
     const fields = {
       "local-member-id": idText(local.memberId),
       "remote-peer-id": idText(id),
@@ -240,6 +253,7 @@ export class PeerTransport implements PeerNetwork, PeerNews {
       return;
     }
     this.#peers.delete(id);
+    this.#listedUrls.delete(id);
     this.#peerList = [...this.#peers.values()];
     peer.stop();
     this.#snapshots.cancel(id);

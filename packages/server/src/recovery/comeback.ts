@@ -71,6 +71,7 @@ export function comebackAdvice(config: Config, trouble: RejoinCause): string {
     authority === null
       ? `run "quorate cluster ${trouble === "damaged" ? `replace ${name}" against them` : 'resize" with all addresses'}, and start this one as that says`
       : BY_INVITATION;
+  if (trouble === "cloned") return `to make this machine a new member, ${wayIn}; the copy is kept aside then`;
   if (trouble !== "damaged") return `to let it in again, ${wayIn}; its files are kept aside then`;
   const salvage = `salvage what is intact, which names what is lost and asks first: ${rescueCommandFor(config)}`;
   if (readRoster(dataDirectory)?.members.length === 1)
@@ -122,7 +123,8 @@ async function inviteItself(
       return { ...member, hasLeader: outcome?.kind === "reported" && outcome.report.leader !== null };
     }),
   );
-  const when = whenToRejoin(roster.memberId, seats);
+  const listed = seats.find(({ id }) => id === roster.memberId)?.peerUrls ?? [];
+  const when = whenToRejoin(roster.memberId, seats, !listed.includes(config.advertisePeerUrls[0]!));
   if (when !== "now") return when;
   const well = seats.filter(({ hasLeader }) => hasLeader).flatMap(({ peerUrls }) => peerUrls);
   authority.keepInvitation(authority.invite(well, world.clock.wallMs() + INVITED_FOR_MS));

@@ -5,7 +5,12 @@
 import { existsSync, readFileSync } from "node:fs";
 import type { UnmergedWrites } from "@quorate/health";
 import type { Lineage } from "@quorate/lifecycle/disaster-recovery/lineage";
-import { type OldCaller, withCaller, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import {
+  type OldCaller,
+  withCaller,
+  withoutMerged,
+  withRecord,
+} from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { Log } from "@quorate/world";
 import { writePrivateFile } from "../world/private-file.ts";
 
@@ -34,6 +39,12 @@ export class UnmergedFile {
     const records = withCaller(this.#records, lineage, caller);
     if (records !== this.#records) this.#save(records);
   }
+
+  /** As {@link heard}, for a member of a rival history. */
+  readonly add = (record: UnmergedWrites): void => {
+    const records = withRecord(this.#records, record);
+    if (records !== this.#records) this.#save(records);
+  };
 
   readonly dismiss = (clusterId: string, revision: number): void => {
     const records = withoutMerged(this.#records, clusterId, revision);

@@ -49,7 +49,7 @@ export class RecoveryWatch {
   start(intervals: Intervals): void {
     intervals.every(LOOK_EVERY_MS, () => {
       this.keepRoster();
-      this.#lookForSuccessor();
+      this.lookForSuccessor();
       void this.repairs.check();
     });
   }
@@ -77,7 +77,8 @@ export class RecoveryWatch {
     }
   }
 
-  #lookForSuccessor(): void {
+  /** Interrupts the member if a directory is staged. */
+  lookForSuccessor(): void {
     const { member, dataDirectory, log, replaced } = this.#options;
     if (existsSync(markerPath(dataDirectory, "switchRequested"))) return replaced({ kind: "staged" });
     const kind = stagedIn(dataDirectory);

@@ -50,8 +50,7 @@ export async function withChosenDirectory(config: Config, found: FoundSettings):
       const moves = choice.candidates.map(({ path }) => `--data-dir ${path}`).join(" or ");
       throw new ConfigError(
         `${dataDirectory} has no data, but there is a stopped member in ${pathsOf(choice.candidates)}: to start that member at ${host}, ` +
-          `add ${moves}; to start without its data, add --data-dir ${dataDirectory}. ` +
-          "Never start a copy of a member's data while the original may run",
+          `add ${moves}; to start without its data, add --data-dir ${dataDirectory}`,
       );
     }
   }
@@ -86,11 +85,11 @@ function namesIn(directory: string): string[] | null {
 }
 
 async function siblingAt(path: string, ownHost: string): Promise<Sibling> {
-  if (namesIn(path) === null) return { path, memberId: null, isRunning: false, isAlone: false, address: "other" };
+  if (namesIn(path) === null) return { path, memberId: null, isRunning: false, address: "other" };
   const roster = readRoster(path);
   const url = roster?.members.find(({ id }) => id === roster.memberId)?.peerUrls[0];
   const isRunning = await DirectoryLock.isHeld(`${path}/member`);
-  const known = { path, memberId: roster?.memberId ?? null, isRunning, isAlone: roster?.members.length === 1 };
+  const known = { path, memberId: roster?.memberId ?? null, isRunning };
   if (!existsSync(`${path}/authority`)) return { ...known, address: "none" };
   if (url === undefined) return { ...known, address: "other" };
   const { host } = parseUrl(url);

@@ -101,6 +101,16 @@ export class Listeners {
     });
   }
 
+  /** Answers questions of identity, and no others, while the member waits to move. */
+  openToIdentityQuestions({ peer }: TrafficHandlers): void {
+    this.#openEarly((request, response) => {
+      if (request.url === ROUTES.identity.path && "raw" in peer) peer.raw(request, response);
+      else if (request.url === ROUTES.members.path) this.#early.handle(request, response);
+      // The wait has no limit, and the other members dial ten times a second.
+      else response.destroy();
+    });
+  }
+
   #openEarly(raw: Handle): void {
     this.#open("peer", { raw, isMember: ({ headers }) => headers["x-etcd-cluster-id"] !== undefined });
   }

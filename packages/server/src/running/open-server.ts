@@ -9,9 +9,12 @@
  */
 
 import type { RequestListener } from "node:http";
+import type { Interruption } from "@quorate/lifecycle";
 import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { positionText, rescuePointOf } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
+import { IdentityMonitor } from "@quorate/lifecycle/identity/identity-monitor";
+import { MemberIdentity } from "@quorate/lifecycle/identity/member-identity";
 import { disconnectedFrom, ownClusterOf, SplitDetector } from "@quorate/lifecycle/identity/split-detector";
 import type { QuorumGuard } from "@quorate/lifecycle/stateful-set/quorum-guard";
 import {
@@ -22,11 +25,12 @@ import {
   type FindSurvivors,
   type LogIdentity,
   Member,
+  membersAtLogEnd,
   type ProcessReport,
   peerRequestsOf,
   type World,
 } from "@quorate/member";
-import { idText, type Membership, VERSIONS } from "@quorate/membership";
+import { idText, type Member as ListedMember, type Membership, VERSIONS } from "@quorate/membership";
 import type { RpcServer } from "@quorate/rpc";
 import { assert, type Log } from "@quorate/world";
 import { tokensOf } from "../auth/configured-tokens.ts";
@@ -43,6 +47,7 @@ import type { ObserverDuties } from "../observing/duties.ts";
 import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } from "../opening/data-directory.ts";
 import { removeMarker } from "../opening/directories.ts";
 import { hasObserverNote } from "../opening/observer-note.ts";
+import { identityRoute } from "../peers/identity-route.ts";
 import { upstreamLinkOf } from "../peers/observer-lines.ts";
 import { askHashOf, askVersionsOf, PeerClient } from "../peers/peer-client.ts";
 import { FollowedRequests } from "../peers/peer-hooks.ts";
@@ -92,6 +97,10 @@ export interface Opened {
   readonly observing: ObserverDuties | null;
   readonly client: PeerClient;
   readonly splits: SplitDetector;
+  readonly identity: MemberIdentity;
+  readonly identityMonitor: IdentityMonitor;
+  /** The members once the log is applied, as it was at the start; none unless this member can move to another address. */
+  readonly listedMembers: readonly ListedMember[];
 }
 
 /** Hears from the member, which says nothing before it is started. */
@@ -101,6 +110,8 @@ export interface OpenedOwner {
   /** An observer's database is damaged. */
   damaged(text: string): void;
   removed(): void;
+  /** As IdentityMonitorOptions.interrupt. */
+  fenced(interruption: Interruption): void;
   /** As PeerNews.streamRejected. */
   streamRejected(by: bigint, supersession: string): void;
 }
@@ -189,19 +200,33 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
         ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }
         : { backups: backups.report() }),
     });
+    const canMove = duties !== null;
+    const listedMembers = canMove ? membersAtLogEnd(directory.parts, config.maxLearners) : [];
+    const ownUrl = isObserver ? "" : config.advertisePeerUrls[0]!;
+    const identityWorld = { ...world, log: log.for("identity") };
+    const identity = new MemberIdentity(directory.parts, ownUrl, config.dataDirectory, identityWorld);
+    const identityMonitor = new IdentityMonitor({
+      identity,
+      member: () => member,
+      inquire: (url, question, limitMs) => client.inquire(url, question, limitMs),
+      canMove,
+      unmerged: unmerged.add,
+      interrupt: owner.fenced,
+    });
     const local: LocalIdentity = {
       memberId,
       clusterId,
       serverVersion: VERSIONS.etcd,
       minClusterVersion: VERSIONS.minCluster,
       peerUrls: isObserver ? [] : config.advertisePeerUrls,
+      claim: () => identity.header,
     };
     const snapshotDirectory = snapshotDirectoryOf(config);
     const checkpointPath = directory.parts.indexFile.path;
     const seeds = (): readonly string[] => observing?.seeds ?? [];
     const member: Member = new Member(
       directory.parts,
-      { ...memberOptionsOf(config, world, { tokens, passwords }), traffic: metrics.traffic, observes },
+      { ...memberOptionsOf(config, world, { tokens, passwords }), traffic: metrics.traffic, observes, identity },
       {
         askVersions: askVersionsOf(client),
         upstream: upstreamLinkOf({ local, seeds, http: client.http, snapshotDirectory }),
@@ -219,6 +244,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
             tls: tls.peer,
             snapshotDirectory,
             checkpointPath,
+            gate: identityMonitor.gate,
             position: () => positionText(view),
             followerAhead: (id) => diverged.add(id),
             streamRejected: owner.streamRejected,
@@ -268,6 +294,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
           diverged: (call) => diverged.answer(call),
           recoveryLock: answerRecoveryLock,
           summary: (call) => answerSummary(splits, call),
+          identity: identityRoute((question) => (member.isStopping ? null : identityMonitor.answer(question))),
         },
         fence: (call) => supersededResponse(member, unmerged, call),
         ...(duties && { roleOf: (request) => duties.roleOf(member, request) }),
@@ -307,6 +334,9 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       observing,
       client,
       splits,
+      identity,
+      identityMonitor,
+      listedMembers,
     };
   } catch (error) {
     letGo(listeners, locks);

@@ -8,6 +8,7 @@
  * An opened server can be stopped at any time, even while it waits for a quorum.
  */
 import { type Interruption, interruptionOf, type ResyncCause } from "@quorate/lifecycle";
+import type { Move } from "@quorate/lifecycle/address/move";
 import { CHECK_EVERY_MS } from "@quorate/lifecycle/identity/split-detector";
 import { checkBeforeServing } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
@@ -32,6 +33,7 @@ const CONNECT_MS = 30;
 /** A leader that stops waits no longer than this for another member to lead. */
 const HAND_OVER_MS = 1000;
 const VOTE_LOOK_MS = 50;
+const IDENTITY_TICK_MS = 500;
 
 export class RunningServer {
   /** Called when the member cannot go on; the process must end. */
@@ -59,6 +61,7 @@ export class RunningServer {
       failed: (error) => server.#failed(error),
       damaged: (why) => server.#obsolete("damaged", why),
       removed: () => void server.#removed(),
+      fenced: (interruption) => server.#fenced(interruption),
       streamRejected: (by, supersession) => server.#watch.streamRejected(by, supersession),
     });
     const server: RunningServer = new RunningServer(opened);
@@ -127,7 +130,10 @@ export class RunningServer {
   async #serve(): Promise<boolean> {
     const { config, log, world, member, corruption, listeners, handlers, duties, observing, client } = this.#opened;
     const isMember = member.upstream === null;
+    const { identityMonitor } = this.#opened;
     watchDescriptors(this.#intervals, log.for("main"));
+    const move = await this.#fenceOldAddress();
+    if (this.#isEnding) return false;
     if (config.initialCorruptCheck && this.#opened.isInitialized) await this.#checkBeforeServing();
     if (this.#isEnding) return false;
     // Makes the other members known here. If they were let in before, their requests would be refused as those of strangers.
@@ -143,10 +149,11 @@ export class RunningServer {
     if (isMember) this.#intervals.every(CHECK_EVERY_MS, () => void this.#opened.splits.check());
     observing?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
     const waiting = new StartWait(member, world.timers, log, (text) => this.onWaiting(text));
-    await Promise.all([this.#ready, this.#warmUp()]).finally(() => waiting.end());
+    await Promise.all([this.#ready, this.#warmUp(), move?.updateMemberList()]).finally(() => waiting.end());
     // Members that return after a rescue may have elected a leader among themselves. No client must find them.
-    if (!this.#isEnding && isMember) await this.#watch.askOthers();
+    if (!this.#isEnding) await Promise.all([isMember && this.#watch.askOthers(), identityMonitor.ready()]);
     if (this.#isEnding) return false;
+    this.#intervals.every(IDENTITY_TICK_MS, () => identityMonitor.tick());
     if (isMember) this.#watch.keepRoster();
     listeners.openToClients(handlers);
     if (!config.authority?.gathering) this.#openToNewcomers();
@@ -156,6 +163,39 @@ export class RunningServer {
     logReady(config, log);
     nowServing();
     return true;
+  }
+
+  /** Resolves when the member may take part in Raft at the address that it has now, or is ending. Null: it cannot move. */
+  async #fenceOldAddress(): Promise<Move | null> {
+    const { config, duties, member, identity, identityMonitor, listedMembers, listeners, handlers, log } = this.#opened;
+    const { incarnation } = identity.record;
+    const isAtHome = incarnation?.peerUrl === identity.peerUrl && incarnation.stage === "listed";
+    if (duties === null || isAtHome) return null;
+    const { moveOf } = await import("./new-address.ts");
+    let told: string | null = null;
+    const move = moveOf(config.authority!, {
+      member,
+      identity,
+      monitor: identityMonitor,
+      members: listedMembers,
+      isEnding: () => this.#isEnding,
+      begins: () => {
+        listeners.openToIdentityQuestions(handlers);
+        listeners.openToEarlyProbes();
+      },
+      waiting: (text) => {
+        // A rescue may have replaced the cluster, here or on another machine.
+        this.#watch.lookForSuccessor();
+        void this.#watch.askOthers();
+        if (text === told) return;
+        told = text;
+        log.warn(text);
+        this.onWaiting(text);
+      },
+    });
+    const refusal = await move.fenceOldAddress();
+    if (refusal !== null) this.#fenced(refusal);
+    return move;
   }
 
   #openToNewcomers(): void {
@@ -242,9 +282,16 @@ export class RunningServer {
     this.#interrupt({ kind: "obsolete", cause, why });
   }
 
+  /** No client gets another answer, because the cluster goes on elsewhere. */
+  #fenced(interruption: Interruption): void {
+    if (this.#isEnding) return;
+    this.#opened.listeners.abandon();
+    this.#interrupt(interruption);
+  }
+
   async #removed(): Promise<void> {
     // A cluster that has taken the place of this member's says "removed", too, and may expect it under another id.
-    if (!this.isRemoved) await this.#watch.askOthers();
+    if (!this.isRemoved) await Promise.all([this.#watch.askOthers(), this.#opened.identityMonitor.settled()]);
     if (!this.#isEnding && this.isRemoved) this.#opened.duties?.removed();
     this.#interrupt({ kind: "removed" });
   }

@@ -1,0 +1,33 @@
+/** Finds members that advertise another peer URL than the member list has. Raft goes on over the connections that such a member dials. */
+import { nameOf, type ReportedMember } from "../report.ts";
+import { asWord, type Finding, finding } from "./finding.ts";
+
+export function aboutAddresses(members: readonly ReportedMember[]): Finding[] {
+  return members.flatMap((member) => {
+    const { id, peerUrls: listed, report } = member;
+    const advertised = report?.peerUrls ?? [];
+    if (advertised.length === 0 || advertised.some((url) => listed.includes(url))) return [];
+    // The only member of a trial or a test often has another port at each start, and nobody dials it.
+    if (members.length === 1 && [...listed, ...advertised].every((url) => LOOPBACK.test(url))) return [];
+    const isProbed = members.some((each) =>
+      each.report?.links?.some((link) => link.id === id && link.clockAheadMs !== undefined),
+    );
+    // Nobody probes the only member. A listed loopback URL will not do for a second member, whatever the advertised one stands for.
+    const isAlone = members.length === 1 && !listed.some((url) => LOOPBACK.test(url));
+    // A DNS name and an IP address may be the same machine.
+    if (
+      (isProbed || isAlone) &&
+      listed.some((url) => IP_ADDRESS.test(url)) !== advertised.some((url) => IP_ADDRESS.test(url))
+    )
+      return [];
+    const title = `${nameOf(member)} advertises the peer URL ${advertised.join()}, but the member list has ${listed.join()}.`;
+    const advice =
+      "Other members dial the listed URL, and can send no snapshot unless it leads to this member. If the member has moved, update the " +
+      "list; otherwise restart the member with the listed address.";
+    const commands = [`member update ${id} --peer-urls=${asWord(advertised.join(), "URLS")}`];
+    return finding("degraded", "peer-url-differs", title, { advice, memberId: id, commands });
+  });
+}
+
+const LOOPBACK = /^unixs?:|\/\/(localhost|127\.[\d.]+|\[::1\]):/;
+const IP_ADDRESS = /\/\/([\d.]+|\[.*\]):/;

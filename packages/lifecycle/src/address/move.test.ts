@@ -1,0 +1,32 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { identityOn, newDisk, OWN_URL } from "../identity/testing/identities.ts";
+import { oldUrlsOf, witnessCountFor } from "./move.ts";
+
+const OLD = "https://10.0.9.1:2380";
+
+test("a move needs so many witnesses that the old copy has no quorum, and two moves share a witness", () => {
+  const counts = [1, 2, 3, 4, 5, 6, 7].map((voterCount) => witnessCountFor(voterCount, true, false));
+  assert.deepEqual(counts, [0, 1, 2, 2, 3, 3, 4]);
+  for (const [otherCount, count] of counts.entries()) assert.ok(otherCount === 0 || 2 * count > otherCount);
+});
+
+test("a confirmed move needs a quorum that includes the moving member", () => {
+  assert.deepEqual(
+    [1, 2, 3, 4, 5].map((voterCount) => witnessCountFor(voterCount, true, true)),
+    [0, 1, 1, 2, 2],
+  );
+});
+
+test("a member moves if its recorded URL is another, or without a record its listed one, until the move is recorded", () => {
+  const identity = identityOn(newDisk());
+  const listedAt = (url: string): readonly string[] =>
+    oldUrlsOf(identity, [{ id: 1n, peerUrls: [url], name: "", clientUrls: [], isLearner: false }]);
+  assert.deepEqual([listedAt(OWN_URL), listedAt(OLD), oldUrlsOf(identity, [])], [[], [OLD], []]);
+  identity.update({ incarnation: { number: 0, peerUrl: OLD, stage: "listed" } });
+  assert.deepEqual(listedAt(OWN_URL), [OLD]);
+  identity.update({ incarnation: { number: 1, peerUrl: OWN_URL, stage: "claimed" } });
+  assert.deepEqual([listedAt(OLD), listedAt(OWN_URL)], [[OLD], [OWN_URL]]);
+  identity.update({ incarnation: { number: 1, peerUrl: OWN_URL, stage: "recorded" } });
+  assert.deepEqual(listedAt(OLD), []);
+});

@@ -1,0 +1,268 @@
+/**
+ * Asks and answers the questions of inquiry.ts for one open member. It settles which of two histories goes on, takes the leader's history
+ * if the member has none, and testifies for members that move. The host calls {@link IdentityMonitor.tick} about twice a second.
+ *
+ * Invariants:
+ *  - a member yields only on an answer from a URL that it has chosen itself, never on a caller's word;
+ *  - the history that goes on has recorded the other's writes before it answers, so no member yields with writes that nobody knows of.
+ */
+import type { UnmergedWrites } from "@quorate/health";
+import type { Member } from "@quorate/member";
+import { idText } from "@quorate/membership";
+import { assert, Backoff } from "@quorate/world";
+import { MoveWitness } from "../address/witness.ts";
+import { lineageOf } from "../disaster-recovery/lineage.ts";
+import { positionOf, unmergedOfRival } from "../disaster-recovery/unmerged-writes.ts";
+import type { Interruption } from "../supervisor/actions.ts";
+import { timeText } from "../time-text.ts";
+import { areRivals, type History, originText, type Use, yieldsTo } from "./history.ts";
+import type { Answer, Inquire, InquiryOutcome, MoveRequest, Profile, Question } from "./inquiry.ts";
+import type { MemberIdentity } from "./member-identity.ts";
+import { PeerGate } from "./peer-gate.ts";
+
+export interface IdentityMonitorOptions {
+  readonly identity: MemberIdentity;
+  /** Is not called before the member is made, which needs the gate. */
+  readonly member: () => Member;
+  readonly inquire: Inquire;
+  /** Whether the member updates its peer URL by itself, as with the cluster's own CA. */
+  readonly canMove: boolean;
+  /** Makes the record durable before it returns. */
+  readonly unmerged: (record: UnmergedWrites) => void;
+  /** May be called more than once. The host cuts off the member's clients at once. */
+  readonly interrupt: (interruption: Interruption) => void;
+}
+
+/** A question may take an election timeout for each round trip, and at least this long. */
+const ANSWER_MS_MIN = 1000;
+/** Peer traffic shows a conflict many times a second. One URL is asked once in this time. */
+const ASK_EVERY_MS = 1000;
+/** Two recoveries of one cluster have no peer traffic with each other. So each asks at the former members' URLs, for this long. */
+const FORMER_MS = 7 * 24 * 60 * 60_000;
+const FORMER_BACKOFF = new Backoff({ minMs: 1000, maxMs: 15_000 });
+
+export class IdentityMonitor {
+  readonly gate: PeerGate;
+  readonly witness: MoveWitness;
+  readonly #options: IdentityMonitorOptions;
+  /** The last comparison with each URL. */
+  readonly #comparisons = new Map<string, { readonly done: Promise<void>; endedMs: number }>();
+  #isReady = false;
+  #isAdopting = false;
+  #formerRoundCount = 0;
+  #formerDueMs = 0;
+
+  constructor(options: IdentityMonitorOptions) {
+    this.#options = options;
+    this.gate = new PeerGate(options.identity, {
+      isRemoved: (id) => this.#member.state.membership.isRemoved(id),
+      processAt: (url, id) => this.processAt(url, idText(id)),
+      metHistory: (url) => void this.#compareSoon(url),
+      duplicate: (peerUrl) => options.interrupt(duplicateOf(this.#member.id, peerUrl)),
+    });
+    this.witness = new MoveWitness({ ...options, gate: this.gate, processAt: (url, id) => this.processAt(url, id) });
+  }
+
+  get profile(): Profile {
+    const member = this.#member;
+    const { record, claim } = this.#options.identity;
+    const { isLeader, leader } = member.consensus;
+    return {
+      clusterId: record.clusterId,
+      memberId: record.memberId,
+      replaces: lineageOf(member.state)?.replaces ?? [],
+      history: record.history,
+      use: this.#use,
+      // A learner remembers a leader that is gone.
+      hasLeader: this.#isReady && (isLeader || member.network.activeSinceMs(leader) !== null),
+      claim,
+      position: positionOf(member),
+    };
+  }
+
+  /**
+   * Call when the member is ready. Resolves when clients may come: each member without a connection has answered or failed to, and so
+   * has each former member if nobody has written to this history yet.
+   */
+  async ready(): Promise<void> {
+    const member = this.#member;
+    this.#isReady = true;
+    this.#settleRecord();
+    if (member.upstream !== null) return this.tick();
+    const others = member.state.membership.members().filter(({ id }) => id !== member.id);
+    const unconnected = others.filter(({ id }) => member.network.activeSinceMs(id) === null);
+    const urls = [
+      ...unconnected.flatMap(({ peerUrls }) => peerUrls),
+      ...(this.#use === "used" ? [] : this.#formerUrls),
+    ];
+    await Promise.all(urls.map((url) => this.#compareSoon(url)));
+    this.tick();
+  }
+
+  /** Resolves when the comparisons that are under way have ended. */
+  async settled(): Promise<void> {
+    await Promise.all([...this.#comparisons.values()].map(({ done }) => done));
+  }
+
+  tick(): void {
+    if (!this.#isReady || this.#member.isStopping) return;
+    if (this.#options.identity.record.history === null) void this.#adoptHistory();
+    const nowMs = this.#member.options.clock.monotonicMs();
+    if (nowMs < this.#formerDueMs) return;
+    this.#formerDueMs = nowMs + FORMER_BACKOFF.delayMs(++this.#formerRoundCount);
+    for (const url of this.#formerUrls) void this.#compareSoon(url);
+  }
+
+  /** May be called before the member starts, and not once it is stopping. */
+  async answer({ from, move }: Question): Promise<Answer> {
+    const own = this.profile;
+    if (areRivals(own, from)) this.#answerRival(own, from);
+    else if (move !== undefined && from.clusterId === own.clusterId && from.memberId !== own.memberId)
+      return { from: own, testimony: await this.witness.testify(from, move) };
+    return { from: own };
+  }
+
+  /** `roundTripCount`: how long the other member may work before it answers. */
+  ask(url: string, move?: MoveRequest, roundTripCount = 1): Promise<InquiryOutcome> {
+    const { heartbeatMs, electionTicks } = this.#member.options;
+    if (this.#member.isStopping) return Promise.resolve({ kind: "unreachable" });
+    const limitMs = roundTripCount * Math.max(ANSWER_MS_MIN, heartbeatMs * electionTicks);
+    return this.#options.inquire(url, { from: this.profile, move }, limitMs);
+  }
+
+  /** The process that answers as `memberId` of this cluster at `url`; "" for an earlier release, and null if there is none. */
+  async processAt(url: string, memberId: string): Promise<string | null> {
+    const outcome = await this.ask(url);
+    if (outcome.kind !== "answered")
+      return outcome.kind === "earlierRelease" && outcome.memberId === memberId ? "" : null;
+    const { from } = outcome.answer;
+    const isMember = from.clusterId === this.#options.identity.record.clusterId && from.memberId === memberId;
+    return isMember ? from.claim.process : null;
+  }
+
+  get #member(): Member {
+    return this.#options.member();
+  }
+
+  get #use(): Use {
+    const { history } = this.#options.identity.record;
+    const { state, consensus } = this.#member;
+    if (history === null || history.by === "bootstrap") return "used";
+    // The log of a restored member begins in term 1.
+    if (history.unusedAtRevision === undefined)
+      return consensus.lastEntry.term <= 1 ? "unused" : this.#isReady ? "used" : "undecided";
+    if (state.store.revision > history.unusedAtRevision || state.membership.members().length > 1) return "used";
+    return this.#isReady && consensus.appliedIndex >= consensus.lastEntry.index ? "unused" : "undecided";
+  }
+
+  get #formerUrls(): string[] {
+    const { history } = this.#options.identity.record;
+    const { options, state, upstream } = this.#member;
+    if (history === null || upstream !== null || options.clock.wallMs() > history.atMs + FORMER_MS) return [];
+    const current = state.membership.members().flatMap(({ peerUrls }) => peerUrls);
+    return history.formerUrls.filter((url) => !current.includes(url));
+  }
+
+  /** The applied state is up to date now, so it shows whether a forced start has taken effect. */
+  #settleRecord(): void {
+    const { identity, canMove } = this.#options;
+    const { record, peerUrl } = identity;
+    const { membership, store } = this.#member.state;
+    const isForced = record.forced?.fork?.removedIds.every((id) => membership.isRemoved(BigInt(`0x${id}`))) === true;
+    const begun = isForced ? record.forced : record.history;
+    const unusedAtRevision = membership.members().length === 1 ? store.revision : 0;
+    const history = begun === null || begun.unusedAtRevision !== undefined ? begun : { ...begun, unusedAtRevision };
+    const incarnation = record.incarnation ?? (canMove ? ({ number: 0, peerUrl, stage: "listed" } as const) : null);
+    if (history !== record.history || incarnation !== record.incarnation || record.forced !== null)
+      identity.update({ history, incarnation, forced: null });
+  }
+
+  /** The leader's log has led to this member's, so the two have one history. */
+  async #adoptHistory(): Promise<void> {
+    const { identity } = this.#options;
+    const { consensus, state, upstream, options } = this.#member;
+    if (upstream !== null) {
+      const standing = upstream.lines.find((line) => line.standing?.id === upstream.sourceId)?.standing;
+      if (standing == null || standing.historyId === 0n) return;
+      identity.update({ history: { id: idText(standing.historyId), by: "bootstrap", atMs: 0, formerUrls: [] } });
+      return;
+    }
+    const { leader } = consensus;
+    const historyId = this.gate.historyOf(leader);
+    const [url] = this.gate.urlsOf(leader, state.membership.member(leader)?.peerUrls ?? []);
+    if (this.#isAdopting || historyId === "" || url === undefined) return;
+    this.#isAdopting = true;
+    const outcome = await this.ask(url);
+    this.#isAdopting = false;
+    if (outcome.kind !== "answered" || this.#member.isStopping) return;
+    const { from } = outcome.answer;
+    if (from.memberId !== idText(leader) || from.history?.id !== historyId || areRivals(this.profile, from)) return;
+    identity.update({ history: { unusedAtRevision: 0, ...from.history } });
+    options.log.info("took the cluster's history ID from the leader", { "history-id": historyId });
+  }
+
+  #answerRival(own: Profile, caller: Profile): void {
+    const { peerUrl } = caller.claim;
+    const holder = { ...caller.position, clusterId: caller.clusterId, peerUrl };
+    // The caller may yield by this answer. If it was unused when it asked and has been used since, it asks again.
+    const record = caller.use === "used" && yieldsTo(caller, own) ? unmergedOfRival(own, caller, holder) : null;
+    if (record !== null) this.#options.unmerged(record);
+    const current = this.#member.state.membership.members().flatMap(({ peerUrls }) => peerUrls);
+    const isKnown = current.includes(peerUrl) || own.history?.formerUrls.includes(peerUrl) === true;
+    if (isKnown && yieldsTo(own, caller)) void this.#compareSoon(peerUrl);
+  }
+
+  #compareSoon(url: string): Promise<void> {
+    const { clock } = this.#member.options;
+    const last = this.#comparisons.get(url);
+    if (last !== undefined && clock.monotonicMs() < last.endedMs + ASK_EVERY_MS) return last.done;
+    const done = this.#compare(url).then((isRival) => {
+      // Only a rival is heard of again and again.
+      comparison.endedMs = isRival ? clock.monotonicMs() : Number.NEGATIVE_INFINITY;
+    });
+    const comparison = { done, endedMs: Number.POSITIVE_INFINITY };
+    this.#comparisons.set(url, comparison);
+    return done;
+  }
+
+  /** Resolves with false if nobody answers at `url`. */
+  async #compare(url: string): Promise<boolean> {
+    if (this.#member.isStopping) return false;
+    const told = this.#use;
+    const outcome = await this.ask(url);
+    if (outcome.kind === "unreachable" || this.#member.isStopping) return false;
+    if (outcome.kind !== "answered") return true;
+    const own = this.profile;
+    const other = outcome.answer.from;
+    if (!areRivals(own, other)) return true;
+    if (own.use !== told) return this.#compare(url);
+    const { log } = this.#member.options;
+    if (yieldsTo(own, other)) this.#options.interrupt({ kind: "historyReplaced", text: yieldText(own, other, url) });
+    else if (own.history?.fork?.removedIds.includes(other.memberId) !== true) {
+      const fields = { "remote-peer-url": url, "history-id": own.history?.id, "remote-history-id": other.history?.id };
+      log.warn(
+        "another member has a different history, as after a restore or a forced start; the two do not talk",
+        fields,
+      );
+    }
+    return true;
+  }
+}
+
+export function duplicateOf(memberId: bigint, peerUrl: string): Interruption {
+  const text = `member ${idText(memberId)} runs at ${JSON.stringify(peerUrl)}, and this data directory is a copy of it, as on a cloned machine`;
+  return { kind: "duplicate", text };
+}
+
+function yieldText(own: Profile, other: Profile, url: string): string {
+  const since = (history: History): string => `${originText(history)} at ${timeText(history.atMs)}`;
+  if (own.use === "used") {
+    assert(other.history !== null, "a used history yields only to a later one");
+    return (
+      `the cluster has had ${since(other.history)}, as ${url} says, and goes on without this member. ` +
+      "Keep its data directory, which may have writes that the cluster lacks"
+    );
+  }
+  assert(own.history !== null, "an unknown history counts as used");
+  return `this member's data is from ${since(own.history)}, but the cluster goes on at ${url}, with a leader and another history`;
+}

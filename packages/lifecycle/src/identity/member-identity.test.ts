@@ -1,0 +1,99 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Forcing } from "@quorate/member";
+import { property } from "@quorate/world/testing";
+import { decodeClaim, encodeClaim } from "./claim.ts";
+import { answerIn, type Profile, questionIn } from "./inquiry.ts";
+import { decodeIdentity, encodeIdentity, recordForcedStart } from "./member-identity.ts";
+import { identityOn, newDisk, OWN_URL, worldOn } from "./testing/identities.ts";
+
+const MOVED = { number: 3, peerUrl: OWN_URL, stage: "listed" } as const;
+
+function forcing(otherUrls: readonly string[]): Forcing {
+  const member = (id: number, url: string) => ({
+    id: BigInt(id),
+    peerUrls: [url],
+    name: "",
+    clientUrls: [],
+    isLearner: false,
+  });
+  const others = otherUrls.map((url, at) => member(at + 2, url));
+  const state = { auth: { revision: 1, isEnabled: false } } as Forcing["state"];
+  return {
+    clusterId: 0xcn,
+    memberId: 1n,
+    own: member(1, OWN_URL),
+    others,
+    lastEntry: { term: 2, index: 9 },
+    uncommittedCount: 1,
+    state,
+  };
+}
+
+test("the record outlasts the process, and counts only for the member that has written it", () => {
+  const disk = newDisk();
+  assert.equal(identityOn(disk).update({ incarnation: MOVED }), true);
+  assert.deepEqual([identityOn(disk).claim.number, identityOn(disk).claim.historyId], [3, "c"]);
+  assert.deepEqual([identityOn(disk, 2n).claim.number, identityOn(disk, 2n).claim.historyId], [0, ""]);
+});
+
+test("a forced start names its former members only if it runs at its own address, and keeps them over a crash", () => {
+  const formerAt = (url: string): readonly string[] | undefined => {
+    const disk = newDisk();
+    recordForcedStart(forcing(["http://b:2380"]), [url], "/data", worldOn(disk));
+    recordForcedStart(forcing([]), [url], "/data", worldOn(disk));
+    return identityOn(disk).record.forced?.formerUrls;
+  };
+  assert.deepEqual([formerAt(OWN_URL), formerAt("http://elsewhere:2380")], [["http://b:2380"], []]);
+});
+
+property("an identity file is read as it was written, or not at all", (round) => {
+  const record = { ...identityOn(newDisk()).record, incarnation: MOVED };
+  const text = encodeIdentity(record);
+  assert.deepEqual(decodeIdentity(text), record);
+  for (const chance of round.cases(300)) assert.deepEqual(decodeIdentity(chance.mutatedText(text)) ?? record, record);
+});
+
+property("a claim is read as it was sent, and a malformed one counts as etcd's", (round) => {
+  const claim = { process: "a1", number: 2, historyId: "c", peerUrl: "unix://bücher;1:2380" };
+  const text = encodeClaim(claim);
+  assert.deepEqual([decodeClaim(text, ""), decodeClaim(`${text};later`, "")], [claim, claim]);
+  for (const chance of round.cases(300)) {
+    const read = decodeClaim(chance.mutatedText(text), OWN_URL);
+    if (read.process === "") assert.deepEqual(read, { process: "", number: 0, historyId: "", peerUrl: OWN_URL });
+    else assert.deepEqual(decodeClaim(encodeClaim(read), ""), read);
+  }
+});
+
+property("a question or an answer that is accepted has IDs and numbers that can be used", (round) => {
+  const { claim, record } = identityOn(newDisk());
+  const position = { revision: 5, lastEntry: { term: 2, index: 9 }, appliedIndex: 9, authVersion: 2 };
+  const from: Profile = {
+    clusterId: "c",
+    memberId: "1",
+    replaces: ["b"],
+    history: record.history,
+    use: "used",
+    hasLeader: true,
+    claim,
+    position,
+  };
+  const question = { from, move: { step: "look", oldUrls: [OWN_URL] } };
+  const members = [{ id: "1", isLearner: false, peerUrls: [OWN_URL] }];
+  const answer = {
+    from,
+    testimony: { finding: { kind: "elsewhere", peerUrl: OWN_URL }, number: 1, members, newUrls: [] },
+  };
+  assert.deepEqual([questionIn(JSON.stringify(question)), answerIn(JSON.stringify(answer))], [question, answer]);
+  for (const chance of round.cases(300)) {
+    const changed = [
+      questionIn(chance.mutatedText(JSON.stringify(question))),
+      answerIn(chance.mutatedText(JSON.stringify(answer))),
+    ];
+    for (const read of changed.filter((each) => each !== null)) {
+      assert.ok(BigInt(`0x${read.from.memberId}`) < 2n ** 64n);
+      assert.deepEqual(decodeClaim(encodeClaim(read.from.claim), "").number, read.from.claim.number);
+      assert.ok(!Number.isNaN(new Date(read.from.history?.atMs ?? 0).getTime()));
+    }
+  }
+});

@@ -1,0 +1,175 @@
+/**
+ * Who an open member is beyond its IDs: its history, its incarnation and its process. The first two are stored in `member/identity`, with
+ * the incarnations of the other members that have moved:
+ *
+ *   CRC-32C as 8 hexadecimal digits │ space │ IdentityRecord as JSON
+ *
+ * etcd and earlier releases ignore the file. Without it, or with a corrupt one, the member is treated as they are, until it has taken its
+ * history from the leader.
+ */
+import { crc32c } from "@quorate/crc32c";
+import type { Forcing, MemberParts, World } from "@quorate/member";
+import { idText } from "@quorate/membership";
+import { assert, type Disk, throwIfBroken } from "@quorate/world";
+import { MARKER_FILES, markerPath } from "../directory/layout.ts";
+import { readMarker, writeMarker } from "../directory/markers.ts";
+import { authVersionOf } from "../disaster-recovery/auth-differences.ts";
+import { type Claim, encodeClaim, type Incarnation } from "./claim.ts";
+import { bootstrapHistory, type History } from "./history.ts";
+
+/** How far a move has come. "claimed": too few voters have recorded it. "recorded": the member list has the old peer URL. */
+export type MoveStage = "claimed" | "recorded" | "listed";
+
+/** IDs are hexadecimal. */
+export interface IdentityRecord {
+  readonly clusterId: string;
+  readonly memberId: string;
+  readonly history: History | null;
+  /** The history of a forced start that may have been interrupted before it changed the log. */
+  readonly forced: History | null;
+  /** Null unless the member can move: it has the cluster's own CA, and has served. */
+  readonly incarnation: (Incarnation & { readonly stage: MoveStage }) | null;
+  /** By member ID. */
+  readonly others: Readonly<Record<string, Incarnation>>;
+}
+
+export type IdentityWorld = Pick<World, "clock" | "disk" | "log" | "random">;
+type Ids = Pick<Forcing, "clusterId" | "memberId">;
+
+export class MemberIdentity {
+  readonly process: bigint;
+  /** The first peer URL that the member advertises; "" for an observer. */
+  readonly peerUrl: string;
+  readonly #dataDirectory: string;
+  readonly #world: IdentityWorld;
+  #record: IdentityRecord;
+  #header = "";
+
+  /** Call when the member's files are open. Begins the history of a new cluster. */
+  constructor(
+    parts: Pick<MemberParts, "hasBootstrapped" | "id" | "state">,
+    peerUrl: string,
+    dataDirectory: string,
+    world: IdentityWorld,
+  ) {
+    const { clusterId } = parts.state.membership;
+    this.process = randomId(world);
+    this.peerUrl = peerUrl;
+    this.#dataDirectory = dataDirectory;
+    this.#world = world;
+    this.#record = readIdentity(dataDirectory, { clusterId, memberId: parts.id }, world);
+    // The record is written when the member is ready.
+    if (parts.hasBootstrapped) this.#record = { ...this.#record, history: bootstrapHistory(clusterId) };
+  }
+
+  get record(): IdentityRecord {
+    return this.#record;
+  }
+
+  /** 0 if it is not known. */
+  get historyId(): bigint {
+    return BigInt(`0x${this.#record.history?.id ?? 0}`);
+  }
+
+  get claim(): Claim {
+    const { history, incarnation } = this.#record;
+    const { peerUrl } = this;
+    return { process: idText(this.process), number: incarnation?.number ?? 0, historyId: history?.id ?? "", peerUrl };
+  }
+
+  /** The value of IDENTITY_HEADER. */
+  get header(): string {
+    this.#header ||= encodeClaim(this.claim);
+    return this.#header;
+  }
+
+  /** Returns whether the change is durable. If it is not, a warning is logged, and the change lasts as long as the process. */
+  update(change: Partial<Omit<IdentityRecord, "clusterId" | "memberId">>): boolean {
+    const before = this.#record.incarnation?.number ?? 0;
+    this.#record = { ...this.#record, ...change };
+    assert((this.#record.incarnation?.number ?? 0) >= before, "an incarnation's number never falls");
+    this.#header = "";
+    return writeMarker(this.#dataDirectory, "identity", encodeIdentity(this.#record), this.#world);
+  }
+}
+
+/** Call before a forced start changes the log. `peerUrls`: those that the member advertises. */
+export function recordForcedStart(
+  forcing: Forcing,
+  peerUrls: readonly string[],
+  dataDirectory: string,
+  world: IdentityWorld,
+): void {
+  const { own, others, lastEntry: upTo, uncommittedCount } = forcing;
+  const record = readIdentity(dataDirectory, forcing, world);
+  // A crash has come between the forced entries and the first client.
+  if (others.length === 0 && record.forced !== null) return;
+  // A copy at another address, as for a test, is no successor of the cluster, and must not call its members.
+  const isInPlace = own?.peerUrls.some((url) => peerUrls.includes(url)) === true;
+  const forced: History = {
+    id: idText(randomId(world)),
+    by: "force",
+    atMs: Math.max(world.clock.wallMs(), (record.history?.atMs ?? 0) + 1),
+    formerUrls: isInPlace ? others.flatMap((each) => each.peerUrls.slice(0, 1)) : [],
+    fork: {
+      formerId: record.history?.id ?? "",
+      removedIds: others.map(({ id }) => idText(id)),
+      upTo,
+      uncommittedCount,
+      authVersion: authVersionOf(forcing.state.auth),
+    },
+  };
+  writeMarker(dataDirectory, "identity", encodeIdentity({ ...record, forced }), world);
+}
+
+export function newIdentity({ clusterId, memberId }: Ids, history: History | null): IdentityRecord {
+  const ids = { clusterId: idText(clusterId), memberId: idText(memberId) };
+  return { ...ids, history, forced: null, incarnation: null, others: {} };
+}
+
+/** For a member directory that is being built. The caller syncs the directory. Throws the system's error. */
+export function writeFirstIdentity(memberDirectory: string, record: IdentityRecord, disk: Disk): void {
+  const bytes = new TextEncoder().encode(encodeIdentity(record));
+  const file = disk.open(`${memberDirectory}/${MARKER_FILES.identity}`, "create");
+  try {
+    file.write(bytes, 0, bytes.length, 0);
+    file.sync();
+  } finally {
+    file.close();
+  }
+}
+
+export function encodeIdentity(record: IdentityRecord): string {
+  const json = JSON.stringify(record);
+  return `${checksumOf(json)} ${json}\n`;
+}
+
+/** Null if the text is corrupt. */
+export function decodeIdentity(text: string): IdentityRecord | null {
+  const json = text.slice(9).trimEnd();
+  if (text.slice(0, 9) !== `${checksumOf(json)} ` || !json.startsWith("{")) return null;
+  return JSON.parse(json) as IdentityRecord;
+}
+
+function readIdentity(dataDirectory: string, ids: Ids, { disk, log }: IdentityWorld): IdentityRecord {
+  const empty = newIdentity(ids, null);
+  const path = markerPath(dataDirectory, "identity");
+  try {
+    const text = readMarker(dataDirectory, "identity", disk);
+    const record = text === null ? empty : decodeIdentity(text);
+    if (record === null) log.warn("the member's identity file is corrupt, and will be replaced", { path });
+    return record?.clusterId === empty.clusterId && record.memberId === empty.memberId ? record : empty;
+  } catch (error) {
+    throwIfBroken(error);
+    log.warn("cannot read the member's identity file", { path, error });
+    return empty;
+  }
+}
+
+function checksumOf(text: string): string {
+  return crc32c(new TextEncoder().encode(text)).toString(16).padStart(8, "0");
+}
+
+function randomId({ random }: IdentityWorld): bigint {
+  return (BigInt(random.below(2 ** 32)) << 32n) | BigInt(random.below(2 ** 32)) | 1n;
+}

@@ -1,0 +1,186 @@
+/**
+ * Decides for each Raft request and each dialed stream whether the other end is the member that it claims to be. The transport asks
+ * before any message reaches Raft.
+ *
+ *   a claim ─┬─ another history ───────────────────────▶ rejected; the two compare their histories (identity-monitor.ts)
+ *            ├─ an outdated incarnation ───────────────▶ rejected as a duplicate
+ *            ├─ a later incarnation ───────────────────▶ recorded, and admitted in place of the earlier one
+ *            └─ another process than the one that answers at the member's peer URL
+ *                 └─ held off while that URL is asked again ─┬─ the known process answers ─▶ rejected as a duplicate
+ *                                                            └─ another one answers ───────▶ admitted: the member has restarted
+ *
+ * No verdict rests on a timeout. A process is a duplicate only if another has answered as the same member after it was first heard.
+ *
+ * Invariant: this member has connections with at most one process of each other member.
+ */
+import { idText } from "@quorate/membership";
+import { assert } from "@quorate/world";
+import { type Claim, decodeClaim, type Incarnation, isOutdated } from "./claim.ts";
+import type { MemberIdentity } from "./member-identity.ts";
+
+export type Verdict =
+  | { readonly kind: "admitted" }
+  | { readonly kind: "otherHistory" }
+  /** The caller should try again. */
+  | { readonly kind: "undecided" }
+  /** The member runs at `peerUrl`, or has moved there. */
+  | { readonly kind: "duplicate"; readonly peerUrl: string };
+
+/** What the gate needs of the transport. Both may be called from within a call to the gate. */
+export interface GatedConnections {
+  /** Closes all open streams with this member, and reports each dialed one to {@link PeerGate.streamClosed} before it returns. */
+  disconnect(id: bigint): void;
+  /** {@link PeerGate.urlsOf} this member have changed. */
+  moved(id: bigint): void;
+}
+
+export interface GateOwner {
+  isRemoved(id: bigint): boolean;
+  /** Asks which process answers as the member at `url`; "" for etcd and earlier releases, null if none does. Never rejects. */
+  processAt(url: string, id: bigint): Promise<string | null>;
+  /** The member at `url` may have another history. */
+  metHistory(url: string): void;
+  /** Another member has proved that this one is a copy. */
+  duplicate(peerUrl: string): void;
+}
+
+/** The process of another member that this one talks to. */
+interface Counterpart {
+  readonly process: string;
+  historyId: string;
+  /** Where it has answered a dial. */
+  url: string;
+  dialedCount: number;
+  isAsked: boolean;
+  /** Processes that it has outlived. */
+  readonly duplicates: Set<string>;
+}
+
+/** Far more than the members of one cluster, and than the copies of one member. */
+const RECORDS_MAX = 64;
+const ADMITTED: Verdict = { kind: "admitted" };
+const UNDECIDED: Verdict = { kind: "undecided" };
+
+export class PeerGate {
+  readonly #identity: MemberIdentity;
+  readonly #owner: GateOwner;
+  readonly #counterparts = new Map<bigint, Counterpart>();
+  #connections: GatedConnections | null = null;
+
+  constructor(identity: MemberIdentity, owner: GateOwner) {
+    this.#identity = identity;
+    this.#owner = owner;
+  }
+
+  /** The transport calls this once, when it is made. */
+  attach(connections: GatedConnections): void {
+    assert(this.#connections === null, "a gate has one transport");
+    this.#connections = connections;
+  }
+
+  /** This member's claim, for IDENTITY_HEADER. */
+  get header(): string {
+    return this.#identity.header;
+  }
+
+  /** Where to dial a member. One that has moved is found before the member list has its new URL. */
+  urlsOf(id: bigint, listed: readonly string[]): readonly string[] {
+    const moved = this.#identity.record.others[idText(id)]?.peerUrl;
+    return moved === undefined || listed.includes(moved) ? listed : [moved, ...listed];
+  }
+
+  /** The history that a connected member has claimed; "" for none. */
+  historyOf(id: bigint): string {
+    return this.#counterparts.get(id)?.historyId ?? "";
+  }
+
+  /** Judges a request by the member `id`. `header` may be "". `peerUrl`: the first of its X-PeerURLs. */
+  judgeRequest(id: bigint, header: string, peerUrl: string): Verdict {
+    const claim = decodeClaim(header, peerUrl);
+    const verdict = this.#judgeClaim(id, claim);
+    if (verdict.kind !== "admitted") return verdict;
+    const known = this.#counterparts.get(id);
+    if (known === undefined || known.process === claim.process || known.dialedCount === 0) {
+      this.#talkTo(id, claim);
+      return ADMITTED;
+    }
+    if (known.duplicates.has(claim.process)) return { kind: "duplicate", peerUrl: known.url };
+    if (!known.isAsked) void this.#askAgain(id, known, claim.process);
+    return UNDECIDED;
+  }
+
+  /** Judges the process that has accepted a dial of `url`. After true, call {@link streamClosed} when the stream ends. */
+  acceptsStream(id: bigint, header: string, url: string): boolean {
+    const claim = decodeClaim(header, url);
+    const { kind } = this.#judgeClaim(id, claim);
+    if (kind === "otherHistory") this.#owner.metHistory(url);
+    if (kind !== "admitted") return false;
+    const counterpart = this.#talkTo(id, claim);
+    counterpart.url = url;
+    counterpart.dialedCount++;
+    return true;
+  }
+
+  streamClosed(id: bigint): void {
+    const known = this.#counterparts.get(id);
+    assert(known !== undefined && known.dialedCount > 0, "a stream that closes was accepted");
+    if (--known.dialedCount === 0) known.duplicates.clear();
+  }
+
+  /** The process at `url` has rejected a dial. `header` is its claim, and `duplicateOf` the URL in DUPLICATE_HEADER or "". */
+  dialRejected(url: string, header: string, duplicateOf: string): void {
+    if (duplicateOf !== "") return this.#owner.duplicate(duplicateOf);
+    const { historyId } = decodeClaim(header, url);
+    if (historyId !== "" && historyId !== this.#identity.claim.historyId) this.#owner.metHistory(url);
+  }
+
+  /** Records where a member has moved, and cuts off its earlier incarnation. Returns whether the record is durable. */
+  recordMove(id: bigint, { number, peerUrl }: Incarnation): boolean {
+    const { others } = this.#identity.record;
+    const known = others[idText(id)];
+    assert(!isOutdated({ number, peerUrl }, known), "an outdated incarnation is not recorded");
+    const kept = Object.entries(others).filter(([each]) => !this.#owner.isRemoved(BigInt(`0x${each}`)));
+    if (known === undefined && kept.length >= RECORDS_MAX) return false;
+    const moved = { number: Math.max(number, known?.number ?? 0), peerUrl };
+    const isDurable = this.#identity.update({ others: { ...Object.fromEntries(kept), [idText(id)]: moved } });
+    if (known?.peerUrl === peerUrl) return isDurable;
+    this.#connections?.disconnect(id);
+    this.#connections?.moved(id);
+    return isDurable;
+  }
+
+  #judgeClaim(id: bigint, claim: Claim): Verdict {
+    const { history, others } = this.#identity.record;
+    if (history !== null && claim.historyId !== "" && claim.historyId !== history.id) return { kind: "otherHistory" };
+    const known = others[idText(id)];
+    if (isOutdated(claim, known)) return { kind: "duplicate", peerUrl: known!.peerUrl };
+    if (claim.number > (known?.number ?? 0) && !this.#owner.isRemoved(id)) this.recordMove(id, claim);
+    return ADMITTED;
+  }
+
+  #talkTo(id: bigint, { process, historyId }: Claim): Counterpart {
+    const known = this.#counterparts.get(id);
+    if (known?.process === process) {
+      known.historyId = historyId;
+      return known;
+    }
+    if (known !== undefined) this.#connections?.disconnect(id);
+    assert((known?.dialedCount ?? 0) === 0, "no stream of the earlier process is open");
+    // A caller chooses its ID, so the map must not grow with each request.
+    if (this.#counterparts.size >= RECORDS_MAX)
+      for (const [each, { dialedCount }] of this.#counterparts) if (dialedCount === 0) this.#counterparts.delete(each);
+    const counterpart = { process, historyId, url: "", dialedCount: 0, isAsked: false, duplicates: new Set<string>() };
+    this.#counterparts.set(id, counterpart);
+    return counterpart;
+  }
+
+  /** A stream outlives its process if the machine has lost power, so only a new answer shows that the process runs. */
+  async #askAgain(id: bigint, known: Counterpart, rival: string): Promise<void> {
+    known.isAsked = true;
+    const process = await this.#owner.processAt(known.url, id);
+    known.isAsked = false;
+    if (process === null || this.#counterparts.get(id) !== known || known.dialedCount === 0) return;
+    if (process !== known.process) this.#connections?.disconnect(id);
+    else if (known.duplicates.size < RECORDS_MAX) known.duplicates.add(rival);
+  }
+}

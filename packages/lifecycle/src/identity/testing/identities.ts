@@ -1,0 +1,25 @@
+/** Member 1 of cluster c on a simulated disk, for tests. */
+import type { MemberParts } from "@quorate/member";
+import { SimDisk } from "@quorate/wal/testing";
+import { silentLog } from "@quorate/world";
+import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
+import { type IdentityWorld, MemberIdentity } from "../member-identity.ts";
+
+export const OWN_URL = "https://10.0.0.1:2380";
+
+export function newDisk(): SimDisk {
+  const disk = new SimDisk({ random: new SeededRandom(1) });
+  for (const directory of ["/data", "/data/member"]) disk.makeDirectory(directory);
+  return disk;
+}
+
+export function worldOn(disk: SimDisk): IdentityWorld {
+  return { disk, clock: new ManualWorld(), random: new SeededRandom(2), log: silentLog };
+}
+
+/** The member founds its cluster if the disk has no identity file. */
+export function identityOn(disk: SimDisk, id = 1n, peerUrl: string = OWN_URL): MemberIdentity {
+  const state = { membership: { clusterId: 0xcn } } as MemberParts["state"];
+  const hasBootstrapped = !disk.exists("/data/member/identity");
+  return new MemberIdentity({ id, state, hasBootstrapped }, peerUrl, "/data", worldOn(disk));
+}

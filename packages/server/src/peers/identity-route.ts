@@ -1,0 +1,20 @@
+/** The server's side of POST /members/identity (lifecycle/src/identity/inquiry.ts). */
+import { type Answer, INQUIRY_BYTES_MAX, type Question, questionIn } from "@quorate/lifecycle/identity/inquiry";
+import { json, text } from "../http/responses.ts";
+import { readSmallBody } from "./dialer.ts";
+import type { PeerCall } from "./router.ts";
+
+const SILENCE_MS = 5000;
+
+/** `answer` returns null if the member is stopping. */
+export function identityRoute(answer: (question: Question) => Promise<Answer> | null): (call: PeerCall) => void {
+  return ({ request, respond }) => {
+    readSmallBody(request, { silenceMs: SILENCE_MS, sizeBytes: INQUIRY_BYTES_MAX }, (body) => {
+      const question = body === null ? null : questionIn(body.toString("utf8"));
+      if (question === null) return respond(text(400, "malformed question\n"));
+      const answered = answer(question);
+      if (answered === null) return respond(text(503, "this member is stopping\n"));
+      void answered.then((each) => respond(json(200, JSON.stringify(each))));
+    });
+  };
+}
