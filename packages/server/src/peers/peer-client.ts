@@ -206,7 +206,7 @@ export class PeerClient {
   async inquire(url: string, question: Question, limitMs: number): Promise<InquiryOutcome> {
     const limits = { limitMs, limitBytes: INQUIRY_BYTES_MAX };
     const body = Buffer.from(JSON.stringify(question));
-    const outcome = await this.#ask(
+    const outcome = await this.http.ask(
       [url],
       { method: "POST", path: ROUTES.identity.path, body, ...limits },
       ({ status, body }) => {
@@ -216,7 +216,7 @@ export class PeerClient {
       },
     );
     if (outcome.kind !== "earlierRelease") return outcome;
-    return this.#ask([url], { method: "GET", path: ROUTES.report.path, ...limits }, ({ status, body }) => {
+    return this.http.ask([url], { method: "GET", path: ROUTES.report.path, ...limits }, ({ status, body }) => {
       const id = status === 200 ? objectIn(body)?.id : null;
       return { kind: "earlierRelease", memberId: typeof id === "string" ? id : null } as const;
     });
