@@ -201,6 +201,24 @@ for (const from of ["etcd", "quorate"] as const) {
   });
 }
 
+test("a copy of the WAL that --wal-dir has left in member/wal ends up behind a fence, wherever the conversion is interrupted", () => {
+  const segment = FORMATS.etcd.at(-1)!.slice("wal/".length);
+  for (let callCount = 1, isInterrupted = true; isInterrupted; callCount++) {
+    const machine = new Machine("etcd", LAYOUTS[4], callCount);
+    const { disk } = machine;
+    machine.files.makeDurably("/data/member/wal");
+    machine.write(`/data/member/wal/${segment}`, Buffer.from("stale"));
+    disk.syncDirectory("/data/member/wal");
+    isInterrupted = machine.interrupts(callCount, callCount % 2 === 0 ? "kill" : "crash", () => machine.convert());
+    machine.finish();
+    if (machine.formatIn() === "etcd") machine.convert();
+    disk.crash();
+    assert.deepEqual(disk.readDirectory("/data/member/wal"), [], `call ${callCount}`);
+    const aside = `/data/aside/${disk.readDirectory("/data/aside").at(-1)}/member`;
+    assert.deepEqual(disk.readDirectory(`${aside}/wal.leftover`), [segment, FENCE_NAME], `call ${callCount}`);
+  }
+});
+
 test("a conversion is undone if etcd has run meanwhile, which is checked behind the fence", () => {
   const machine = new Machine("etcd", LAYOUTS[0]);
   const verify = (): void => {

@@ -11,6 +11,9 @@
  * <conversion> is the directory "conversion" in member/.
  * Files move one by one, and member/, member/snap/ and the WAL directory stay, because each may be a mount point or a link.
  *
+ * swap.ts has a journal of its own, and files.ts what the two share. etcd reads no journal, so a conversion needs the fence, may be undone
+ * until the commit, and expects files that an etcd has made meanwhile. It builds in place, since a second copy would double the space.
+ *
  * Invariants:
  *  - without the fence, the directory holds all of the old files or all of the new ones;
  *  - the WAL directory always has a name that ends in ".wal". etcd bootstraps an empty member where it finds none;
@@ -21,8 +24,7 @@
 import { posix } from "node:path";
 import { databasesIn } from "@quorate/member";
 import { assert, type Disk } from "@quorate/world";
-import { timeText } from "../time-text.ts";
-import type { Files } from "./files.ts";
+import { asideName, type Files, holdsWal, movableNames, namesIn, unusedName } from "./files.ts";
 import type { MemberPaths } from "./layout.ts";
 
 /** A directory with the name of etcd's last possible WAL segment. etcd always selects that segment, fails to read it, and exits. */
@@ -79,9 +81,7 @@ export function commitConversion(
   for (const directory of [`${built}/wal`, built]) disk.syncDirectory(directory);
   files.makeDurably(`${walDirectory}/${FENCE_NAME}`);
   verify();
-  const stem = `${timeText(files.clock.wallMs()).replaceAll(/[:-]/g, "")}-${from}`;
-  let name = stem;
-  for (let count = 2; disk.exists(asidePath(dataDirectory, name)); count++) name = `${stem}-${count}`;
+  const name = unusedName(disk, `${dataDirectory}/aside`, asideName(from, files));
   // A data directory that cannot take the old files fails here, before the commit.
   files.makeDurably(asidePath(dataDirectory, name));
   disk.rename(built, `${conversionPath(dataDirectory)}/${OUTGOING}${name}`);
@@ -134,24 +134,35 @@ function wrongWalDirectory({ dataDirectory, walDirectory }: MemberPaths): Conver
   );
 }
 
-function moveOut({ dataDirectory, walDirectory }: MemberPaths, aside: string, files: Files): void {
+function moveOut(paths: MemberPaths, aside: string, files: Files): void {
+  const { dataDirectory, walDirectory } = paths;
   const { disk } = files;
   const member = `${dataDirectory}/member`;
   assert(disk.exists(`${walDirectory}/${FENCE_NAME}`), "old files move only behind the fence");
-  for (const directory of [aside, `${aside}/wal`, `${aside}/wal/${FENCE_NAME}`]) files.makeDurably(directory);
-  for (const name of disk.readDirectory(walDirectory)) {
-    if (name !== FENCE_NAME && WAL_FILE.test(name))
-      move(`${walDirectory}/${name}`, `${aside}/wal/${name}`, "keep", files);
-  }
-  const holdsWal = (name: string): boolean =>
-    `${posix.resolve(walDirectory)}/`.startsWith(`${posix.resolve(member, name)}/`);
-  for (const name of disk.readDirectory(member)) {
-    if (["conversion", "wal", "aside", "lost+found"].includes(name) || files.isLockName(name) || holdsWal(name))
-      continue;
+  files.makeDurably(aside);
+  moveWalOut(walDirectory, `${aside}/wal`, files);
+  // An operator who has moved the WAL to --wal-dir may have left a copy, on which a start without that flag would run. A fence shows that
+  // member/wal is the WAL directory itself, perhaps by a link.
+  const leftover = namesIn(disk, `${member}/wal`);
+  const hasLeftover = leftover.some((name) => WAL_FILE.test(name)) || disk.exists(`${aside}/wal.leftover`);
+  if (hasLeftover && !leftover.includes(FENCE_NAME)) moveWalOut(`${member}/wal`, `${aside}/wal.leftover`, files);
+  for (const name of movableNames(paths, files)) {
+    if (name === "conversion" || holdsWal(paths, name)) continue;
     if (name === "snap") moveContents(`${member}/snap`, `${aside}/snap`, "keep", files);
     else move(`${member}/${name}`, `${aside}/${name}`, "keep", files);
   }
-  for (const directory of [`${aside}/wal`, aside, walDirectory, member]) disk.syncDirectory(directory);
+  for (const directory of [aside, member]) disk.syncDirectory(directory);
+}
+
+/** `to` gets a fence first. */
+function moveWalOut(from: string, to: string, files: Files): void {
+  const { disk } = files;
+  for (const directory of [to, `${to}/${FENCE_NAME}`]) files.makeDurably(directory);
+  for (const name of disk.readDirectory(from)) {
+    if (WAL_FILE.test(name) && !isDirectory(disk, `${from}/${name}`))
+      move(`${from}/${name}`, `${to}/${name}`, "keep", files);
+  }
+  for (const directory of [to, from]) disk.syncDirectory(directory);
 }
 
 /**
@@ -201,11 +212,8 @@ function succeeds(call: () => unknown, ...codes: string[]): boolean {
   }
 }
 
-function namesIn(disk: Disk, directory: string): string[] {
-  return disk.exists(directory) ? disk.readDirectory(directory) : [];
-}
-
-function conversionPath(dataDirectory: string): string {
+/** The directory that exists while a conversion is under way. */
+export function conversionPath(dataDirectory: string): string {
   return `${dataDirectory}/member/conversion`;
 }
 

@@ -1,7 +1,9 @@
-/** What staging.ts and swap.ts need of a machine's files, and the steps that they share. */
+/** What staging.ts, swap.ts and conversion.ts need of a machine's files, and the steps that they share. */
 import { posix } from "node:path";
 import type { World } from "@quorate/member";
 import type { Disk, Log } from "@quorate/world";
+import { timeText } from "../time-text.ts";
+import type { MemberPaths } from "./layout.ts";
 
 /** The disk, and what is done to files beyond it. All of these throw the system's error. */
 export interface Files extends Pick<World, "clock" | "disk" | "log"> {
@@ -23,9 +25,38 @@ export interface MountFiles {
   isDirectory(path: string): boolean;
 }
 
+/** None if the directory is missing. */
+export function namesIn(disk: Disk, directory: string): string[] {
+  return disk.exists(directory) ? disk.readDirectory(directory) : [];
+}
+
+/** The names in member/ that a replacement in place may move out: not the locks, nor what belongs to the volume. */
+export function movableNames({ dataDirectory }: MemberPaths, files: Files): string[] {
+  const stays = (name: string): boolean => name === "aside" || name === "lost+found" || files.isLockName(name);
+  return files.disk.readDirectory(`${dataDirectory}/member`).filter((name) => !stays(name));
+}
+
+/** Whether `name` in member/ is the default WAL directory, or is or contains the one of --wal-dir. */
+export function holdsWal({ dataDirectory, walDirectory }: MemberPaths, name: string): boolean {
+  const path = posix.resolve(dataDirectory, "member", name);
+  return name === "wal" || `${posix.resolve(walDirectory)}/`.startsWith(`${path}/`);
+}
+
+/** "<time>-<why>", the name of a directory in aside/. */
+export function asideName(why: string, { clock }: Pick<Files, "clock">): string {
+  return `${timeText(clock.wallMs()).replaceAll(/[:-]/g, "")}-${why}`;
+}
+
+/** `name`, with a number if `directory` has that name already. Names have whole seconds, and a crash may be followed by a start at once. */
+export function unusedName(disk: Disk, directory: string, name: string): string {
+  let unused = name;
+  for (let count = 2; disk.exists(`${directory}/${unused}`); count++) unused = `${name}-${count}`;
+  return unused;
+}
+
 /** The names of the WAL's segments in order; none if the directory is missing. */
 export function walFilesIn(directory: string, disk: Disk): string[] {
-  return disk.exists(directory) ? disk.readDirectory(directory).filter((name) => name.endsWith(".wal")) : [];
+  return namesIn(disk, directory).filter((name) => name.endsWith(".wal"));
 }
 
 /** Copies durably, since the two may be different disks, and returns the files' names in order. */

@@ -9,8 +9,7 @@
 import { posix } from "node:path";
 import { ForcedMark } from "@quorate/member";
 import type { Disk } from "@quorate/world";
-import { timeText } from "../time-text.ts";
-import { copyWal, type Files, keptAside } from "./files.ts";
+import { asideName, copyWal, type Files, keptAside } from "./files.ts";
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./swap.ts";
 
@@ -110,8 +109,4 @@ export function quarantine(paths: MemberPaths, why: string, files: Files): void 
   disk.rename(member, `${aside}/member`);
   for (const directory of [aside, posix.dirname(member)]) disk.syncDirectory(directory);
   keptAside(aside, files.log);
-}
-
-function asideName(why: string, { clock }: Files): string {
-  return `${timeText(clock.wallMs()).replaceAll(/[:-]/g, "")}-${why}`;
 }

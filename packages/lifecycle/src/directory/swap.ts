@@ -9,20 +9,32 @@
  *   prepare as swap.unfinished/ ─▶ rename to swap/ ─▶ move the old out, to aside/ ─▶ move the new in ─▶ remove swap/
  *   └─ the member is untouched ─┘                     └─ after a crash, the next start takes the rest of these steps ─┘
  *
+ * conversion.ts has a journal of its own, and files.ts what the two share. Only Quorate reads this journal, so it needs no fence, and whole
+ * directories move. A swap happens on a bad day, perhaps on a full volume, so it keeps the old member on the volume of member/.
+ *
  * Invariants:
  *  - all that is copied to the member's volume is copied before the journal counts, so a full volume leaves the member as it was;
  *  - while the journal exists, `inspect` finds a staged directory, so no half of a member is opened;
  *  - nothing new is moved in before all that is old is durably in aside/.
  * The steps assert the order. Durability cannot be asserted, so swap.test.ts crashes at every step.
  */
-import { posix } from "node:path";
 import { assert, type Disk } from "@quorate/world";
-import { copyWal, type Files, keptAside, type MountFiles, walFilesIn } from "./files.ts";
+import {
+  copyWal,
+  type Files,
+  holdsWal,
+  keptAside,
+  type MountFiles,
+  movableNames,
+  namesIn,
+  unusedName,
+  walFilesIn,
+} from "./files.ts";
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 
 const JOURNAL = "swap";
 const UNFINISHED = "swap.unfinished";
-/** These belong to the volume, and not to the member on it. snap/ holds nothing that outlasts a process. */
+/** These are not moved in or out. snap/ holds nothing that outlasts a process. */
 const STAYING: readonly string[] = [JOURNAL, UNFINISHED, "aside", "lost+found", "snap"];
 
 /** Whether member/ has to stay where it is. */
@@ -89,11 +101,10 @@ export function finishSwap(paths: MemberPaths, files: Files): void {
   const { disk } = files;
   const member = `${paths.dataDirectory}/member`;
   const journal = `${member}/${JOURNAL}`;
-  const namesIn = (directory: string): string[] => (disk.exists(directory) ? disk.readDirectory(directory) : []);
   assert(isSwapUnfinished(paths.dataDirectory, disk), "files are swapped only while the journal exists");
   // A process that was killed may have left its last rename unsynced.
   disk.syncDirectory(member);
-  const [asideName] = namesIn(`${journal}/old`);
+  const [asideName] = namesIn(disk, `${journal}/old`);
   if (asideName !== undefined) moveOut(paths, asideName, files);
   for (const directory of [asideDirectoryOf(paths.dataDirectory, files), `${journal}/old`]) {
     if (disk.exists(directory)) disk.syncDirectory(directory);
@@ -108,7 +119,7 @@ export function finishSwap(paths: MemberPaths, files: Files): void {
     copyWal(`${incoming}/wal`, paths.walDirectory, files);
     disk.rename(`${incoming}/wal`, `${journal}/wal.copied`);
   }
-  for (const name of namesIn(incoming)) {
+  for (const name of namesIn(disk, incoming)) {
     if (!STAYING.includes(name)) disk.rename(`${incoming}/${name}`, `${member}/${name}`);
   }
   for (const directory of [member, incoming]) disk.syncDirectory(directory);
@@ -133,21 +144,16 @@ function moveOut(paths: MemberPaths, asideName: string, files: Files): void {
   }
   const aside = asideDirectoryOf(dataDirectory, files);
   files.makeDurably(aside);
-  // Names have whole seconds, and a swap that a crash has interrupted may be followed by another at once.
-  let kept = `${aside}/${asideName}`;
-  for (let count = 2; disk.exists(kept); count++) kept = `${aside}/${asideName.replace("-", `-${count}-`)}`;
+  const kept = `${aside}/${unusedName(disk, aside, asideName)}`;
   disk.rename(old, kept);
   keptAside(kept, files.log);
 }
 
 /** The names in member/ that belong to the member which goes. */
 function outgoing(paths: MemberPaths, files: Files): string[] {
-  const holdsWal = (name: string): boolean =>
-    name === "wal" ||
-    `${posix.resolve(paths.walDirectory)}/`.startsWith(`${posix.resolve(paths.dataDirectory, "member", name)}/`);
   const stays = (name: string): boolean =>
-    STAYING.includes(name) || files.isLockName(name) || (holdsWal(name) && doesWalStay(paths, files));
-  return files.disk.readDirectory(`${paths.dataDirectory}/member`).filter((name) => !stays(name));
+    STAYING.includes(name) || (holdsWal(paths, name) && doesWalStay(paths, files));
+  return movableNames(paths, files).filter((name) => !stays(name));
 }
 
 /** Whether the WAL has a directory of its own, which is emptied and filled instead of moved. */
