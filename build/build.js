@@ -164,6 +164,7 @@ async function compiled() {
       index: join(ROOT, "packages/library/src/index.ts"),
       testing: join(ROOT, "packages/library/src/testing.ts"),
       "test-cluster-keeper": join(ROOT, "packages/local-cluster/src/keeper.ts"),
+      "conversion-worker": join(ROOT, "packages/server/src/offline/conversion-worker.ts"),
       "member-worker": join(ROOT, "packages/server/src/running/member-worker.ts"),
       ...WORKERS,
     },

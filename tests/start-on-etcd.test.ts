@@ -9,6 +9,7 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statfsSync,
   statSync,
@@ -19,7 +20,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { FENCE_NAME } from "@quorate/lifecycle";
-import { exportInPlace } from "@quorate/server/offline";
+import { exportEtcd, exportInPlace } from "@quorate/server/offline";
 import { silentLog } from "@quorate/world";
 import {
   freePorts,
@@ -137,6 +138,11 @@ describe("a start on etcd's data directory", { skip: without("etcd 3.7", "etcdut
     assert.match(await machine.refusal("quorate"), /it was not touched; start with --import-etcd/);
     assert.deepEqual(machine.contents(), before);
 
+    mkdirSync(join(machine.data, "member/db"));
+    writeFileSync(join(machine.data, "member/db/leftover"), "");
+    const [, leftover] = /also data of Quorate.*? move (\S+) to a safe/.exec(await machine.refusal("quorate", IMPORT))!;
+    renameSync(leftover!, join(machine.directory, "leftover"));
+
     const link = join(machine.directory, "etcd");
     symlinkSync(MAIN, link);
     const converted = await machine.run("quorate", ["a"], "b", { main: link });
@@ -234,7 +240,7 @@ describe("a start on etcd's data directory", { skip: without("etcd 3.7", "etcdut
   test("answers probes on the client port meanwhile", async (context) => {
     const machine = await Machine.make(context);
     await machine.run("etcd", [], "a");
-    // The threads that check and copy the database wait for the file, so the conversion lasts until the probes have been answered.
+    // Every thread but the main one waits for the file, so the conversion lasts until the probes have been answered.
     const gate = join(machine.directory, "gate");
     const preload = join(machine.directory, "hold.cjs");
     writeFileSync(
@@ -243,12 +249,32 @@ describe("a start on etcd's data directory", { skip: without("etcd 3.7", "etcdut
     );
     const environment = { NODE_OPTIONS: `--require=${preload}` };
     const server = await machine.start("quorate", { ...IMPORT, environment, waitUntilReady: false });
-    await until("the conversion has begun", () => existsSync(join(machine.data, "member/conversion")));
+    await until("the conversion has begun", () => server.log.includes("converting etcd's data directory in place"));
     const statusOf = async (path: string): Promise<number> => (await fetch(`http://${server.endpoint}${path}`)).status;
     assert.deepEqual([await statusOf("/livez"), await statusOf("/readyz")], [200, 503]);
+    assert.equal(existsSync(join(machine.data, "member/conversion")), false, "no step runs on the event loop");
     writeFileSync(gate, "");
     await server.untilReady();
   });
+});
+
+test("no copy for etcd is made of a member with a stale history", async (context) => {
+  const machine = await Machine.make(context);
+  await machine.run("quorate", [], "a");
+  const to = join(machine.directory, "for-etcd");
+  for (const name of [
+    "member/superseded",
+    "member/diverged",
+    "member/forgetful",
+    "member/removed",
+    "member.restored",
+  ]) {
+    writeFileSync(join(machine.data, name), "");
+    await assert.rejects(exportEtcd({ from: machine.data, to, log: silentLog }), /cannot go on as it is/, name);
+    assert.equal(existsSync(to), false);
+    rmSync(join(machine.data, name));
+  }
+  await exportEtcd({ from: machine.data, to, log: silentLog });
 });
 
 for (const marker of ["superseded", "diverged"]) {
@@ -263,20 +289,20 @@ for (const marker of ["superseded", "diverged"]) {
     await refused;
     assert.equal(existsSync(join(machine.data, "member/snap/db")), false);
   });
-
-  test("etcd starts on the directory after a downgrade to 3.6", { skip: without("etcd 3.6") }, async (context) => {
-    const machine = await Machine.make(context);
-    await machine.run("etcd", [], "a");
-    await machine.run("quorate", ["a"], "b", IMPORT);
-    const member = await machine.start("quorate");
-    const ctl = (...words: string[]) => runQuorate(["ctl", `--endpoints=${member.endpoint}`, ...words]);
-    const hasStorageVersion = async (version: string): Promise<boolean> =>
-      (await ctl("endpoint", "status", "--cluster", "-w", "json")).stdout.includes(`"storageVersion":"${version}"`);
-    await until("the version has risen", () => hasStorageVersion("3.7.0"));
-    assert.equal((await ctl("downgrade", "enable", "3.6")).code, 0);
-    await until("the version is lowered", () => hasStorageVersion("3.6.0"));
-    await member.kill("SIGTERM");
-    await machine.goBack();
-    await machine.run("etcd", ["a", "b"], "c");
-  });
 }
+
+test("etcd starts on the directory after a downgrade to 3.6", { skip: without("etcd 3.6") }, async (context) => {
+  const machine = await Machine.make(context);
+  await machine.run("etcd", [], "a");
+  await machine.run("quorate", ["a"], "b", IMPORT);
+  const member = await machine.start("quorate");
+  const ctl = (...words: string[]) => runQuorate(["ctl", `--endpoints=${member.endpoint}`, ...words]);
+  const hasStorageVersion = async (version: string): Promise<boolean> =>
+    (await ctl("endpoint", "status", "--cluster", "-w", "json")).stdout.includes(`"storageVersion":"${version}"`);
+  await until("the version has risen", () => hasStorageVersion("3.7.0"));
+  assert.equal((await ctl("downgrade", "enable", "3.6")).code, 0);
+  await until("the version is lowered", () => hasStorageVersion("3.6.0"));
+  await member.kill("SIGTERM");
+  await machine.goBack();
+  await machine.run("etcd", ["a", "b"], "c");
+});

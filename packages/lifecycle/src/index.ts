@@ -3,6 +3,7 @@ export { chooseDirectory, type Sibling } from "./address/default-directory.ts";
 export {
   beginConversion,
   commitConversion,
+  conversionPath,
   FENCE_NAME,
   finishConversion,
   hasEtcdSnapshot,
@@ -10,7 +11,7 @@ export {
   isConversionUnfinished,
 } from "./directory/conversion.ts";
 export type { Files } from "./directory/files.ts";
-export { type Inspection, inspect } from "./directory/inspect.ts";
+export { exportObstacle, type Inspection, inspect } from "./directory/inspect.ts";
 export { hasWalElsewhere, type Marker, type MemberPaths, markerPath, observerFilePath } from "./directory/layout.ts";
 export { removeMarker, writeMarker } from "./directory/markers.ts";
 export {

@@ -45,6 +45,31 @@ export function inspect(disk: Disk, paths: MemberPaths): Inspection {
   }
 }
 
+/**
+ * Why the member must not be exported to etcd, with advice; null if nothing is known against it. etcd would not see a marker or a staged
+ * directory, and would serve and vote with a stale history.
+ */
+export function exportObstacle({ kind }: Contents): string | null {
+  const start = 'start "quorate serve" on it, which repairs it or says why';
+  const merge = 'Keep the directory: "quorate cluster merge" lists its writes that the cluster lacks';
+  switch (kind) {
+    case "diverged":
+      return `its history differs from its cluster's. ${merge}`;
+    case "superseded":
+      return `another cluster has replaced its own. ${merge}`;
+    case "removed":
+      return `it was removed from its cluster; ${start}`;
+    case "rolledBack":
+      return `its WAL lacks entries that it had acknowledged; ${start}`;
+    case "staged":
+      return `a rescue or a restore has left newer data beside it; ${start}`;
+    case "repairUnfinished":
+      return `the repair of its database was interrupted; ${start}`;
+    default:
+      return null;
+  }
+}
+
 function contentsOf(disk: Disk, { dataDirectory, walDirectory }: MemberPaths): Contents {
   if (!disk.exists(dataDirectory)) return { kind: "absent" };
   if (isConversionUnfinished(disk, dataDirectory)) return { kind: "conversionUnfinished" };

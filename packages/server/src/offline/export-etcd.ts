@@ -10,6 +10,7 @@
  * directory is opened as a start would open it, which repairs what a crash has left, and is not changed otherwise.
  */
 import { writeEtcdLog, writeSnapFile } from "@quorate/etcd-wal";
+import { exportObstacle, inspect } from "@quorate/lifecycle";
 import { closeDatabase } from "@quorate/lifecycle/disaster-recovery/database-steps";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import type { StoredLog, World } from "@quorate/member";
@@ -77,6 +78,14 @@ export async function openForExport(
   world: World,
 ): Promise<OpenedMember> {
   const from = config.dataDirectory;
+  const obstacle = (): RefusedError | null => {
+    const why = exportObstacle(inspect(world.disk, config));
+    return why === null
+      ? null
+      : new RefusedError(`the member in ${from} cannot go on as it is, also not as etcd: ${why}`);
+  };
+  const known = obstacle();
+  if (known !== null) throw known;
   if (!Wal.exists({ disk: world.disk, directory: config.walDirectory })) {
     throw new RefusedError(
       `${from} is not the data directory of a member of ours: there is no log in ${config.walDirectory}`,
@@ -87,10 +96,15 @@ export async function openForExport(
       throw new RefusedError(`${from} has no entries: this member has not begun, start a new one instead`);
     });
   });
-  if (!member.parts.isObserver) return member;
+  // The member may have written a marker while this process waited for its lock.
+  const marked = obstacle();
+  if (marked === null && !member.parts.isObserver) return member;
   await close(member);
-  throw new RefusedError(
-    `${from} is an observer's, and etcd has no observers: export a member's, or give etcd a snapshot by "quorate ctl snapshot save"`,
+  throw (
+    marked ??
+    new RefusedError(
+      `${from} is an observer's, and etcd has no observers: export a member's, or give etcd a snapshot by "quorate ctl snapshot save"`,
+    )
   );
 }
 

@@ -25,7 +25,7 @@ import type { TableChange } from "@quorate/mvcc";
 import { type ConfState, type Entry, type HardState, type Index, index, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { type Disk, type Log, silentLog } from "@quorate/world";
-import { startThread, storageMachine } from "../storage/storage-threads.ts";
+import { storageMachine } from "../storage/storage-threads.ts";
 import { lockedFiles } from "../world/lock-table.ts";
 import { EtcdRunningError, withSystemErrors } from "./errors.ts";
 import { lastUnknownIndex, withoutLegacy } from "./etcd-entries.ts";
@@ -73,7 +73,7 @@ async function importMember(options: ImportOptions): Promise<ExchangeSummary> {
   refuseUnlessEtcds(etcd, world.disk);
   const isRunning = (error: unknown): boolean => error instanceof EtcdRunningError;
   await retryWhileBusy(timeoutMs, isRunning, async () => refuseWhileInUse(etcd, log));
-  const source = await readSource(etcd, world.disk, log);
+  const source = readSource(etcd, world.disk, log);
   const ours = await unfinishedMember(to, walDirectory, world.disk);
   try {
     const summary = await writeMember(source, `${ours.directory}/member`, ours.walDirectory, world);
@@ -114,8 +114,8 @@ interface Source {
   readonly lastIndex: number;
 }
 
-/** Rejects as {@link importEtcd} does. */
-export async function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Promise<Source> {
+/** Throws the errors of {@link importEtcd}. */
+export function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Source {
   const fence = `${etcd.walDirectory}/${FENCE_NAME}`;
   if (existsSync(fence)) {
     throw new RefusedError(
@@ -131,7 +131,7 @@ export async function readSource(etcd: EtcdDirectory, disk: Disk, log: Log): Pro
     throw new RefusedError(`${etcd.walDirectory} has no entries: this member has not begun, start a new one instead`);
   }
   checkSnapFile(etcd, etcdLog, disk);
-  const { path, appliedIndex, appliedTerm } = await chooseDatabase(etcd, start.index, disk);
+  const { path, appliedIndex, appliedTerm } = chooseDatabase(etcd, start.index, disk);
   if (appliedIndex > lastIndex) {
     throw new RefusedError(
       `${path} has applied entries up to ${appliedIndex}, but the log in ${etcd.walDirectory} ends at ${lastIndex}`,
@@ -174,14 +174,14 @@ function checkSnapFile({ snapDirectory }: EtcdDirectory, { start }: EtcdLog, dis
 }
 
 /** The member's database, or the one received from the leader if a crash came before that was put in place. */
-async function chooseDatabase(
+function chooseDatabase(
   etcd: EtcdDirectory,
   startIndex: number,
   disk: Disk,
-): Promise<{ path: string; appliedIndex: number; appliedTerm: number }> {
+): { path: string; appliedIndex: number; appliedTerm: number } {
   for (const path of [etcd.databasePath, receivedDatabasePath(etcd, startIndex)]) {
     if (!existsSync(path)) continue;
-    const place = await placeOf(path, disk);
+    const place = placeOf(path, disk);
     if (place.appliedIndex >= startIndex) return { path, ...place };
   }
   throw new RefusedError(
@@ -190,12 +190,11 @@ async function chooseDatabase(
 }
 
 /** Which entry the database has applied last. Checks the structure of the whole file. */
-async function placeOf(path: string, disk: Disk): Promise<{ appliedIndex: number; appliedTerm: number }> {
+function placeOf(path: string, disk: Disk): { appliedIndex: number; appliedTerm: number } {
   const file = disk.open(path, "read");
   try {
     const reader = new BboltReader(file);
-    // A check that fails is repeated here, for the error that names the page.
-    if (!(await passesCheckInThread(path))) reader.check();
+    reader.check();
     const numberOf = (key: string): number => {
       const value = reader.get(Buffer.from("meta"), Buffer.from(key));
       if (value === null) return 0;
@@ -212,14 +211,6 @@ async function placeOf(path: string, disk: Disk): Promise<{ appliedIndex: number
   } finally {
     file.close();
   }
-}
-
-/** Reading gigabytes on the event loop would leave probes unanswered. */
-function passesCheckInThread(path: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const data = { work: { kind: "bboltCheck", path }, isSynced: true } as const;
-    startThread("quorate-check", data, () => resolve(false))?.on("message", () => resolve(true));
-  });
 }
 
 interface ImportedDatabase {

@@ -10,6 +10,7 @@ import { dirname, join } from "node:path";
 import {
   beginConversion,
   commitConversion,
+  conversionPath,
   type Files,
   finishConversion,
   hasEtcdSnapshot,
@@ -26,6 +27,7 @@ import type { Config } from "../config/config.ts";
 import { etcdLeftover } from "../opening/data-directory.ts";
 import { filesOf } from "../opening/directories.ts";
 import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
+import { convertInThread } from "./conversion-thread.ts";
 import { EtcdRunningError, withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import { closeFiles, openForExport, writeEtcdMember } from "./export-etcd.ts";
 import { type ExchangeSummary, etcdDirectoryOf, readSource, refuseWhileInUse, writeMember } from "./import-etcd.ts";
@@ -47,8 +49,8 @@ export function checkImport(config: Config, log: Log): void {
 }
 
 /**
- * Converts etcd's files to ours. `onProgress` gets a line for people at the beginning and every few seconds. Rejects as `importEtcd`
- * does, or with DirectoryLockError.
+ * Converts etcd's files to ours, in a thread. `onProgress` gets a line for people at the beginning and every few seconds. Rejects with the
+ * messages of `importEtcd`, or with DirectoryLockError.
  */
 export async function importInPlace(paths: MemberPaths, log: Log, onProgress: (text: string) => void): Promise<void> {
   const world = machineWorld(log);
@@ -62,10 +64,7 @@ export async function importInPlace(paths: MemberPaths, log: Log, onProgress: (t
       rmSync(etcd.databasePath);
       return log.info("removed the empty database of an etcd that never became a member", { path: etcd.databasePath });
     }
-    const etcdFiles = (): FileStatus[] => [...filesBelow(etcd.snapDirectory), ...segmentsIn(walDirectory)];
-    const before = etcdFiles();
-    const startMs = world.clock.monotonicMs();
-    const took = (): string => `${((world.clock.monotonicMs() - startMs) / 1000).toFixed(1)}s`;
+    const took = stopwatch(world);
     const size = megabytes(bytesOf(filesBelow(etcd.snapDirectory)));
     log.info("converting etcd's data directory in place", {
       "data-dir": dataDirectory,
@@ -74,31 +73,48 @@ export async function importInPlace(paths: MemberPaths, log: Log, onProgress: (t
     });
     onProgress(`converting etcd's database of ${size}`);
     const reports = new Intervals(world.timers);
-    const { summary, aside } = await convert(paths, "etcd", filesOf(world), {
-      async build(directory) {
-        reports.every(REPORT_MS, () => {
-          const written = megabytes(bytesOf(filesBelow(directory)));
-          log.info("converting etcd's database", { "db-size": size, written, took: took() });
-          onProgress(`converting etcd's database of ${size}: ${written} written`);
-        });
-        const source = await readSource(etcd, world.disk, log);
-        log.info("checked etcd's WAL and database", { "last-index": source.lastIndex, took: took() });
-        return writeMember(source, directory, `${directory}/wal`, world);
-      },
-      verify() {
-        refuseWhileInUse(etcd, silentLog);
-        if (JSON.stringify(etcdFiles()) === JSON.stringify(before)) return;
-        throw new EtcdRunningError(`an etcd has written to ${dataDirectory} during the conversion: stop it first`);
-      },
-    }).finally(() => reports.stop());
-    log.info("converted etcd's data directory; etcd's files were moved aside, and can be deleted", {
-      "local-member-id": idText(summary.memberId),
-      revision: summary.revision,
-      aside,
-      took: took(),
-      "to-go-back": "quorate utl export-etcd --in-place DATA-DIR, with --wal-dir if the member has one",
+    reports.every(REPORT_MS, () => {
+      const written = megabytes(bytesOf(filesBelow(conversionPath(dataDirectory))));
+      log.info("converting etcd's database", { "db-size": size, written, took: took() });
+      onProgress(`converting etcd's database of ${size}: ${written} written`);
     });
+    await convertInThread({ kind: "import", dataDirectory, walDirectory }, log).finally(() => reports.stop());
   });
+}
+
+/** The part of {@link importInPlace} that runs in its thread. The process holds the lock. Rejects as `importEtcd` does. */
+export async function importLocked(paths: MemberPaths, log: Log): Promise<void> {
+  const world = machineWorld(log);
+  const { dataDirectory, walDirectory } = paths;
+  const etcd = etcdDirectoryOf(dataDirectory, walDirectory);
+  const etcdFiles = (): FileStatus[] => [...filesBelow(etcd.snapDirectory), ...segmentsIn(walDirectory)];
+  const before = etcdFiles();
+  const took = stopwatch(world);
+  const { summary, aside } = await convert(paths, "etcd", filesOf(world), {
+    async build(directory) {
+      const source = readSource(etcd, world.disk, log);
+      log.info("checked etcd's WAL and database", { "last-index": source.lastIndex, took: took() });
+      return writeMember(source, directory, `${directory}/wal`, world);
+    },
+    verify() {
+      refuseWhileInUse(etcd, silentLog);
+      if (JSON.stringify(etcdFiles()) === JSON.stringify(before)) return;
+      throw new EtcdRunningError(`an etcd has written to ${dataDirectory} during the conversion: stop it first`);
+    },
+  });
+  log.info("converted etcd's data directory; etcd's files were moved aside, and can be deleted", {
+    "local-member-id": idText(summary.memberId),
+    revision: summary.revision,
+    aside,
+    took: took(),
+    "to-go-back": "quorate utl export-etcd --in-place DATA-DIR, with --wal-dir if the member has one",
+  });
+}
+
+/** The result gives the time since this call, as "1.5s". */
+function stopwatch({ clock }: World): () => string {
+  const startMs = clock.monotonicMs();
+  return () => `${((clock.monotonicMs() - startMs) / 1000).toFixed(1)}s`;
 }
 
 /** False for an etcd that failed before it had a WAL, and left an empty database. Throws RefusedError if the WAL is missing otherwise. */
@@ -118,11 +134,16 @@ function hasEtcdMemberBegun({ dataDirectory, walDirectory }: MemberPaths, { disk
   );
 }
 
-/** Completes or undoes an interrupted conversion. Rejects with DirectoryLockError, ConversionPathError or the system's error. */
-export function finishInPlace(paths: MemberPaths, log: Log, files: Files = filesOf(machineWorld(log))): Promise<void> {
+/**
+ * Completes or undoes an interrupted conversion: with `files` if they are given, and otherwise in a thread. Rejects with
+ * DirectoryLockError, or with the message of ConversionPathError or of the system's error.
+ */
+export function finishInPlace(paths: MemberPaths, log: Log, files?: Files): Promise<void> {
+  const { dataDirectory, walDirectory } = paths;
   return whileLocked(paths, machineWorld(log), async () => {
-    finishConversion(paths, files);
-    log.info("cleaned up after an interrupted conversion", { "data-dir": paths.dataDirectory });
+    if (files === undefined) await convertInThread({ kind: "finish", dataDirectory, walDirectory }, log);
+    else finishConversion(paths, files);
+    log.info("cleaned up after an interrupted conversion", { "data-dir": dataDirectory });
   });
 }
 
@@ -160,12 +181,9 @@ async function exportMember(
   if (kind === "databaseWithoutWal") {
     throw new RefusedError(`there is no WAL in ${config.walDirectory}: give the same --wal-dir as the member had`);
   }
-  refuseUnlessItMayServe(config, world);
   const member = await openForExport(config, timeoutMs, world);
   let closed: Promise<void> | null = null;
   try {
-    // The member may have written a marker while this process waited for its lock.
-    refuseUnlessItMayServe(config, world);
     return await convert(config, "quorate", files, {
       async build(directory) {
         const summary = await writeEtcdMember(member, directory, `${directory}/wal`, world.disk);
@@ -181,15 +199,6 @@ async function exportMember(
     await (closed ?? closeFiles(member));
     release(member.locks, config, world);
   }
-}
-
-/** etcd would not see a marker or a staged directory, and would serve what this member must not. Throws RefusedError. */
-function refuseUnlessItMayServe(paths: MemberPaths, { disk }: World): void {
-  const barred = ["staged", "diverged", "superseded", "removed", "rolledBack", "repairUnfinished"];
-  if (!barred.includes(inspect(disk, paths).kind)) return;
-  throw new RefusedError(
-    `the member in ${paths.dataDirectory} cannot go on as it is: start "quorate serve" on it, which repairs it or says why`,
-  );
 }
 
 interface Conversion<Summary> {
@@ -321,13 +330,22 @@ function segmentsIn(walDirectory: string): FileStatus[] {
 
 /** Files may come and go meanwhile. */
 function filesBelow(directory: string): FileStatus[] {
-  if (!existsSync(directory)) return [];
-  return readdirSync(directory).flatMap((name) => {
+  return namesIn(directory).flatMap((name) => {
     const path = join(directory, name);
     const status = statSync(path, { throwIfNoEntry: false });
     if (status === undefined || name === "lost+found" || isLockName(name)) return [];
     return status.isDirectory() ? filesBelow(path) : [{ path, sizeBytes: status.size, modifiedMs: status.mtimeMs }];
   });
+}
+
+/** None if the directory is missing. The conversion's thread may remove it at any time. */
+function namesIn(directory: string): string[] {
+  try {
+    return readdirSync(directory);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
+    throw error;
+  }
 }
 
 function bytesOf(files: readonly FileStatus[]): number {

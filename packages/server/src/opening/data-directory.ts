@@ -34,6 +34,7 @@ import {
   type Bootstrap,
   createLog,
   DataDirectoryError,
+  databasesIn,
   type FindSurvivors,
   type Forcing,
   type LogIdentity,
@@ -239,6 +240,14 @@ export function etcdObstacle(place: MemberPlace): string | null {
     return `${memberDirectory} is the data directory of an etcd member: it was not touched; ${IMPORT_ADVICE}`;
   }
   if (walDirectory !== null && hasEtcdWal(disk, walDirectory)) {
+    // --import-etcd has no effect on such a directory, because either member's data may be the current one.
+    if (isOurs) {
+      const wal = Wal.exists({ disk, directory: walDirectory })
+        ? [`the WAL segments with short names in ${walDirectory}`]
+        : [];
+      const ours = [...databasesIn(disk, memberDirectory), ...wal].join(" and ");
+      return `${walDirectory} has the log of an etcd member, but there is also data of Quorate: neither was touched; check --data-dir and --wal-dir. If etcd's data is the current one, move ${ours} to a safe place outside of the directory, and then ${IMPORT_ADVICE}`;
+    }
     return `${walDirectory} has the log of an etcd member: it was not touched; check --data-dir and --wal-dir, and if they are that member's, ${IMPORT_ADVICE}`;
   }
   if (!wasHere) return null;
@@ -251,7 +260,7 @@ export function etcdObstacle(place: MemberPlace): string | null {
     case "unreadable":
       return `${memberDirectory} is ours, but an etcd was started there, and this user may not read whether it has stored anything in ${path}: give the user that right, or move the file to a safe place outside of the directory`;
     case "data":
-      return `${memberDirectory} has the data of two members, ours and an etcd that was started there: neither was touched; to go on with ours, move etcd's, all of ${snapDirectory}, to a safe place outside of the directory`;
+      return `${memberDirectory} has the data of two members, ours and an etcd that was started there: neither was touched; to go on with ours, move etcd's, all of ${snapDirectory}, to a safe place outside of the directory. To go on with etcd's, give the --wal-dir that etcd had`;
   }
 }
 

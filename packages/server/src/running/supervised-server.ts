@@ -204,13 +204,13 @@ export class SupervisedServer implements Host {
     const config = this.#config;
     const log = this.#log.for("conversion");
     const { checkImport, finishInPlace, importInPlace } = await import("../offline/in-place.ts");
-    if (kind === "finishConversion") return finishInPlace(config, log);
-    checkImport(config, log);
+    if (kind === "convert") checkImport(config, log);
+    else if (config.authority !== null) return this.#answeringProbes(() => finishInPlace(config, log));
     const onProgress = (text: string): void => this.#hooks.converting?.(text);
     // Manifests that were written for etcd also probe its client port.
     const listenMetricsUrls = [...config.listenMetricsUrls, ...config.listenClientUrls, ...config.listenClientHttpUrls];
     await RunningServer.answeringProbes({ ...config, listenMetricsUrls }, this.#log, () =>
-      importInPlace(config, log, onProgress),
+      kind === "convert" ? importInPlace(config, log, onProgress) : finishInPlace(config, log),
     );
   }
 

@@ -1,6 +1,5 @@
-/** A thread of a storage: its writer, which answers requests until it is told to end, one task, a conversion, or a check. Started by storage-threads.ts. */
+/** A thread of a storage: its writer, which answers requests until it is told to end, one task, or a conversion. Started by storage-threads.ts. */
 import { parentPort, workerData } from "node:worker_threads";
-import { BboltReader } from "@quorate/bbolt";
 import {
   problemOf,
   runTask,
@@ -15,8 +14,6 @@ import { storageDisk } from "./storage-disk.ts";
 export type StorageWork =
   | { readonly kind: "writer"; readonly setup: WriterSetup }
   | { readonly kind: "conversion"; readonly directories: readonly string[] }
-  /** Checks the structure of a bbolt file. The thread posts true if that is intact, and crashes otherwise. */
-  | { readonly kind: "bboltCheck"; readonly path: string }
   /** The word of `cancelled` is not 0 once the task should give up. */
   | { readonly kind: "task"; readonly task: Task; readonly cancelled: Int32Array<SharedArrayBuffer> };
 
@@ -34,14 +31,6 @@ const machine = storageDisk(isSynced);
 
 if (work.kind === "task") {
   port.postMessage(runTask(machine, work.task, () => Atomics.load(work.cancelled, 0) !== 0));
-} else if (work.kind === "bboltCheck") {
-  const file = machine.disk.open(work.path, "read");
-  try {
-    new BboltReader(file).check();
-  } finally {
-    file.close();
-  }
-  port.postMessage(true);
 } else if (work.kind === "conversion") {
   const { convertDirectories } = await import("./format-1/conversion.ts");
   const post = (message: ConversionMessage): void => port.postMessage(message);
