@@ -88,14 +88,21 @@ async function raiseRevision(storage: Storage, latest: number, amount: number, l
 /** main as u64be, "_", sub as u64be. */
 const REVISION_BYTES = 17;
 
+/** By bisection, because a scan would read every record. 0 if there is none. */
 function latestRevisionOf(storage: Storage): number {
   let latest = 0;
-  storage.scanRecords(0, 0, {
-    visit: (main) => {
-      latest = main;
-      return true;
-    },
-  });
+  for (let end = Number.MAX_SAFE_INTEGER; latest < end; ) {
+    const middle = latest + Math.ceil((end - latest) / 2);
+    let found = 0;
+    storage.scanRecords(middle, 0, {
+      visit: (main) => {
+        found = main;
+        return false;
+      },
+    });
+    if (found === 0) end = middle - 1;
+    else latest = found;
+  }
   return latest;
 }
 

@@ -95,7 +95,8 @@ export class IdentityMonitor {
       ...unconnected.flatMap(({ peerUrls }) => peerUrls),
       ...(this.#use === "used" ? [] : this.#formerUrls),
     ];
-    await Promise.all(urls.map((url) => this.#compareSoon(url)));
+    // An earlier comparison has not known whether this history is used.
+    await Promise.all(urls.map((url) => this.#compare(url)));
     this.tick();
   }
 
@@ -216,9 +217,8 @@ export class IdentityMonitor {
     const { clock } = this.#member.options;
     const last = this.#comparisons.get(url);
     if (last !== undefined && clock.monotonicMs() < last.endedMs + ASK_EVERY_MS) return last.done;
-    const done = this.#compare(url).then((isRival) => {
-      // Only a rival is heard of again and again.
-      comparison.endedMs = isRival ? clock.monotonicMs() : Number.NEGATIVE_INFINITY;
+    const done = this.#compare(url).then((isAnswered) => {
+      comparison.endedMs = isAnswered ? clock.monotonicMs() : Number.NEGATIVE_INFINITY;
     });
     const comparison = { done, endedMs: Number.POSITIVE_INFINITY };
     this.#comparisons.set(url, comparison);
