@@ -172,7 +172,7 @@ test("the remains of a killed attempt are replaced, and an empty directory is us
     await restoreSnapshot(options(), silentLog);
     assert.deepEqual(readdirSync(root).sort(), ["snapshot.db", "target"]);
     assert.deepEqual(readdirSync(target), ["member"]);
-    assert.deepEqual(readdirSync(`${target}/member`).sort(), ["db", "wal"]);
+    assert.deepEqual(readdirSync(`${target}/member`).sort(), ["db", "identity", "wal"]);
     if (place !== null) assert.equal(statSync(target).ino, place);
     assert.equal((await keysHashOf({ path: target, revision: 0, timeoutMs: 1000, log: silentLog })).hash, hash);
     rmSync(target, { recursive: true });
