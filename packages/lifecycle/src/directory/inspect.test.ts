@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
-import { inspect } from "./inspect.ts";
+import { exportObstacle, inspect } from "./inspect.ts";
 
 const PATHS = { dataDirectory: "/data", walDirectory: "/data/member/wal" };
 
@@ -37,4 +37,9 @@ test("a disk that cannot be read is no empty one, and a marker counts without it
   disk.open("/data/member/superseded", "create").close();
   disk.onCall = failing;
   assert.equal(inspect(disk, PATHS).kind, "superseded");
+});
+
+test("a member that is to join another cluster is not exported to etcd, and an ordinary one is", () => {
+  assert.match(exportObstacle({ kind: "switchRequested" })!, /cluster rejoin/);
+  assert.equal(exportObstacle({ kind: "member" }), null);
 });

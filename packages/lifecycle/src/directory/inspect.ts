@@ -63,6 +63,8 @@ export function exportObstacle({ kind }: Contents): string | null {
       return `its WAL lacks entries that it had acknowledged; ${start}`;
     case "staged":
       return `a rescue or a restore has left newer data beside it; ${start}`;
+    case "switchRequested":
+      return `"quorate cluster rejoin" has told it to leave its cluster; ${start}`;
     case "repairUnfinished":
       return `the repair of its database was interrupted; ${start}`;
     default:
