@@ -2,12 +2,12 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { arithmetic, backupFlags, backupSettingsOf, placeOf } from "@quorate/health";
+import { firstRevision, isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
 import type { Member } from "@quorate/membership";
 import type { Copy, Founding, Roster, Sighting, Site } from "@quorate/server/recovery";
 import { givenDirectory } from "./access.ts";
 import { isToBeDone, pause, Refusal, say, stepsText } from "./consent.ts";
 import type { ControlClient } from "./control.ts";
-import { firstRevision, isClockBehind, revisionsBetween } from "./first-revision.ts";
 import { directoryFlag, ownCommand, shellWord } from "./own-command.ts";
 import type { Here } from "./recovery-here.ts";
 import { MUTE, memberName } from "./recovery-plan.ts";

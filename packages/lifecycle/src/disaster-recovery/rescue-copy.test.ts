@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Loss } from "@quorate/member/salvage";
-import { type Candidate, objectionOf, preferredTo, rankCopies, unseenQuorum } from "./rescue-copy.ts";
+import { type Candidate, goesOnWithout, objectionOf, preferredTo, rankCopies, unseenQuorum } from "./rescue-copy.ts";
 
 function copy(memberId: bigint, term: number, index: number, more: Partial<Candidate> = {}): Candidate {
   const roster = { clusterId: 7n, memberId, replaces: [], members: [] };
@@ -73,4 +73,13 @@ test("a lossy salvage gives way to another member's copy that is newer, or as ne
   );
   const lossless = { ...less, loss: null };
   assert.equal(preferredTo(lossless, [copy(3n, 3, 61)], [lossless]), undefined);
+});
+
+test("a cluster goes on without a member if it has superseded it, or has a leader and does not list it", () => {
+  const answer = { isSuperseded: false, hasLeader: true, members: [{ id: 2n }] };
+  assert.equal(goesOnWithout(1n, answer), true);
+  assert.equal(goesOnWithout(0n, { isSuperseded: true, hasLeader: false, members: null }), true);
+  for (const id of [0n, 2n]) assert.equal(goesOnWithout(id, answer), false);
+  for (const more of [{ hasLeader: false }, { members: null }])
+    assert.equal(goesOnWithout(1n, { ...answer, ...more }), false);
 });

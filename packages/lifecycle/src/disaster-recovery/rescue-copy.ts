@@ -1,5 +1,5 @@
 /**
- * Decides which copy of the data a rescue goes on with, and whether that copy may lack acknowledged writes.
+ * Decides whether a rescue may go ahead, with which copy of the data, and whether that copy may lack acknowledged writes.
  *
  * Invariant: no copy that was read has a more recent log than the first of the ranking.
  */
@@ -45,6 +45,23 @@ export function objectionOf(
   if (report?.lastEntry === undefined) return "unknownLog";
   if (report.leader !== null) return "hasLeader";
   return compareEnds(report.lastEntry, best.lastEntry) > 0 ? "newerLog" : null;
+}
+
+/** What the machine at an old member's peer URL answers. */
+export interface OldPeerAnswer {
+  /** It says that a rescue or a restore has replaced the old cluster. */
+  readonly isSuperseded: boolean;
+  readonly hasLeader: boolean;
+  /** Its member list; null if it sends none. */
+  readonly members: readonly Pick<Member, "id">[] | null;
+}
+
+/**
+ * Whether that machine's cluster goes on without the member `memberId`: by a rescue or a restore, or with the old cluster id, as after
+ * --force-new-cluster. A second recovery would then be a split brain. `memberId` is 0n if this machine has no member.
+ */
+export function goesOnWithout(memberId: bigint, { isSuperseded, hasLeader, members }: OldPeerAnswer): boolean {
+  return isSuperseded || (hasLeader && memberId !== 0n && members?.every(({ id }) => id !== memberId) === true);
 }
 
 /** The voters whose logs are unknown, if they are a quorum, which may have acknowledged writes by itself; else null. */

@@ -16,9 +16,9 @@ import type { SplitDetector } from "@quorate/lifecycle/identity/split-detector";
 import { hostOf } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { planEntry, planStart } from "@quorate/lifecycle/join/start-plan";
+import { peerRoleOf } from "@quorate/lifecycle/pki/peer-role";
 import type { ScaleDown } from "@quorate/lifecycle/stateful-set/scale-down";
 import { type Bootstrap, BootstrapError, type LogIdentity, type Member } from "@quorate/member";
-import { parseUrl } from "@quorate/membership";
 import { Wal } from "@quorate/wal";
 import { type Clock, type Disk, type Intervals, type Log, sleep, type Timers, throwIfBroken } from "@quorate/world";
 import { callerAt } from "../bootstrap/callers.ts";
@@ -225,16 +225,12 @@ export class AuthorityDuties {
     };
   }
 
-  /**
-   * Whom a caller's certificate names. An observer may have a voter's address, so only the name in its certificate tells it apart. A
-   * member certificate does not make a voter: a machine has one before it is added, and may have been rejected since.
-   */
+  /** Whom a caller's certificate names. */
   roleOf(member: Member, { socket }: IncomingMessage): "observer" | "member" | "voter" {
     const shown = "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
     if (shown === undefined) return "member";
-    if (isObservers(shown)) return "observer";
-    const urls = member.state.membership.voters().flatMap(({ peerUrls }) => peerUrls);
-    return urls.some((url) => isFor(shown, parseUrl(url).host)) ? "voter" : "member";
+    const certificate = { isObserver: isObservers(shown), isFor: (host: string) => isFor(shown, host) };
+    return peerRoleOf(certificate, member.state.membership.voters());
   }
 
   #newcomer(code: string): Newcomer {

@@ -16,6 +16,7 @@ import { type MemberPaths, markerPath, takeRecoveryLocks } from "@quorate/lifecy
 import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { type NewClusterOptions, newCluster, type OldMember } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
+import { goesOnWithout } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-member";
 import { type CaSource, caSourceFor } from "@quorate/lifecycle/pki/recovered-ca";
 import type { Bootstrap, World } from "@quorate/member";
@@ -222,10 +223,11 @@ export class Site {
         client.members(peerUrls, ANSWER_MS),
         client.report({ id, peerUrls }, clusterId, ANSWER_MS),
       ]);
-      const isLed = told.kind === "reported" && told.report.leader !== null;
-      const isWithout =
-        list.kind === "answered" && memberId !== 0n && list.members.every((each) => each.id !== memberId);
-      return news.kind === "answered" || (isLed && isWithout);
+      return goesOnWithout(memberId, {
+        isSuperseded: news.kind === "answered",
+        hasLeader: told.kind === "reported" && told.report.leader !== null,
+        members: list.kind === "answered" ? list.members : null,
+      });
     };
     const answers = await Promise.all(members.map(goesOn));
     return members[answers.indexOf(true)]?.peerUrls[0] ?? null;

@@ -14,7 +14,8 @@ import { assert } from "@quorate/world";
 const MARGIN = 1_000_000_000;
 /** 100,000 writes a second, day and night. */
 const REVISIONS_PER_MS = 100;
-const COUNTER_START_MS = Date.UTC(2026, 0, 1);
+/** The beginning of 2026, in UTC. */
+const COUNTER_START_MS = 1_767_225_600_000;
 /** The counter stops here, in 2054, so that a clock that is far ahead cannot raise the revision to 15 digits. */
 const COUNTER_END_MS = COUNTER_START_MS + (0.9 * ROUNDED_FROM_REVISION) / REVISIONS_PER_MS;
 /** The counter of commit f942494b: microseconds since 1970. Clusters that it restored have to stay ahead of that one. */
@@ -38,7 +39,12 @@ export function firstRevision({ copies, reported }: KnownRevisions, nowMs: numbe
   );
   const bound = Math.max(...reachable, ...reported);
   const counter = latest < ROUNDED_FROM_REVISION ? counterAt(nowMs) : Math.floor(nowMs) * OLD_REVISIONS_PER_MS;
-  return counter > Math.max(bound, MARGIN) ? counter : bound + MARGIN;
+  const first = counter > Math.max(bound, MARGIN) ? counter : bound + MARGIN;
+  assert(
+    copies.every(({ revision }) => first > revision),
+    "a recovered cluster begins above the revisions of all copies",
+  );
+  return first;
 }
 
 /**
