@@ -2,14 +2,17 @@
  * `member/roster.json` has a member's ids and its list of members. It is a cache, which the running member keeps up to date (watch.ts).
  * The member reads it when its log or database is damaged, and commands read it while the member has those open.
  */
-import { readFileSync, renameSync, writeFileSync } from "node:fs";
-import { decodeRoster, type Roster } from "@quorate/lifecycle/directory/roster";
+import { readFileSync } from "node:fs";
+import { decodeRoster, encodeRoster, type Roster } from "@quorate/lifecycle/directory/roster";
+import { writePrivateFile } from "../world/private-file.ts";
 
-/** Not synced: every start writes it anew. Throws the system's error. */
+/**
+ * Durably, because a member whose WAL is corrupt after a power failure rejoins by it. A start that finds the same roster writes nothing.
+ * Throws the system's error.
+ */
 export function writeRoster(dataDirectory: string, encoded: string): void {
-  const path = pathIn(dataDirectory);
-  writeFileSync(`${path}.new`, encoded, { mode: 0o600 });
-  renameSync(`${path}.new`, path);
+  const kept = readRoster(dataDirectory);
+  if (kept === null || encodeRoster(kept) !== encoded) writePrivateFile(pathIn(dataDirectory), encoded);
 }
 
 /** Null if there is none that can be read. */
