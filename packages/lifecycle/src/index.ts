@@ -13,9 +13,11 @@ export {
 export type { Files } from "./directory/files.ts";
 export { exportObstacle, type Inspection, inspect } from "./directory/inspect.ts";
 export { hasWalElsewhere, type Marker, type MemberPaths, markerPath, observerFilePath } from "./directory/layout.ts";
-export { removeMarker, writeMarker } from "./directory/markers.ts";
+export { readMarker, removeMarker, writeMarker } from "./directory/markers.ts";
 export {
   adopt,
+  buildFollower,
+  discardFollower,
   quarantine,
   type StagedKind,
   stage,

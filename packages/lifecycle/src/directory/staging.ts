@@ -7,8 +7,8 @@
  * The server's opening/directories.test.ts crashes at every step.
  */
 import { posix } from "node:path";
-import { ForcedMark } from "@quorate/member";
-import type { Disk } from "@quorate/world";
+import { createLog, ForcedMark, type LogIdentity, type World } from "@quorate/member";
+import { type Disk, silentLog } from "@quorate/world";
 import { asideName, copyWal, type Files, keptAside } from "./files.ts";
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./swap.ts";
@@ -16,6 +16,7 @@ import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./swap.ts";
 /** "following": an empty WAL with the identity by which a member is expected in a new cluster. */
 export type StagedKind = "rescued" | "restored" | "following";
 const STAGED_KINDS: readonly StagedKind[] = ["rescued", "restored", "following"];
+const UNFINISHED = "member.unfinished";
 
 function stagedPath(dataDirectory: string, kind: StagedKind): string {
   return `${dataDirectory}/member.${kind}`;
@@ -42,6 +43,26 @@ export function withdraw(dataDirectory: string, kind: StagedKind, files: Pick<Fi
   files.disk.syncDirectory(dataDirectory);
   files.removeAll(withdrawn);
   return true;
+}
+
+/** Makes the directory of a member that will get its data from the leader, and returns its path, for {@link stage}. */
+export function buildFollower(
+  dataDirectory: string,
+  { clusterId, memberId }: Omit<LogIdentity, "kind">,
+  files: Files,
+  world: World,
+): string {
+  const directory = `${dataDirectory}/${UNFINISHED}`;
+  discardFollower(dataDirectory, files);
+  files.makeDurably(`${directory}/wal`);
+  const identity = { kind: "join", clusterId, memberId, members: [], token: "" } as const;
+  createLog(identity, `${directory}/wal`, { ...world, log: silentLog });
+  return directory;
+}
+
+/** Removes what {@link buildFollower} has made, unless it was staged. */
+export function discardFollower(dataDirectory: string, files: Pick<Files, "removeAll">): void {
+  files.removeAll(`${dataDirectory}/${UNFINISHED}`);
 }
 
 /** Makes `directory`, which has to be durable and on the same file system, the only staged one. */

@@ -73,6 +73,14 @@ export function newsFor(member: MemberView, clusterId: string, memberId: string)
   return { clusterId: lineage.clusterId, by, atMs, upTo, memberId: awaited === undefined ? null : idText(awaited.id) };
 }
 
+/** Whether the cluster still expects a member that a rescue or a restore has taken along. A member has client URLs once it has started. */
+export function isForming({ state }: MemberView): boolean {
+  const expected = Object.values(lineageOf(state)?.successors ?? {});
+  return state.membership
+    .members()
+    .some(({ id, clientUrls }) => clientUrls.length === 0 && expected.includes(idText(id)));
+}
+
 interface LineageInquiryOptions {
   readonly member: Member;
   readonly client: {

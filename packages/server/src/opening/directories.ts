@@ -2,8 +2,8 @@
 import { closeSync, copyFileSync, existsSync, fsyncSync, openSync, readdirSync, rmSync, statSync } from "node:fs";
 import type { Marker, MemberPaths, StagedKind } from "@quorate/lifecycle";
 import * as lifecycle from "@quorate/lifecycle";
-import { createLog, type LogIdentity, type World } from "@quorate/member";
-import { type Log, silentLog } from "@quorate/world";
+import type { LogIdentity, World } from "@quorate/member";
+import type { Log } from "@quorate/world";
 import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { mountKindOf } from "../world/mounts.ts";
@@ -12,7 +12,6 @@ import { makeDurably } from "./data-directory.ts";
 
 type FileWorld = Pick<World, "clock" | "disk" | "log">;
 
-const UNFINISHED = "member.unfinished";
 const MOUNTS: NonNullable<lifecycle.Files["mounts"]> = {
   kindOf: mountKindOf,
   isDirectory: (path) => statSync(path, { throwIfNoEntry: false })?.isDirectory() === true,
@@ -43,25 +42,14 @@ export function stage(directory: string, dataDirectory: string, kind: StagedKind
   lifecycle.stage(directory, dataDirectory, kind, filesOf(world));
 }
 
-/** Makes the directory of a member that will get its data from the leader, and returns its path, for {@link stage}. */
-export function buildFollower(
-  dataDirectory: string,
-  { clusterId, memberId }: Omit<LogIdentity, "kind">,
-  world: World,
-): string {
-  const directory = `${dataDirectory}/${UNFINISHED}`;
-  discardFollower(dataDirectory);
-  makeDurably(`${directory}/wal`, world);
-  createLog({ kind: "join", clusterId, memberId, members: [], token: "" }, `${directory}/wal`, {
-    ...world,
-    log: silentLog,
-  });
-  return directory;
+/** As lifecycle's, on the machine's disk. */
+export function buildFollower(dataDirectory: string, identity: Omit<LogIdentity, "kind">, world: World): string {
+  return lifecycle.buildFollower(dataDirectory, identity, filesOf(world), world);
 }
 
-/** Removes what {@link buildFollower} has made, unless it was staged. */
+/** As lifecycle's, on the machine's disk. */
 export function discardFollower(dataDirectory: string): void {
-  removeAll(`${dataDirectory}/${UNFINISHED}`);
+  lifecycle.discardFollower(dataDirectory, { removeAll });
 }
 
 /** Puts the staged directory in the member's place, if there is one. Rejects with DirectoryLockError or the system's error. */

@@ -1,9 +1,8 @@
 /** A member's recovery lock (lifecycle/src/disaster-recovery/recovery-lock.ts) on the peer port. */
 import { RecoveryLock } from "@quorate/lifecycle";
-import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
+import { isForming } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import type { MemberView } from "@quorate/member";
-import { idText } from "@quorate/membership";
 import type { Clock } from "@quorate/world";
 import { json, text } from "../http/responses.ts";
 import { urlsOf } from "../peers/dialer.ts";
@@ -17,12 +16,4 @@ export function recoveryLockRoute(member: MemberView, clock: Clock): (call: Peer
     const answer = lock.take(holder, clock.monotonicMs(), isForming(member));
     respond(json(answer.kind === "granted" ? 200 : 409, JSON.stringify(answer)));
   };
-}
-
-/** A member has client URLs once it has started in its cluster. */
-function isForming({ state }: MemberView): boolean {
-  const expected = Object.values(lineageOf(state)?.successors ?? {});
-  return state.membership
-    .members()
-    .some(({ id, clientUrls }) => clientUrls.length === 0 && expected.includes(idText(id)));
 }
