@@ -2,6 +2,7 @@
 import { APPLYING } from "./applying.ts";
 import { FILES } from "./files.ts";
 import { LEASES } from "./leases.ts";
+import { LIFECYCLE } from "./lifecycle.ts";
 import { LOG } from "./log.ts";
 import { MEMBERS } from "./members.ts";
 import type { KnownFault } from "./mutant.ts";
@@ -25,6 +26,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
   ...MEMBERS,
   ...RECOVERY,
   ...SUPERVISOR,
+  ...LIFECYCLE,
   ...LEASES,
   ...WATCHES,
   ...OBSERVERS,

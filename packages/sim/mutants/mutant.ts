@@ -27,6 +27,8 @@ export interface Mutant {
   readonly edits: readonly Edit[];
   /** The search has only worlds with observers; otherwise it has none. */
   readonly needsObservers?: true;
+  /** The search has only life-cycle worlds; otherwise they get the share of one theme. */
+  readonly needsLifecycle?: true;
   /** Seconds of processor time; `USUAL_SECONDS` if it is left out. */
   readonly allowedSeconds?: number;
   /** The world in which the simulator found this fault in the product itself, at the commit before the fix. */

@@ -1,5 +1,5 @@
 /**
- * Tries one mutant and judges what came of it. Every mutant meets the same search, which is told only whether it needs observers. A
+ * Tries one mutant and judges what came of it. Every mutant meets the same search, which is told only whether it needs observers or life-cycle worlds. A
  * violation counts only if the fault caused it: the patch has to be sound code, and the unpatched code has to keep every promise in
  * the same world.
  */
@@ -47,6 +47,7 @@ export async function tryMutant(
 ): Promise<Trial> {
   const words = ["--search", String(search.seconds), "--from", String(search.from), "--json"];
   if (mutant.needsObservers) words.push("--observers");
+  if (mutant.needsLifecycle) words.push("--theme", "lifecycle");
   let exit: Exit;
   try {
     exit = await copy.patched(mutant, () => copy.simulate(words, { secondsMax: search.seconds + GRACE_SECONDS }));

@@ -5,14 +5,21 @@ import { Search } from "./search/search.ts";
 import { shrink } from "./search/shrink.ts";
 import { type Outcome, simulate } from "./simulation.ts";
 import { Chance } from "./world/chance.ts";
-import { DEFAULT_SECONDS, formatRecipe, parseRecipe, type Recipe, recipeOf } from "./world/recipe.ts";
+import {
+  DEFAULT_SECONDS,
+  formatRecipe,
+  lifecycleRecipeOf,
+  parseRecipe,
+  type Recipe,
+  recipeOf,
+} from "./world/recipe.ts";
 import { scenarioOf, THEMES, type Theme } from "./world/scenario.ts";
 
 const USAGE = `usage: npm run sim -- WORLD | --seeds FROM..TO | --search SECONDS
 
   WORLD               replays a world and tells its story: a seed such as 42, or what a failure has printed
     --shrink          first leaves out all steps that its failure does not need
-  --seeds FROM..TO    simulates the world of each seed, and every fourth once more with observers
+  --seeds FROM..TO    simulates the world of each seed, every fourth once more with observers, and the life-cycle world of every second
     --seconds N       with so many seconds of faults (default ${DEFAULT_SECONDS})
     --counts          prints how often everything happened
   --search SECONDS    steers towards rare situations, until a promise is broken or the processor time is used up
@@ -36,6 +43,8 @@ const SHRINK_SECONDS = 30;
 const STORY_LINES = 150;
 /** One in so many seeds of a range is also simulated with observers. */
 const OBSERVED_EVERY = 4;
+/** One in so many also has its life-cycle world simulated; each has with --theme lifecycle. */
+const LIFECYCLE_EVERY = 2;
 /** These options would do nothing in the other kinds of run. */
 const ONLY_WITH: Readonly<Record<string, readonly string[]>> = {
   seconds: ["--seeds"],
@@ -83,7 +92,7 @@ async function runSeeds(text: string): Promise<void> {
   const total = { worlds: 0, failed: 0, events: 0, simulatedMs: 0, servedAfterMs: 0 };
   let first: Outcome | null = null;
   for (const recipe of recipesOf(Number(from), Number(to), seconds)) {
-    if (!themes.includes(scenarioOf(new Chance(recipe.seed)).theme)) continue;
+    if (!themes.includes(scenarioOf(new Chance(recipe.seed), recipe.isLifecycle).theme)) continue;
     const outcome = await simulate(recipe);
     total.worlds++;
     total.events += outcome.events;
@@ -116,6 +125,8 @@ function* recipesOf(from: number, to: number, seconds: number): Generator<Recipe
   for (let seed = from; seed <= to; seed++) {
     if (!isOnlyObserved) yield recipeOf(seed, seconds);
     if (isOnlyObserved || seed % OBSERVED_EVERY === 0) yield recipeOf(seed, seconds, true);
+    const hasLifecycle = values.theme === "lifecycle" || seed % LIFECYCLE_EVERY === 1;
+    if (hasLifecycle && !isOnlyObserved) yield lifecycleRecipeOf(seed, seconds);
   }
 }
 
@@ -217,6 +228,7 @@ function parseArguments() {
 }
 
 function chosenThemes(): readonly Theme[] {
+  if (values.theme === "lifecycle" && values.observers === true) refuse("life-cycle worlds have no observers");
   const themes = THEMES.filter((theme) => theme === (values.theme ?? theme));
   return themes.length > 0 ? themes : refuse(`there is no theme ${values.theme}`);
 }

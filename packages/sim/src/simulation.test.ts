@@ -9,14 +9,16 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { FAULTS } from "./faults/nemesis.ts";
+import { INCIDENTS } from "./lifecycle/incidents.ts";
 import { ORACLES } from "./oracles/verdict.ts";
 import { type Outcome, simulate } from "./simulation.ts";
-import { formatRecipe, parseRecipe, type Recipe, recipeOf } from "./world/recipe.ts";
+import { formatRecipe, lifecycleRecipeOf, parseRecipe, type Recipe, recipeOf } from "./world/recipe.ts";
 
 const SEEDS = 56;
 const SECONDS = 15;
 const OBSERVED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 const OBSERVED_SECONDS = 10;
+const LIFECYCLE_SEEDS = 24;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
 
@@ -57,13 +59,26 @@ test(`no promise is broken in ${OBSERVED_SEEDS.length} worlds with observers`, a
   );
 });
 
+test(`no promise is broken in ${LIFECYCLE_SEEDS} life-cycle worlds, which have every incident`, async () => {
+  const happened = new Set<string>();
+  for (let seed = 1; seed <= LIFECYCLE_SEEDS; seed++) {
+    for (const name of Object.keys((await kept(lifecycleRecipeOf(seed, 1))).counts)) happened.add(name);
+  }
+  const wanted = `bootstrapsBySecret dialsRejectedWithNews incidentsOnSlowLinks joinedByToken mergesAfterRescue mergesOfDiverged
+    recoveriesOnMounts restoresRejected stepsCut writesHeldElsewhere`;
+  assert.deepEqual(
+    [...INCIDENTS.map(({ name }) => name), ...wanted.split(/\s+/)].filter((name) => !happened.has(name)),
+    [],
+  );
+});
+
 test("the worlds that have failed before keep every promise", async () => {
-  const worlds = textOf("../kept-worlds.txt").match(/^o?\d\S*/gm)!;
+  const worlds = textOf("../kept-worlds.txt").match(/^[ol]?\d\S*/gm)!;
   for (const world of worlds) await kept(parseRecipe(world)!);
 });
 
 test("a world replays exactly, line by line, however many ran before, and a trace changes nothing", async () => {
-  for (const recipe of [recipeOf(2, 8), recipeOf(3, 8, true)]) {
+  for (const recipe of [recipeOf(2, 8), recipeOf(3, 8, true), lifecycleRecipeOf(1, 1)]) {
     const traces: string[][] = [[], []];
     const silent = await simulate(recipe);
     for (const lines of traces) {

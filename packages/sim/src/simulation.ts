@@ -11,6 +11,8 @@ import type { Actor, Awaited, Stage } from "./actor.ts";
 import { castOf } from "./cast.ts";
 import { Cluster } from "./cluster/cluster.ts";
 import { ProcessEnded } from "./cluster/process.ts";
+import { lifecycleCastOf } from "./lifecycle/cast.ts";
+import { Deployment } from "./lifecycle/deployment.ts";
 import type { Violation } from "./oracles/verdict.ts";
 import { formatRecipe, type Recipe } from "./world/recipe.ts";
 import { describeScenario } from "./world/scenario.ts";
@@ -62,21 +64,23 @@ class Simulation implements Stage {
   events = 0;
   servedAfterMs: number | null = null;
   world: World;
-  readonly #cluster: Cluster;
+  readonly #nodes: readonly { start(): void }[];
   actors: readonly Actor[];
   serviceManager: Stage["serviceManager"];
 
   constructor(world: World) {
     this.world = world;
-    this.#cluster = new Cluster(world);
-    this.serviceManager = this.#cluster.serviceManager;
-    this.actors = [this.#cluster.serviceManager, this.#cluster.invariants, ...castOf(this.#cluster, this)];
+    const cluster = world.scenario.theme === "lifecycle" ? new Deployment(world) : new Cluster(world);
+    const cast = cluster instanceof Cluster ? [cluster.invariants, ...castOf(cluster, this)] : lifecycleCastOf(cluster);
+    this.#nodes = cluster.nodes;
+    this.serviceManager = cluster.serviceManager;
+    this.actors = [cluster.serviceManager, ...cast];
   }
 
   async run(faultsMs: number): Promise<void> {
     const { verdict, trace, time } = this.world;
     try {
-      for (const node of this.#cluster.nodes) node.start();
+      for (const node of this.#nodes) node.start();
       await this.#pass(faultsMs);
       while (this.actors.some((actor) => actor.delaysHealing?.())) await this.#pass(ASK_EVERY_MS);
       const healedMs = time.nowMs;

@@ -11,7 +11,7 @@ import { Durability } from "../oracles/durability.ts";
 import { Ledger } from "../oracles/ledger.ts";
 import { RaftInvariants } from "../oracles/raft-invariants.ts";
 import type { World } from "../world/world.ts";
-import type { ClusterHooks, ClusterView, Listeners } from "./hooks.ts";
+import { addListeners, type ClusterHooks, type ClusterView, type Listeners, noListeners } from "./hooks.ts";
 import { SimHost } from "./host.ts";
 import { simLeaderLink } from "./leader-link.ts";
 import { SimLines } from "./lines.ts";
@@ -25,7 +25,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   readonly nodes: SimNode[] = [];
   /** Every machine of an observer there has been. */
   readonly observers: SimNode[] = [];
-  readonly on: Listeners = { opening: [], started: [], ran: [], sent: [], applying: [], moment: [], ended: [] };
+  readonly on: Listeners = noListeners();
   readonly network: SimNetwork;
   readonly lines: SimLines;
   readonly durability: Durability;
@@ -52,16 +52,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
   }
 
   listen(hooks: ClusterHooks): () => void {
-    const ends = (Object.keys(this.on) as (keyof ClusterHooks)[]).map((name) => {
-      const listeners: unknown[] = this.on[name];
-      const listener = hooks[name]?.bind(hooks);
-      if (listener === undefined) return null;
-      listeners.push(listener);
-      return () => listeners.splice(listeners.indexOf(listener), 1);
-    });
-    return () => {
-      for (const end of ends.splice(0)) end?.();
-    };
+    return addListeners(this.on, hooks);
   }
 
   moment(node: SimNode, name: string): void {

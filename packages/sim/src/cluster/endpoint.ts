@@ -1,12 +1,15 @@
 /**
  * A member's end of the simulated network, in place of the transport over sockets. As there, a removed member that sends something is
  * told that it was removed, and messages for an unknown member are dropped.
+ *
+ * The network knows machines, and the member knows members. A machine has the id of its member unless there is a {@link Routing}.
  */
 
 import { incompatibilityOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "@quorate/member/testing";
 import { VERSIONS } from "@quorate/membership";
 import {
+  FollowerAhead,
   LocalMessageFromPeer,
   MalformedMessage,
   type Message,
@@ -16,7 +19,7 @@ import {
   UnknownPeer,
 } from "@quorate/raft";
 import { silentLog } from "@quorate/world";
-import type { SimNode } from "./node.ts";
+import { peerUrlOf, type SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
 /** What an endpoint needs of the network. */
@@ -27,10 +30,21 @@ export interface Carrier {
   isConnected(from: NodeId, to: NodeId): boolean;
 }
 
+/** The part of the server's transport that matters where a machine may run any member of any cluster. */
+export interface Routing {
+  readonly memberId: NodeId;
+  machineAt(urls: readonly string[]): NodeId;
+  /** Whether the process at this member's address has accepted a stream, and that still stands. */
+  hasStream(memberId: NodeId): boolean;
+  /** As the transport's option of this name. */
+  followerAhead(memberId: NodeId): void;
+}
+
 const CONNECT_EVERY_MS = 500;
 
 /** The side of one member, for one of its processes. */
 export class SimEndpoint implements PeerNetwork {
+  /** The id of the machine. */
   readonly id: NodeId;
   readonly node: SimNode;
   readonly process: SimProcess;
@@ -40,15 +54,27 @@ export class SimEndpoint implements PeerNetwork {
   /** The members this one sends to, and since when the link is active; null while nothing has come through. */
   readonly #peers: Map<NodeId, number | null> = new Map();
   readonly #remotes: Set<NodeId> = new Set();
+  readonly #routing: Routing | null;
+  /** By member; empty without a routing. */
+  readonly #machines: Map<NodeId, NodeId> = new Map();
   #outbox: Message[] = [];
   #connectsAtMs = 0;
 
-  constructor(network: Carrier, node: SimNode, owner: PeerNetworkOwner) {
+  constructor(network: Carrier, node: SimNode, owner: PeerNetworkOwner, routing: Routing | null = null) {
+    this.#routing = routing;
     this.#network = network;
     this.id = node.id;
     this.node = node;
     this.process = node.process;
     this.#owner = owner;
+  }
+
+  get memberId(): NodeId {
+    return this.#routing?.memberId ?? this.id;
+  }
+
+  machineOf(memberId: NodeId): NodeId {
+    return this.#machines.get(memberId) ?? memberId;
   }
 
   send(message: Message): void {
@@ -66,11 +92,13 @@ export class SimEndpoint implements PeerNetwork {
     }
   }
 
-  addPeer(id: NodeId, _urls: readonly string[]): void {
+  addPeer(id: NodeId, urls: readonly string[]): void {
+    if (this.#routing !== null) this.#machines.set(id, this.#routing.machineAt(urls));
     if (!this.#peers.has(id)) this.#peers.set(id, null);
   }
 
-  addRemote(id: NodeId, _urls: readonly string[]): void {
+  addRemote(id: NodeId, urls: readonly string[]): void {
+    if (this.#routing !== null && !this.#peers.has(id)) this.#machines.set(id, this.#routing.machineAt(urls));
     this.#remotes.add(id);
   }
 
@@ -81,7 +109,7 @@ export class SimEndpoint implements PeerNetwork {
 
   activeSinceMs(id: NodeId): number | null {
     const sinceMs = this.#peers.get(id) ?? null;
-    return sinceMs !== null && this.#network.isConnected(this.id, id) ? sinceMs : null;
+    return sinceMs !== null && this.#isConnected(id) ? sinceMs : null;
   }
 
   stop(): void {
@@ -102,28 +130,42 @@ export class SimEndpoint implements PeerNetwork {
   #identity(): LocalIdentity {
     const { serverVersion } = this.node;
     const minClusterVersion = VERSIONS.minCluster;
-    return { memberId: this.id, clusterId: this.#clusterId, serverVersion, minClusterVersion, peerUrls: [] };
+    return { memberId: this.memberId, clusterId: this.#clusterId, serverVersion, minClusterVersion, peerUrls: [] };
   }
 
-  /** Called when the connection to a peer has broken. */
-  connectionBroke(id: NodeId): void {
+  #isConnected(memberId: NodeId): boolean {
+    return this.#network.isConnected(this.id, this.machineOf(memberId)) && this.#routing?.hasStream(memberId) !== false;
+  }
+
+  /** The member that this one expects at a machine. */
+  #memberAt(machine: NodeId): NodeId {
+    for (const id of this.#peers.keys()) if (this.#machines.get(id) === machine) return id;
+    return machine;
+  }
+
+  /** Called when the connection to a machine has broken. */
+  connectionBroke(machine: NodeId): void {
+    const id = this.#memberAt(machine);
     if (this.#peers.has(id)) this.#peers.set(id, null);
   }
 
   receive(from: SimEndpoint, message: Message): void {
+    if (message.to !== this.memberId) return from.unreachable(this.id);
+    const sender = from.memberId;
     this.#tell(() => {
       // What counts is the member that sent this, not `message.from`: it may have forwarded the message for another.
-      if (this.#owner.isRemoved(from.id)) {
-        from.#tell(() => from.#owner.removedFromCluster(this.id));
+      if (this.#owner.isRemoved(sender)) {
+        from.#tell(() => from.#owner.removedFromCluster(this.memberId));
         return;
       }
       // A request carries its sender's address, so a member can answer a new one before it has applied that it joined.
-      if (!this.#peers.has(from.id)) this.#remotes.add(from.id);
+      if (!this.#peers.has(sender)) this.addRemote(sender, [peerUrlOf(from.node.name)]);
       this.#connectAll();
-      if (this.#peers.get(from.id) === null) this.#peers.set(from.id, this.process.monotonicMs());
+      if (this.#peers.get(sender) === null) this.#peers.set(sender, this.process.monotonicMs());
       try {
         this.#owner.step(message);
       } catch (error) {
+        if (error instanceof FollowerAhead) this.#routing?.followerAhead(message.from);
         if (!isRefusal(error)) throw error;
       }
     }, from.id);
@@ -131,7 +173,7 @@ export class SimEndpoint implements PeerNetwork {
 
   receiveSnapshot(from: SimEndpoint, message: Message, path: string, done: (error: Error | null) => void): void {
     this.#tell(() => {
-      if (this.#owner.isRemoved(from.id)) from.#tell(() => from.#owner.removedFromCluster(this.id));
+      if (this.#owner.isRemoved(from.memberId)) from.#tell(() => from.#owner.removedFromCluster(this.memberId));
       // The file is on the disk already, as when the sender is removed during a transfer. The member rejects and deletes it.
       this.#owner.receiveSnapshot(message, path, done);
     });
@@ -139,27 +181,29 @@ export class SimEndpoint implements PeerNetwork {
 
   /** The transport dials each peer again and again, and so hears of its own removal without having sent a message. */
   dial(target: SimEndpoint): void {
-    if (!this.#peers.has(target.id) || !target.accepts(this)) return;
+    if (!this.#peers.has(target.memberId) || !target.accepts(this)) return;
     target.#tell(() => {
-      if (target.#owner.isRemoved(this.id)) this.#tell(() => this.#owner.removedFromCluster(target.id));
+      if (target.#owner.isRemoved(this.memberId)) this.#tell(() => this.#owner.removedFromCluster(target.memberId));
     });
   }
 
-  gone(id: NodeId): void {
+  gone(machine: NodeId): void {
+    const id = this.#memberAt(machine);
     if (!this.#peers.has(id)) return;
-    this.connectionBroke(id);
+    this.connectionBroke(machine);
     this.#tell(() => this.#owner.peerGone(id));
   }
 
-  unreachable(id: NodeId): void {
-    this.connectionBroke(id);
+  unreachable(machine: NodeId): void {
+    const id = this.#memberAt(machine);
+    this.connectionBroke(machine);
     this.#tell(() => this.#owner.reportUnreachable(id));
   }
 
-  snapshotEnded(id: NodeId, snapshot: OutgoingSnapshot, status: "finished" | "failed"): void {
+  snapshotEnded(snapshot: OutgoingSnapshot, status: "finished" | "failed"): void {
     this.#tell(() => {
       snapshot.release();
-      this.#owner.reportSnapshot(id, status);
+      this.#owner.reportSnapshot(snapshot.message.to, status);
     });
   }
 
@@ -169,7 +213,7 @@ export class SimEndpoint implements PeerNetwork {
     if (nowMs < this.#connectsAtMs) return;
     this.#connectsAtMs = nowMs + CONNECT_EVERY_MS;
     for (const [id, sinceMs] of this.#peers) {
-      this.#peers.set(id, this.#network.isConnected(this.id, id) ? (sinceMs ?? nowMs) : null);
+      this.#peers.set(id, this.#isConnected(id) ? (sinceMs ?? nowMs) : null);
     }
   }
 

@@ -26,6 +26,24 @@ export interface ClusterHooks {
 
 export type Listeners = { readonly [Name in keyof ClusterHooks]-?: NonNullable<ClusterHooks[Name]>[] };
 
+export function noListeners(): Listeners {
+  return { opening: [], started: [], ran: [], sent: [], applying: [], moment: [], ended: [] };
+}
+
+/** Returns the function that takes the hooks away. */
+export function addListeners(on: Listeners, hooks: ClusterHooks): () => void {
+  const ends = (Object.keys(on) as (keyof ClusterHooks)[]).map((name) => {
+    const listeners: unknown[] = on[name];
+    const listener = hooks[name]?.bind(hooks);
+    if (listener === undefined) return null;
+    listeners.push(listener);
+    return () => listeners.splice(listeners.indexOf(listener), 1);
+  });
+  return () => {
+    for (const end of ends.splice(0)) end?.();
+  };
+}
+
 /** What the cluster's own parts know of it. */
 export interface ClusterView {
   readonly world: World;

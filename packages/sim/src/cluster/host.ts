@@ -7,6 +7,13 @@
  */
 import {
   type Action,
+  type Admission,
+  adopt,
+  beginConversion,
+  buildFollower,
+  commitConversion,
+  type Files,
+  finishConversion,
   type Host,
   type Interruption,
   interruptionOf,
@@ -14,19 +21,36 @@ import {
   type Outcome,
   observerFilePath,
   quarantine,
+  type RejoinCause,
   RepairMonitor,
   recallCorruption,
   removeMarker,
   Supervisor,
+  stage,
   writeMarker,
 } from "@quorate/lifecycle";
+import { type ReadmissionHost, readmit } from "@quorate/lifecycle/repair/readmission";
 import { damageText } from "@quorate/member";
-import { type Disk, silentLog, throwIfBroken } from "@quorate/world";
+import { MEMBER_DIRECTORY } from "@quorate/member/testing";
+import { type Disk, silentLog, sleep, throwIfBroken } from "@quorate/world";
 import { filesOn, makeDurably, writeFile } from "../recovery/files.ts";
 import { type NodeHost, type Repairs, type SimNode, type SimNodeOwner, SNAPSHOT_DIRECTORY } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 
-const DATA = "/data";
+/** What a host needs beyond its node where machines change their identity (lifecycle/machine.ts). */
+export interface Surroundings {
+  readonly admission: Admission;
+  /** Writes a member's files into a directory, in place of the server's reading of etcd's formats; null without --import-etcd. */
+  readonly buildFromEtcd: ((directory: string) => void) | null;
+  /** Runs `work`. The process may end before any of its calls of the disk, which then throw ProcessEnded. */
+  onFiles(work: (files: Files) => void): void;
+  /** How the machine gets a join token. */
+  readonly readmission: Omit<ReadmissionHost, "close" | "quarantine">;
+  /** Resolves with whether the cluster still has this member. */
+  announce(isMerged: boolean): Promise<boolean>;
+}
+
+export const DATA = "/data";
 const CHECK_EVERY_MS = 500;
 const DONE: Outcome = { kind: "done" };
 const DECLINED: Outcome = { kind: "declined" };
@@ -36,7 +60,8 @@ export class SimHost implements Host, NodeHost {
   readonly #node: SimNode;
   readonly #owner: SimNodeOwner;
   readonly #repairs: Repairs;
-  readonly #supervisor: Supervisor = new Supervisor(this, "flags");
+  readonly #surroundings: Surroundings;
+  readonly #supervisor: Supervisor;
   #process: SimProcess;
   /** Null unless the action under way is "serve". */
   #serving: { readonly monitor: RepairMonitor; readonly end: (outcome: Outcome) => void; isChecking: boolean } | null =
@@ -46,7 +71,9 @@ export class SimHost implements Host, NodeHost {
   /** The member has failed, or could not be opened. It writes nothing more, so releasing its files is all that is left. */
   #hasFailed = false;
 
-  constructor(node: SimNode, owner: SimNodeOwner, repairs: Repairs) {
+  constructor(node: SimNode, owner: SimNodeOwner, repairs: Repairs, surroundings: Surroundings = fixedIdentity(node)) {
+    this.#surroundings = surroundings;
+    this.#supervisor = new Supervisor(this, surroundings.admission);
     this.#node = node;
     this.#owner = owner;
     this.#repairs = repairs;
@@ -55,6 +82,10 @@ export class SimHost implements Host, NodeHost {
 
   get disk(): Disk {
     return this.#node.disk;
+  }
+
+  get importsEtcd(): boolean {
+    return this.#surroundings.buildFromEtcd !== null;
   }
 
   get paths(): MemberPaths {
@@ -117,6 +148,8 @@ export class SimHost implements Host, NodeHost {
 
   async #carryOut(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
     const node = this.#node;
+    const { paths } = this;
+    const surroundings = this.#surroundings;
     switch (action.kind) {
       case "open":
         await this.#open();
@@ -133,21 +166,56 @@ export class SimHost implements Host, NodeHost {
         await this.#repairs.repair(node, null);
         return DONE;
       case "mark":
-        this.#onMarkers((world) => writeMarker(DATA, action.marker, action.text, world));
+        surroundings.onFiles((files) => writeMarker(DATA, action.marker, action.text, files));
         return DONE;
       case "rejoin":
-        // The operator gives each new member another machine, so no cluster expects one at this address.
-        return DECLINED;
+        return this.#rejoin(action.cause);
+      case "announce":
+        return (await surroundings.announce(action.isMerged)) ? DONE : DECLINED;
+      case "wait":
+        if (this.#hasFailed) this.#release();
+        await sleep(this.#process, action.delayMs);
+        return DONE;
       case "resync":
-        quarantine(this.paths, `observer-${action.cause}`, filesOn(node.disk));
+        quarantine(paths, `observer-${action.cause}`, filesOn(node.disk));
         makeDurably(node.disk, SNAPSHOT_DIRECTORY);
         return DONE;
-      case "follow":
-        if (node.follow === null) break;
-        node.follow(action.memberId);
+      case "follow": {
+        const world = node.machine.worldOf({ clock: this.#process, timers: this.#process });
+        surroundings.onFiles((files) => stage(buildFollower(DATA, action, files, world), DATA, "following", files));
+        node.follow?.(action.memberId);
         return DONE;
+      }
+      case "adopt":
+        surroundings.onFiles((files) => {
+          files.makeDurably(MEMBER_DIRECTORY);
+          adopt(paths, action.staged, files);
+        });
+        return DONE;
+      case "convert":
+        surroundings.onFiles((files) => {
+          surroundings.buildFromEtcd!(beginConversion(paths, files));
+          commitConversion(paths, "etcd", files, () => {});
+          finishConversion(paths, files);
+        });
+        return DONE;
+      case "finishConversion":
+        surroundings.onFiles((files) => finishConversion(paths, files));
+        return DONE;
+      case "discard":
+      case "switchCluster":
+        throw new Error(`no simulated fault gives a reason for the action ${action.kind}`);
     }
-    throw new Error(`no simulated fault gives a reason for the action ${action.kind}`);
+  }
+
+  async #rejoin(cause: RejoinCause): Promise<Outcome> {
+    if (this.#hasFailed) this.#release();
+    const outcome = await readmit(cause, {
+      ...this.#surroundings.readmission,
+      close: async () => void (this.#node.state === "up" && (await this.#close())),
+      quarantine: async () => this.#surroundings.onFiles((files) => quarantine(this.paths, cause, files)),
+    });
+    return { kind: outcome === "admitted" ? "done" : outcome };
   }
 
   /** The error is judged in an event of the process. A repair that has failed counts as declined, as in the server. */
@@ -236,6 +304,23 @@ export class SimHost implements Host, NodeHost {
       verdict.broken("no-failure", "a supervisor keeps its invariants", `${this.#node.name}: ${cause}`, { cause });
     });
   }
+}
+
+/** The operator gives each new member another machine, so no cluster expects one at this address. No fault strikes these steps. */
+function fixedIdentity(node: SimNode): Surroundings {
+  return {
+    admission: "flags",
+    buildFromEtcd: null,
+    onFiles: (work) => node.calls.unwatched(() => work(filesOn(node.disk))),
+    readmission: {
+      mode: "flags",
+      isAwaited: async () => false,
+      issueToken: async () => "never",
+      hasUnusedToken: () => false,
+      redeemToken: async () => false,
+    },
+    announce: () => Promise.reject(new Error("no fault of this world loses committed entries")),
+  };
 }
 
 type MarkerWorld = Parameters<typeof writeMarker>[3];

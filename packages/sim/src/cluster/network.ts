@@ -15,7 +15,7 @@ import type { SimDisk } from "@quorate/wal/testing";
 import type { Dice } from "../world/chance.ts";
 import type { NetworkPace } from "../world/scenario.ts";
 import type { World } from "../world/world.ts";
-import { type Carrier, SimEndpoint } from "./endpoint.ts";
+import { type Carrier, type Routing, SimEndpoint } from "./endpoint.ts";
 import type { ClusterView } from "./hooks.ts";
 import { type SimNode, SNAPSHOT_DIRECTORY } from "./node.ts";
 import { ProcessEnded } from "./process.ts";
@@ -60,8 +60,8 @@ export class SimNetwork implements Carrier {
   }
 
   /** The endpoint for the node's present process. */
-  endpoint(node: SimNode, owner: PeerNetworkOwner): PeerNetwork {
-    const endpoint = new SimEndpoint(this, node, owner);
+  endpoint(node: SimNode, owner: PeerNetworkOwner, routing: Routing | null = null): PeerNetwork {
+    const endpoint = new SimEndpoint(this, node, owner, routing);
     this.#endpoints.set(node.id, endpoint);
     return endpoint;
   }
@@ -144,7 +144,7 @@ export class SimNetwork implements Carrier {
   /** Carries a message that an endpoint sends. */
   carry(from: SimEndpoint, message: Message): void {
     for (const listener of this.#cluster.on.sent) listener(from.node, message);
-    const { to } = message;
+    const to = from.machineOf(message.to);
     const { pace } = this;
     const link = this.#link(from.id, to);
     const isSwallowed = link.swallowsAll > 0 || (link.swallowsEntries > 0 && message.entries.length > 0);
@@ -186,7 +186,7 @@ export class SimNetwork implements Carrier {
   /** Carries a file in place of a MsgSnap. */
   carrySnapshot(from: SimEndpoint, snapshot: OutgoingSnapshot): void {
     const { time, trace } = this.#world;
-    const { to } = snapshot.message;
+    const to = from.machineOf(snapshot.message.to);
     for (const listener of this.#cluster.on.sent) listener(from.node, snapshot.message);
     trace.line(from.node.name, () => `sends ${this.#describe(snapshot.message)}, ${snapshot.sizeBytes} bytes`);
     const isBroken = this.#dice.oneIn(this.pace.snapshotBrokenOneIn);
@@ -199,14 +199,15 @@ export class SimNetwork implements Carrier {
       const file = from.node.disk.contents(snapshot.path);
       const path = `${SNAPSHOT_DIRECTORY}/tmp1-${++this.#snapshotCount}`;
       const isWhole = !isBroken && !this.isCut(from.id, to) && file.length === snapshot.sizeBytes;
-      if (target === null || !target.accepts(from) || !isWhole || !store(target.node.disk, path, file)) {
+      const isMeant = target?.memberId === snapshot.message.to;
+      if (!isMeant || !target.accepts(from) || !isWhole || !store(target.node.disk, path, file)) {
         trace.line(from.node.name, () => "loses the snapshot on its way");
-        from.snapshotEnded(to, snapshot, "failed");
+        from.snapshotEnded(snapshot, "failed");
         return;
       }
       let isAnswered = false;
       const answer = (status: "finished" | "failed"): void => {
-        if (!isAnswered) from.snapshotEnded(to, snapshot, status);
+        if (!isAnswered) from.snapshotEnded(snapshot, status);
         isAnswered = true;
       };
       this.#cluster.moment(target.node, "snapshot arrives");

@@ -21,6 +21,7 @@ import {
 } from "@quorate/member/testing";
 import { VERSIONS } from "@quorate/membership";
 import type { NodeId, RawNode } from "@quorate/raft";
+import { makeDurably } from "../recovery/files.ts";
 import type { MachinePace } from "../world/scenario.ts";
 import type { World } from "../world/world.ts";
 import { DiskCalls } from "./disk-calls.ts";
@@ -85,7 +86,7 @@ export class SimNode {
   serverVersion: string = VERSIONS.etcd;
   /** Finds out who the member is while its log has no entries; null: the machine knows that by itself. */
   discover: NonNullable<ProcessWorld["discover"]> | null = null;
-  /** Called when the supervisor wants the closed member to become this member of a new cluster; null: no other cluster exists. */
+  /** Called when the supervisor has staged this member of a new cluster; null: the node goes on as that member itself. */
   follow: ((memberId: bigint) => void) | null = null;
   /** Of the latest start. */
   host: NodeHost;
@@ -148,13 +149,16 @@ export class SimNode {
     const process = this.#newProcess();
     this.state = "opening";
     this.process = process;
-    // A crash may have lost the directory if it was not synced yet, so every start makes it if it is missing.
-    if (!this.disk.exists(SNAPSHOT_DIRECTORY)) {
-      this.disk.makeDirectory(SNAPSHOT_DIRECTORY);
-      this.disk.syncDirectory(MEMBER_DIRECTORY);
-    }
+    this.#makeSnapshotDirectory();
     owner.opening(this);
     owner.world.time.wantMicrotasks();
+  }
+
+  /** A crash may have lost the directory if it was not synced yet, and a quarantine takes it along. */
+  #makeSnapshotDirectory(): void {
+    if (this.disk.exists(SNAPSHOT_DIRECTORY) || !this.disk.exists(MEMBER_DIRECTORY)) return;
+    this.disk.makeDirectory(SNAPSHOT_DIRECTORY);
+    this.disk.syncDirectory(MEMBER_DIRECTORY);
   }
 
   /** Power fails. */
@@ -198,6 +202,8 @@ export class SimNode {
   async open(memberOwner: NonNullable<ProcessWorld["owner"]>): Promise<void> {
     const owner = this.#owner;
     const { process } = this;
+    if (!this.disk.exists(MEMBER_DIRECTORY)) makeDurably(this.disk, MEMBER_DIRECTORY);
+    this.#makeSnapshotDirectory();
     const member = await this.machine.openOver({
       clock: process,
       timers: process,

@@ -17,6 +17,8 @@ export const ORACLES = [
   "membership",
   "versions",
   "one-cluster",
+  "no-split-brain",
+  "no-silent-loss",
   "observers",
   "bounds",
   "no-failure",

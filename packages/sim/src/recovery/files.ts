@@ -8,7 +8,7 @@ export function copyDirectory(from: SimDisk, fromPath: string, to: SimDisk, toPa
   for (const name of from.readDirectory(fromPath)) {
     const [source, target] = [`${fromPath}/${name}`, `${toPath}/${name}`];
     if (isDirectory(from, source)) {
-      to.makeDirectory(target);
+      if (!to.exists(target)) to.makeDirectory(target);
       copyDirectory(from, source, to, target);
     } else writeFile(to, target, from.contents(source));
   }
@@ -16,7 +16,7 @@ export function copyDirectory(from: SimDisk, fromPath: string, to: SimDisk, toPa
 }
 
 /** The path exists. */
-function isDirectory(disk: SimDisk, path: string): boolean {
+export function isDirectory(disk: SimDisk, path: string): boolean {
   return !disk.paths().includes(path);
 }
 

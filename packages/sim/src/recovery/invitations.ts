@@ -6,10 +6,10 @@
  *   code ─▶ "place" at any member ─▶ a learner, whose machine operator/machines.ts starts ─▶ "vote" ─▶ a voter
  */
 
-import { hostOf, type JoinAnswer, JoinService } from "@quorate/lifecycle/join/join-service";
+import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
 import { encodeJoinToken } from "@quorate/lifecycle/join/join-token";
-import { silentLog } from "@quorate/world";
 import type { Cluster } from "../cluster/cluster.ts";
+import { joinServiceAt, TOKEN_SECRET } from "../cluster/join-service.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import type { Dice } from "../world/chance.ts";
 
@@ -26,7 +26,6 @@ interface Invitation {
   wasAskedInTime: boolean;
 }
 
-const SECRET = Buffer.from("the secret of the cluster's voters");
 const MEMBERS_MAX = 5;
 
 export class Invitations {
@@ -73,7 +72,7 @@ export class Invitations {
     const fields = { memberId, replaces: 0n, untilMs, authority: Buffer.alloc(16), peers: [`${at.name}:2380`] };
     const number = this.#invitations.length + 1;
     const holders = [operator.newName(), operator.newName()];
-    const code = encodeJoinToken(fields, SECRET);
+    const code = encodeJoinToken(fields, TOKEN_SECRET);
     const invitation = { number, code, memberId, untilMs, holders, admitted: null, wasAskedInTime: false };
     this.#invitations.push(invitation);
     world.coverage.reach("an invitation is made");
@@ -88,7 +87,7 @@ export class Invitations {
     invitation.wasAskedInTime ||= process.wallMs() <= invitation.untilMs;
     world.trace.line(name, () => `asks ${at.name} for a ${wants}, with invitation ${invitation.number}`);
     world.time.wantMicrotasks();
-    this.#joinServiceAt(at)
+    joinServiceAt(at, world)
       .answer({ code: invitation.code, peerUrl: peerUrlOf(name), wants })
       .then((answer) => process.deliver(() => this.#judge(at, name, invitation, answer)))
       .catch((cause) => world.verdict.broken("no-failure", "a newcomer is answered", `${cause}`, { cause }));
@@ -110,44 +109,6 @@ export class Invitations {
       members.some(({ id, peerUrls }) => id === invitation.memberId && peerUrls.includes(peerUrlOf(name))),
     );
     if (!isListed) throw this.#broken("a machine that is given a place is a member", invitation, `has let in ${name}`);
-  }
-
-  /** A join service keeps nothing between two questions. */
-  #joinServiceAt({ member, process }: SimNode): JoinService {
-    const { time, scenario } = this.#cluster.world;
-    // The join service is an asynchronous function, which goes on in the microtasks after an event.
-    const thenGoOn =
-      <Outcome>(done: (outcome: Outcome) => void) =>
-      (outcome: Outcome): void => {
-        time.wantMicrotasks();
-        done(outcome);
-      };
-    const host = hostOf(member);
-    const absent = (): never => {
-      throw new Error("simulated newcomers ask for no certificate");
-    };
-    // A newcomer answers that it has not started yet.
-    const notStarted = { kind: "unreachable", message: "has not started", isStranger: true } as const;
-    return new JoinService({
-      authority: {
-        hasKey: true,
-        invitationSecret: SECRET,
-        certificatePem: "",
-        certify: absent,
-      },
-      admitObserver: absent,
-      host: {
-        ...host,
-        add: (added, done) => host.add(added, thenGoOn(done)),
-        reshape: (change, done) => host.reshape(change, thenGoOn(done)),
-      },
-      client: {
-        members: () =>
-          new Promise((resolve) => process.after(2 * scenario.network.delayMs, () => thenGoOn(resolve)(notStarted))),
-      },
-      clock: process,
-      log: silentLog,
-    });
   }
 
   #broken(rule: string, { number }: Invitation, detail: string): Error {

@@ -1,21 +1,23 @@
 /**
- * The members of a cluster that a rescue has replaced. The lost ones come back, and may be a majority. Each asks and is answered by the
- * server's own code (disaster-recovery/lineage.ts); this file carries the questions, and its supervisor acts on the answer.
+ * The members of a cluster that a rescue has replaced. The lost ones come back, and may be a majority. Each dials its peers, and a member of
+ * the new cluster rejects that by the product's code (disaster-recovery/lineage.ts); this file carries the requests, and the supervisor acts.
  *
- *   starts ─▶ ready ─▶ asks once more ─▶ open to clients          told at any time ─┬─ it is expected ─▶ starts in the new cluster
- *      └─ asks twice a second                                                       └─ it is not ──────▶ exits, and is not opened again
+ *   starts ─▶ ready ─▶ asks the others ─▶ open to clients         told at any time ─┬─ it is expected ─▶ starts in the new cluster
+ *      └─ dials its peers                                                           └─ it is not ──────▶ exits, and is not opened again
  *
  * The oracle: a member that comes back takes no write, and ends, unless it does not know the address of the new cluster's first member,
  * or that one was down or too slow when it was asked. The product promises no more (docs/decisions/0011-recovery-makes-a-new-cluster.md).
  */
 import type { Superseded } from "@quorate/lifecycle";
 import { LineageInquiry, newsFor, type Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";
-import { idText } from "@quorate/membership";
+import { idText, type Member } from "@quorate/membership";
 import type { Actor, Awaited } from "../actor.ts";
 import { probe } from "../clients/probe.ts";
 import type { Cluster } from "../cluster/cluster.ts";
+import { DATA } from "../cluster/host.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import type { Dice } from "../world/chance.ts";
+import { copyDirectory, makeDurably } from "./files.ts";
 
 interface Rescued {
   readonly old: Cluster;
@@ -35,7 +37,8 @@ interface Running {
 
 type Answer = { kind: "answered"; news: Supersession } | { kind: "unreachable"; message: string };
 
-const ASK_EVERY_MS = 500;
+const DIAL_EVERY_MS = 500;
+const FOLLOWING = `${DATA}/member.following`;
 
 export class OldMembers implements Actor {
   readonly #old: Cluster;
@@ -121,12 +124,25 @@ export class OldMembers implements Actor {
     this.#running.set(node, running);
     const tick = (): void => {
       if (this.#next.world.phase === "stopped") return node.retire();
-      void inquiry.askOthers();
-      process.after(ASK_EVERY_MS, tick);
+      for (const peer of member.state.membership.members()) if (peer.id !== member.id) this.#dial(node, inquiry, peer);
+      process.after(DIAL_EVERY_MS, tick);
     };
     // The member is started by an event that is yet to come.
     process.nextTurn(tick);
     return running;
+  }
+
+  /** The request for a stream has no time limit of its own, and its rejection carries the news. */
+  #dial(node: SimNode, inquiry: LineageInquiry, { id, peerUrls }: Member): void {
+    const { time, scenario } = this.#next.world;
+    const { process, member } = node;
+    const asked = this.#next.served().find(({ name }) => peerUrls.includes(peerUrlOf(name)));
+    if (asked === undefined) return;
+    const answer = (): void => {
+      const news = newsFor(asked.member, idText(member.state.membership.clusterId), idText(member.id));
+      if (news !== null) time.after(scenario.network.delayMs, () => inquiry.rejectedBy(id, news), process);
+    };
+    time.after(scenario.network.delayMs, answer, asked.process);
   }
 
   #ask(asker: SimNode, urls: readonly string[], clusterId: bigint, limitMs: number): Promise<Answer> {
@@ -176,7 +192,7 @@ export class OldMembers implements Actor {
     world.count("oldMembersEnded");
   }
 
-  /** The machine is another SimNode in the new cluster, whose empty disk stands for the staged directory. */
+  /** The machine is another SimNode in the new cluster, which gets the staged directory and adopts it. */
   #follow(node: SimNode, memberId: string): void {
     const { world, nodes, operator } = this.#next;
     node.retire();
@@ -189,6 +205,8 @@ export class OldMembers implements Actor {
     if (operator.history.member(successor.id) === undefined || world.phase === "stopped") return;
     world.trace.line(node.name, () => "hears of the new cluster, and STARTS as a member of it");
     world.count("oldMembersFollowed");
+    makeDurably(successor.disk, FOLLOWING);
+    node.calls.unwatched(() => copyDirectory(node.disk, FOLLOWING, successor.disk, FOLLOWING));
     successor.start();
   }
 }

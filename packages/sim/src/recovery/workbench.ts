@@ -48,9 +48,13 @@ export class Workbench {
   }
 
   /** Copies a member's files as they are at this moment, and applies all of its log. `options` are that member's. */
-  async readCopy(from: SimDisk, options: MemberOptions): Promise<CopyContents & { readonly file: Buffer }> {
+  async readCopy(
+    from: SimDisk,
+    options: MemberOptions,
+    path: string = MEMBER_DIRECTORY,
+  ): Promise<CopyContents & { readonly file: Buffer }> {
     const { disk, databases, settings } = this.#machine;
-    copyDirectory(from, MEMBER_DIRECTORY, disk, MEMBER_DIRECTORY);
+    copyDirectory(from, path, disk, MEMBER_DIRECTORY);
     const open = async () => {
       const parts = await openMember({
         settings,
@@ -69,7 +73,7 @@ export class Workbench {
   }
 
   /** Builds a member of a new cluster, and gives its files to `to`. Often the power fails as soon as the tool calls them durable. */
-  async build(contents: Contents, bootstrap: Bootstrap, to: SimDisk): Promise<void> {
+  async build(contents: Contents, bootstrap: Bootstrap, to: SimDisk, toPath: string = MEMBER_DIRECTORY): Promise<void> {
     const { disk } = this.#machine;
     const storage = inOneThread({ disk, schedule: (run) => this.#process.storageDone(run) });
     makeDurably(disk, `${BUILT_DIRECTORY}/wal`);
@@ -80,6 +84,6 @@ export class Workbench {
       this.#world.count("crashesAfterBuilding");
       disk.crash();
     }
-    copyDirectory(disk, BUILT_DIRECTORY, to, MEMBER_DIRECTORY);
+    copyDirectory(disk, BUILT_DIRECTORY, to, toPath);
   }
 }

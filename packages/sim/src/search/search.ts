@@ -8,7 +8,7 @@
  */
 import { type Outcome, simulate } from "../simulation.ts";
 import { Chance, Dice, hashOf } from "../world/chance.ts";
-import { type Recipe, recipeOf } from "../world/recipe.ts";
+import { lifecycleRecipeOf, type Recipe, recipeOf } from "../world/recipe.ts";
 import { scenarioOf, THEMES, type Theme } from "../world/scenario.ts";
 
 interface Situation {
@@ -21,6 +21,8 @@ interface Situation {
 
 /** Lengths are in election timeouts. A world begins with a storm, so short ones waste least; some faults take a long one. */
 const NEW_WORLD_TIMEOUTS = [12, 12, 15, 15, 20, 30, 60];
+/** One incident begins in this time, and is seen through however long it takes. */
+const LIFECYCLE_SECONDS = 1;
 const BRANCH_TIMEOUTS = [4, 8, 12];
 /** Later situations cost too much to get back to. */
 const BRANCH_UNTIL_TIMEOUTS = 20;
@@ -34,9 +36,11 @@ export class Search {
 
   /** Without `isSteered` it tries only new worlds, which shows what the steering is worth. */
   constructor(seed: number, isSteered = true, themes: readonly Theme[] = THEMES, hasObservers = false) {
-    this.#themes = themes.map(
-      (theme) => new ThemeSearch(theme, new Dice(hashOf(seed, theme)), isSteered ? BRANCH_SHARE : 0, hasObservers),
-    );
+    this.#themes = themes
+      .filter((theme) => theme !== "lifecycle" || !hasObservers)
+      .map(
+        (theme) => new ThemeSearch(theme, new Dice(hashOf(seed, theme)), isSteered ? BRANCH_SHARE : 0, hasObservers),
+      );
   }
 
   /** How many situations the worlds so far have been in. */
@@ -78,6 +82,7 @@ class ThemeSearch {
 
   #newWorld(): Recipe {
     let seed = this.#dice.below(1e6);
+    if (this.#theme === "lifecycle") return lifecycleRecipeOf(seed, LIFECYCLE_SECONDS);
     while (scenarioOf(new Chance(seed)).theme !== this.#theme) seed++;
     return recipeOf(
       seed,

@@ -7,6 +7,7 @@ test("a recipe reads back as it was written", () => {
     "42",
     "o42",
     "o42:8s",
+    "l42:8s",
     "42:8s",
     "42:0.5s/5120=7/6000=0",
     "42@",

@@ -3,6 +3,7 @@
  *
  *   42                        seed 42, with 60 seconds of calls and faults
  *   o42                       the same world with observers
+ *   l42                       the life-cycle world of the same seed
  *   42:8s                     the same world, in which everything heals after 8 seconds
  *   42:8s/5120=7              the same until 5,120 ms, when all chance is drawn anew from seed 7
  *   42:8s@faults.2.5,c1.9-11  only steps 2 and 5 of `faults` and 9 to 11 of `c1` are taken, and none of any other actor
@@ -20,6 +21,8 @@ export type StepNumbers = ReadonlyMap<string, readonly number[]>;
 export interface Recipe {
   readonly seed: number;
   readonly hasObservers: boolean;
+  /** Its theme is "lifecycle", whatever the seed's own theme is. It has no observers. */
+  readonly isLifecycle: boolean;
   /** How long clients call and faults strike before everything heals. */
   readonly seconds: number;
   /** In the order of their times. */
@@ -31,11 +34,15 @@ export interface Recipe {
 export const DEFAULT_SECONDS = 60;
 const SECONDS_MAX = 86_400;
 const STEP_MAX = 10_000_000;
-const RECIPE = /^(o?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
+const RECIPE = /^([ol]?)(\d+)(?::(\d+(?:\.\d+)?)s)?((?:\/\d+=\d+)*)(?:@(.*))?$/;
 const STEPS = /^([a-zA-Z][a-zA-Z\d]*)((?:\.\d+(?:-\d+)?)+)$/;
 
 export function recipeOf(seed: number, seconds: number = DEFAULT_SECONDS, hasObservers = false): Recipe {
-  return { seed, hasObservers, seconds, branches: [], only: null };
+  return { seed, hasObservers, isLifecycle: false, seconds, branches: [], only: null };
+}
+
+export function lifecycleRecipeOf(seed: number, seconds: number = DEFAULT_SECONDS): Recipe {
+  return { ...recipeOf(seed, seconds), isLifecycle: true };
 }
 
 /** Null if the text is no recipe. */
@@ -47,11 +54,18 @@ export function parseRecipe(text: string): Recipe | null {
     .sort((a, b) => a.atMs - b.atMs);
   const only = onlyText === undefined ? null : parseSteps(onlyText);
   if (onlyText !== undefined && only === null) return null;
-  return { seed: Number(seed), hasObservers: mark === "o", seconds: Number(seconds), branches, only };
+  return {
+    seed: Number(seed),
+    hasObservers: mark === "o",
+    isLifecycle: mark === "l",
+    seconds: Number(seconds),
+    branches,
+    only,
+  };
 }
 
-export function formatRecipe({ seed, hasObservers, seconds, branches, only }: Recipe): string {
-  const name = `${hasObservers ? "o" : ""}${seed}`;
+export function formatRecipe({ seed, hasObservers, isLifecycle, seconds, branches, only }: Recipe): string {
+  const name = `${hasObservers ? "o" : isLifecycle ? "l" : ""}${seed}`;
   const length = seconds === DEFAULT_SECONDS ? "" : `:${seconds}s`;
   const turns = branches.map((each) => `/${each.atMs}=${each.seed}`).join("");
   if (only === null) return `${name}${length}${turns}`;

@@ -8,8 +8,11 @@
 import type { LineLimits, MachineSettings, RaftLimits, WatchLimits } from "@quorate/member/testing";
 import type { Chance } from "./chance.ts";
 
-export const THEMES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
-export type Theme = (typeof THEMES)[number];
+/** A seed draws one of these. */
+const SEED_THEMES = ["elections", "reads", "members", "storage", "leases", "recovery", "everything"] as const;
+/** Every seed also has a world about the life cycle of members. */
+export const THEMES: readonly Theme[] = [...SEED_THEMES, "lifecycle"];
+export type Theme = (typeof SEED_THEMES)[number] | "lifecycle";
 
 /** How the links behave; "one in" 0 means never. */
 export interface NetworkPace {
@@ -67,9 +70,9 @@ export interface Scenario {
 /** A window holds eight frames. */
 const TINY_LINES: LineLimits = { windowBytes: 2048, confirmedBytes: 256, frameBytes: 300 };
 
-export function scenarioOf(chance: Chance): Scenario {
+export function scenarioOf(chance: Chance, isLifecycle = false): Scenario {
   const trait = chance.trait.bind(chance);
-  const theme = trait("theme", THEMES);
+  const theme = isLifecycle ? "lifecycle" : trait("theme", SEED_THEMES);
   const isAboutRaft = theme === "elections" || theme === "reads" || theme === "members";
   const heartbeatMs = trait("heartbeat", [50, 100, 100, 100, 100, 100]);
   const electionTicks = trait("election ticks", isAboutRaft ? [5, 5, 5, 10] : [5, 10]);
@@ -142,6 +145,7 @@ export function scenarioOf(chance: Chance): Scenario {
     },
     clockDrift: isLockstep ? 0 : trait("drift", [0, 0.02, 0.1]),
   };
+  if (isLifecycle) return lifecycleOf(scenario, chance);
   return theme === "storage" && trait("extreme", [true, false, false]) ? extremeOf(scenario) : scenario;
 }
 
@@ -159,6 +163,30 @@ function extremeOf(usual: Scenario): Scenario {
     applyPace: 1,
     network: { ...usual.network, delayMs: 5 },
     machine: { ...usual.machine, turnMs: 4, diskMs: 20, storageMs: 0.5 },
+  };
+}
+
+/**
+ * A third of these worlds have slow links, with round trips of 0.5 or 1.2 s and timeouts that are set for them. Links lose nothing unless
+ * they are cut, as over TCP, so that an oracle knows when two machines can talk.
+ */
+function lifecycleOf(usual: Scenario, chance: Chance): Scenario {
+  const delayMs = chance.trait("distance", [0.5, 5, 25, 25, 250, 600]);
+  const heartbeatMs = Math.max(100, delayMs);
+  const electionTicks = 10;
+  const reliable = { lostOneIn: 0, doubledOneIn: 0, overtakenOneIn: 0, lateOneIn: 0, snapshotBrokenOneIn: 0 };
+  return {
+    ...usual,
+    memberCount: chance.trait("machines", [3, 3, 3, 3, 5]),
+    heartbeatMs,
+    electionMs: heartbeatMs * electionTicks,
+    settings: { ...usual.settings, heartbeatMs, electionTicks, preVote: true, strictReconfigCheck: true },
+    raftLimits: {},
+    segmentBytes: 16 * 1024,
+    fileBytes: 16_384,
+    applyPace: 4096,
+    network: { ...usual.network, ...reliable, delayMs, jitter: 0.2 },
+    machine: { ...usual.machine, stallOneIn: 0 },
   };
 }
 

@@ -56,7 +56,7 @@ export class World {
     this.steps = before?.steps ?? [];
     this.#numbers = before === null ? new Map() : before.#numbers;
     this.chance = before?.chance ?? new Chance(recipe.seed);
-    this.scenario = scenarioOf(this.chance);
+    this.scenario = scenarioOf(this.chance, recipe.isLifecycle);
     this.trace = before?.trace ?? new Trace(this.time, listener);
     this.#only = recipe.only && new Map([...recipe.only].map(([actor, numbers]) => [actor, new Set(numbers)]));
     for (const { atMs, seed } of before === null ? recipe.branches : [])

@@ -1,0 +1,89 @@
+/** Puts faults into fencing, into the reports of unmerged writes, and into the steps that replace a member's files. */
+import type { KnownFault, Mutant } from "./mutant.ts";
+
+const LINEAGE = "lifecycle/src/disaster-recovery/lineage.ts";
+const UNMERGED = "lifecycle/src/disaster-recovery/unmerged-writes.ts";
+
+const MUTANTS: readonly Mutant[] = [
+  {
+    id: "fencing-with-fixed-timeout",
+    fault:
+      "An old member ignores the rejection of its dial and asks instead, with a fixed timeout that a slow link exceeds.",
+    losesData: true,
+    edits: [
+      { file: LINEAGE, find: "if (news !== null) this.#heard(news, peerUrls);", put: "" },
+      {
+        file: LINEAGE,
+        find: "Math.max(ANSWER_MS_MIN, member.options.heartbeatMs * member.options.electionTicks)",
+        put: "200",
+      },
+    ],
+  },
+  {
+    id: "unmerged-unrecorded",
+    fault: "A rescued cluster fences the old members, and does not record that they hold later writes.",
+    losesData: true,
+    edits: [{ file: UNMERGED, find: "compareEnds(lastEntry, point.upTo) <= 0", put: "true" }],
+  },
+  {
+    id: "diverged-rejoins",
+    fault:
+      "A member that holds writes which its cluster has lost takes itself for rolled back, and rejoins without them.",
+    losesData: true,
+    edits: [
+      {
+        file: "lifecycle/src/supervisor/member-failure.ts",
+        find: '{ kind: "diverged", text: error.message }',
+        put: '{ kind: "rolledBack" }',
+      },
+    ],
+  },
+  {
+    id: "recovery-lock-open",
+    fault: "Two restores at once both get the recovery locks.",
+    losesData: false,
+    edits: [
+      {
+        file: "lifecycle/src/disaster-recovery/recovery-lock.ts",
+        find: "holder !== this.#holder && nowMs < this.#expiresMs",
+        put: "false",
+      },
+    ],
+  },
+  {
+    id: "rejoin-without-waiting",
+    fault: "A member with a corrupt WAL exits if the others have no leader yet.",
+    losesData: false,
+    edits: [{ file: "lifecycle/src/supervisor/rejoin.ts", find: '? "now" : "later"', put: '? "now" : "never"' }],
+  },
+  {
+    id: "swap-ignores-wal-mount",
+    fault: "A restore renames member/ although member/wal is a mount point or a link.",
+    losesData: false,
+    edits: [
+      { file: "lifecycle/src/directory/swap.ts", find: '["member", "member/wal"].some(', put: '["member"].some(' },
+    ],
+  },
+  {
+    id: "conversion-not-resumed",
+    fault: "A start does not notice that a conversion of etcd's directory was interrupted.",
+    losesData: true,
+    edits: [
+      {
+        file: "lifecycle/src/directory/inspect.ts",
+        find: "if (isConversionUnfinished(disk, dataDirectory))",
+        put: "if (false)",
+      },
+    ],
+  },
+  {
+    id: "bootstrap-despite-doubts",
+    fault: "Machines with a shared secret bootstrap a cluster although others do not answer.",
+    losesData: true,
+    edits: [
+      { file: "lifecycle/src/bootstrap/election.ts", find: "if (doubts.length > 0) return", put: "if (false) return" },
+    ],
+  },
+];
+
+export const LIFECYCLE: readonly KnownFault[] = MUTANTS.map((mutant) => ({ ...mutant, needsLifecycle: true }));

@@ -1,0 +1,129 @@
+/** The data directory of a machine: its mount point, the small files that the server keeps in it, and copies of the whole. */
+import type { UnmergedWrites } from "@quorate/health";
+import type { Files, MemberPaths } from "@quorate/lifecycle";
+import { decodeRoster, type Roster } from "@quorate/lifecycle/directory/roster";
+import { MEMBER_DIRECTORY } from "@quorate/member/testing";
+import { SimDisk } from "@quorate/wal/testing";
+import { DATA } from "../cluster/host.ts";
+import type { SimNode } from "../cluster/node.ts";
+import { copyDirectory, filesOn, isDirectory, makeDurably, removeAll, writeFile } from "../recovery/files.ts";
+import type { World } from "../world/world.ts";
+
+const WAL_DIRECTORY = `${MEMBER_DIRECTORY}/wal`;
+const ROSTER = `${MEMBER_DIRECTORY}/roster.json`;
+const UNMERGED = `${DATA}/unmerged.json`;
+/** Stands for the directory of the CA. It is empty on the machine that has bootstrapped the cluster. */
+const JOIN_TOKEN = `${DATA}/join-token`;
+
+export class DataDirectory {
+  readonly paths: MemberPaths = { dataDirectory: DATA, walDirectory: WAL_DIRECTORY };
+  readonly #node: SimNode;
+  readonly #world: World;
+  /** A mount point or a symbolic link; null if there is neither. */
+  readonly #mount: { readonly path: string; readonly kind: "mount" | "link" } | null;
+  /** The mount point is not enforced while somebody replaces the whole disk. */
+  #isMounted = true;
+
+  constructor(node: SimNode, world: World) {
+    const { chance } = world;
+    const path = chance.trait(`mount point of ${node.name}`, [null, null, MEMBER_DIRECTORY, WAL_DIRECTORY]);
+    this.#node = node;
+    this.#world = world;
+    this.#mount = path === null ? null : { path, kind: chance.trait("kind of mount", ["mount", "link"] as const) };
+    if (path !== null) this.#mountAt(path);
+  }
+
+  get files(): Files {
+    const { disk, process } = this.#node;
+    const kindOf = (path: string) => (path === this.#mount?.path ? this.#mount.kind : null);
+    const mounts = { kindOf, isDirectory: (path: string) => disk.exists(path) && isDirectory(disk, path) };
+    return { ...filesOn(disk), clock: process, mounts };
+  }
+
+  get isMounted(): boolean {
+    return this.#mount !== null;
+  }
+
+  get roster(): Roster | null {
+    return decodeRoster(this.#read(ROSTER) ?? "");
+  }
+
+  keepRoster(encoded: string): void {
+    this.#write(ROSTER, encoded);
+  }
+
+  get unmerged(): readonly UnmergedWrites[] {
+    return JSON.parse(this.#read(UNMERGED) ?? "[]") as UnmergedWrites[];
+  }
+
+  set unmerged(records: readonly UnmergedWrites[]) {
+    this.#write(UNMERGED, JSON.stringify(records));
+  }
+
+  /** Null if the machine has never been admitted; "" if it has bootstrapped the cluster. */
+  get joinToken(): string | null {
+    return this.#read(JOIN_TOKEN);
+  }
+
+  set joinToken(token: string) {
+    this.#write(JOIN_TOKEN, token);
+  }
+
+  /** The member's directory and the quarantined ones, if they have a WAL. */
+  memberDirectories(): string[] {
+    const found = this.#node.disk.paths().flatMap((path) => /^(.*\/member)\/wal\/[^/]+\.wal$/.exec(path)?.[1] ?? []);
+    return [...new Set(found)];
+  }
+
+  /** A snapshot of the VM's disk, as a killed process would leave it. */
+  copy(): SimDisk {
+    const copy = new SimDisk({ random: this.#world.chance.dice("copies of disks") });
+    makeDurably(copy, DATA);
+    copyDirectory(this.#node.disk, DATA, copy, DATA);
+    return copy;
+  }
+
+  /** No process may run on the disk. */
+  revertTo(copy: SimDisk): void {
+    const { disk } = this.#node;
+    this.#isMounted = false;
+    for (const name of disk.readDirectory(DATA)) removeAll(disk, `${DATA}/${name}`);
+    copyDirectory(copy, DATA, disk, DATA);
+    this.#isMounted = true;
+  }
+
+  /** The kernel neither removes a mount point nor renames across one. Renaming a link, or a parent of either, would change disks. */
+  #mountAt(mountPoint: string): void {
+    const { disk } = this.#node;
+    const [rename, remove] = [disk.rename.bind(disk), disk.remove.bind(disk)];
+    const isBelow = (path: string): boolean => path.startsWith(`${mountPoint}/`);
+    const refuseIfBusy = (path: string): void => {
+      if (this.#isMounted && `${mountPoint}/`.startsWith(`${path}/`)) throw systemError("EBUSY", path);
+    };
+    makeDurably(disk, mountPoint);
+    disk.rename = (from, to) => {
+      for (const path of [from, to]) refuseIfBusy(path);
+      if (isBelow(from) !== isBelow(to)) throw systemError("EXDEV", from);
+      rename(from, to);
+    };
+    disk.remove = (path) => {
+      refuseIfBusy(path);
+      remove(path);
+    };
+  }
+
+  #read(path: string): string | null {
+    const { disk } = this.#node;
+    return disk.exists(path) ? Buffer.from(disk.contents(path)).toString() : null;
+  }
+
+  #write(path: string, text: string): void {
+    const { disk } = this.#node;
+    writeFile(disk, path, Buffer.from(text));
+    disk.syncDirectory(path.slice(0, path.lastIndexOf("/")));
+  }
+}
+
+function systemError(code: string, path: string): Error {
+  return Object.assign(new Error(`${code}: ${path}`), { code });
+}

@@ -1,0 +1,241 @@
+/**
+ * What befalls a deployment. Each incident begins when all machines are voters of one cluster, and ends with all machines on and able to
+ * talk. Then the operator settles it (operator.ts).
+ */
+import { compareEnds } from "@quorate/health";
+import { isCorruption } from "@quorate/lifecycle";
+import { MEMBER_DIRECTORY } from "@quorate/member/testing";
+import { EntriesForgotten, HistoryDiverged } from "@quorate/raft";
+import type { SimDisk } from "@quorate/wal/testing";
+import { DATA } from "../cluster/host.ts";
+import { copyDirectory, removeAll, writeFile } from "../recovery/files.ts";
+import type { Dice } from "../world/chance.ts";
+import type { Deployment } from "./deployment.ts";
+import type { Machine } from "./machine.ts";
+import type { Operator } from "./operator.ts";
+import { readCopy } from "./status.ts";
+import type { Writers } from "./writers.ts";
+
+export interface Scene {
+  readonly deployment: Deployment;
+  readonly operator: Operator;
+  readonly writers: Writers;
+  readonly dice: Dice;
+  /** All machines, in a random order. */
+  readonly machines: readonly Machine[];
+  /** Lets a random time of up to so many election timeouts pass. */
+  pause(timeouts: number): Promise<void>;
+}
+
+export interface Incident {
+  /** One word, under which it is counted. */
+  readonly name: string;
+  readonly weight: number;
+  run(scene: Scene): Promise<void>;
+}
+
+export const INCIDENTS: readonly Incident[] = [
+  { name: "rescueBesideMajority", weight: 3, run: rescueBesideMajority },
+  { name: "rescueOfMinority", weight: 1, run: rescueOfMinority },
+  { name: "restoreOfBackup", weight: 2, run: restoreOfBackup },
+  { name: "twoOperators", weight: 2, run: twoOperators },
+  { name: "revertedVm", weight: 1, run: revertedVm },
+  { name: "revertedVmWithLoss", weight: 2, run: revertedVmWithLoss },
+  { name: "corruptWal", weight: 1, run: corruptWal },
+  { name: "etcdDirectory", weight: 1, run: etcdDirectory },
+];
+
+/** The machines of a shared secret start at different times, and lose power and their network while they find each other. */
+export async function roughBootstrap(scene: Scene): Promise<void> {
+  const { deployment, dice, machines, pause } = scene;
+  for (const machine of machines) if (dice.oneIn(2)) restart(scene, machine, 3);
+  const heal = dice.oneIn(2) ? deployment.partition(machines.slice(0, 1 + dice.below(2))) : null;
+  await pause(5);
+  heal?.();
+  for (let count = dice.below(4); count > 0; count--) {
+    await pause(2);
+    restart(scene, dice.pick(machines));
+  }
+}
+
+/** A rescue on the small side of a partition, with clients on both sides. */
+async function rescueBesideMajority(scene: Scene): Promise<void> {
+  const { deployment, writers, dice, pause } = scene;
+  const [minority, majority] = sidesOf(scene);
+  const heal = deployment.partition(minority);
+  if (await rescue(scene, minority)) await Promise.all([writers.insist(minority), writers.insist(majority)]);
+  await pause(2);
+  // Members that have lost power know less of what is committed, and may come back one by one.
+  const off = majority.filter(({ running }) => running !== null && dice.oneIn(3));
+  for (const machine of off) machine.powerOff();
+  heal();
+  await pause(2);
+  if (dice.oneIn(3)) restart(scene, dice.pick(minority));
+  for (const machine of off) machine.powerOn(dice.between(0, 2 * deployment.world.scenario.electionMs));
+}
+
+/** The majority is lost, and comes back after the rescue. */
+async function rescueOfMinority(scene: Scene): Promise<void> {
+  const [minority, majority] = sidesOf(scene);
+  for (const machine of majority) machine.powerOff();
+  await rescue(scene, minority);
+  await scene.pause(4);
+  for (const machine of majority) machine.powerOn();
+}
+
+/** The cluster runs, and some members may be cut off from the machine of the command. */
+async function restoreOfBackup(scene: Scene): Promise<void> {
+  const { deployment, operator, dice, machines, pause } = scene;
+  const backup = await readCopy(deployment, dice.pick(machines));
+  await pause(2);
+  const heal = dice.oneIn(2) ? deployment.partition(machines.slice(0, 1 + dice.below(machines.length - 1))) : null;
+  await operator.recover(machines[0]!, backup, dice);
+  await pause(6);
+  heal?.();
+}
+
+/** Two restores, at two machines and at about the same time. */
+async function twoOperators({ deployment, operator, dice, machines }: Scene): Promise<void> {
+  const { world } = deployment;
+  const backup = await readCopy(deployment, dice.pick(machines));
+  const restoreAt = async (machine: Machine): Promise<boolean> => {
+    await deployment.sleep(dice.between(0, dice.pick([1, 10, 30]) * world.scenario.network.delayMs));
+    return operator.recover(machine, backup, dice);
+  };
+  const outcomes = await Promise.all(machines.slice(0, 2).map(restoreAt));
+  if (outcomes.includes(true)) return;
+  throw world.verdict.broken("liveness", "of two restores at once, one goes on", deployment.describe());
+}
+
+/** The VM is off until the others have all that it had, and a leader. Otherwise its vote could lose writes that nobody can prove. */
+async function revertedVm({ deployment, writers, machines, pause }: Scene): Promise<void> {
+  const [victim, ...others] = machines as [Machine, ...Machine[]];
+  const snapshot = victim.directory.copy();
+  await writers.insist([victim]);
+  await pause(2);
+  const { index } = victim.node.member.consensus.lastEntry;
+  victim.powerOff();
+  await writers.insist(others);
+  await writers.insist(others);
+  await deployment.until("followers catch up", () =>
+    others.every(({ node }) => node.member.consensus.appliedIndex >= index),
+  );
+  revert(victim, snapshot);
+}
+
+/** Writes are acknowledged while some members lag. Their holders are switched off but for one, which is reverted and elects a leader. */
+async function revertedVmWithLoss(scene: Scene): Promise<void> {
+  const { deployment, writers, dice, machines, pause } = scene;
+  const lagging = machines.filter(({ node }) => !node.member.consensus.isLeader).slice(0, machines.length >> 1);
+  const [victim, ...holders] = machines.filter((each) => !lagging.includes(each)) as [Machine, ...Machine[]];
+  const snapshot = victim.directory.copy();
+  const { term } = victim.node.raft;
+  const heal = deployment.partition(lagging);
+  // A holder can prove the loss only if it knows a lost write to be committed, which a later entry tells it.
+  for (let count = 0; count < 3; count++) await writers.insist(holders);
+  await pause(2);
+  // Nor can it if both histories have the same terms.
+  if (victim.node.raft.term !== term) return heal();
+  for (const machine of [...holders, victim]) machine.powerOff();
+  // A heartbeat that is still on its way would show the victim that it was reverted.
+  await deployment.sleep(2 * deployment.world.scenario.network.delayMs);
+  heal();
+  revert(victim, snapshot);
+  await deployment.until("a quorum elects a leader", () => victim.serving !== null);
+  if (!dice.oneIn(3)) await pause(4);
+  for (const machine of holders) {
+    machine.isExcused = (error) => error instanceof HistoryDiverged;
+    machine.powerOn();
+  }
+}
+
+/** All machines lose power. The one that starts first has a corrupt WAL, and has to wait for a leader. */
+async function corruptWal({ deployment, machines, dice, pause }: Scene): Promise<void> {
+  const [victim, ...others] = machines as [Machine, ...Machine[]];
+  const { disk } = victim.node;
+  const { walDirectory } = victim.directory.paths;
+  for (const machine of machines) machine.powerOff();
+  for (const name of disk.readDirectory(walDirectory).filter((each) => each.endsWith(".wal"))) {
+    // The first bytes name the format, and another version is no corruption.
+    const position = 16 + dice.below(16);
+    disk.damage(
+      `${walDirectory}/${name}`,
+      position,
+      Uint8Array.of(~disk.contents(`${walDirectory}/${name}`)[position]!),
+    );
+  }
+  deployment.world.trace.line(victim.name, () => "HAS A CORRUPT WAL");
+  victim.isExcused = isCorruption;
+  victim.powerOn();
+  await pause(4);
+  for (const machine of others) machine.powerOn();
+}
+
+const ETCD_FILES = [
+  "snap/db",
+  "snap/0000000000000002-0000000000000009.snap",
+  "wal/0000000000000000-0000000000000000.wal",
+];
+
+/** A member starts on etcd's directory. Each file there has its own name as contents, and stands for the data that the member had. */
+async function etcdDirectory({ deployment, machines }: Scene): Promise<void> {
+  const { world } = deployment;
+  const victim = machines[0]!;
+  const { node, directory } = victim;
+  const { disk } = node;
+  victim.powerOff();
+  const data = directory.copy();
+  const isOfMember = (name: string): boolean => name !== "aside";
+  const etcd = directory.copy();
+  for (const name of etcd.readDirectory(MEMBER_DIRECTORY).filter(isOfMember))
+    removeAll(etcd, `${MEMBER_DIRECTORY}/${name}`);
+  for (const name of ["snap", "wal"]) etcd.makeDirectory(`${MEMBER_DIRECTORY}/${name}`);
+  for (const name of ETCD_FILES) writeFile(etcd, `${MEMBER_DIRECTORY}/${name}`, Buffer.from(name));
+  for (const name of ["aside", "swap.unfinished"]) removeAll(data, `${MEMBER_DIRECTORY}/${name}`);
+  directory.revertTo(etcd);
+  world.trace.line(victim.name, () => "HAS THE DIRECTORY OF ETCD");
+  victim.buildFromEtcd = (built) => copyDirectory(data, MEMBER_DIRECTORY, disk, built);
+  victim.cutsLeft += 4;
+  victim.powerOn();
+  await deployment.until("a member starts on etcd's directory", () => victim.serving !== null);
+  victim.buildFromEtcd = null;
+  const isKept = (name: string): boolean =>
+    !disk.exists(`${MEMBER_DIRECTORY}/${name}`) &&
+    disk.paths().some((path) => path.startsWith(`${DATA}/aside/`) && `${Buffer.from(disk.contents(path))}` === name);
+  const wrong = ETCD_FILES.filter((name) => !isKept(name));
+  if (wrong.length > 0)
+    throw world.verdict.broken("nothing-lost", "a conversion moves etcd's files aside", `not ${wrong}`);
+}
+
+/** Less than half of the machines, and the others. */
+function sidesOf({ machines, dice }: Scene): [Machine[], Machine[]] {
+  const count = 1 + dice.below(machines.length >> 1);
+  return [machines.slice(0, count), machines.slice(count)];
+}
+
+/** Waits until the survivors have noticed that they have no quorum, and runs the command at the one with the best WAL. */
+async function rescue({ deployment, operator, dice }: Scene, survivors: readonly Machine[]): Promise<boolean> {
+  await deployment.sleep(deployment.world.scenario.electionMs);
+  await deployment.until("a minority loses its leader", () =>
+    survivors.every(({ running }) => running?.report().leader === null),
+  );
+  const endOf = ({ node }: Machine) => node.member.consensus.lastEntry;
+  return operator.recover(
+    survivors.reduce((a, b) => (compareEnds(endOf(b), endOf(a)) > 0 ? b : a)),
+    null,
+    dice,
+  );
+}
+
+function revert(machine: Machine, snapshot: SimDisk): void {
+  machine.world.trace.line(machine.name, () => "IS REVERTED");
+  machine.directory.revertTo(snapshot);
+  machine.isExcused = (error) => error instanceof EntriesForgotten;
+  machine.powerOn();
+}
+
+/** The process ends, and starts again within so many election timeouts. */
+function restart({ deployment, dice }: Scene, { node }: Machine, timeouts = 1): void {
+  const downMs = dice.between(0, timeouts * deployment.world.scenario.electionMs);
+  deployment.serviceManager.end(node, dice.pick(["crash", "kill"]), downMs);
+}

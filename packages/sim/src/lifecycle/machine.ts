@@ -1,0 +1,177 @@
+/**
+ * One machine of a life-cycle world: an address, a data directory, and a service manager that starts the product's supervisor on it. It is
+ * also the oracle that a process exits only because its cluster goes on without it.
+ */
+import { type Admission, type Exit, type Files, type Inspection, inspect } from "@quorate/lifecycle";
+import type { Bootstrap, MemberParts, ProcessWorld } from "@quorate/member/testing";
+import { roleName } from "@quorate/raft";
+import { SimHost, type Surroundings } from "../cluster/host.ts";
+import { simLeaderLink } from "../cluster/leader-link.ts";
+import { type NodeHost, peerUrlOf, type Repairs, SimNode, type SimNodeOwner } from "../cluster/node.ts";
+import { ProcessEnded } from "../cluster/process.ts";
+import type { World } from "../world/world.ts";
+import { DataDirectory } from "./data-directory.ts";
+import type { Fleet } from "./fleet.ts";
+import { Joiner } from "./joiner.ts";
+import { MemberServer } from "./member-server.ts";
+
+/** No fault of these worlds corrupts a database. */
+const NO_REPAIRS: Repairs = {
+  offer: () => Promise.reject(new Error("a member asks for another database")),
+  repair: () => Promise.reject(new Error("a member repairs its database")),
+};
+
+export class Machine implements SimNodeOwner, Surroundings {
+  readonly world: World;
+  readonly name: string;
+  readonly url: string;
+  readonly admission: Admission;
+  readonly node: SimNode;
+  readonly directory: DataDirectory;
+  readonly joiner: Joiner;
+  /** The server around the member that was opened last; null before the first. */
+  server: MemberServer | null = null;
+  buildFromEtcd: Surroundings["buildFromEtcd"] = null;
+  /** Which failures of the member a fault has given a reason for. Its supervisor has to remedy them without an exit. */
+  isExcused: (error: unknown) => boolean = () => false;
+  /** So many more times the process may end amid the steps that replace its files. */
+  cutsLeft = 0;
+  readonly #fleet: Fleet<Machine>;
+
+  /** `founder`: who the member is at its first start, unless it finds that out by the shared secret. */
+  constructor(fleet: Fleet<Machine>, name: string, founder: Bootstrap) {
+    this.#fleet = fleet;
+    this.world = fleet.world;
+    this.name = name;
+    this.url = peerUrlOf(name);
+    this.admission = fleet.admission;
+    this.node = new SimNode(this, name, founder);
+    this.directory = new DataDirectory(this.node, this.world);
+    this.joiner = new Joiner(fleet, this, founder);
+    this.node.discover = (stored) => this.joiner.identify(stored);
+  }
+
+  /** The server if its peer port is open. */
+  get running(): MemberServer | null {
+    return this.node.state === "up" ? this.server : null;
+  }
+
+  /** The server if it is open to clients. */
+  get serving(): MemberServer | null {
+    return this.running?.isOpenToClients === true ? this.server : null;
+  }
+
+  get contents(): Inspection["kind"] {
+    return inspect(this.node.disk, this.directory.paths).kind;
+  }
+
+  describe(): string {
+    const { node, running } = this;
+    if (running === null) return `${this.name} ${node.state}, ${this.contents}`;
+    const { role, term, lastIndex } = node.raft;
+    const state = `${node.member.isLearner ? "learner" : roleName(role)} term ${term} last ${lastIndex}`;
+    return `${this.name} ${state} in ${running.clusterId}${running.isOpenToClients ? "" : ", closed to clients"}`;
+  }
+
+  /** The process must be running. */
+  powerOff(): void {
+    this.world.trace.line(this.name, () => "IS SWITCHED OFF");
+    this.node.crash();
+  }
+
+  powerOn(afterMs = 0): void {
+    this.#fleet.serviceManager.startLater(this.node, afterMs);
+  }
+
+  onFiles(work: (files: Files) => void): void {
+    const { world, node } = this;
+    const { disk } = node;
+    const { onCall } = disk;
+    const dice = world.chance.dice(`cuts of ${this.name}`);
+    let callsLeft = this.cutsLeft > 0 && !dice.oneIn(3) ? dice.below(dice.pick([6, 25, 80])) : Number.POSITIVE_INFINITY;
+    disk.onCall = (call, path) => {
+      if (call === "read" || call === "readDirectory" || callsLeft-- > 0) return null;
+      if (node.process.isEnded) return new ProcessEnded();
+      this.cutsLeft--;
+      world.count("stepsCut");
+      world.coverage.reach(`a process ends before a ${call} of its supervisor`);
+      world.trace.line(this.name, () => `is about to ${call} ${path}`);
+      this.#fleet.serviceManager.end(node, dice.pick(["crash", "kill"]), world.scenario.heartbeatMs);
+      return new ProcessEnded();
+    };
+    try {
+      work(this.directory.files);
+    } finally {
+      disk.onCall = onCall;
+    }
+  }
+
+  get readmission(): Surroundings["readmission"] {
+    return this.joiner.readmission();
+  }
+
+  announce(isMerged: boolean): Promise<boolean> {
+    return this.joiner.announce(isMerged);
+  }
+
+  hostOf(node: SimNode): NodeHost {
+    return new SimHost(node, this, NO_REPAIRS, this);
+  }
+
+  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward"> {
+    const fleet = this.#fleet;
+    const { network } = fleet;
+    return {
+      leaderLink: simLeaderLink(node, fleet, network),
+      outward: {
+        network: (owner) => network.endpoint(node, owner, this.server),
+        askVersions: (members, done) => {
+          const versions = members.map(({ peerUrls }) => fleet.machineAt(peerUrls)?.node.serverVersion ?? null);
+          node.process.after(2 * network.pace.delayMs, () => done(versions));
+        },
+      },
+    };
+  }
+
+  opening(node: SimNode): void {
+    node.machine.isRemoved = false;
+  }
+
+  opened(_node: SimNode, parts: MemberParts): void {
+    this.server = new MemberServer(this.#fleet, this, parts);
+  }
+
+  started(): void {
+    const server = this.server!;
+    this.world.trace.line(this.name, () => `is up as ${server.memberId.toString(16)} of ${server.clusterId}`);
+    server.start();
+  }
+
+  ran(node: SimNode): void {
+    node.host.poll();
+    if (!node.process.isEnded && !node.host.isInterrupted) this.running?.ran();
+  }
+
+  ended(node: SimNode): void {
+    for (const listener of this.#fleet.on.ended) listener(node, node.process);
+  }
+
+  failed(_node: SimNode, rule: string, error: unknown): void {
+    this.world.trace.line(this.name, () => `fails: ${error}`);
+    if (this.isExcused(error)) return;
+    throw this.world.verdict.broken("no-failure", rule, `${this.name}: ${error}`, { cause: error });
+  }
+
+  exited(node: SimNode, exit: Exit): void {
+    const { trace, verdict, scenario } = this.world;
+    const reason = exit.kind === "cannotRejoin" ? exit.cause : exit.kind;
+    if (reason !== "superseded" && reason !== "removed") {
+      const cause = "error" in exit ? exit.error : exit.kind;
+      const rule = "a process exits only if its cluster goes on without it";
+      throw verdict.broken("no-failure", rule, `${this.name}: ${cause}`, { cause });
+    }
+    trace.line(this.name, () => `EXITS, being ${reason}`);
+    node.kill();
+    this.powerOn(2 * scenario.electionMs);
+  }
+}

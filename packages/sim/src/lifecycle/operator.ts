@@ -1,0 +1,196 @@
+/**
+ * The operator of a life-cycle world. It stands in for the commands `cluster rescue`, `restore`, `merge` and `resize`: it asks the members
+ * what the commands ask, and builds, locks and stages with the product's code.
+ */
+import { compareEnds, type SelfReport } from "@quorate/health";
+import { stage, stagedIn, takeRecoveryLocks, writeMarker } from "@quorate/lifecycle";
+import type { Roster } from "@quorate/lifecycle/directory/roster";
+import { newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
+import { objectionOf } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
+import { withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { idText, type Member } from "@quorate/membership";
+import { DATA } from "../cluster/host.ts";
+import { makeDurably, removeAll } from "../recovery/files.ts";
+import { openSnapshot } from "../recovery/snapshot-file.ts";
+import { Workbench } from "../recovery/workbench.ts";
+import type { Dice } from "../world/chance.ts";
+import type { Deployment } from "./deployment.ts";
+import { randomId } from "./fleet.ts";
+import type { Machine } from "./machine.ts";
+import { keysToMerge } from "./merge.ts";
+import type { SilentLoss } from "./silent-loss.ts";
+import { type Copy, type Holding, readCopy } from "./status.ts";
+import type { Writers } from "./writers.ts";
+
+const BUILT = `${DATA}/recovering/member`;
+const RAISED_BY = 1_000_000_000;
+
+export class Operator {
+  readonly #deployment: Deployment;
+  readonly #writers: Writers;
+  readonly #loss: SilentLoss;
+
+  constructor(deployment: Deployment, writers: Writers, loss: SilentLoss) {
+    this.#deployment = deployment;
+    this.#writers = writers;
+    this.#loss = loss;
+  }
+
+  /**
+   * Restores `backup` at a machine whose member runs, or rescues the cluster with that member's data if `backup` is null. Resolves with
+   * true once the member has adopted the new directory, and with false if the command was rejected.
+   */
+  async recover(at: Machine, backup: Copy | null, dice: Dice): Promise<boolean> {
+    const { world } = this.#deployment;
+    const by = backup === null ? "rescue" : "restore";
+    world.trace.line(at.name, () => `gets the command ${by.toUpperCase()}`);
+    const rejection = await this.#recover(at, backup, dice);
+    world.trace.line(at.name, () => `${by}: ${rejection ?? "done"}`);
+    world.count(rejection === null ? `${by}sOnMachines` : `${by}sRejected`);
+    if (rejection === null && at.directory.isMounted) world.count("recoveriesOnMounts");
+    return rejection === null;
+  }
+
+  /**
+   * Call when all machines are on and can talk. Waits until one cluster is left, lets the oracle judge, and follows the advice of status.
+   * Then it lets all machines in again, after which every write has to be in the cluster's history.
+   */
+  async settle(): Promise<void> {
+    const deployment = this.#deployment;
+    const { world, all } = deployment;
+    const isFenced = ({ contents }: Machine): boolean => contents === "superseded" || contents === "diverged";
+    const isSettled = (): boolean => isOneCluster(all.filter((each) => !isFenced(each)));
+    await deployment.until("every member serves one cluster, or is fenced", isSettled);
+    // The last requests of the fenced members are still on their way.
+    await deployment.sleep(world.scenario.electionMs);
+    await deployment.until("every member serves one cluster, or is fenced", isSettled);
+    const survivors = all.filter((each) => !isFenced(each));
+    const holdings = await this.#loss.judge(survivors);
+    for (const finding of new Set(holdings.map((each) => each.finding))) {
+      await this.#merge(
+        survivors,
+        holdings.filter((each) => each.finding === finding),
+      );
+    }
+    for (const machine of all.filter(isFenced)) {
+      if (machine.contents === "superseded" && deployment.admission === "token") {
+        machine.joiner.flag = machine.joiner.issueToken(survivors.map(({ url }) => url));
+      }
+    }
+    await deployment.until("all machines are voters of one cluster again", () => isOneCluster(all) && isComplete(all));
+    const left = await this.#loss.judge(all);
+    if (left.length > 0)
+      throw world.verdict.broken("no-silent-loss", "a merge ends its finding", left[0]!.finding.title);
+  }
+
+  /** Resolves with why the command is rejected, or with null. */
+  async #recover(at: Machine, backup: Copy | null, dice: Dice): Promise<string | null> {
+    const deployment = this.#deployment;
+    const { world } = deployment;
+    const old = at.directory.roster;
+    const own = old?.members.find(({ id }) => id === old.memberId);
+    if (old === null || own === undefined || at.running === null) return "the member here does not tell how it is";
+    const copy = backup ?? (await readCopy(deployment, at));
+    if (await this.#hasSuccessor(at, old)) return "the cluster goes on without this member already";
+    const running = await this.#look(at, old);
+    if (!running.has(own)) return "the member here does not tell how it is";
+    const objection = [...running.values()].map((report) => objectionOf(report, copy)).find((each) => each !== null);
+    if (backup === null && objection !== undefined) return objection;
+
+    const along = [...running.keys()].filter((each) => each !== own);
+    const revision = Math.max(copy.revision, ...[...running.values()].map((each) => each.revision!)) + RAISED_BY;
+    const bench = new Workbench(world, dice);
+    const source = { ...copy, snapshotPath: bench.putSnapshot(copy.file) };
+    const options = { by: backup === null ? "rescue" : "restore", copy: source, old, own, along, revision } as const;
+    const { bootstrap, contents } = newCluster(options, () => randomId(dice), bench.wallMs);
+    const { disk } = at.node;
+    removeAll(disk, BUILT);
+    makeDurably(disk, BUILT);
+    await bench.build(contents, bootstrap, disk, BUILT);
+    const clusterId = idText(old.clusterId);
+    const obstacle = await takeRecoveryLocks([own, ...along], async ({ peerUrls }) => {
+      const answer = await this.#request(at, peerUrls, ({ running }) => running?.takeLock(clusterId, at.url) ?? null);
+      return answer ?? { kind: "unreachable", message: "no answer" };
+    });
+    if (obstacle !== null) return obstacle;
+    if (await this.#hasSuccessor(at, old)) return "the cluster goes on without this member already";
+
+    stage(BUILT, DATA, backup === null ? "rescued" : "restored", at.directory.files);
+    if (backup !== null) this.#loss.declareRestore(clusterId, backup.keys);
+    await deployment.until("a running member adopts a staged directory", () => stagedIn(DATA, disk) === null);
+    return at.directory.roster?.clusterId === old.clusterId ? "the member has called the rescue off" : null;
+  }
+
+  /** The reports of the members that answer. */
+  async #look(at: Machine, { clusterId, members }: Roster): Promise<Map<Member, SelfReport>> {
+    const report = ({ running }: Machine): SelfReport | null =>
+      running?.clusterId === idText(clusterId) ? running.report() : null;
+    const reports = await Promise.all(members.map(({ peerUrls }) => this.#request(at, peerUrls, report)));
+    return new Map(members.flatMap((member, i) => (reports[i] ? [[member, reports[i]] as const] : [])));
+  }
+
+  async #hasSuccessor(at: Machine, { clusterId, memberId, members }: Roster): Promise<boolean> {
+    const sender = { clusterId: idText(clusterId), memberId: idText(memberId), peerUrl: at.url, position: "" };
+    const ask = ({ peerUrls }: Member) =>
+      this.#request(at, peerUrls, ({ running }) => running?.newsFor(sender) ?? null);
+    return (await Promise.all(members.map(ask))).some((news) => news !== null);
+  }
+
+  /** `holdings` are those of one finding. Its advice is to merge one directory: that of the machine which it names first. */
+  async #merge(survivors: readonly Machine[], holdings: readonly Holding[]): Promise<void> {
+    const { world, all } = this.#deployment;
+    const { finding } = holdings[0]!;
+    const machine =
+      holdings.find(({ machine }) => finding.advice?.includes(machine.url))?.machine ?? holdings[0]!.machine;
+    const records = survivors.flatMap(({ directory }) => directory.unmerged);
+    const recordOf = ({ roster }: Holding) => records.find(({ clusterId }) => clusterId === idText(roster!.clusterId));
+    const isDiverged = finding.memberId !== undefined;
+    const isMeant = (each: Holding): boolean =>
+      isDiverged ? finding.memberId === idText(each.roster!.memberId) : recordOf(each) !== undefined;
+    // A machine may have quarantined an earlier member of the same cluster.
+    const meant = holdings.filter((each) => each.machine === machine && isMeant(each));
+    const copy = meant.sort((a, b) => compareEnds(b.lastEntry, a.lastEntry))[0]!;
+    const { node } = await this.#writers.insist(survivors);
+    const keys = keysToMerge(
+      openSnapshot(copy.file).store,
+      node.member.state.store,
+      isDiverged ? null : recordOf(copy)!.rescue,
+    );
+    world.trace.line(machine.name, () => `MERGES ${keys.length} keys`);
+    world.count(isDiverged ? "mergesOfDiverged" : "mergesAfterRescue");
+    await Promise.all(keys.map((key) => this.#writers.insist(survivors, key)));
+    if (isDiverged) return writeMarker(DATA, "merged", "", machine.directory.files);
+    for (const { directory } of all)
+      directory.unmerged = withoutMerged(directory.unmerged, idText(copy.roster!.clusterId), copy.revision);
+  }
+
+  #request<Answer>(
+    at: Machine,
+    urls: readonly string[],
+    handle: (machine: Machine) => Answer | null,
+  ): Promise<Answer | null> {
+    const deployment = this.#deployment;
+    const from = { id: at.node.id, process: deployment.outside };
+    return deployment.request(from, urls, deployment.world.scenario.electionMs, handle);
+  }
+}
+
+/** Whether all these machines serve as voters of one cluster, which has a leader among them. */
+function isOneCluster(machines: readonly Machine[]): boolean {
+  const clusterId = machines[0]?.serving?.clusterId;
+  return (
+    machines.every(({ serving }) => serving !== null && serving.clusterId === clusterId && !serving.member.isLearner) &&
+    machines.some(({ node }) => node.member.consensus.isLeader)
+  );
+}
+
+/** Whether each of these running members has exactly the others as voters, and has written that down. */
+function isComplete(machines: readonly Machine[]): boolean {
+  return machines.every(({ directory }) => {
+    const voters = directory.roster?.members.filter(({ isLearner }) => !isLearner) ?? [];
+    return (
+      voters.length === machines.length &&
+      machines.every(({ server }) => voters.some(({ id }) => id === server!.memberId))
+    );
+  });
+}

@@ -1,0 +1,48 @@
+/**
+ * The oracle that at most one cluster of a lineage takes writes once its members can talk. It looks at acknowledged writes alone, and
+ * every cluster of a world is of one lineage.
+ *
+ * Two members can talk from the moment at which no partition separates them and the member of the newer cluster serves. They get the time
+ * for one dial to fail and another to be answered. A member of the older cluster that starts later gets no time at all.
+ */
+import type { Deployment } from "./deployment.ts";
+import type { Machine } from "./machine.ts";
+import { TICK_MS } from "./member-server.ts";
+import type { AcknowledgedWrite, Writers } from "./writers.ts";
+
+export class SplitBrain {
+  readonly #deployment: Deployment;
+  /** In the order in which they have taken their first writes. */
+  readonly #clusterIds: string[] = [];
+  readonly #latest = new Map<Machine, AcknowledgedWrite>();
+
+  constructor(deployment: Deployment, writers: Writers) {
+    this.#deployment = deployment;
+    writers.onAcknowledged.push((write) => this.#acknowledged(write));
+  }
+
+  #acknowledged(write: AcknowledgedWrite): void {
+    const { clusterId } = write.server;
+    if (!this.#clusterIds.includes(clusterId)) this.#clusterIds.push(clusterId);
+    this.#latest.set(write.machine, write);
+    for (const other of this.#latest.values()) {
+      const newerBy = this.#clusterIds.indexOf(clusterId) - this.#clusterIds.indexOf(other.server.clusterId);
+      if (newerBy > 0) this.#judge(other, write);
+      else if (newerBy < 0) this.#judge(write, other);
+    }
+  }
+
+  #judge(older: AcknowledgedWrite, newer: AcknowledgedWrite): void {
+    const { world, network, healedMs } = this.#deployment;
+    const { electionMs, network: pace } = world.scenario;
+    if (!newer.server.isOpenToClients || network.isCut(older.server.id, newer.server.id)) return;
+    const sinceMs = Math.max(healedMs, newer.server.servingSinceMs!);
+    const graceMs = 1.2 * (electionMs + TICK_MS) + 3 * pace.delayMs;
+    if (Math.min(older.sentMs, newer.sentMs) <= sinceMs + graceMs) return;
+    const [a, b] = [older, newer].map(
+      ({ key, machine, server }) => `${machine.name} has acknowledged ${key} in ${server.clusterId}`,
+    );
+    const rule = "at most one cluster of a lineage takes writes once its members can talk";
+    throw world.verdict.broken("no-split-brain", rule, `${a}, and ${b}; they can talk since ${sinceMs.toFixed(0)} ms`);
+  }
+}

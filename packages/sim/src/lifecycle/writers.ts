@@ -1,0 +1,88 @@
+/** The clients of a life-cycle world. Each write makes a key of its own, so that any copy of the data shows which writes it has. */
+import { PutRequest } from "@quorate/api/messages";
+import type { Deployment } from "./deployment.ts";
+import type { Machine } from "./machine.ts";
+import type { MemberServer } from "./member-server.ts";
+
+export interface AcknowledgedWrite {
+  readonly key: string;
+  readonly machine: Machine;
+  /** The server that has answered. */
+  readonly server: MemberServer;
+  /** When the client sent it (ms). */
+  readonly sentMs: number;
+}
+
+const PATIENCE_TIMEOUTS = 3;
+
+export class Writers {
+  /** In the order of their answers. */
+  readonly acknowledged: AcknowledgedWrite[] = [];
+  readonly onAcknowledged: ((write: AcknowledgedWrite) => void)[] = [];
+  /** Whether clients write by themselves. */
+  isBusy = false;
+  readonly #deployment: Deployment;
+  #count = 0;
+
+  constructor(deployment: Deployment) {
+    const { world, outside } = deployment;
+    const timing = world.chance.dice("timing of writers");
+    const meanMs = world.chance.trait("writes every", [0.5, 2, 4]) * world.scenario.heartbeatMs;
+    this.#deployment = deployment;
+    const tick = (): void => {
+      const machine = (this.isBusy ? world.step("writers") : null)?.pick(deployment.all);
+      if (machine !== undefined) deployment.watch(this.write(machine));
+      if (world.phase === "faults") world.time.after(timing.between(0, 2 * meanMs), tick);
+    };
+    outside.nextTurn(tick);
+  }
+
+  /** Resolves with whether the write was acknowledged. Default key: a new one. */
+  async write(machine: Machine, key = `w${++this.#count}`): Promise<boolean> {
+    const { world, calls } = this.#deployment;
+    const { serving: server, node } = machine;
+    if (server === null) return false;
+    const sentMs = world.time.nowMs;
+    const request = { key: Buffer.from(key), value: Buffer.from(key) };
+    const isAcknowledged = await new Promise<boolean>((resolve) => {
+      calls.call(
+        node,
+        "/etcdserverpb.KV/Put",
+        PutRequest,
+        request,
+        PATIENCE_TIMEOUTS * world.scenario.electionMs,
+        ({ bytes }) => {
+          world.time.wantMicrotasks();
+          resolve(bytes !== null);
+        },
+      );
+    });
+    if (!isAcknowledged) return false;
+    const write = { key, machine, server, sentMs };
+    world.trace.detail(machine.name, () => `acknowledges ${key} in ${server.clusterId}`);
+    world.count("lifecycleWrites");
+    this.acknowledged.push(write);
+    for (const listener of this.onAcknowledged) listener(write);
+    return true;
+  }
+
+  /** Resolves once one of these machines has acknowledged a write, with that machine. */
+  async insist(machines: readonly Machine[], key?: string): Promise<Machine> {
+    const deployment = this.#deployment;
+    let found: Machine | null = null;
+    let isWriting = false;
+    let attempt = 0;
+    await deployment.until("a cluster with a quorum takes writes", () => {
+      if (found !== null || isWriting) return found !== null;
+      const machine = machines[attempt++ % machines.length]!;
+      isWriting = true;
+      const ended = (isAcknowledged: boolean): void => {
+        isWriting = false;
+        if (isAcknowledged) found = machine;
+      };
+      deployment.watch(this.write(machine, key).then(ended));
+      return false;
+    });
+    return found!;
+  }
+}
