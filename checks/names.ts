@@ -16,7 +16,6 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "control.json", // The same, while it runs.
   "unmerged.json", // A member writes it into its data directory.
   "member/roster.json", // A member writes it into its data directory.
-  "member/identity", // The same.
   "roster.json",
   "observer.json", // An observer writes it into its data directory.
   "app.json", // What a reader of the manual stores.
