@@ -27,7 +27,7 @@ const FILE = /(?<![\w*/.<>{}$…:-]|\]\()(?:[\w@.-]+\/)*[\w-][\w.-]*\.(?:ts|md|j
 const FOLDER = /(?<![\w*/.<>{}$…:@"-]|\]\()([\w-]+)(?:\/[\w-]+)+(?![\w-]|[/.][\w*<{-]|\/?[*<{]|\]\()/g;
 /** What a data directory holds has the name of a room: `member/wal`, `member/db`. */
 const DATA =
-  /^member\/(?:aside|damaged|db|diverged|forgetful|index|lock|mended|mending|merged|owner|snap|superseded|swap|wal)\b/;
+  /^member\/(?:aside|damaged|db|diverged|forgetful|identity|index|lock|mended|mending|merged|owner|snap|superseded|swap|wal)\b/;
 const DECISION = /\bdecisions?[ /](\d{4})\b/g;
 /** A table that lists the folders of a folder, down to its last row. */
 const FOLDER_TABLE = /^\| folder of `([^`]+)` \|.*\n(?:\|.*\n)*/gm;

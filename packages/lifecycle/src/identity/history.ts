@@ -10,7 +10,7 @@
  *
  * So a mistaken restore or forced start never ends a cluster that works, unless clients have written to both.
  *
- * Invariants:
+ * Invariants, which history.test.ts checks for all cases:
  *  - two histories never yield to each other, however old their knowledge of each other is, because "used" is final;
  *  - a history yields only to one that has a leader, or to a later one that is used.
  */

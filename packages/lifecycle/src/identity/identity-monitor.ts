@@ -2,7 +2,7 @@
  * Asks and answers the questions of inquiry.ts for one open member. It settles which of two histories goes on, takes the leader's history
  * if the member has none, and testifies for members that move. The host calls {@link IdentityMonitor.tick} about twice a second.
  *
- * Invariants:
+ * Invariants, which the life-cycle worlds of the simulator check:
  *  - a member yields only on an answer from a URL that it has chosen itself, never on a caller's word;
  *  - the history that goes on has recorded the other's writes before it answers, so no member yields with writes that nobody knows of.
  */
