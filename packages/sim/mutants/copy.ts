@@ -1,8 +1,9 @@
 /**
- * A temporary copy of the packages, in which one mutant at a time is patched in and the simulator is run.
+ * A temporary copy of the packages, in which one mutant at a time is patched in and the simulator or a test is run.
  *
  *   package.json
  *   packages/                 copied
+ *   docs, proto, tests        links to the repository, for the tests that read them
  *   node_modules/@quorate/…   links into the copy
  *   node_modules/…            links to the repository's other modules
  */
@@ -25,7 +26,7 @@ import { type Mutant, patchedFiles } from "./mutant.ts";
 
 const REPOSITORY = join(import.meta.dirname, "../../..");
 /** The arguments that `npm run sim` gives Node. Its flags make collecting garbage cheaper. */
-const SIMULATOR: readonly string[] = JSON.parse(readFileSync(join(REPOSITORY, "package.json"), "utf8"))
+export const SIMULATOR: readonly string[] = JSON.parse(readFileSync(join(REPOSITORY, "package.json"), "utf8"))
   .scripts.sim.split(" ")
   .slice(1);
 
@@ -34,7 +35,7 @@ const HEAP_MEBIBYTES_MAX = 1536;
 const MEMORY_KIBIBYTES_MAX = 3 * 1024 * 1024;
 const OUTPUT_CHARACTERS_MAX = 64 * 1024;
 
-/** How a run of the simulator ended. */
+/** How a run ended. */
 export interface Exit {
   readonly code: number | null;
   /** `SIGXCPU` if the run has used up its processor time. */
@@ -64,6 +65,7 @@ export class Copy {
     for (const name of ["package.json", "packages"]) {
       cpSync(join(REPOSITORY, name), join(this.root, name), { recursive: true });
     }
+    for (const name of ["docs", "proto", "tests"]) symlinkSync(join(REPOSITORY, name), join(this.root, name));
     const shared = join(REPOSITORY, "node_modules");
     const own = join(this.root, "node_modules");
     mkdirSync(join(shared, ".cache"), { recursive: true });
@@ -78,7 +80,7 @@ export class Copy {
   }
 
   /** Patches the mutant in for as long as `work` lasts. Throws `StaleEditError`, and patches nothing, if an edit does not fit. */
-  async patched<T>(mutant: Mutant, work: () => Promise<T>): Promise<T> {
+  async patched<T>(mutant: Pick<Mutant, "edits">, work: () => Promise<T>): Promise<T> {
     const pathOf = (file: string): string => join(this.root, "packages", file);
     const read = (file: string): string => readFileSync(pathOf(file), "utf8");
     const patched = patchedFiles(mutant, read);
@@ -92,13 +94,18 @@ export class Copy {
   }
 
   /** Runs the copy's simulator with the arguments of `npm run sim`. */
-  async simulate(words: readonly string[], { secondsMax, isShown = false }: RunOptions): Promise<Exit> {
+  simulate(words: readonly string[], options: RunOptions): Promise<Exit> {
+    return this.run([...SIMULATOR, ...words], options);
+  }
+
+  /** Runs Node with these arguments in the copy's root. */
+  async run(words: readonly string[], { secondsMax, isShown = false }: RunOptions): Promise<Exit> {
     const limits = ["-c 0", `-d ${MEMORY_KIBIBYTES_MAX}`];
     if (secondsMax !== undefined) limits.push(`-t ${Math.ceil(secondsMax)}`);
     const script = `${limits.map((limit) => `ulimit -S ${limit};`).join(" ")} exec "$@"`;
     const node = [process.execPath, `--max-old-space-size=${HEAP_MEBIBYTES_MAX}`];
     const output = isShown ? "inherit" : "pipe";
-    const child = spawn("sh", ["-c", script, "sh", ...node, ...SIMULATOR, ...words], {
+    const child = spawn("sh", ["-c", script, "sh", ...node, ...words], {
       cwd: this.root,
       stdio: ["ignore", output, output],
       env: {

@@ -59,7 +59,7 @@ export class StaleEditError extends Error {}
  * Returns the patched text of each file that the mutant edits, by the file's path below `packages/`. `read` returns the text as it
  * is. Throws `StaleEditError` unless each edit finds its text exactly once.
  */
-export function patchedFiles(mutant: Mutant, read: (file: string) => string): Map<string, string> {
+export function patchedFiles(mutant: Pick<Mutant, "edits">, read: (file: string) => string): Map<string, string> {
   const texts = new Map<string, string>();
   for (const { file, find, put } of mutant.edits) {
     const parts = (texts.get(file) ?? read(file)).split(find);

@@ -11,6 +11,7 @@ import { type Trial, tryMutant } from "./trial.ts";
 
 const HELP = `usage: npm run sim:mutants -- [ID...] [--seconds N] [--from N] [--jobs N] [--write]
        npm run sim:mutants -- ID --replay WORLD [--shrink] [-- ARGUMENTS]
+       npm run sim:mutants -- --sample SEED [PATH...] [--count N] [--write]
 
 Puts each known fault into a temporary copy of the code and lets the simulator search for a violation.
 
@@ -22,7 +23,15 @@ Puts each known fault into a temporary copy of the code and lets the simulator s
   --replay WORLD  tells the story of that world with the one mutant ID; ARGUMENTS are those of npm run sim
   --shrink        makes that world as small as it can be first
 
-The exit code is 1 if a mutant was not found, and 2 if the arguments are wrong.`;
+With --sample it tries mechanical mutations instead, against the simulator and the unit tests apart. A run that was
+interrupted resumes, as long as the code is the same.
+
+  --sample SEED   draws the mutations by this seed
+  PATH            draws only from files whose paths below packages/ begin like this, such as auth/
+  --count N       draws N mutations (default 100)
+  --write         writes the scores into packages/sim/mutants/SAMPLES.md
+
+The exit code is 1 if a known fault was not found or the unmutated code fails, and 2 if the arguments are wrong.`;
 
 const RESULTS = join(import.meta.dirname, "RESULTS.md");
 
@@ -36,6 +45,14 @@ const passedOn = words.includes("--") ? words.splice(words.indexOf("--")).slice(
 const { values, positionals } = parsed(words);
 if (values.help) {
   console.log(HELP);
+} else if (values.sample !== undefined) {
+  const { runSample } = await import("./sample/sample.ts");
+  const draw = {
+    seed: numberOf("--sample", values.sample),
+    count: numberOf("--count", values.count),
+    paths: positionals,
+  };
+  process.exitCode = await runSample(draw, values.write === true);
 } else if (values.replay !== undefined) {
   await replay(positionals, [values.replay, ...(values.shrink ? ["--shrink"] : []), ...passedOn]);
 } else if (values.shrink || passedOn.length > 0) {
@@ -106,6 +123,8 @@ function parsed(args: string[]) {
         seconds: { type: "string" },
         from: { type: "string", default: "1" },
         jobs: { type: "string", default: "1" },
+        sample: { type: "string" },
+        count: { type: "string", default: "100" },
         replay: { type: "string" },
         shrink: { type: "boolean" },
         write: { type: "boolean" },

@@ -1,0 +1,100 @@
+/** Chooses the worlds or test files that can notice a mutation, runs them, and says what came of it. */
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { type Copy, type Exit, SIMULATOR } from "../copy.ts";
+import type { Checked } from "./check.ts";
+import { readJournal } from "./journal.ts";
+import type { Site } from "./sites.ts";
+
+/** A mutation survives after worlds, or test files, that took so much processor time in the survey. */
+export const WORLD_SECONDS = 10;
+export const TEST_SECONDS = 15;
+/** A run hangs when it has taken so many times its time in the survey, and the grace. Worlds take twice as long until they are compiled. */
+const HANG_FACTOR = 3;
+const GRACE_SECONDS = 5;
+/** Ends a test that waits without using the processor. */
+const TEST_WAIT_MS = 300_000;
+
+export interface Judgement {
+  /** "hangs" includes running out of memory, and does not count as found. */
+  readonly verdict: "found" | "hangs" | "survives" | "not reached";
+  /** The world and its oracle, or the file and its test. */
+  readonly by: string;
+  readonly seconds: number;
+}
+
+export function isTest(name: string): boolean {
+  return name.endsWith(".test.ts");
+}
+
+/** Runs worlds, or one test file, in one process. Checks behind the first failure are not run. */
+export async function runChecks(
+  copy: Pick<Copy, "root" | "run">,
+  names: readonly string[],
+  secondsMax: number,
+): Promise<{ checked: Checked[]; exit: Exit }> {
+  const output = join(copy.root, "checked.jsonl");
+  rmSync(output, { force: true });
+  const flags = isTest(names[0]!) ? ["--test-force-exit", `--test-timeout=${TEST_WAIT_MS}`] : SIMULATOR.slice(0, -1);
+  const exit = await copy.run([...flags, "packages/sim/mutants/sample/check.ts", output, ...names], { secondsMax });
+  return { checked: readJournal(output), exit };
+}
+
+/** The worlds that reach the site most often for their cost come first. */
+export function worldsFor(index: number, survey: readonly Checked[]): Checked[] {
+  const rate = ({ reached, seconds }: Checked): number => reached[index]! / seconds;
+  const worlds = reaching(index, survey).filter(({ name }) => !isTest(name));
+  return within(
+    WORLD_SECONDS,
+    worlds.sort((a, b) => rate(b) - rate(a)),
+  );
+}
+
+/** The test file of the site's own file comes first, then those of its folder, then the others. Among equals, the cheapest is first. */
+export function testsFor(index: number, site: Site, survey: readonly Checked[]): Checked[] {
+  const stem = `packages/${site.file.replace(/ts$/, "")}`;
+  const folder = stem.slice(0, stem.lastIndexOf("/") + 1);
+  const distance = ({ name }: Checked): number => (name.startsWith(stem) ? 0 : name.startsWith(folder) ? 1 : 2);
+  const tests = reaching(index, survey).filter(({ name }) => isTest(name));
+  return within(
+    TEST_SECONDS,
+    tests.sort((a, b) => distance(a) - distance(b) || a.seconds - b.seconds),
+  );
+}
+
+/** A check that the unmutated code fails proves nothing about a mutation. */
+function reaching(index: number, survey: readonly Checked[]): Checked[] {
+  return survey.filter(({ failure, reached }) => failure === null && index in reached);
+}
+
+function within(seconds: number, checks: readonly Checked[]): Checked[] {
+  return checks.filter((_, i) => secondsOf(checks.slice(0, i)) < seconds);
+}
+
+export function secondsOf(runs: readonly { readonly seconds: number }[]): number {
+  return runs.reduce((sum, { seconds }) => sum + seconds, 0);
+}
+
+/** Runs each batch in a process of the copy, which the caller has mutated, until a check fails. */
+export async function judge(
+  copy: Pick<Copy, "root" | "run">,
+  batches: readonly (readonly Checked[])[],
+): Promise<Judgement> {
+  let judgement: Judgement = { verdict: "not reached", by: "", seconds: 0 };
+  for (const batch of batches.filter(({ length }) => length > 0)) {
+    const secondsMax = HANG_FACTOR * secondsOf(batch) + GRACE_SECONDS;
+    const { checked, exit } = await runChecks(
+      copy,
+      batch.map(({ name }) => name),
+      secondsMax,
+    );
+    const seconds = judgement.seconds + (exit.signal === "SIGXCPU" ? secondsMax : secondsOf(checked));
+    const failed = checked.find(({ failure }) => failure !== null);
+    if (failed !== undefined) return { verdict: "found", by: `${failed.name}: ${failed.failure}`, seconds };
+    const unfinished = batch[checked.length]?.name;
+    if (unfinished === undefined) judgement = { verdict: "survives", by: "", seconds };
+    else if (exit.code === 1) return { verdict: "found", by: `${unfinished}: an uncaught error`, seconds };
+    else return { verdict: "hangs", by: unfinished, seconds };
+  }
+  return judgement;
+}

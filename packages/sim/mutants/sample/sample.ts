@@ -1,0 +1,101 @@
+/**
+ * `npm run sim:mutants -- --sample SEED`: measures how many mechanical mutations the simulator and the unit tests find.
+ *
+ * A survey first runs every world and test file once, on unmutated code with a probe at each site. It shows that they pass, what they
+ * cost, and which sites they reach. Each mutation then meets only checks that reach its site. Worlds are deterministic, so a world that
+ * does not reach a site cannot notice its mutation.
+ */
+import { createHash } from "node:crypto";
+import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Copy } from "../copy.ts";
+import type { Mutant } from "../mutant.ts";
+import type { Checked } from "./check.ts";
+import { appendToJournal, readJournal } from "./journal.ts";
+import { isTest, judge, runChecks, testsFor, worldsFor } from "./judge.ts";
+import { lineOf, pageWith, type Result, scoresOf } from "./scores.ts";
+import { type Draw, drawFrom, mutated, probed, type Site, sitesOf } from "./sites.ts";
+
+const SOURCES = "{raft,member,mvcc,lease,auth,lifecycle}/src/**/*.ts";
+/** Every fourth world has observers, as in `npm run sim -- --seeds`. Short worlds waste least, and some faults take a long one. */
+const WORLDS = [
+  ...Array.from({ length: 160 }, (_, i) => `${i % 4 === 3 ? "o" : ""}${i + 1}:${[8, 12, 15, 20, 30][i % 5]}s`),
+  ...Array.from({ length: 48 }, (_, i) => `l${i + 1}:1s`),
+];
+const SURVEY_SECONDS_MAX = 600;
+const PAGE = join(import.meta.dirname, "../SAMPLES.md");
+
+/** Returns the exit code: 1 if the unmutated code fails a check. */
+export async function runSample(draw: Draw, writesPage: boolean): Promise<number> {
+  const copy = new Copy();
+  const packages = join(copy.root, "packages");
+  const read = (file: string): string => readFileSync(join(packages, file), "utf8");
+  const sources = globSync(SOURCES, { cwd: packages }).sort();
+  const files = sources.filter((file) => !isTest(file) && !file.includes("/testing/"));
+  const sites = sitesOf(copy.root, files);
+  const rewriting = (
+    names: readonly string[],
+    rewrite: (code: string, file: string) => string,
+  ): Pick<Mutant, "edits"> => ({
+    edits: names.map((file) => ({ file, find: read(file), put: rewrite(read(file), file) })),
+  });
+
+  const hash = createHash("sha256");
+  for (const file of globSync("*/{src,mutants}/**/*.ts", { cwd: packages }).sort())
+    hash.update(file).update(read(file));
+  const directory = join(
+    import.meta.dirname,
+    "../../../../node_modules/.cache/quorate-samples",
+    hash.digest("hex").slice(0, 12),
+  );
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(join(directory, "sites.json"), JSON.stringify(sites));
+  console.log(`${sites.length} sites in ${files.length} files; results are kept in ${directory}`);
+
+  const checks = [...WORLDS, ...sources.filter(isTest).map((file) => `packages/${file}`)];
+  const probes = rewriting(files, (code, file) => probed(code, file, sites));
+  const survey = await copy.patched(probes, () => runSurvey(copy, checks, join(directory, "survey.jsonl")));
+  const failing = survey.filter(({ failure }) => failure !== null);
+  for (const { name, failure } of failing)
+    console.log(`THE UNMUTATED CODE FAILS ${name}, which is left out: ${failure}`);
+
+  const journal = join(directory, "results.jsonl");
+  const known = new Map(readJournal<Result>(journal).map((result) => [result.index, result]));
+  const results: Result[] = [];
+  for (const index of drawFrom(sites, draw)) {
+    const site = sites[index]!;
+    const mutation = rewriting([site.file], (code) => mutated(code, site));
+    const result = known.get(index) ?? (await copy.patched(mutation, () => tryMutation(copy, index, site, survey)));
+    if (!known.has(index)) appendToJournal(journal, result);
+    console.log(`${results.push(result)}. ${lineOf(result)}`);
+  }
+  const scores = scoresOf(results, sites.length, survey);
+  console.log(`\n${scores}`);
+  if (writesPage) writeFileSync(PAGE, pageWith(readFileSync(PAGE, "utf8"), draw, scores));
+  return failing.length > 0 ? 1 : 0;
+}
+
+async function runSurvey(copy: Copy, checks: readonly string[], journal: string): Promise<Checked[]> {
+  const survey = readJournal<Checked>(journal);
+  while (survey.length < checks.length) {
+    const name = checks[survey.length]!;
+    const { checked, exit } = await runChecks(
+      copy,
+      isTest(name) ? [name] : WORLDS.slice(survey.length),
+      SURVEY_SECONDS_MAX,
+    );
+    if (checked.length === 0) checked.push({ name, failure: exit.signal ?? exit.stderr, seconds: 0, reached: {} });
+    for (const each of checked) appendToJournal(journal, each);
+    survey.push(...checked);
+  }
+  return survey;
+}
+
+async function tryMutation(copy: Copy, index: number, site: Site, survey: readonly Checked[]): Promise<Result> {
+  const simulator = await judge(copy, [worldsFor(index, survey)]);
+  const tests = await judge(
+    copy,
+    testsFor(index, site, survey).map((file) => [file]),
+  );
+  return { index, site, simulator, tests };
+}
