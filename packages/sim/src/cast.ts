@@ -33,12 +33,13 @@ import { RaftSituations } from "./search/raft-situations.ts";
 
 /** A cluster that a restore or a rescue has made gets a cast too. Its ledger's era is above 0, and it has keys, leases and users already. */
 export function castOf(cluster: Cluster, stage: Stage): Actor[] {
-  const backups = new Backups(cluster);
+  const equalState = new EqualState(cluster, cluster.ledger);
+  const backups = new Backups(cluster, equalState);
   new Invitations(cluster);
   const nemesis = new Nemesis(cluster);
   return [
     // Oracles
-    new EqualState(cluster, cluster.ledger),
+    equalState,
     new StampRules(cluster),
     new Liveness(cluster),
     new DiskAtRest(cluster),

@@ -36,7 +36,7 @@ test(`no promise is broken, and the cluster recovers, in ${SEEDS} worlds`, async
   }
   // A world in which nothing happens would break no promise either.
   const wanted = `elections siegesServed readsAnswered writesAnswered readsAtDeposedLeaders watchResponses watchersCompacted compactions
-    leasesRenewed leasesExpired locksHeld fencedOff usersDenied joined replaced leadersMoved upgrades backupsSaved invitationsUsed
+    leasesRenewed leasesExpired locksHeld fencedOff usersDenied leasedKeysWritten joined replaced leadersMoved upgrades backupsSaved invitationsUsed
     installations snapshotsAsBbolt snapshotsAsFiles callsCut startsCut callsFailed logsTorn rewrites manifestsReplaced stampsCompared
     mendings oldMembersRefused`;
   assert.deepEqual(

@@ -15,6 +15,10 @@ export type CallResult =
 
 export type Metadata = Readonly<Record<string, string>>;
 
+/** A member has to end these calls by itself. So half of the clients that give one up do not tell it, and bounds.ts waits for the end. */
+export const ENDS_BY_ITSELF: RegExp =
+  /\.(Auth|KV|Maintenance)\/(?!Snapshot)|\/(Lease(?!KeepAlive)|Unlock|Proclaim|Resign|Leader$)/;
+
 const NO_ANSWER: CallResult = { bytes: null, error: null };
 
 export class Calls {
@@ -23,6 +27,7 @@ export class Calls {
   readonly #cluster: ClusterView;
   /** For each process, the functions that end its calls, with the calls' paths. */
   readonly #waiting: Map<SimProcess, Map<(result: CallResult) => void, string>> = new Map();
+  #givenUpCount = 0;
   readonly #made = new WeakMap<SimProcess, FakeCall[]>();
 
   constructor(cluster: ClusterView) {
@@ -76,7 +81,7 @@ export class Calls {
     calls.set(end, path);
     const patience = time.after(patienceMs, () => {
       end(NO_ANSWER);
-      process.deliver(() => call.cancel("deadline"));
+      if (!ENDS_BY_ITSELF.test(path) || ++this.#givenUpCount % 2 === 0) process.deliver(() => call.cancel("deadline"));
     });
     call.onEnd = () => {
       const { code, message } = call.status!;
@@ -85,7 +90,10 @@ export class Calls {
     };
     process.deliver(() => {
       if (at.state === "up") at.machine.send(path, type, request, call);
-      else end(NO_ANSWER);
+      else {
+        call.cancel();
+        end(NO_ANSWER);
+      }
     });
   }
 

@@ -1,5 +1,5 @@
 /**
- * Makes up the operations of one step. Keys come in groups with a common prefix ("ka0", "ka1", "kb0", …). Each write of a transaction
+ * Makes up the operations of one step. Keys come in groups with a common prefix ("ka0", "ka1", "kb0", …). Each write of an ordinary transaction
  * takes a group of its own, because the API refuses a transaction that could write a key twice.
  *
  * Revisions and operands are chosen near those in the ledger, so that compares go both ways and reads meet the edges of history.
@@ -39,6 +39,7 @@ export class KvChoices {
     const { groups, bulkOneIn } = this.#space;
     // More come early, so that short worlds have a large index too.
     if (dice.oneIn(this.#ledger.revision < 20 ? Math.min(4, bulkOneIn) : bulkOneIn)) return this.#bulk(mark);
+    if (dice.oneIn(20)) return this.#careless(mark);
     if (dice.oneIn(3)) return this.#txn(mark, groups, 2);
     return this.#change(mark, dice.pick(groups));
   }
@@ -81,6 +82,13 @@ export class KvChoices {
     const prevKv = dice.oneIn(3);
     if (dice.oneIn(4)) return { kind: "delete", ...(dice.oneIn(2) ? { key } : prefixed(KEY_PREFIX + group)), prevKv };
     return { kind: "put", key, value: dice.oneIn(10) ? null : mark.padEnd(this.#space.valueBytes, "_"), prevKv };
+  }
+
+  /** Its writes may meet in a key, in the branch that is taken or in the other. */
+  #careless(mark: string): Txn {
+    const writes = this.#some(2, 4, () => this.#change(mark, this.#dice.pick(this.#space.groups)));
+    const isTaken = !this.#dice.oneIn(4);
+    return { kind: "txn", compares: [], success: isTaken ? writes : [], failure: isTaken ? [] : writes };
   }
 
   /** A branch takes at most 128 operations, so each group's puts are a nested transaction. */

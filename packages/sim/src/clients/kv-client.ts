@@ -12,12 +12,13 @@ import type { Dice } from "../world/chance.ts";
 import type { CallResult, Metadata } from "./calls.ts";
 import { callOf } from "./kv-wire.ts";
 
-const MODEL_REFUSALS: readonly ModelRefusal[] = ["Compacted", "FutureRevision", "KeyNotFound"];
+const MODEL_REFUSALS: readonly ModelRefusal[] = ["Compacted", "DuplicateKey", "FutureRevision", "KeyNotFound"];
 /** These errors promise that the call has had no effect. After any other, it may still take effect. */
 const OTHER_REFUSALS: readonly ErrorKind[] = [
   "AuthOldRevision",
   "Corrupt",
   "InvalidAuthToken",
+  "LeaseNotFound",
   "NoLeader",
   "NoSpace",
   "NotSupportedForLearner",
@@ -62,7 +63,7 @@ export class KvClient {
     at: SimNode,
     operation: KvOperation,
     patienceMs: number,
-    done?: (isAnswered: boolean) => void,
+    done?: (isAnswered: boolean, result: CallResult) => void,
     bound?: Bound,
   ): void {
     const { world, ledger, calls } = this.#cluster;
@@ -97,7 +98,7 @@ export class KvClient {
         world.count(isRead(operation) ? "readsAnswered" : "writesAnswered");
         this.#history.answered(question, answer);
       }
-      done?.(result.bytes !== null);
+      done?.(result.bytes !== null, result);
     };
     calls.call(at, path, type, request, patienceMs, told, undefined, metadata);
   }

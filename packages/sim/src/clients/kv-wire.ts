@@ -100,8 +100,15 @@ function rangeRequest(range: Range): Init<RangeRequest> {
   return { ...range, ...bytesOfRange(range), ...sorting };
 }
 
-function putRequest({ key, value, prevKv = false }: Put): Init<PutRequest> {
-  return { key: Buffer.from(key), value: Buffer.from(value ?? ""), ignoreValue: value === null, prevKv };
+function putRequest({ key, value, lease, prevKv = false }: Put): Init<PutRequest> {
+  return {
+    key: Buffer.from(key),
+    value: Buffer.from(value ?? ""),
+    ignoreValue: value === null,
+    lease: lease ?? 0n,
+    ignoreLease: lease === null,
+    prevKv,
+  };
 }
 
 function deleteRequest(operation: Delete): Init<DeleteRangeRequest> {

@@ -12,22 +12,25 @@ import {
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
   type MessageType,
-  PutRequest,
 } from "@quorate/api/messages";
 import type { FakeStream } from "@quorate/member/testing";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
 import type { AbleLeader } from "../oracles/able-leader.ts";
+import type { History } from "../oracles/history.ts";
+import type { KvOperation } from "../oracles/kv-model.ts";
 import type { LeaseDeadlines } from "../oracles/lease-deadlines.ts";
 import type { LeaseLives } from "../oracles/lease-lives.ts";
 import { textOf } from "../oracles/ledger.ts";
 import type { CallResult } from "./calls.ts";
+import { KvClient } from "./kv-client.ts";
 
 export interface LeaseOracles {
   readonly lives: LeaseLives;
   readonly deadlines: LeaseDeadlines;
   readonly leader: AbleLeader;
+  readonly history: History;
 }
 
 /** A keep-alive stream. */
@@ -52,12 +55,14 @@ export class LeaseCalls {
   readonly #name: string;
   readonly #cluster: Cluster;
   readonly #oracles: LeaseOracles;
+  readonly #keys: KvClient;
   #line: Line | null = null;
 
   constructor(name: string, cluster: Cluster, oracles: LeaseOracles) {
     this.#name = name;
     this.#cluster = cluster;
     this.#oracles = oracles;
+    this.#keys = new KvClient(name, cluster, oracles.history);
   }
 
   /** With the id 0 the member chooses one. `done` gets the id, or null if the grant was not acknowledged. */
@@ -80,18 +85,20 @@ export class LeaseCalls {
     });
   }
 
-  /** Puts a key, which leaves the lease that it had. With the id 0 it gets no other. */
-  attach(at: SimNode, key: string, lease: bigint): void {
-    const request = { key: Buffer.from(key), lease };
-    this.#call(at, `put ${key} on lease ${lease}`, "/etcdserverpb.KV/Put", PutRequest, request, (result, sentMs) => {
-      if (result.bytes !== null) this.#cluster.world.count("keysAttached");
-      else if (result.error?.message === ERRORS.LeaseNotFound.message) this.#gone(lease, sentMs);
+  /** Changes keys of the lease clients. `lease` is the only one that the operation attaches keys to. */
+  write(at: SimNode, operation: KvOperation, lease: bigint): void {
+    const { world } = this.#cluster;
+    const sentMs = world.time.nowMs;
+    this.#keys.ask(at, operation, PATIENCE_MS, (isAnswered, { error }) => {
+      if (isAnswered) world.count("leasedKeysWritten");
+      else if (error?.message === ERRORS.LeaseNotFound.message) this.#gone(lease, sentMs);
     });
   }
 
   timeToLive(at: SimNode, ID: bigint): void {
     const { world, ledger } = this.#cluster;
     const what = `tell the time of lease ${ID}`;
+    const oldestRevision = this.#oracles.lives.oldestLedRevision();
     this.#call(at, what, `${LEASE}LeaseTimeToLive`, LeaseTimeToLiveRequest, { ID, keys: true }, (result, sentMs) => {
       if (result.error?.message === ERRORS.LeaderChanged.message && !this.#oracles.leader.hasLed(at, sentMs)) {
         throw world.verdict.broken("liveness", "a follower asks the next leader for a time to live", at.name);
@@ -100,6 +107,7 @@ export class LeaseCalls {
       const { TTL, grantedTTL, keys } = LeaseTimeToLiveResponse.decode(result.bytes);
       if (grantedTTL === 0) return this.#gone(ID, sentMs);
       world.trace.line(this.#name, () => `lease ${ID} has ${TTL} s, and the keys [${keys.map(textOf)}]`);
+      this.#oracles.lives.toldKeys(ID, oldestRevision, keys.map(textOf));
       if (ledger.era === 0 && this.#oracles.deadlines.toldRemaining(ID, sentMs, TTL)) world.count("timesToLive");
     });
   }

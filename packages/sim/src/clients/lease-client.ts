@@ -2,8 +2,11 @@
 import { RaftOp } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
+import { LEASED_PREFIX } from "../oracles/history.ts";
+import type { KvOperation, Txn } from "../oracles/kv-model.ts";
 import { AWAITED_TTL_SECONDS } from "../oracles/lease-deadlines.ts";
 import type { Dice } from "../world/chance.ts";
+import { prefixed } from "./kv-choices.ts";
 import { LeaseCalls, type LeaseOracles } from "./lease-calls.ts";
 
 interface Held {
@@ -14,7 +17,9 @@ interface Held {
 
 const LEASES_MAX = 4;
 /** All lease clients share these, so that keys move from lease to lease. */
-const KEYS = ["leased/a", "leased/b", "leased/c", "leased/d"];
+const KEYS = ["a", "b", "c", "d"].map((name) => LEASED_PREFIX + name);
+/** Three times so many keys are more than a member revokes in one turn. A branch takes at most 128 operations. */
+const BULK_KEYS = 90;
 /** TTLs below the least one are raised to it. The last three are beyond a 32-bit timer, at etcd's limit, and above it. */
 const TTLS_SECONDS = [-1, 0, 1, 1, 2, 2, 2, 3, 3, 5, 5, AWAITED_TTL_SECONDS, 30, 30, 2_200_000, 9e9, 9e9 + 1];
 const LARGEST_ID = 2n ** 63n - 1n;
@@ -27,6 +32,8 @@ export class LeaseClient {
   /** An id that was said to be gone, and may be granted again. */
   #goneId = 0n;
   #grantCount = 0;
+  #writeCount = 0;
+  #bulksLeft: number;
 
   constructor(number: number, cluster: Cluster, oracles: LeaseOracles, everyMs: number) {
     this.#number = number;
@@ -38,6 +45,9 @@ export class LeaseClient {
     };
     cluster.world.every(`l${number}`, everyMs, (dice) => this.#step(dice));
     const { scenario, chance } = cluster.world;
+    // Compactions in tiny batches would take minutes over so many keys.
+    const mayBulk = number === 1 && scenario.settings.compactionBatchLimit! > 100 && scenario.applyPace > 1;
+    this.#bulksLeft = mayBulk ? 1 : 0;
     if (scenario.theme === "leases" && chance.trait("renewals meet checkpoints", [true, false, false, false])) {
       cluster.listen(this);
     }
@@ -75,9 +85,32 @@ export class LeaseClient {
     if (choice < 10 || replaced !== null) calls.hangUp();
     if (choice < 55 && this.#cluster.world.time.nowMs < held.neglectedMs) calls.renew(held.id, at);
     else if (choice < 75) calls.timeToLive(at, held.id);
-    else if (choice < 94) calls.attach(at, dice.pick(KEYS), dice.oneIn(8) ? 0n : held.id);
+    else if (choice < 94) calls.write(at, this.#operation(held.id, dice), held.id);
     else if (choice < 97) calls.revoke(at, held.id);
     else calls.list(at);
+  }
+
+  /** Every way in which a key comes to a lease, stays on it or leaves it. */
+  #operation(lease: bigint, dice: Dice): KvOperation {
+    const mark = `l${this.#number}.${++this.#writeCount}`;
+    const change = (key: string): KvOperation => {
+      const prevKv = dice.oneIn(4);
+      if (dice.oneIn(6)) return { kind: "delete", key, prevKv };
+      const value = dice.oneIn(6) ? null : mark;
+      return { kind: "put", key, value, prevKv, lease: dice.pick([lease, lease, lease, lease, 0n, null]) };
+    };
+    const always = (success: KvOperation[]): Txn => ({ kind: "txn", compares: [], success, failure: [] });
+    if (this.#bulksLeft > 0 && dice.oneIn(4)) {
+      this.#bulksLeft--;
+      const fill = (key: string): Txn =>
+        always(Array.from({ length: BULK_KEYS }, (_each, at) => ({ kind: "put", key: key + at, value: mark, lease })));
+      return always(KEYS.slice(0, 3).map(fill));
+    }
+    const key = dice.pick(KEYS);
+    if (dice.oneIn(20)) return { kind: "delete", ...prefixed(dice.pick([key, LEASED_PREFIX])) };
+    if (!dice.oneIn(3)) return change(key);
+    const compares = [{ key, field: "lease", is: dice.pick(["=", "!=", "<", ">"] as const), operand: lease } as const];
+    return { kind: "txn", compares, success: KEYS.filter((each) => each <= key).map(change), failure: [change(key)] };
   }
 
   #grant(at: SimNode, dice: Dice): void {

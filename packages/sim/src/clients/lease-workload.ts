@@ -5,6 +5,7 @@ import { LeasePlots } from "../faults/lease-plots.ts";
 import type { Nemesis } from "../faults/nemesis.ts";
 import { AbleLeader } from "../oracles/able-leader.ts";
 import { AppliedRequests } from "../oracles/applied-requests.ts";
+import { History, LEASED_PREFIX } from "../oracles/history.ts";
 import { AWAITED_TTL_SECONDS, LeaseDeadlines } from "../oracles/lease-deadlines.ts";
 import { LeaseLives } from "../oracles/lease-lives.ts";
 import { ELECTION, LOCK, LockQueues } from "../oracles/lock-queues.ts";
@@ -23,7 +24,8 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
   const lives = new LeaseLives(cluster, requests, leader);
   const deadlines = new LeaseDeadlines(cluster, requests, lives, leader);
   const queues = new LockQueues(cluster, lives, leader);
-  const oracles = { lives, deadlines, leader };
+  const history = new History(cluster.ledger, cluster.world.verdict, LEASED_PREFIX);
+  const oracles = { lives, deadlines, leader, history };
   const everyMs = paceMsOf(scenario) * (isAboutLeases ? 1 : 2);
   for (let number = isAboutLeases ? 3 : 1; number > 0; number--) new LeaseClient(number, cluster, oracles, everyMs);
   addCrowd(cluster, oracles);
@@ -37,6 +39,7 @@ export function leaseActorsOf(cluster: Cluster, nemesis: Nemesis): Actor[] {
     lockClients.push(new LockClient(cluster, oracles, queues, options));
   }
   return [
+    history,
     lives,
     deadlines,
     queues,

@@ -1,6 +1,6 @@
 /**
  * Authentication, in some worlds of every theme. An administrator switches it on while everything runs, and keeps changing two limited
- * users and their roles. Those log in, and read and write the keys under `user/`. All other actors call as root.
+ * users and their roles. Those log in, and read, write and watch the keys under `user/`. All other actors call as root.
  */
 import { ERRORS, PermissionType } from "@quorate/api";
 import {
@@ -15,31 +15,25 @@ import {
   AuthUserChangePasswordRequest,
   AuthUserDeleteRequest,
   AuthUserGrantRoleRequest,
-  AuthUserListRequest,
   AuthUserRevokeRoleRequest,
   type Init,
   type MessageType,
-  PutRequest,
-  RangeRequest,
+  WatchRequest,
+  WatchResponse,
 } from "@quorate/api/messages";
 import type { Actor, Awaited } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import { AppliedRequests } from "../oracles/applied-requests.ts";
-import { type Attempt, type Login, Permissions } from "../oracles/permissions.ts";
+import { ROOT } from "../oracles/auth-model.ts";
+import { describeRange } from "../oracles/kv-words.ts";
+import { type Attempt, type Demand, type Login, Permissions } from "../oracles/permissions.ts";
 import type { Dice } from "../world/chance.ts";
 import { paceMsOf } from "../world/scenario.ts";
 import type { CallResult } from "./calls.ts";
+import { bytesOfRange } from "./kv-wire.ts";
+import { GRANTS, ROLES, rangeOf, USERS, userCallOf } from "./user-choices.ts";
 
-const ROOT = "root";
-const USERS = ["ann", "bob"];
-const ROLES = ["red", "blue"];
-const KEYS = ["user/a", "user/b", "user/c"];
-const RANGES = [
-  { key: "user/a", rangeEnd: "" },
-  { key: "user/", rangeEnd: "user/c" },
-  { key: "user/b", rangeEnd: "user0" },
-];
 const PATIENCE_MS = 8000;
 const AUTH = "/etcdserverpb.Auth/";
 
@@ -56,7 +50,8 @@ export class Users implements Actor {
     if (cluster.ledger.era > 0) return;
     const permissions = new Permissions(cluster, new AppliedRequests(cluster));
     new Administrator(cluster, permissions);
-    for (const name of USERS) new LimitedUser(name, cluster, permissions);
+    // These themes have the oracles that wait for leases to expire.
+    for (const name of USERS) new LimitedUser(name, cluster, permissions, isAboutUsers);
   }
 
   awaitedToServe(): Awaited | null {
@@ -112,7 +107,7 @@ class RootLogins {
   }
 }
 
-/** Looks at the oracle's model to choose a change that can succeed, and does not wait for one before it begins the next. */
+/** Looks at the oracle's model to choose a change that as a rule can succeed, and does not wait for one before it begins the next. */
 class Administrator {
   readonly #cluster: Cluster;
   readonly #permissions: Permissions;
@@ -132,8 +127,7 @@ class Administrator {
     const call = <Request extends object>(method: string, type: MessageType<Request>, request: Init<Request>): void =>
       this.#call(at, method, type, request);
     const [name, role, password] = [dice.pick(USERS), dice.pick(ROLES), `p${dice.below(1000)}`];
-    const range = dice.pick(RANGES);
-    const keys = { key: Buffer.from(range.key), rangeEnd: Buffer.from(range.rangeEnd) };
+    const keys = bytesOfRange(dice.pick(GRANTS));
     const permType = dice.pick([
       PermissionType.READ,
       PermissionType.WRITE,
@@ -152,9 +146,22 @@ class Administrator {
       if (!roles.has(role)) call("RoleAdd", AuthRoleAddRequest, { name: role });
       call("UserGrantRole", AuthUserGrantRoleRequest, { user: name, role });
       grant();
+    } else if (dice.oneIn(6)) {
+      const backwards = { ...keys, rangeEnd: Buffer.from("a") };
+      dice.pick([
+        () => call("UserDelete", AuthUserDeleteRequest, { name: dice.pick([ROOT, "nobody"]) }),
+        () => call("UserRevokeRole", AuthUserRevokeRoleRequest, { name: dice.pick([ROOT, name]), role: ROOT }),
+        () => call("UserGrantRole", AuthUserGrantRoleRequest, { user: name, role: dice.pick([role, "none"]) }),
+        () => call("RoleDelete", AuthRoleDeleteRequest, { role: dice.pick([ROOT, "none"]) }),
+        () => call("RoleAdd", AuthRoleAddRequest, { name: role }),
+        () => call("RoleGrantPermission", AuthRoleGrantPermissionRequest, { name: role, perm: backwards }),
+        () => call("RoleRevokePermission", AuthRoleRevokePermissionRequest, { role, ...backwards }),
+      ])();
     } else {
       const changePassword = (): void => call("UserChangePassword", AuthUserChangePasswordRequest, { name, password });
       dice.pick([
+        grant,
+        grant,
         grant,
         grant,
         changePassword,
@@ -181,12 +188,14 @@ class LimitedUser {
   readonly #name: string;
   readonly #cluster: Cluster;
   readonly #permissions: Permissions;
+  readonly #hasLeases: boolean;
   #login: Login | null = null;
   #formerLogin: Login | null = null;
   #password = "";
   #isRefused = true;
 
-  constructor(name: string, cluster: Cluster, permissions: Permissions) {
+  constructor(name: string, cluster: Cluster, permissions: Permissions, hasLeases: boolean) {
+    this.#hasLeases = hasLeases;
     this.#name = name;
     this.#cluster = cluster;
     this.#permissions = permissions;
@@ -221,30 +230,59 @@ class LimitedUser {
       world.count("logins");
       world.coverage.reach("a limited user has logged in");
       this.#formerLogin = this.#login;
-      this.#login = { user: name, token: AuthenticateResponse.decode(result.bytes).token };
+      this.#login = { user: name, password, token: AuthenticateResponse.decode(result.bytes).token };
       this.#isRefused = false;
     };
     calls.call(at, `${AUTH}Authenticate`, AuthenticateRequest, { name, password }, PATIENCE_MS, done, null);
   }
 
   #attempt(at: SimNode, login: Login | null, dice: Dice): void {
+    if (dice.oneIn(8)) return this.#watch(at, login, dice);
+    const call = userCallOf(dice, this.#hasLeases);
+    const attempt = this.#begin(call, at, login);
+    const done = (result: CallResult): void => this.#answered(attempt, errorOf(result));
+    this.#cluster.calls.call(at, call.path, call.type, call.request, PATIENCE_MS, done, login?.token ?? null);
+  }
+
+  /** Watches for a few election timeouts, and asks that the watch ends with its rights. */
+  #watch(at: SimNode, login: Login | null, dice: Dice): void {
     const { world, calls, ledger } = this.#cluster;
-    const access = dice.oneIn(20) ? "administer" : dice.pick(["read", "write", "write"] as const);
-    const attempt: Attempt = { login, access, key: dice.pick(KEYS), at, sentMs: world.time.nowMs };
-    const done = (result: CallResult): void => {
-      const error = errorOf(result);
-      world.trace.line(this.#name, () => `told by ${at.name} of the ${access} of ${attempt.key}: ${error ?? "done"}`);
-      if (ledger.era === 0) this.#permissions.answered(attempt, error);
-      if (error === null && login !== null) world.count("usersAllowed");
-      if (error === ERRORS.PermissionDenied.message) world.count("usersDenied");
-      if (error === ERRORS.InvalidAuthToken.message && login === this.#login) this.#isRefused = true;
+    const range = rangeOf(dice, true);
+    const demand: Demand = { what: `watch ${describeRange(range)}`, needs: [{ access: "read", range }], isLocal: true };
+    const attempt = this.#begin(demand, at, login);
+    const { process } = at;
+    const call = calls.newCall(at, "/etcdserverpb.Watch/Watch", login?.token ?? null, { hasrights: "true" });
+    call.onMessage = () => {
+      const { created, canceled, cancelReason, events } = WatchResponse.decode(call.messages.pop()!);
+      const denial = cancelReason.includes(ERRORS.PermissionDenied.message)
+        ? ERRORS.PermissionDenied.message
+        : cancelReason;
+      if (created) world.time.after(0, () => this.#answered(attempt, canceled ? denial : null));
+      if (ledger.era === 0) for (const { kv } of events) this.#permissions.shown(attempt, kv!.modRevision);
+      if (events.length > 0) world.count("usersShown");
     };
-    const key = Buffer.from(attempt.key);
-    const token = login?.token ?? null;
-    world.trace.line(this.#name, () => `asks ${at.name} to ${access} ${attempt.key}, with token ${token}`);
-    if (access === "read") calls.call(at, "/etcdserverpb.KV/Range", RangeRequest, { key }, PATIENCE_MS, done, token);
-    else if (access === "write") calls.call(at, "/etcdserverpb.KV/Put", PutRequest, { key }, PATIENCE_MS, done, token);
-    else calls.call(at, `${AUTH}UserList`, AuthUserListRequest, {}, PATIENCE_MS, done, token);
+    process.deliver(() => {
+      if (at.state !== "up") return;
+      at.machine.openStream(call.path, call).send(WatchRequest, { createRequest: bytesOfRange(range) });
+      process.after(6 * world.scenario.electionMs, () => call.cancel());
+    });
+  }
+
+  #begin(demand: Demand, at: SimNode, login: Login | null): Attempt {
+    const { trace, time } = this.#cluster.world;
+    const { backend, store } = at.member.state;
+    trace.line(this.#name, () => `asks ${at.name}, with token ${login?.token ?? null}: ${demand.what}`);
+    return { ...demand, login, at, sentMs: time.nowMs, appliedIndex: backend.appliedIndex, revision: store.revision };
+  }
+
+  #answered(attempt: Attempt, error: string | null): void {
+    const { world, ledger } = this.#cluster;
+    const { at, what, login } = attempt;
+    world.trace.line(this.#name, () => `told by ${at.name} of ${what}: ${error ?? "done"}`);
+    if (ledger.era === 0) this.#permissions.answered(attempt, error);
+    if (error === null && login !== null) world.count("usersAllowed");
+    if (error === ERRORS.PermissionDenied.message) world.count("usersDenied");
+    if (error === ERRORS.InvalidAuthToken.message && login === this.#login) this.#isRefused = true;
   }
 }
 

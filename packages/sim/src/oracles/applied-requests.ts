@@ -1,8 +1,8 @@
 /**
- * Tells the oracles of leases and users of every request in the log that took effect, when the first member has applied it and before
+ * Tells the oracles of leases and users of every request in the log, when the first member has applied it and before
  * any client can learn of it. equal-state.ts sees to it that all other members come to the same.
  */
-import { type RaftOp, RaftRequestView } from "@quorate/api";
+import { type ErrorKind, type RaftOp, RaftRequestView } from "@quorate/api";
 import type { MessageType } from "@quorate/api/messages";
 import { type Entry, EntryType } from "@quorate/raft";
 import type { Cluster } from "../cluster/cluster.ts";
@@ -20,6 +20,7 @@ export interface AppliedRequest {
 export class AppliedRequests {
   readonly #cluster: Cluster;
   readonly #listeners: ((request: AppliedRequest) => void)[] = [];
+  readonly #rejectionListeners: ((request: AppliedRequest, error: ErrorKind) => void)[] = [];
   /** By index, the entries that a member was handed and that none has applied yet. */
   readonly #entries = new Map<number, Entry>();
   readonly #view = new RaftRequestView();
@@ -34,8 +35,13 @@ export class AppliedRequests {
     return this.#cluster.ledger.era === 0;
   }
 
+  /** The listener is told of the requests that took effect. */
   onApplied(listener: (request: AppliedRequest) => void): void {
     this.#listeners.push(listener);
+  }
+
+  onRejected(listener: (request: AppliedRequest, error: ErrorKind) => void): void {
+    this.#rejectionListeners.push(listener);
   }
 
   applying(_node: SimNode, entry: Entry, isFirst: boolean): void {
@@ -48,12 +54,12 @@ export class AppliedRequests {
     proposals.entryApplied = (idHigh, idLow, outcome) => {
       const entry = this.#entries.get(state.backend.appliedIndex);
       if (entry !== undefined) this.#entries.delete(entry.index);
-      if (entry !== undefined && outcome.error === null && this.isFirstEra) this.#tell(node, entry);
+      if (entry !== undefined && this.isFirstEra) this.#tell(node, entry, outcome.error);
       entryApplied(idHigh, idLow, outcome);
     };
   }
 
-  #tell(node: SimNode, { index, data }: Entry): void {
+  #tell(node: SimNode, { index, data }: Entry, error: ErrorKind | null): void {
     const view = this.#view;
     view.decode(data, 0, data.length);
     const request: AppliedRequest = {
@@ -62,6 +68,7 @@ export class AppliedRequests {
       node,
       decode: (type) => type.decode(data, view.start, view.end),
     };
-    for (const listener of this.#listeners) listener(request);
+    if (error === null) for (const listener of this.#listeners) listener(request);
+    else for (const listener of this.#rejectionListeners) listener(request, error);
   }
 }

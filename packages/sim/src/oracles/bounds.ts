@@ -1,5 +1,6 @@
 /** The oracle that a member at rest keeps nothing for clients that are gone: no watcher, no pinned revision, no waiting call. */
 import type { Actor, Awaited } from "../actor.ts";
+import { ENDS_BY_ITSELF } from "../clients/calls.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 
 /** Calls of these services may watch keys for as long as they last. */
@@ -15,7 +16,9 @@ export class Bounds implements Actor {
   awaitedToRest(): Awaited | null {
     for (const node of this.#cluster.fronts()) {
       const { state, proposals, longReads, requestTurns } = node.member;
-      const isWatched = this.#cluster.calls.openAt(node).some(({ path }) => WATCHING.test(path));
+      const open = this.#cluster.calls.openAt(node);
+      const unanswered = open.filter(({ path }) => ENDS_BY_ITSELF.test(path));
+      const isWatched = open.some(({ path }) => WATCHING.test(path));
       const kept = {
         "watch streams": isWatched ? 0 : state.hub.streamCount,
         watchers: isWatched ? 0 : state.hub.watcherCount,
@@ -24,6 +27,7 @@ export class Bounds implements Actor {
         "waiting proposals": proposals.count,
         "long reads": longReads.count,
         "clients that wait for a turn": requestTurns.clientCount,
+        [`unanswered calls, such as ${unanswered[0]?.path}`]: unanswered.length,
       };
       const [what, count] = Object.entries(kept).find(([, each]) => each > 0) ?? [];
       if (what === undefined) continue;

@@ -5,12 +5,13 @@
  *   each commit of a store ─────────────────▶ the same events, by the same entry
  *   each entry that is no write of keys ────▶ the same leases, users, members, alarms and compacted revision
  *   each start, each snapshot, the end ─────▶ all that, and every key, its history and its lease, read back from the database
+ *   each snapshot that a client saves ──────▶ the leases with their keys, users, members and alarms of its index
  *
- * Only the last of these reads the disk, so the oracle does not find rot before the member does.
+ * Only the third of these reads the disk, so the oracle does not find rot before the member does.
  */
 import { AlarmType, RaftOp, RaftRequestView } from "@quorate/api";
 import { KeyValue } from "@quorate/api/messages";
-import type { Member } from "@quorate/member/testing";
+import type { AppliedState } from "@quorate/member";
 import { RECORD_OVERHEAD_BYTES, RecordSpan, StorageDamagedError, type Store } from "@quorate/mvcc";
 import { type Entry, EntryType } from "@quorate/raft";
 import type { Actor } from "../actor.ts";
@@ -30,6 +31,8 @@ import {
   type Ledger,
   textOf,
 } from "./ledger.ts";
+
+type Tables = Pick<AppliedState, "store" | "lessor" | "auth" | "membership" | "alarms" | "confState">;
 
 /** One process of a member. */
 interface Watched {
@@ -114,7 +117,7 @@ export class EqualState implements Actor {
     const isDue = store !== watched.store || (watched.wasCompacting && store.pendingCompactions === 0);
     if (!isDue && tablesIndex === watched.tablesIndex) return;
     watched.tablesIndex = tablesIndex;
-    if (tablesIndex >= 0) this.#compareTables(node, tablesIndex);
+    if (tablesIndex >= 0) this.#compareTables(node, node.member.state, tablesIndex);
     if (!isDue) return;
     this.#readBack(node);
     watched.wasCompacting = store.pendingCompactions > 0;
@@ -135,6 +138,14 @@ export class EqualState implements Actor {
       const detail = `${node.name} is at revision ${revision} of ${this.#ledger.revision}`;
       throw this.#cluster.world.verdict.broken("nothing-lost", "every member has every revision in the end", detail);
     }
+  }
+
+  /** Judges a snapshot that a client has saved from this member. After a restore its index may be one of the earlier cluster. */
+  compareSnapshot(node: SimNode, saved: AppliedState): void {
+    if (this.#ledger.era > 0) return;
+    const tablesIndex = this.#tablesIndexes[saved.backend.appliedIndex];
+    if (tablesIndex !== undefined) this.#compareTables(node, saved, tablesIndex);
+    this.#compareLeases(node, saved);
   }
 
   #operationOf({ type, data }: Entry): RaftOp | null {
@@ -159,8 +170,8 @@ export class EqualState implements Actor {
     throw this.#broken("an entry has the same effect everywhere", node, detail);
   }
 
-  #compareTables(node: SimNode, tablesIndex: number): void {
-    const text = describeTables(node.member.state);
+  #compareTables(node: SimNode, state: Tables, tablesIndex: number): void {
+    const text = describeTables(state);
     const known = this.#tables.get(tablesIndex) ?? text;
     this.#tables.set(tablesIndex, known);
     if (text === known) return;
@@ -176,7 +187,7 @@ export class EqualState implements Actor {
     if (store.revision > this.#ledger.revision) {
       throw this.#broken("revisions come from entries", node, `is at revision ${store.revision}`);
     }
-    this.#compareLeases(node);
+    this.#compareLeases(node, node.member.state);
     try {
       this.#compareKeys(node, store.revision);
       this.#compareKeys(node, store.compactRevision > 0 ? store.compactRevision : Math.ceil(store.revision / 2));
@@ -189,8 +200,7 @@ export class EqualState implements Actor {
     }
   }
 
-  #compareLeases(node: SimNode): void {
-    const { store, lessor } = node.member.state;
+  #compareLeases(node: SimNode, { store, lessor }: Tables): void {
     const keys = this.#ledger.keysAt(store.revision);
     for (const id of lessor.leases()) {
       const own = String([...lessor.keyTexts(id)].sort());
@@ -277,7 +287,7 @@ export function eventOf(isTombstone: boolean, bytes: Uint8Array, start: number, 
 }
 
 /** The replicated state other than keys, with one line for each part. */
-function describeTables({ store, lessor, auth, membership, alarms, confState }: Member["state"]): string {
+function describeTables({ store, lessor, auth, membership, alarms, confState }: Tables): string {
   const sorted = (values: Iterable<unknown>): string => `[${Array.from(values, String).sort().join(" ")}]`;
   const lease = (id: bigint): string => `${id}:${lessor.timeToLive(id)?.grantedTtlSeconds}s`;
   const user = (name: string): string =>

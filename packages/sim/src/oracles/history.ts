@@ -16,6 +16,8 @@ import type { Verdict } from "./verdict.ts";
 
 /** All keys that the judged clients write, and no others, begin with this. */
 export const KEY_PREFIX = "k";
+/** The keys of the lease clients, which have a history of their own. */
+export const LEASED_PREFIX = "leased/";
 
 export interface Question {
   readonly client: string;
@@ -34,11 +36,11 @@ export class History {
   /** The calls that were neither answered nor refused. */
   readonly #undecided = new Set<Question>();
 
-  constructor(ledger: Ledger, verdict: Verdict) {
+  constructor(ledger: Ledger, verdict: Verdict, prefix: string = KEY_PREFIX) {
     this.#ledger = ledger;
     this.#verdict = verdict;
     ledger.onChange((change) => {
-      if (change.index > ledger.inheritedIndex && change.events.some(({ key }) => key.startsWith(KEY_PREFIX)))
+      if (change.index > ledger.inheritedIndex && change.events.some(({ key }) => key.startsWith(prefix)))
         this.#unclaimed.set(change.revision, { change, era: ledger.era });
     });
   }
@@ -103,10 +105,17 @@ export class History {
       return false;
     };
     for (const { change, era } of this.#unclaimed.values()) {
-      if (era !== this.#ledger.era || explain(change, new Set())) continue;
+      if (era !== this.#ledger.era || this.#mayBeRevocation(change) || explain(change, new Set())) continue;
       const detail = `no call is left to explain revision ${change.revision}: ${describeEvents(change.events)}`;
       throw this.#broken("every change is made by one call, and a refused call makes none", detail);
     }
+  }
+
+  /** lease-lives.ts judges which keys go with a lease. */
+  #mayBeRevocation({ revision, events }: Change): boolean {
+    return events.every(
+      ({ key, state }) => state === null && (this.#ledger.keyAt(key, revision - 1)?.lease ?? 0n) !== 0n,
+    );
   }
 
   #couldHaveMade({ operation, floor, era }: Question, { revision, events }: Change): boolean {

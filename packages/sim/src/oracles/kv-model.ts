@@ -35,6 +35,8 @@ export interface Put {
   readonly key: string;
   /** Null keeps the value (ignore_value). */
   readonly value: string | null;
+  /** 0 or missing takes the key off its lease. Null keeps the lease (ignore_lease). */
+  readonly lease?: bigint | null;
   readonly prevKv?: boolean;
 }
 
@@ -73,7 +75,7 @@ export interface Answer {
 
 export const EMPTY_ANSWER: Answer = { revision: 0, keys: [], count: 0, more: false, succeeded: false, answers: [] };
 
-export type ModelRefusal = "Compacted" | "FutureRevision" | "KeyNotFound";
+export type ModelRefusal = "Compacted" | "DuplicateKey" | "FutureRevision" | "KeyNotFound";
 
 /** One operation, carried out on the keys of one revision. The ledger is not changed. */
 export class Execution {
@@ -99,6 +101,7 @@ export class Execution {
 
   #carryOut(operation: KvOperation): Answer {
     if (operation.kind === "txn") {
+      if ([operation.success, operation.failure].some(writesKeyTwice)) this.refusals.push("DuplicateKey");
       const succeeded = operation.compares.every((compare) => this.#holds(compare));
       const answers = (succeeded ? operation.success : operation.failure).map((each) => this.#carryOut(each));
       return { ...EMPTY_ANSWER, succeeded, answers };
@@ -115,13 +118,14 @@ export class Execution {
       return { keys, count: old.length };
     }
     const [previous] = old;
-    if (write.value === null && previous === undefined) this.refusals.push("KeyNotFound");
+    if ((write.value === null || write.lease === null) && previous === undefined) this.refusals.push("KeyNotFound");
     const { key } = write;
     const value = write.value ?? previous?.value ?? "";
+    const lease = (write.lease === null ? previous?.lease : write.lease) ?? 0n;
     const modRevision = this.#before + 1;
     const createRevision = previous?.createRevision ?? modRevision;
     const version = (previous?.version ?? 0) + 1;
-    this.events.push({ key, state: { key, value, lease: 0n, createRevision, modRevision, version } });
+    this.events.push({ key, state: { key, value, lease, createRevision, modRevision, version } });
     return { keys };
   }
 
@@ -167,6 +171,12 @@ export class Execution {
 
 export function covers({ key: first, end = "" }: KeyRange, key: string): boolean {
   return end === "" ? key === first : key >= first && (end === "\0" || key < end);
+}
+
+/** No client repeats a key in a nested transaction. */
+function writesKeyTwice(branch: readonly KvOperation[]): boolean {
+  const writes = branch.filter((each) => each.kind === "put" || each.kind === "delete");
+  return writes.some((put) => put.kind === "put" && writes.some((other) => other !== put && covers(other, put.key)));
 }
 
 export function isSameAnswer(a: Answer, b: Answer): boolean {

@@ -103,6 +103,25 @@ export class LeaseLives implements Actor {
     throw this.#broken("only a lease that is gone is not found", detail);
   }
 
+  /** The oldest revision from which a time to live that is asked for now may be answered. A replaced leader may not know of its successor. */
+  oldestLedRevision(): number {
+    const leaders = this.#cluster.served().filter(({ member }) => member.consensus.isLeader);
+    return Math.min(this.#cluster.ledger.revision, ...leaders.map(({ member }) => member.state.store.revision));
+  }
+
+  /** A request has just been told these keys of the lease. `oldestRevision` is {@link oldestLedRevision} when it was sent. */
+  toldKeys(id: bigint, oldestRevision: number, keys: readonly string[]): void {
+    if (!this.#requests.isFirstEra) return;
+    const { ledger } = this.#cluster;
+    const told = String(keys.toSorted());
+    for (let revision = ledger.revision; revision >= oldestRevision; revision--) {
+      const due = ledger.keysAt(revision).filter(({ lease }) => lease === id);
+      if (String(due.map(({ key }) => key)) === told) return;
+    }
+    const detail = `lease ${id} is said to have [${told}], between revisions ${oldestRevision} and ${ledger.revision}`;
+    throw this.#broken("a lease is said to have the keys that name it", detail);
+  }
+
   /** A member has listed these leases. It answers from its own state, which may be old. */
   listed(ids: readonly bigint[]): void {
     const unknown = ids.find((id) => !this.#lives.has(id));

@@ -1,73 +1,64 @@
 /**
- * The oracle that members allow and refuse what the users and roles say. It follows the log with a plain model, and keeps every state
- * that the model has had. An answer is right if one of the states between the call and the answer would have given it.
+ * The oracle that members allow and refuse what the users and roles say. It follows the log with a plain model (auth-model.ts), and keeps
+ * every state that the model has had. An answer is right if one of the states between the call and the answer would have given it.
  */
-import { ERRORS, PermissionType, RaftOp } from "@quorate/api";
-import {
-  AuthRoleAddRequest,
-  AuthRoleDeleteRequest,
-  AuthRoleGrantPermissionRequest,
-  AuthRoleRevokePermissionRequest,
-  AuthUserAddRequest,
-  AuthUserChangePasswordRequest,
-  AuthUserDeleteRequest,
-  AuthUserGrantRoleRequest,
-  AuthUserRevokeRoleRequest,
-} from "@quorate/api/messages";
+import { ERRORS, type ErrorKind, RaftOp } from "@quorate/api";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
 import type { AppliedRequest, AppliedRequests } from "./applied-requests.ts";
+import { type Access, type AuthState, CHANGES, MODEL_REJECTIONS, mayAccess } from "./auth-model.ts";
+import type { KeyRange } from "./kv-model.ts";
 import { textOf } from "./ledger.ts";
-
-interface User {
-  readonly password: string;
-  /** The entry that set the password. Tokens of earlier log-ins have ended. */
-  readonly passwordIndex: number;
-  readonly roles: readonly string[];
-}
-
-/** A role has at most one that begins at a key. An empty `rangeEnd` stands for that key alone. */
-interface Grant {
-  readonly key: string;
-  readonly rangeEnd: string;
-  readonly permType: number;
-}
-
-export interface AuthState {
-  /** The world's time at which the first member came to it. */
-  readonly sinceMs: number;
-  isEnabled: boolean;
-  readonly users: Map<string, User>;
-  readonly roles: Map<string, readonly Grant[]>;
-}
 
 export interface Login {
   readonly user: string;
+  readonly password: string;
   readonly token: string;
 }
 
-export interface Attempt {
-  /** Null: the call has no token. */
-  readonly login: Login | null;
-  readonly access: "read" | "write" | "administer";
-  readonly key: string;
-  readonly at: SimNode;
-  readonly sentMs: number;
+/** A call needs access to a range or to all keys of a lease; or it has to come from root, a certain user, or a holder of a role. */
+export type Need =
+  | { readonly access: Access; readonly range: KeyRange }
+  | { readonly access: Access; readonly lease: bigint }
+  | { readonly user: string }
+  | { readonly role: string };
+
+export interface Demand {
+  /** For stories. */
+  readonly what: string;
+  readonly needs: readonly Need[];
+  /** As in etcd, the member may check the token and the permissions against what it has applied, which may be old. */
+  readonly isLocal: boolean;
 }
 
+export interface Attempt extends Demand {
+  /** Null: the call has no token. */
+  readonly login: Login | null;
+  readonly at: SimNode;
+  readonly sentMs: number;
+  /** What that member had applied when the call was sent. */
+  readonly appliedIndex: number;
+  readonly revision: number;
+}
+
+/** Only keys with this prefix are attached to the leases that attempts name. */
+export const USER_PREFIX = "user/";
 /** A member waits 5 s for a log-in that it has not applied, and forgets a token that is not used for 300 s. */
 const WAITS_FOR_LOGIN_MS = 4000;
 const TOKEN_LASTS_MS = 250_000;
 
 export class Permissions {
   readonly #cluster: Cluster;
-  readonly #states: AuthState[] = [{ sinceMs: 0, isEnabled: false, users: new Map(), roles: new Map() }];
+  readonly #states: AuthState[] = [{ index: 0, sinceMs: 0, isEnabled: false, users: new Map(), roles: new Map() }];
   /** By the index of a log-in, its time and the stores that members had then. A start or a snapshot ends a store and all tokens. */
   readonly #logins = new Map<number, { readonly atMs: number; readonly stores: WeakSet<object> }>();
 
   constructor(cluster: Cluster, requests: AppliedRequests) {
     this.#cluster = cluster;
     requests.onApplied((request) => this.#applied(request));
+    requests.onRejected((request, error) => {
+      if (MODEL_REJECTIONS.includes(error)) this.#changed(request, error);
+    });
   }
 
   get latest(): AuthState {
@@ -76,7 +67,9 @@ export class Permissions {
 
   /** A log-in that was sent at `sentMs` has just been answered: with a token if `error` is null. */
   loginAnswered(user: string, password: string, sentMs: number, error: string | null): void {
-    const fits = this.#since(sentMs).map((state) => state.isEnabled && state.users.get(user)?.password === password);
+    const fits = this.#from(({ sinceMs }) => sinceMs < sentMs).map(
+      (state) => state.isEnabled && state.users.get(user)?.password === password,
+    );
     const detail = `${user} with ${password}`;
     if (error === null && !fits.includes(true)) throw this.#broken("only the right password logs in", detail);
     if (error === ERRORS.AuthFailed.message && !fits.includes(false)) {
@@ -86,15 +79,22 @@ export class Permissions {
 
   /** An attempt has just been answered: it was carried out if `error` is null. */
   answered(attempt: Attempt, error: string | null): void {
-    const { login, access, key, at, sentMs } = attempt;
-    const states = this.#since(sentMs);
-    const detail = `${login?.user ?? "nobody"} asked ${at.name} at ${sentMs.toFixed(1)} to ${access} ${key}`;
-    if (error === null && !states.some((state) => allows(state, attempt))) {
+    const { login, what, at, sentMs, isLocal } = attempt;
+    const states = this.#from(({ index, sinceMs }) => (isLocal ? index <= attempt.appliedIndex : sinceMs < sentMs));
+    const hasToken = (state: AuthState): boolean => login !== null && isValid(state, login);
+    const verdicts = states.flatMap((state) => {
+      if (!state.isEnabled) return true;
+      // A member may check the token long before the entry is applied.
+      const isKnown = isLocal && error === null ? states.some(hasToken) : hasToken(state);
+      return isKnown ? this.#revisionsOf(attempt).map((revision) => this.#meets(state, revision, attempt)) : false;
+    });
+    const detail = `${login?.user ?? "nobody"} asked ${at.name} at ${sentMs.toFixed(1)}: ${what}`;
+    if (error === null && !verdicts.includes(true)) {
       throw this.#broken("nothing is allowed that no state between call and answer allows", detail);
     }
     // The deletion of a role takes effect at its first slice, and is reported here only after its last.
     const isUpToDate = !at.member.consensus.isHeldUp;
-    if (error === ERRORS.PermissionDenied.message && isUpToDate && states.every((state) => allows(state, attempt))) {
+    if (error === ERRORS.PermissionDenied.message && isUpToDate && !verdicts.includes(false)) {
       throw this.#broken("nothing is denied that every state between call and answer allows", detail);
     }
     if (error === ERRORS.InvalidAuthToken.message && login !== null && this.#mustKnow(at, login, sentMs)) {
@@ -102,36 +102,100 @@ export class Permissions {
     }
   }
 
+  /** A watch that has asked to end with its rights has just been shown an event of this revision. */
+  shown(attempt: Attempt, revision: number): void {
+    const { login, what, at } = attempt;
+    const { index } = this.#cluster.ledger.change(revision)!;
+    const allows = (state: AuthState): boolean =>
+      !state.isEnabled ||
+      (login !== null &&
+        state.users.get(login.user)?.password === login.password &&
+        this.#meets(state, revision, attempt));
+    if (this.#from((state) => state.index < index).some(allows)) return;
+    const detail = `${at.name} shows ${login?.user ?? "nobody"} revision ${revision}: ${what}`;
+    throw this.#broken("a watch that is rechecked shows nothing that was written after its rights ended", detail);
+  }
+
+  /** No user that makes attempts has the role root. */
+  #meets(state: AuthState, revision: number, { login, needs }: Attempt): boolean {
+    const { user } = login!;
+    return needs.every((need) => {
+      if ("user" in need) return need.user === user;
+      if ("role" in need) return state.users.get(user)?.roles.includes(need.role) === true;
+      if ("range" in need) return mayAccess(state, user, need.access, need.range);
+      const keys = this.#cluster.ledger.keysAt(revision, USER_PREFIX);
+      return keys.every(({ key, lease }) => lease !== need.lease || mayAccess(state, user, need.access, { key }));
+    });
+  }
+
+  /** One revision for each set of keys that the attempt's lease may have had when it was checked. */
+  #revisionsOf({ needs, revision: first }: Attempt): number[] {
+    const { ledger } = this.#cluster;
+    const revisions = [first];
+    if (!needs.some((need) => "lease" in need)) return revisions;
+    for (let revision = first + 1; revision <= ledger.revision; revision++) {
+      if (ledger.change(revision)?.events.some(({ key }) => key.startsWith(USER_PREFIX))) revisions.push(revision);
+    }
+    return revisions;
+  }
+
   #mustKnow(at: SimNode, login: Login, sentMs: number): boolean {
     const { nowMs } = this.#cluster.world.time;
     const { atMs, stores } = this.#logins.get(indexOf(login))!;
     const isInTime = nowMs - sentMs < WAITS_FOR_LOGIN_MS && nowMs - atMs < TOKEN_LASTS_MS;
-    return isInTime && stores.has(at.member.state.store) && userOf(this.latest, login) !== null;
+    return isInTime && stores.has(at.member.state.store) && isValid(this.latest, login);
   }
 
-  #since(sinceMs: number): AuthState[] {
-    return this.#states.slice(
-      Math.max(
-        0,
-        this.#states.findLastIndex((state) => state.sinceMs < sinceMs),
-      ),
-    );
+  /** The last state that is early enough, and all later ones. */
+  #from(isEarly: (state: AuthState) => boolean): AuthState[] {
+    return this.#states.slice(Math.max(0, this.#states.findLastIndex(isEarly)));
   }
 
   #applied(request: AppliedRequest): void {
-    const { nowMs } = this.#cluster.world.time;
+    const { world } = this.#cluster;
     if (request.op === RaftOp.Authenticate) {
       const stores = new WeakSet(this.#cluster.fronts().map((node) => node.member.state.store));
-      this.#logins.set(request.index, { atMs: nowMs, stores });
+      this.#logins.set(request.index, { atMs: world.time.nowMs, stores });
     }
-    const change = CHANGES[request.op];
-    if (change === undefined) return;
-    const { isEnabled, users, roles } = this.latest;
-    const state = { sinceMs: nowMs, isEnabled, users: new Map(users), roles: new Map(roles) };
-    change(state, request);
+    const state = this.#changed(request, null);
+    if (state === null) return;
     this.#states.push(state);
-    this.#cluster.world.count("authChanges");
+    this.#compare(request.node, state);
+    world.count("authChanges");
     this.#cluster.moment(request.node, "users change");
+  }
+
+  /** The state after the request, which a member has ended with `error`. Null if the request changes no users or roles. */
+  #changed(request: AppliedRequest, error: ErrorKind | null): AuthState | null {
+    const { op, index, node } = request;
+    const change = CHANGES[op];
+    if (change === undefined) return null;
+    const { isEnabled, users, roles } = this.latest;
+    const sinceMs = this.#cluster.world.time.nowMs;
+    const state = { index, sinceMs, isEnabled, users: new Map(users), roles: new Map(roles) };
+    const due = change(state, request);
+    if (due === error) return state;
+    const detail = `${node.name} ends entry ${index} with ${error ?? "success"}, due is ${due ?? "success"}`;
+    throw this.#broken("changes of users and roles are rejected as by the model", detail);
+  }
+
+  /** equal-state.ts holds the other members, and this one after a restart, against the first. */
+  #compare({ member, name }: SimNode, { users, roles, index }: AuthState): void {
+    const { auth } = member.state;
+    const grantsOf = (role: string): unknown =>
+      auth
+        .permissionsOfRole(role)!
+        .map(({ key, rangeEnd, permType }) => ({ key: textOf(key), end: textOf(rangeEnd), permType }));
+    const own = JSON.stringify([
+      Array.from(auth.users(), (user) => [user, auth.rolesOf(user)]),
+      Array.from(auth.roles(), (role) => [role, grantsOf(role)]),
+    ]);
+    const due = JSON.stringify([
+      [...users.keys()].sort().map((user) => [user, users.get(user)!.roles]),
+      [...roles.keys()].sort().map((role) => [role, roles.get(role)]),
+    ]);
+    if (own !== due)
+      throw this.#broken("users and roles are the model's", `${name} has ${own} after entry ${index}, due is ${due}`);
   }
 
   #broken(rule: string, detail: string): Error {
@@ -139,77 +203,12 @@ export class Permissions {
   }
 }
 
-/** What each request does to a state, if it is not refused. */
-const CHANGES: Partial<Record<RaftOp, (state: AuthState, request: AppliedRequest) => void>> = {
-  [RaftOp.AuthEnable]: (state) => {
-    state.isEnabled = true;
-  },
-  [RaftOp.AuthUserAdd]: ({ users }, { decode, index }) => {
-    const { name, hashedPassword } = decode(AuthUserAddRequest);
-    users.set(name, { password: passwordIn(hashedPassword), passwordIndex: index, roles: [] });
-  },
-  [RaftOp.AuthUserDelete]: ({ users }, { decode }) => users.delete(decode(AuthUserDeleteRequest).name),
-  [RaftOp.AuthUserChangePassword]: ({ users }, { decode, index }) => {
-    const { name, hashedPassword } = decode(AuthUserChangePasswordRequest);
-    users.set(name, { ...users.get(name)!, password: passwordIn(hashedPassword), passwordIndex: index });
-  },
-  [RaftOp.AuthUserGrantRole]: ({ users }, { decode }) => {
-    const { user, role } = decode(AuthUserGrantRoleRequest);
-    users.set(user, { ...users.get(user)!, roles: [...users.get(user)!.roles, role] });
-  },
-  [RaftOp.AuthUserRevokeRole]: ({ users }, { decode }) => {
-    const { name, role } = decode(AuthUserRevokeRoleRequest);
-    users.set(name, withoutRole(users.get(name)!, role));
-  },
-  [RaftOp.AuthRoleAdd]: ({ roles }, { decode }) => roles.set(decode(AuthRoleAddRequest).name, []),
-  [RaftOp.AuthRoleDelete]: ({ users, roles }, { decode }) => {
-    const { role } = decode(AuthRoleDeleteRequest);
-    roles.delete(role);
-    for (const [name, user] of users) users.set(name, withoutRole(user, role));
-  },
-  [RaftOp.AuthRoleGrantPermission]: ({ roles }, { decode }) => {
-    const { name, perm } = decode(AuthRoleGrantPermissionRequest);
-    const grant = { key: textOf(perm!.key), rangeEnd: textOf(perm!.rangeEnd), permType: perm!.permType };
-    roles.set(name, [...withoutGrant(roles.get(name)!, grant.key), grant]);
-  },
-  [RaftOp.AuthRoleRevokePermission]: ({ roles }, { decode }) => {
-    const { role, key } = decode(AuthRoleRevokePermissionRequest);
-    roles.set(role, withoutGrant(roles.get(role)!, textOf(key)));
-  },
-};
-
-/** No user that makes attempts has the role root. */
-function allows(state: AuthState, { login, access, key }: Attempt): boolean {
-  if (!state.isEnabled) return true;
-  const user = login === null ? null : userOf(state, login);
-  if (user === null || access === "administer") return false;
-  const needed = access === "read" ? PermissionType.READ : PermissionType.WRITE;
-  return user.roles
-    .flatMap((role) => state.roles.get(role) ?? [])
-    .filter(({ permType }) => permType === needed || permType === PermissionType.READWRITE)
-    .some((grant) => grant.key === key || (grant.key < key && key < grant.rangeEnd));
-}
-
-/** Null if the token has ended. */
-function userOf({ users }: AuthState, login: Login): User | null {
+function isValid({ users }: AuthState, login: Login): boolean {
   const user = users.get(login.user);
-  return user !== undefined && user.passwordIndex < indexOf(login) ? user : null;
+  return user !== undefined && user.passwordIndex < indexOf(login);
 }
 
 /** A token ends with the index of the entry before its log-in. */
 function indexOf({ token }: Login): number {
   return Number(token.split(".")[1]) + 1;
-}
-
-/** The "hash" of a simulated member is the password behind a mark and a colon. */
-function passwordIn(hashedPassword: string): string {
-  return Buffer.from(hashedPassword, "base64").toString().split(":")[1]!;
-}
-
-function withoutRole(user: User, role: string): User {
-  return { ...user, roles: user.roles.filter((each) => each !== role) };
-}
-
-function withoutGrant(grants: readonly Grant[], key: string): Grant[] {
-  return grants.filter((each) => each.key !== key);
 }

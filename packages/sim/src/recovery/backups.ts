@@ -7,6 +7,7 @@ import { createHash } from "node:crypto";
 import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";
+import type { EqualState } from "../oracles/equal-state.ts";
 import type { Dice } from "../world/chance.ts";
 import { differenceFromLedger, leasesAndUsersOf, openSnapshot } from "./snapshot-file.ts";
 
@@ -27,11 +28,13 @@ export class Backups {
   /** Oldest first. */
   readonly saved: Backup[] = [];
   readonly #cluster: Cluster;
+  readonly #equalState: EqualState;
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: Cluster, equalState: EqualState) {
     const { world } = cluster;
     const { theme, electionMs } = world.scenario;
     this.#cluster = cluster;
+    this.#equalState = equalState;
     const isOften = theme === "recovery" || theme === "everything";
     const timeouts = world.chance.trait("backups every", isOften ? [1, 3] : [0, 0, 0, 0, 0, 8]);
     if (timeouts > 0) world.every("backups", timeouts * electionMs, (dice) => this.#step(dice));
@@ -72,7 +75,8 @@ export class Backups {
       world.verdict.broken("nothing-lost", rule, `the snapshot from ${node.name}: ${detail}`);
     const digest = createHash("sha256").update(file.subarray(0, -DIGEST_BYTES)).digest();
     if (!digest.equals(file.subarray(-DIGEST_BYTES))) throw broken("a saved snapshot is whole", "its digest is wrong");
-    const { store, backend } = openSnapshot(file);
+    const state = openSnapshot(file);
+    const { store, backend } = state;
     const { revision, compactRevision } = store;
     world.trace.line("backup", () => `has saved revision ${revision} from ${node.name}`);
     if (revision < leastRevision) {
@@ -84,6 +88,7 @@ export class Backups {
         ? `nobody has made revision ${revision}`
         : differenceFromLedger(store, ledger, revision);
     if (difference !== null) throw broken("a saved snapshot has the keys and the history of one revision", difference);
+    this.#equalState.compareSnapshot(node, state);
     world.count("backupsSaved");
     world.coverage.reach(revision < ledger.revision ? "a backup lacks the newest writes" : "a backup is saved");
     this.saved.push({ file, revision, compactRevision, leasesAndUsers: leasesAndUsersOf(backend.storage) });

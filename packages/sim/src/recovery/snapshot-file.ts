@@ -18,11 +18,11 @@ import {
   textOf,
 } from "../oracles/ledger.ts";
 
-/** No lease of a file expires, so these do not matter. */
+/** No lease of a file expires, so these do not matter. With so short a heartbeat no TTL is raised. */
 const OPTIONS = {
   clusterId: 0n,
   clock: { monotonicMs: () => 0, wallMs: () => 0 },
-  heartbeatMs: 100,
+  heartbeatMs: 1,
   electionTicks: 10,
   leaseCheckpointMs: null,
   log: silentLog,
