@@ -66,6 +66,18 @@ test("any two configurations next to each other share a voter in every pair of q
   );
 });
 
+test("a joint configuration can only be left, and only a joint one can be left", () => {
+  const changer = (from: Configuration): Changer => new Changer(from, 1 as Index, newInflights);
+  const add = [{ type: ConfChangeType.AddNode, nodeId: 2n }];
+  const joint = changer(restored([1n], [])).enterJoint(false, add);
+  assert.throws(() => changer(joint).enterJoint(false, add), { message: "config is already joint" });
+  assert.throws(() => changer(joint).simple(add), { message: "can't apply simple config change in joint config" });
+  const left = changer(joint).leaveJoint();
+  assert.deepEqual(left.config.voters, [1n, 2n]);
+  assert.throws(() => changer(left).leaveJoint(), { message: "can't leave a non-joint config" });
+  assert.throws(() => changer(restored([], [])).enterJoint(false, add), { message: /zero-voter config/ });
+});
+
 test("updating a learner leaves it a learner", () => {
   const now = restored([1n], [2n]);
   const next = new Changer(now, 1 as Index, newInflights).simple([{ type: ConfChangeType.UpdateNode, nodeId: 2n }]);

@@ -162,6 +162,24 @@ test("fields of later versions are passed over, packed lists are read", () => {
   assert.deepEqual(decodeConfState(Buffer.from("0a03010203", "hex")).voters, [1n, 2n, 3n]);
 });
 
+test("an unknown field is skipped in every message, also in nested ones", () => {
+  // Its contents would be read as known fields if it were not skipped.
+  const unknown = "fa01" + "06" + "080110011801";
+  const nested = (tag: string, hex: string): string => tag + (hex.length / 2).toString(16).padStart(2, "0") + hex;
+  const cases: readonly [(bytes: Uint8Array) => unknown, (more: string) => string][] = [
+    [decodeEntry, (more) => `1005${more}`],
+    [decodeHardState, (more) => `0805${more}`],
+    [decodeConfState, (more) => `0805${more}`],
+    [decodeSnapshot, (more) => nested("12", `1005${more}`) + more],
+    [decodeConfChange, (more) => `1805${more}`],
+    [decodeConfChangeV2, (more) => nested("12", `1005${more}`) + more],
+  ];
+  for (const [decode, hexWith] of cases) {
+    const [extended, bare] = [unknown, ""].map((more) => plain(decode(Buffer.from(hexWith(more), "hex"))));
+    assert.deepEqual(extended, bare, decode.name);
+  }
+});
+
 test("terms and indexes beyond 2^53 are refused, ids are not", () => {
   assert.equal(decodeMessage(Buffer.from("20ffffffffffffff0f", "hex")).term, Number.MAX_SAFE_INTEGER);
   assert.throws(() => decodeMessage(Buffer.from("20808080808080801000".slice(0, -2), "hex")), MalformedMessage);

@@ -266,6 +266,22 @@ test("of two that ask for pre-votes at once, the one with the larger id gives wa
   }
 });
 
+test("a candidate that hears from the leader of its term follows it, and answers that very message", () => {
+  const metadata = { index: 9 as Index, term: 2 as Term, confState: { ...EMPTY_CONF_STATE, voters: [1n, 2n, 3n] } };
+  for (const [type, fields, answer] of [
+    [MessageType.Heartbeat, {}, MessageType.HeartbeatResp],
+    [MessageType.App, { index: 2, logTerm: 1 }, MessageType.AppResp],
+    [MessageType.Snap, { snapshot: { data: NO_BYTES, metadata } }, MessageType.AppResp],
+  ] as const) {
+    const { node, storage } = follower({});
+    node.campaign();
+    const { term } = settle(node, storage).sent[0]!;
+    node.step(Object.assign(new Message(type, 2n, 3n), { term, ...fields }));
+    const sent = settle(node, storage).sent.map((each) => [each.type, each.to, each.reject]);
+    assert.deepEqual([node.role, sent], [Role.Follower, [[answer, 3n, false]]]);
+  }
+});
+
 test("uncommitted bytes are bounded, and the bound lifts when they are applied", () => {
   const { node, storage } = leader({ maxUncommittedSizeBytes: 10 });
   node.propose(new Uint8Array(100));

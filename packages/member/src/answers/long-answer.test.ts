@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
+import { ERRORS, PermissionType } from "@quorate/api";
 import {
   AuthRoleGetRequest,
   AuthRoleGetResponse,
@@ -240,6 +241,46 @@ test("the keys of a lease are listed in slices, however many there are", async (
   assert.deepEqual([ID, TTL, grantedTTL, keys.length], [7n, 600, 600, COUNT]);
   const listed = new Set(keys.map((key) => Buffer.from(key).toString("latin1")));
   for (let i = 0; i < COUNT; i++) assert.ok(listed.has(`\xff${i}`));
+});
+
+test("a list of several pieces has each thing once", async () => {
+  const simulated = await SimulatedMember.serving();
+  const { lessor } = simulated.member.state;
+  const due = Array.from({ length: COUNT }, (_, i) => `${i}`.padStart(100, "0"));
+  lessor.grant(7n, 600);
+  for (const key of due) lessor.attach(7n, Buffer.from(key));
+  const { keys } = simulated.call(
+    TIME_TO_LIVE,
+    LeaseTimeToLiveRequest,
+    { ID: 7n, keys: true },
+    LeaseTimeToLiveResponse,
+  );
+  assert.equal(keys.length, COUNT);
+  assert.deepEqual(keys.map((key) => String(Buffer.from(key))).sort(), due);
+});
+
+test("long lists of a lease's keys, and of leases, are denied to a user who may not read one of the keys", async () => {
+  const simulated = await withLongLease();
+  const { lessor } = simulated.member.state;
+  for (let i = 8; i < COUNT; i++) lessor.grant(BigInt(i), 600);
+  const root = new Users(simulated);
+  root.add("ann");
+  root.addRole("reader", [{ key: "b", rangeEnd: "\0", permType: PermissionType.READ }]);
+  root.grant("ann", "reader");
+  root.enable();
+  const token = root.logIn("ann");
+  const told = (): unknown[] => {
+    const leases = "/etcdserverpb.Lease/LeaseLeases";
+    const calls = [
+      simulated.send(TIME_TO_LIVE, LeaseTimeToLiveRequest, { ID: 7n, keys: true }, callWith(TIME_TO_LIVE, token)),
+      simulated.send(leases, LeaseLeasesRequest, {}, callWith(leases, token)),
+    ];
+    simulated.settle();
+    return calls.map(({ status }) => status?.message);
+  };
+  assert.deepEqual(told(), ["", ""]);
+  lessor.attach(7n, Buffer.from("a"));
+  assert.deepEqual(told(), [ERRORS.PermissionDenied.message, ERRORS.PermissionDenied.message]);
 });
 
 test("a list whose client goes away is dropped, and holds no memory", async () => {

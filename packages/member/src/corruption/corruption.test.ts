@@ -91,6 +91,27 @@ test("the periodic check names a follower that differs, and the leader if it is 
   }
 });
 
+test("a periodic check that had to be given up is followed by the next", async () => {
+  const cluster = await clusterOf(3, PERIODIC);
+  const { longReads, state } = cluster.leader.member;
+  const { startHash } = state.store;
+  let givenUpCount = 0;
+  // The first hash takes more than one turn, and there is no room for another long read.
+  state.store.startHash = (...args) => {
+    state.store.startHash = startHash;
+    return Object.assign(state.store.startHash(...args), { step: () => true });
+  };
+  longReads.add = (read) => {
+    givenUpCount++;
+    read.abandon("tooMuch");
+  };
+  corrupt(cluster.followers[0]!);
+  cluster.advance(11_000);
+  assert.deepEqual([givenUpCount, alarmed(cluster)], [1, []]);
+  cluster.advance(11_000);
+  assert.deepEqual(alarmed(cluster), [cluster.followers[0]!.id]);
+});
+
 test("the alarm refuses every write on every member and nothing else, until it is disarmed", async () => {
   const cluster = await clusterOf(3, PERIODIC);
   const machine = cluster.followers[0]!;

@@ -244,6 +244,26 @@ test("a lease whose grant is lost still takes its keys along when the WAL revoke
   );
 });
 
+test("a key stays deleted if the block with its lease's end is lost", async () => {
+  const scene = await SalvageScene.start(1, { snapshotCount: 20 });
+  scene.call("Lease/LeaseGrant", messages.LeaseGrantRequest, { ID: 7n, TTL: 1000 });
+  scene.put("lock", "held", 7n);
+  scene.flush();
+  const path = scene.paths().find((each) => each.endsWith(".rev"))!;
+  const start = scene.disk.contents(path).length;
+  scene.call("Lease/LeaseRevoke", messages.LeaseRevokeRequest, { ID: 7n });
+  scene.flush();
+  const end = scene.disk.contents(path).length;
+  pushOutOfWal(scene);
+  scene.end("kill");
+  const { contents, loss } = scene.with(
+    path,
+    (bytes) => bytes.fill(0, start, end),
+    () => scene.salvage(),
+  );
+  assert.deepEqual([[...contents.keys.keys()], loss?.expiredKeys], [["filler"], ["lock"]]);
+});
+
 test("a flipped bit in the note of the database's owner keeps no member from starting, and another member's WAL is not used", async () => {
   const { scene } = await withTwoBlocks();
   scene.end("kill");

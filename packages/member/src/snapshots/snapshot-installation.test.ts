@@ -2,7 +2,17 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { RaftOp } from "@quorate/api";
 import { PutRequest } from "@quorate/api/messages";
-import { EMPTY_CONF_STATE, Entry, EntryType, HistoryDiverged, index, Message, MessageType, term } from "@quorate/raft";
+import {
+  EMPTY_CONF_STATE,
+  Entry,
+  EntryType,
+  HistoryDiverged,
+  index,
+  Message,
+  MessageType,
+  type SnapshotMetadata,
+  term,
+} from "@quorate/raft";
 import { BrokenInvariant } from "@quorate/world";
 import { ManualWorld } from "@quorate/world/simulated";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
@@ -70,6 +80,38 @@ test("a snapshot that lacks a write which the follower has committed is rejected
   for (let i = 0; i < 200 && follower.failure === null; i++) cluster.advance(100);
   assert.ok(follower.failure instanceof HistoryDiverged);
   assert.equal(state.store, store);
+});
+
+test("a snapshot whose database is not what its message announces is rejected, and leaves no file; the next is installed", async () => {
+  const { cluster, follower } = await behind();
+  const withVoters = (metadata: SnapshotMetadata, voters: readonly bigint[]): SnapshotMetadata => ({
+    ...metadata,
+    confState: { ...metadata.confState, voters: voters as typeof metadata.confState.voters },
+  });
+  const mistakes: readonly [(metadata: SnapshotMetadata) => SnapshotMetadata, RegExp][] = [
+    [(it) => ({ ...it, index: index(it.index + 1) }), /its database is at/],
+    [(it) => ({ ...it, term: term(it.term - 1) }), /its database is at/],
+    [(it) => withVoters(it, [...it.confState.voters, 2n ** 64n - 1n]), /other members/],
+    [(it) => withVoters(it, [follower.id, 1n, 2n]), /other members/],
+  ];
+  const { store } = follower.member.state;
+  const heard: string[] = [];
+  const { receiveSnapshot } = follower.owner!;
+  follower.owner!.receiveSnapshot = (message, path, done) => {
+    const mistake = mistakes[heard.length]?.[0];
+    if (mistake === undefined) return receiveSnapshot(message, path, done);
+    const snapshot = { ...message.snapshot!, metadata: mistake(message.snapshot!.metadata) };
+    const wrong = Object.assign(new Message(MessageType.Snap, message.to, message.from), message, { snapshot });
+    receiveSnapshot(wrong, path, (error) => {
+      heard.push(String(error?.message));
+      assert.equal(follower.member.state.store, store);
+      done(error);
+    });
+  };
+  install(cluster, follower);
+  cluster.advance(1000);
+  for (const [at, [, reason]] of mistakes.entries()) assert.match(String(heard[at]), reason);
+  assert.deepEqual([follower.failure, follower.databases.directories.length], [null, 1]);
 });
 
 test("a snapshot of a version that the next start would refuse is refused, and the state stays", async () => {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { crc32 } from "node:zlib";
 import { KeyIndex } from "./key-index.ts";
 import { KEY_BYTES_MAX, NONE } from "./limits.ts";
 import { NaiveIndex, nameOf, seededBelow } from "./testing/naive-index.ts";
@@ -530,6 +531,40 @@ describe("checkpoint", () => {
       assert.throws(() => load(Buffer.concat([magic, ...order])), { kind: "KeyIndexCheckpoint" });
     }
     load(Buffer.concat(blocks));
+  });
+
+  test("contents that break the index's invariants are rejected although their checksums are right", () => {
+    const index = new KeyIndex();
+    put(index, "a", 1);
+    put(index, "a", 2);
+    const file = saved(index);
+    const [newer, older] = [file.subarray(25, 53), file.subarray(53, 81)];
+    const u32 = (value: number): Buffer => Buffer.from(Uint32Array.of(value).buffer);
+    const key = (name: string, count: number): Buffer => Buffer.concat([u32(name.length), u32(count), bytes(name)]);
+    const sealed = (units: readonly Buffer[], keyCount: number, revisionCount: number): Buffer => {
+      const magic = file.subarray(0, 8);
+      const payload = Buffer.concat(units);
+      const counts = Buffer.from(Float64Array.of(keyCount, revisionCount).buffer);
+      const crc = crc32(Buffer.concat([magic, u32(payload.length), payload]));
+      const lastCrc = crc32(Buffer.concat([u32(0), counts]), crc);
+      return Buffer.concat([magic, u32(payload.length), u32(crc), payload, u32(0), u32(lastCrc), counts]);
+    };
+    assert.deepEqual(sealed([key("a", 2), newer, older], 1, 2), file);
+    const cases: readonly [Buffer, RegExp][] = [
+      [sealed([key("b", 1), newer, key("a", 1), older], 2, 2), /keys do not ascend/],
+      [sealed([key("a", 1), newer, key("a", 1), older], 2, 2), /keys do not ascend/],
+      [sealed([key("a", 1), newer], 2, 1), /counts differ/],
+      [sealed([key("a", 1), newer], 1, 2), /counts differ/],
+      [sealed([u32(1)], 1, 1), /key is cut short/],
+      [sealed([key("", 1), newer], 1, 1), /length is impossible/],
+      [sealed([u32(100), u32(1), newer], 1, 1), /length is impossible/],
+      [sealed([key("a", 2), newer], 1, 2), /revision is cut short/],
+      [sealed([key("a", 1), newer.subarray(1)], 1, 1), /revision is cut short/],
+      [sealed([key("a", 1), Buffer.alloc(newer.length, 0xff)], 1, 1), /flags are impossible/],
+      [sealed([key("a", 2), older, newer], 1, 2), /do not descend/],
+      [sealed([key("a", 0)], 1, 0), /has no revision/],
+    ];
+    for (const [bad, message] of cases) assert.throws(() => load(bad), { kind: "KeyIndexCheckpoint", message });
   });
 
   test("a checkpoint cut short anywhere is refused", () => {

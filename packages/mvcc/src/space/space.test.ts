@@ -114,6 +114,16 @@ test("a survey leaves out what a compaction under way is about to remove, and ke
   assert.equal(meanwhile.liveBytes, liveBytesAt(store, "app/", 0));
 });
 
+test("a survey names no key of which only a compacted tombstone is left", () => {
+  const store = new TestStore();
+  for (const key of ["gone/a", "kept/a"]) store.put(key, "value");
+  store.delete("gone/a");
+  store.store.compact(store.store.revision);
+  store.compactAll();
+  const { parts } = walked(store.store, new PrefixSurvey(store.store, bytes(""), 0), 10).finish();
+  assert.deepEqual([...new Set(parts.map(({ prefix }) => text(prefix).slice(0, 4)))], ["kept"]);
+});
+
 test("the revision that frees so many bytes does, and the one before it would not", () => {
   for (const share of [0.1, 0.5, 1]) {
     const [store, twin] = [new TestStore(), new TestStore()];

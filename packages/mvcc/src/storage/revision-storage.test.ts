@@ -60,6 +60,20 @@ function mainsIn(storage: RevisionStorage): number[] {
   return collect(storage).map((text) => Number.parseInt(text, 10));
 }
 
+test("rows that are given for a snapshot stand among the stored ones in order, and replace those of the same key", async () => {
+  const storages = new SimulatedStorages(1);
+  const storage = storages.open();
+  await commit(storage, batchOf([["2/0", record(2)]], ["lease b=old", "lease d=old", "lease f=old"]));
+  const rows = [..."gdca"].map((key) => ({
+    table: "lease" as const,
+    key: Buffer.from(key),
+    value: Buffer.from("new"),
+  }));
+  await writeSnapshot(storage, "/snapshot", { rows });
+  const { lease, alarm } = bucketsOf(Buffer.from(storages.disk.contents("/snapshot")));
+  assert.deepEqual([lease, alarm], [{ a: "new", b: "old", c: "new", d: "new", f: "old", g: "new" }, {}]);
+});
+
 test("space comes back by itself, and what lives of many files is joined in few", async () => {
   // covers: ST-12
   const storages = new SimulatedStorages(1);

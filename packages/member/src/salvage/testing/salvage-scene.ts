@@ -195,7 +195,7 @@ export class SalvageScene {
     return readMemberFiles(this.disk, { memberDirectory, walDirectory });
   }
 
-  /** Throws if the salvage changes a file of the member. */
+  /** Throws if the salvage changes a file of the member, or leaves one open. */
   salvage(
     backupPaths: readonly string[] = this.backupPaths,
     others: Partial<Pick<SalvageOptions, "files" | "donors">> = {},
@@ -209,6 +209,18 @@ export class SalvageScene {
       path.startsWith(MEMBER_DIRECTORY) && /write|truncate|rename|remove/i.test(call)
         ? new Error(`${call} ${path}`)
         : null;
+    const { open } = disk;
+    const openPaths: string[] = [];
+    disk.open = (path, mode) => {
+      const file = open.call(disk, path, mode);
+      const close = file.close.bind(file);
+      openPaths.push(path);
+      file.close = () => {
+        openPaths.splice(openPaths.indexOf(path), 1);
+        close();
+      };
+      return file;
+    };
     try {
       const memberIds = [this.simulated.identity.memberId.toString(16)];
       const options = {
@@ -222,10 +234,12 @@ export class SalvageScene {
         ...others,
       };
       const result = salvage({ ...options, newRootPasswordHash: () => bytesOf("new") });
+      if (openPaths.length > 0) throw new Error(`left open: ${openPaths}`);
       const storage = new BboltStorage(snapshotPath, disk.open(snapshotPath, "read"));
       const state = AppliedState.open(storage, { ...this.simulated.settings, clusterId: 0n, clock, log: silentLog });
       return { ...result, contents: contentsOf(state) };
     } finally {
+      disk.open = open;
       disk.onCall = null;
     }
   }

@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SimulatedCluster } from "../testing/simulated-cluster.ts";
+import { LeaderInquiry } from "./peer-requests.ts";
+
+/** A follower's inquiry, which the test answers by hand. */
+async function inquiry() {
+  const cluster = await SimulatedCluster.serving(3);
+  const { member } = cluster.followers[0]!;
+  const asked: ((outcome: string) => void)[] = [];
+  const told: string[] = [];
+  const inquirer = {
+    isWaiting: true,
+    ask: (_urls: readonly string[], done: (outcome: string) => void) => asked.push(done),
+    isAnswer: (outcome: string) => outcome !== "failed",
+    answered: (outcome: string) => told.push(outcome),
+    leads: () => told.push("leads"),
+    gaveUp: (reason: string) => told.push(reason),
+  };
+  new LeaderInquiry(member, inquirer).begin();
+  return { cluster, asked, told, inquirer, timeoutMs: member.requestTimeoutMs };
+}
+
+test("the leader is asked again after a failure, and its answer is told once", async () => {
+  const { cluster, asked, told, timeoutMs } = await inquiry();
+  asked[0]!("failed");
+  cluster.advance(100);
+  asked[1]!("first");
+  asked[1]!("second");
+  cluster.advance(2 * timeoutMs);
+  assert.deepEqual([asked.length, told], [2, ["first"]]);
+});
+
+test("a leader that is silent is given up at the request timeout", async () => {
+  const { cluster, asked, told, timeoutMs } = await inquiry();
+  cluster.advance(timeoutMs + 1);
+  asked[0]!("late");
+  assert.deepEqual(told, ["Timeout"]);
+});
+
+test("when nobody waits any more, nothing is asked or told, whether a question is open or has failed", async () => {
+  for (const hasFailed of [false, true]) {
+    const { cluster, asked, told, inquirer, timeoutMs } = await inquiry();
+    if (hasFailed) asked[0]!("failed");
+    inquirer.isWaiting = false;
+    cluster.advance(2 * timeoutMs);
+    assert.deepEqual([asked.length, told], [1, []]);
+  }
+});
