@@ -46,6 +46,7 @@ export {
   type World,
 } from "./opening/open-member.ts";
 export { OwnerFile } from "./opening/owner-file.ts";
+export { askAll } from "./peers/ask-all.ts";
 export {
   type DatabaseOutcome,
   type DatabaseWish,

@@ -1,7 +1,7 @@
 /** The configured members of a cluster, and the checks that a new cluster and a running one have in common. */
 
 import { isIP } from "node:net";
-import { BootstrapError } from "@quorate/member";
+import { askAll, BootstrapError } from "@quorate/member";
 import { idText, type Member, parseUrl } from "@quorate/membership";
 import type { Clock, Log, Timers } from "@quorate/world";
 import { sleep } from "@quorate/world";
@@ -69,8 +69,8 @@ function isRunning(members: readonly Member[], memberId: bigint): boolean {
 
 /** What the members at these URLs say of their cluster. All are asked at once; those that do not answer soon are left out. */
 export async function listsOfMembers(urls: readonly string[], { peers }: DiscoveryWorld): Promise<MemberList[]> {
-  const answers = await Promise.all(urls.map((url) => peers.members(url, LIST_TIMEOUT_MS).catch(() => null)));
-  return answers.filter((each) => each !== null);
+  const { answers } = await askAll(urls, (url) => peers.members(url, LIST_TIMEOUT_MS).catch(() => null));
+  return [...answers.values()];
 }
 
 /** Throws {@link BootstrapError} if a URL occurs twice. `what`: the list's name in the message. */

@@ -3,7 +3,7 @@
  * checks that it can work with their version. Ids come from the cluster, not from the configuration.
  */
 
-import { type Bootstrap, BootstrapError } from "@quorate/member";
+import { askAll, type Bootstrap, BootstrapError } from "@quorate/member";
 import { idText, type Member, mayJoin, parseVersion, VERSIONS } from "@quorate/membership";
 import { addAdvice } from "./advice.ts";
 import {
@@ -141,27 +141,26 @@ export async function checkVersions(
   { peers, log }: DiscoveryWorld,
 ): Promise<void> {
   const timeoutMs = 5000 + 2 * config.electionTicks * config.heartbeatMs;
-  const answers = await Promise.all(
-    others.map(async ([member, id]) => {
-      const fields = { "remote-member-id": idText(id) };
-      const version = await firstAnswer(member.peerUrls, (url) => peers.version(url, timeoutMs));
-      if (version === null) {
-        log.warn("failed to get version", fields);
-        return null;
-      }
-      if (parseVersion(version.cluster) === null) {
-        const told = { ...fields, "remote-member-cluster-version": version.cluster };
-        log.warn("failed to parse cluster version of remote member", told);
-      }
-      return version.cluster;
-    }),
-  );
-  const there = new Set(others.filter((_, i) => answers[i] !== null).map(([, id]) => id));
+  const { answers } = await askAll(others, async ([member, id]) => {
+    const fields = { "remote-member-id": idText(id) };
+    const version = await firstAnswer(member.peerUrls, (url) => peers.version(url, timeoutMs));
+    if (version === null) {
+      log.warn("failed to get version", fields);
+      return null;
+    }
+    if (parseVersion(version.cluster) === null) {
+      const told = { ...fields, "remote-member-cluster-version": version.cluster };
+      log.warn("failed to parse cluster version of remote member", told);
+    }
+    return version.cluster;
+  });
+  const versions = others.map((other) => answers.get(other) ?? null);
+  const there = new Set([...answers.keys()].map(([, id]) => id));
   const urls = hasQuorum(members, there) ? others.flatMap(([member]) => member.peerUrls) : [];
   const isDowngradeEnabled = (await firstAnswer(urls, (url) => peers.downgradeEnabled(url, timeoutMs))) ?? false;
-  if (mayJoin(VERSIONS.etcd, answers, isDowngradeEnabled)) return;
+  if (mayJoin(VERSIONS.etcd, versions, isDowngradeEnabled)) return;
   log.warn("cluster version of remote members is not compatible", {
-    "cluster-versions": answers,
+    "cluster-versions": versions,
     "server-version": VERSIONS.etcd,
     "downgrade-enabled": isDowngradeEnabled,
   });

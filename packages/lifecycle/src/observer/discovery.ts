@@ -9,7 +9,7 @@
  * Invariant: only the last changes the membership, so it needs the answer of every member.
  */
 
-import { type Bootstrap, BootstrapError } from "@quorate/member";
+import { askAll, type Bootstrap, BootstrapError } from "@quorate/member";
 import { idText, type Member, parseVersion, VERSIONS } from "@quorate/membership";
 import { assert } from "@quorate/world";
 import type { DiscoveryWorld, MemberList } from "../bootstrap/discovery-world.ts";
@@ -60,13 +60,12 @@ export async function observeCluster(search: Search): Promise<Bootstrap | string
   const { clusterId, members } = list;
   const own = search.mayBeLearner ? members.find((each) => isOwnLearner(config, each)) : undefined;
   const others = members.filter((each) => each !== own);
-  const answers = await Promise.all(others.map(({ peerUrls }) => client.feedsObservers(peerUrls, ANSWER_MS)));
-  const silences = answers.flatMap((each) => (each.kind === "unreachable" ? [each.message] : []));
-  const isFed = answers.some(({ kind }) => kind === "feeds");
-  if (own === undefined && !isFed && silences.length > 0) {
-    return `waiting for a member that serves observers, or for all to say that they do not: ${silences.join("; ")}`;
+  const { answers, problems } = await askAll(others, ({ peerUrls }) => client.feedsObservers(peerUrls, ANSWER_MS));
+  const isFed = [...answers.values()].some(({ kind }) => kind === "feeds");
+  if (own === undefined && !isFed && problems.length > 0) {
+    return `waiting for a member that serves observers, or for all to say that they do not: ${problems.join("; ")}`;
   }
-  const answering = others.filter((_, i) => answers[i]!.kind !== "unreachable");
+  const answering = [...answers.keys()];
   if (!(await hasFittingVersion(answering, members, search)))
     return "waiting for the members to elect their first leader";
   if (own !== undefined || !isFed) {
@@ -80,12 +79,9 @@ export async function observeCluster(search: Search): Promise<Bootstrap | string
 }
 
 async function listOf({ seeds, clusterId, client }: Search): Promise<MemberList | string> {
-  const answers = await Promise.all(seeds.map((url) => client.members([url], ANSWER_MS)));
-  const lists = answers.filter((each) => each.kind === "answered");
-  if (lists.length === 0) {
-    const problems = answers.flatMap((each) => (each.kind === "unreachable" ? [each.message] : []));
-    return ["waiting for a member to answer", ...problems].join("; ");
-  }
+  const { answers, problems } = await askAll(seeds, (url) => client.members([url], ANSWER_MS));
+  const lists = [...answers.values()];
+  if (lists.length === 0) return ["waiting for a member to answer", ...problems].join("; ");
   const ids = new Set(lists.map((each) => idText(each.clusterId)));
   if (ids.has(clusterId)) return lists.find((each) => idText(each.clusterId) === clusterId)!;
   return ids.size === 1 ? lists[0]! : `waiting, because ${seeds.join(", ")} are members of different clusters`;
@@ -97,8 +93,8 @@ async function hasFittingVersion(
   members: readonly Member[],
   { config, client, world }: Search,
 ): Promise<boolean> {
-  const answers = await Promise.all(answering.map(({ peerUrls }) => client.version(peerUrls, ANSWER_MS)));
-  const versions = answers.flatMap((each) => (each.kind === "answered" ? (each.cluster ?? []) : []));
+  const { answers } = await askAll(answering, ({ peerUrls }) => client.version(peerUrls, ANSWER_MS));
+  const versions = [...answers.values()].flatMap(({ cluster }) => cluster ?? []);
   const version = versions.find((each) => parseVersion(each) !== null);
   if (version === undefined) return false;
   try {

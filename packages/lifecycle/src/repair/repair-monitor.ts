@@ -2,7 +2,7 @@
  * Decides when a member that serves with a corrupt database stops for a repair: after its backoff, and as soon as the answers of the
  * other members allow it (mayStopToMend in member/src/opening/mending.ts).
  */
-import { type DatabaseOffer, type Member, mayStopToMend } from "@quorate/member";
+import { askAll, type DatabaseOffer, type Member, mayStopToMend } from "@quorate/member";
 import type { Member as Peer } from "@quorate/membership";
 import type { Disk } from "@quorate/world";
 import { readMarker } from "../directory/markers.ts";
@@ -38,16 +38,14 @@ export class RepairMonitor {
     this.#isAsking = true;
     const others = membership.members().filter(({ id }) => id !== member.id);
     const answers: { readonly id: bigint; readonly offer: DatabaseOffer }[] = [];
-    await Promise.all(
-      others.map(async (peer) => {
-        const offer = await askForOffer(peer, backend.flushedIndex);
-        answers.push({ id: peer.id, offer });
-        const connected = answers.filter(({ id }) => member.network.activeSinceMs(id) !== null);
-        const voters = membership.voters().map(({ id }) => id);
-        // The leader's snapshot may have replaced the database meanwhile.
-        if (damage.text !== null && mayStopToMend(member.id, voters, connected)) offered();
-      }),
-    );
+    await askAll(others, async (peer) => {
+      const offer = await askForOffer(peer, backend.flushedIndex);
+      answers.push({ id: peer.id, offer });
+      const connected = answers.filter(({ id }) => member.network.activeSinceMs(id) !== null);
+      const voters = membership.voters().map(({ id }) => id);
+      // The leader's snapshot may have replaced the database meanwhile.
+      if (damage.text !== null && mayStopToMend(member.id, voters, connected)) offered();
+    });
     this.#isAsking = false;
   }
 }

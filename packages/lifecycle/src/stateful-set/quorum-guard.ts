@@ -14,7 +14,7 @@
  * Pods without the flag stop at once. A pod with it protects those of lower ordinals by not being ready, which pauses the rollout too.
  */
 
-import type { Member, World } from "@quorate/member";
+import { askAll, type Member, type World } from "@quorate/member";
 import { type Member as ClusterMember, idText } from "@quorate/membership";
 import { assert, sleep } from "@quorate/world";
 import { type Pod, podOf, type StatefulSetView } from "./pod.ts";
@@ -93,9 +93,9 @@ export class QuorumGuard {
     if (down.length === 0 || isQuorumWithout(others.map((each) => (down.includes(each) ? "down" : "serving"))))
       return null;
     const lower = connected.filter(({ name }) => (podOf(name)?.ordinal ?? pod.ordinal) < pod.ordinal);
-    const states = await Promise.all(lower.map((each) => this.#ask(each)));
+    const { answers } = await askAll(lower, (each) => this.#ask(each));
     // A voter that has not answered may be unguarded too, but it may also be the only other pod, and clients need one that is ready.
-    const unguarded = lower.filter((_, at) => states[at] === "unguarded");
+    const unguarded = lower.filter((each) => answers.get(each) === "unguarded");
     if (unguarded.length === 0) return null;
     return `the rollout waits for ${namesOf(down)}, because a restart of ${namesOf(unguarded)} would cost the quorum`;
   }
@@ -134,8 +134,8 @@ export class QuorumGuard {
     return member.state.membership.voters().filter(({ id }) => id !== member.id);
   }
 
-  async #askOthers(): Promise<Map<ClusterMember, VoterState>> {
-    return new Map(await Promise.all(this.#otherVoters().map(async (each) => [each, await this.#ask(each)] as const)));
+  async #askOthers(): Promise<ReadonlyMap<ClusterMember, VoterState>> {
+    return (await askAll(this.#otherVoters(), (each) => this.#ask(each))).answers;
   }
 
   async #ask(other: ClusterMember): Promise<VoterState> {

@@ -15,9 +15,11 @@
  *  - a member that knows of damage in its own database gives it to nobody, and one that does not finds it while it writes the file. So
  *    where all are damaged nobody loses anything.
  */
+
 import { damageIn } from "@quorate/health";
 import type { Storage } from "@quorate/mvcc";
 import { type Disk, throwIfBroken } from "@quorate/world";
+import { askAll } from "../peers/ask-all.ts";
 import type { Failed, Unreachable } from "../peers/peer-requests.ts";
 import { type DatabaseSet, databasesIn, removeTree } from "./database-set.ts";
 import type { LogOfMember } from "./log-of-member.ts";
@@ -105,9 +107,9 @@ export class Mending {
     let toldMs = startedMs + patienceMs - TELL_EVERY_MS;
     const open = new Set(givers);
     for (;;) {
-      const asked = [...open].map(async (giver) => ({ giver, offer: await giver.offer(leastIndex) }));
-      for (const { giver, offer } of await Promise.all(asked)) {
-        if (offer.kind === "unreachable" || offer.kind === "behind") continue;
+      const { answers } = await askAll(open, (giver) => giver.offer(leastIndex));
+      for (const [giver, offer] of answers) {
+        if (offer.kind === "behind") continue;
         const problem = offer.kind === "offered" ? await this.#fetchFrom(giver) : offer.message;
         if (problem === null) return true;
         log.warn("another member cannot give its database", { "remote-peer-urls": giver.peerUrls, error: problem });

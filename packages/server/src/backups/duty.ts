@@ -13,7 +13,7 @@ import { rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { AlarmType } from "@quorate/api";
 import { type BackupsReport, FAR_BEHIND_ENTRIES, type LastBackup } from "@quorate/health";
-import type { BackupListing, MemberView } from "@quorate/member";
+import { askAll, type BackupListing, type MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { assert, formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/world";
@@ -216,13 +216,13 @@ export class BackupDuty {
     const { config, member, client } = this.#options;
     const { membership } = member.state;
     const others = membership.members().filter(({ id }) => id !== member.id);
-    const answers = await Promise.all(others.map((other) => client.report(other, membership.clusterId, ANSWER_MS)));
-    const candidates = answers.flatMap((answer) => {
+    const { answers } = await askAll(others, (other) => client.report(other, membership.clusterId, ANSWER_MS));
+    const candidates = [...answers.values()].flatMap((answer) => {
       if (answer.kind !== "reported") return [];
       const { id, backups } = answer.report;
       return isUnderstood(backups) ? [{ id, backups }] : [];
     });
-    this.#hasHeardAll = answers.every(({ kind }) => kind === "reported");
+    this.#hasHeardAll = others.every((other) => answers.get(other)?.kind === "reported");
     const pauseMs = cautionMs(this.#answeringIds, candidates, config.everyMs);
     this.#cautiousUntilMs = Math.max(this.#cautiousUntilMs, this.#nowMs() + pauseMs);
     this.#answeringIds = candidates.map(({ id }) => id);

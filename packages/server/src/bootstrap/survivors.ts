@@ -10,7 +10,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { connect } from "node:net";
 import type { SelfReport } from "@quorate/health";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
-import type { Survivor } from "@quorate/member";
+import { askAll, type Survivor } from "@quorate/member";
 import { isTls, type Member, type Membership, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/world";
 import { sleep } from "@quorate/world";
@@ -66,10 +66,8 @@ export async function findSurvivors(
 ): Promise<readonly Survivor[]> {
   for (let round = 1; ; round++) {
     const strangers = around.callers.members.filter(({ id }) => others.every((each) => each.id !== id));
-    const found = await Promise.all([...others, ...strangers].map((member) => lookFor(member, clusterId, around)));
-    const survivors = found
-      .filter((each) => each !== null)
-      .map(({ member, url, report }) => ({ member, url, revision: report?.revision ?? null }));
+    const found = await lookForAll([...others, ...strangers], clusterId, around);
+    const survivors = found.map(({ member, url, report }) => ({ member, url, revision: report?.revision ?? null }));
     if (survivors.length > 0 || round === (around.rounds ?? ROUNDS)) return survivors;
     await sleep(around.timers, PAUSE_MS);
   }
@@ -84,8 +82,16 @@ export interface Sighting {
   readonly report: SelfReport | null;
 }
 
-/** Looks once. Null if the member does not run. */
-export async function lookFor(
+/** Looks once, and resolves with those of `members` that run. */
+export async function lookForAll(
+  members: readonly Member[],
+  clusterId: bigint,
+  around: Pick<Surroundings, "client" | "timers" | "ownUrls">,
+): Promise<Sighting[]> {
+  return [...(await askAll(members, (member) => lookFor(member, clusterId, around))).answers.values()];
+}
+
+async function lookFor(
   member: Member,
   clusterId: bigint,
   { client, timers, ownUrls }: Pick<Surroundings, "client" | "timers" | "ownUrls">,

@@ -1,7 +1,7 @@
 /** Makes the report of a whole cluster at one member or observer, which asks the members at their peer ports: for its log, and for clients. */
 import { AlarmType } from "@quorate/api";
 import type { ClusterReport, ReportedMember, SelfReport } from "@quorate/health";
-import type { MemberView } from "@quorate/member";
+import { askAll, type MemberView } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
 import type { Clock } from "@quorate/world";
 import type { ReportOutcome } from "../peers/peer-client.ts";
@@ -33,14 +33,12 @@ export function sharedReports(sources: ClusterReportSources, clock: Clock): () =
 /** A member that takes longer than `limitMs` counts as silent. The report has all that is for root. */
 export async function askCluster(sources: ClusterReportSources, limitMs: number, clock: Clock): Promise<ClusterReport> {
   const { member } = sources;
-  const members = await Promise.all(
-    member.state.membership.members().map((each) => ask(each, sources, limitMs, clock)),
-  );
+  const { answers } = await askAll(member.state.membership.members(), (each) => ask(each, sources, limitMs, clock));
   const { alarms, store } = member.state;
   return {
     askedId: idText(member.id),
     revision: store.revision,
-    members,
+    members: [...answers.values()],
     alarms: alarms.list(AlarmType.NONE).map(({ memberId, alarm }) => ({
       memberId: idText(memberId),
       type: alarm === AlarmType.CORRUPT ? "CORRUPT" : "NOSPACE",

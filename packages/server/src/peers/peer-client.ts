@@ -13,6 +13,7 @@ import type { VoterState } from "@quorate/lifecycle/stateful-set/stop-decision";
 import {
   type AskHash,
   type AskVersions,
+  askAll,
   type DatabaseOffer,
   type DowngradeOutcome,
   type Failed,
@@ -358,11 +359,8 @@ const VERSION_LIMIT_MS = 1000;
 /** Asks all members at once; a member that does not answer in time has the version null. */
 export function askVersionsOf(client: PeerClient): AskVersions {
   return (members, done) => {
-    const answers = members.map(async ({ peerUrls }) => {
-      const answer = await client.version(peerUrls, VERSION_LIMIT_MS);
-      return answer.kind === "answered" ? answer.server : null;
-    });
-    void Promise.all(answers).then(done);
+    const asked = askAll(members, ({ peerUrls }) => client.version(peerUrls, VERSION_LIMIT_MS));
+    void asked.then(({ answers }) => done(members.map((member) => answers.get(member)?.server ?? null)));
   };
 }
 

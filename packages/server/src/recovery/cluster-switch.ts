@@ -20,7 +20,7 @@ import {
   switchRequestIn,
 } from "@quorate/lifecycle/join/cluster-switch";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
-import { BootstrapError, type World } from "@quorate/member";
+import { askAll, BootstrapError, type World } from "@quorate/member";
 import { shellWord, silentLog, throwIfBroken } from "@quorate/world";
 import { type Config, electionMsOf } from "../config/config.ts";
 import { Newcomer } from "../join/newcomer.ts";
@@ -156,12 +156,9 @@ async function admissionByFlags(
 ): Promise<Leave> {
   const client = clientOf(config, world);
   const limitMs = Math.max(ANSWER_MS_MIN, electionMsOf(config));
-  const lists = await Promise.all(peerUrls.map((url) => client.members([url], limitMs)));
-  const answered = lists.flatMap((list) => (list.kind === "answered" ? list : []));
-  if (answered.length === 0) {
-    throw new BootstrapError(lists.flatMap((list) => (list.kind === "answered" ? [] : list.message)).join("; "));
-  }
-  const identity = awaitedIdentity(answered, own, config.advertisePeerUrls);
+  const { answers, problems } = await askAll(peerUrls, (url) => client.members([url], limitMs));
+  if (answers.size === 0) throw new BootstrapError(problems.join("; "));
+  const identity = awaitedIdentity([...answers.values()], own, config.advertisePeerUrls);
   if (identity === null) {
     const place = config.advertisePeerUrls.join();
     throw new BootstrapError(

@@ -5,7 +5,7 @@ import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
 import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { isAwaitedReplacement, readmit } from "@quorate/lifecycle/repair/readmission";
-import { BootstrapError, type World } from "@quorate/member";
+import { askAll, BootstrapError, type World } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import { type Config, electionMsOf } from "../config/config.ts";
 import { Newcomer } from "../join/newcomer.ts";
@@ -61,7 +61,8 @@ export async function announceDivergence(config: Config, isMerged: boolean, worl
     ]);
     return !isRemoved && news.kind !== "answered";
   };
-  return (await Promise.all(members.filter(({ id }) => id !== memberId).map(isStillMemberAt))).every(Boolean);
+  const others = members.filter(({ id }) => id !== memberId);
+  return [...(await askAll(others, isStillMemberAt)).answers.values()].every(Boolean);
 }
 
 /** What an operator can do for a member that {@link comeBack} has found no way for. */
@@ -87,12 +88,11 @@ async function isAwaited(config: Config, roster: Roster | null, world: World): P
   const isOwn = (url: string): boolean => config.advertisePeerUrls.includes(url);
   const urls = [...config.initialCluster, ...(roster?.members ?? [])].flatMap(({ peerUrls }) => peerUrls);
   const client = clientOf(config, world);
-  const lists = await Promise.all(
-    [...new Set(urls)].filter((url) => !isOwn(url)).map((url) => client.members([url], ANSWER_MS)),
-  );
+  const others = new Set(urls.filter((url) => !isOwn(url)));
+  const { answers } = await askAll(others, (url) => client.members([url], ANSWER_MS));
   const isSuccessor = (listed: Member): boolean =>
     isAwaitedReplacement(listed, config.advertisePeerUrls, roster?.memberId);
-  return lists.some((list) => list.kind === "answered" && list.members.some(isSuccessor));
+  return [...answers.values()].some(({ members }) => members.some(isSuccessor));
 }
 
 /** False for the token by which this member came, which a unit file keeps. */
@@ -115,14 +115,12 @@ async function inviteItself(
     others.flatMap(({ peerUrls }) => peerUrls),
     ANSWER_MS,
   );
-  const isAnswered = list.kind === "answered";
-  const seats = await Promise.all(
-    (isAnswered ? list : roster).members.map(async (member) => {
-      const outcome =
-        member.id === roster.memberId || !isAnswered ? null : await client.report(member, roster.clusterId, ANSWER_MS);
-      return { ...member, hasLeader: outcome?.kind === "reported" && outcome.report.leader !== null };
-    }),
-  );
+  const asked = list.kind === "answered" ? list.members.filter(({ id }) => id !== roster.memberId) : [];
+  const { answers } = await askAll(asked, (member) => client.report(member, roster.clusterId, ANSWER_MS));
+  const seats = (list.kind === "answered" ? list : roster).members.map((member) => {
+    const outcome = answers.get(member);
+    return { ...member, hasLeader: outcome?.kind === "reported" && outcome.report.leader !== null };
+  });
   const listed = seats.find(({ id }) => id === roster.memberId)?.peerUrls ?? [];
   const when = whenToRejoin(roster.memberId, seats, !listed.includes(config.advertisePeerUrls[0]!));
   if (when !== "now") return when;

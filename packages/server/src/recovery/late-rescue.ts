@@ -1,7 +1,7 @@
 /** Looks for the members of the old cluster before a staged rescue is adopted (lifecycle/src/disaster-recovery/staged-rescue.ts). */
 import { isRescueObsolete } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import type { World } from "@quorate/member";
-import { lookFor } from "../bootstrap/survivors.ts";
+import { lookForAll } from "../bootstrap/survivors.ts";
 import type { Config } from "../config/config.ts";
 import { withdraw } from "../opening/directories.ts";
 import { readRoster } from "../opening/roster.ts";
@@ -12,12 +12,11 @@ export async function callOffIfObsolete(config: Config, world: World): Promise<v
   const roster = readRoster(config.dataDirectory);
   if (roster === null) return;
   const around = { client: clientOf(config, world), timers: world.timers, ownUrls: config.advertisePeerUrls };
-  const found = await Promise.all(roster.members.map((member) => lookFor(member, roster.clusterId, around)));
-  const members = roster.members.map(({ isLearner }, i) => ({
-    isLearner,
-    answers: found[i] !== null,
-    hasLeader: typeof found[i]?.report?.leader === "string",
-  }));
+  const found = await lookForAll(roster.members, roster.clusterId, around);
+  const members = roster.members.map(({ id, isLearner }) => {
+    const sighting = found.find(({ member }) => member.id === id);
+    return { isLearner, answers: sighting !== undefined, hasLeader: typeof sighting?.report?.leader === "string" };
+  });
   if (isRescueObsolete(members) && withdraw(config.dataDirectory, "rescued")) {
     world.log.warn("the rescue that was prepared here is called off, because most members run again");
   }

@@ -19,14 +19,14 @@ import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error
 import { goesOnWithout } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-member";
 import { type CaSource, caSourceFor } from "@quorate/lifecycle/pki/recovered-ca";
-import type { Bootstrap, World } from "@quorate/member";
+import { askAll, type Bootstrap, type World } from "@quorate/member";
 import type { MemberFiles } from "@quorate/member/salvage";
 import { type Member, parseUrl } from "@quorate/membership";
 import { Wal } from "@quorate/wal";
 import { silentLog, sleep } from "@quorate/world";
 import { notedSettings } from "../backups/note.ts";
 import { callerAt } from "../bootstrap/callers.ts";
-import { lookFor, type Sighting } from "../bootstrap/survivors.ts";
+import { lookForAll, type Sighting } from "../bootstrap/survivors.ts";
 import { type Config, configOf } from "../config/config.ts";
 import type { Settings } from "../config/settings.ts";
 import { newDirectoryProblem } from "../config/unexpanded.ts";
@@ -205,10 +205,8 @@ export class Site {
   }
 
   /** The members that run, the one here included. */
-  async look({ members, clusterId }: Roster): Promise<Sighting[]> {
-    const around = { client: this.#client, timers: this.#world.timers, ownUrls: [] };
-    const found = await Promise.all(members.map((member) => lookFor(member, clusterId, around)));
-    return found.filter((each) => each !== null);
+  look({ members, clusterId }: Roster): Promise<Sighting[]> {
+    return lookForAll(members, clusterId, { client: this.#client, timers: this.#world.timers, ownUrls: [] });
   }
 
   /**
@@ -229,8 +227,8 @@ export class Site {
         members: list.kind === "answered" ? list.members : null,
       });
     };
-    const answers = await Promise.all(members.map(goesOn));
-    return members[answers.indexOf(true)]?.peerUrls[0] ?? null;
+    const { answers } = await askAll(members, goesOn);
+    return members.find((each) => answers.get(each))?.peerUrls[0] ?? null;
   }
 
   /** Takes the recovery locks of the running members of the new cluster. Resolves with null, or with why the command must not go on. */
