@@ -3,7 +3,7 @@
  */
 import { OFFER } from "../parts.ts";
 import type { ClusterCommand } from "./completion.ts";
-import { Refusal } from "./consent.ts";
+import { flushOutput, Refusal } from "./consent.ts";
 import { UsageError } from "./usage.ts";
 
 interface Command {
@@ -138,5 +138,8 @@ export async function cluster(args: readonly string[]): Promise<number> {
     if (error instanceof Refusal) return 1;
     process.stderr.write(isKnown ? `quorate cluster ${command} --help shows the flags\n` : `\n${USAGE}`);
     return 2;
+  } finally {
+    // A cluster that has stopped must not wait for a reader of its log.
+    if (isKnown && command !== "up") await flushOutput();
   }
 }

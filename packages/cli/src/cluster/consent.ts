@@ -32,6 +32,12 @@ export function say(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
+/** Resolves when all that was said is written, or its reader is gone. The process's exit drops what a slow reader has not taken. */
+export function flushOutput(): Promise<void> {
+  if (process.stdout.writableLength === 0) return Promise.resolve();
+  return new Promise((resolve) => void process.stdout.on("error", () => resolve()).write("", () => resolve()));
+}
+
 /** Lines of a plan, numbered. */
 export function stepsText(steps: readonly string[]): string {
   return steps.map((step, i) => `  ${i + 1}. ${step}`).join("\n");
