@@ -114,6 +114,8 @@ describe("addresses", { skip: withoutNamespaces(), timeout: 240_000, concurrency
       b.serve(["--address", PUBLIC, ...nat]).untilLogged(READY),
       a.serve(["--address", a.address]).untilLogged(READY),
     ]);
+    // Commands find the member, although its certificate names no address of the machine.
+    assert.match(await b.run("cluster invite"), /serve --join q1-/);
     await b.loseDisk();
 
     // The members have no route to the second address.

@@ -3,7 +3,7 @@
  * all the while, and remembers which were acknowledged.
  */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
@@ -35,6 +35,12 @@ export class Machine {
 
   get address(): string {
     return this.host.address;
+  }
+
+  /** Options by which a client shows this member's certificate. */
+  get certificates(): ConnectOptions {
+    const file = (name: string): string => readFileSync(join(this.dataDirectory, "authority", name), "latin1");
+    return { tls: { ca: file("authority.pem"), cert: file("member.pem"), key: file("member.key") } };
   }
 
   get dataDirectory(): string {
@@ -142,6 +148,7 @@ export class Writer {
   readonly store: Store;
   readonly #prefix: string;
   #acknowledged: string[] = [];
+  readonly #revisions = new Map<string, number>();
   #longestPauseMs = 0;
   #isStopped = false;
   #isResting = false;
@@ -160,8 +167,9 @@ export class Writer {
       if (this.#isResting) lastMs = performance.now();
       else {
         this.#writing = this.store.put(key, "").then(
-          () => {
+          ({ revision }) => {
             this.#acknowledged.push(key);
+            this.#revisions.set(key, revision);
             this.#longestPauseMs = Math.max(this.#longestPauseMs, performance.now() - lastMs);
             lastMs = performance.now();
           },
@@ -189,6 +197,18 @@ export class Writer {
     await work();
     this.#acknowledged = await until("the store answers", () => this.#stored().catch(() => null));
     this.#isResting = false;
+  }
+
+  /**
+   * A restore has printed `said`. The writes between its backup and the new cluster's first revision are not expected any more. Call it
+   * when no old member serves.
+   */
+  restored(said: string): void {
+    const [backup, first] = [/The backup is .*?revision (\d+)/, /raise the revision to (\d+)/].map((each) =>
+      Number(each.exec(said)![1]),
+    );
+    const isGivenUp = (revision: number): boolean => revision > backup! && revision < first!;
+    this.#acknowledged = this.#acknowledged.filter((key) => !isGivenUp(this.#revisions.get(key) ?? 0));
   }
 
   /** Writes go on, and the store has all that were acknowledged. Tells the test's reader the longest pause since the last call. */

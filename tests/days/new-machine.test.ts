@@ -1,11 +1,12 @@
 /** A restore on a new machine, as root: the files get the right owner, and the backup settings are passed on. */
 import assert from "node:assert/strict";
-import { chownSync, copyFileSync, mkdirSync, readdirSync, statSync } from "node:fs";
+import { chownSync, copyFileSync, mkdirSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { connect } from "@quorate/client";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { Machines } from "./machines.ts";
+import { Machines, Writer } from "./machines.ts";
 
 const READY = /ready to serve client requests/;
 const SERVICE_UID = 4321;
@@ -18,9 +19,13 @@ test("a restore on a new machine keeps the owner and the backup settings", { ski
     const folder = join(old.directory, "backups");
     mkdirSync(folder);
     const flags = `--backup-to ${folder} --backup-every 1s --backup-keep 2d,8w`;
-    old.serve(["--address", old.address, ...flags.split(" ")]);
+    await old.serve(["--address", old.address, ...flags.split(" ")]).untilLogged(READY);
+    const writer = new Writer([`https://${old.address}:2379`], old.certificates);
+    t.after(() => writer.stop());
+    await writer.untilWritten();
+    const earlier = readdirSync(folder);
     const name = await until("a backup is made", () =>
-      readdirSync(folder).find((each) => /^quorate-.*\.db$/.test(each)),
+      readdirSync(folder).find((each) => /^quorate-.*\.db$/.test(each) && !earlier.includes(each)),
     );
     await old.kill();
     copyFileSync(join(folder, name), join(fresh.directory, "copy.db"));
@@ -29,6 +34,8 @@ test("a restore on a new machine keeps the owner and the backup settings", { ski
     mkdirSync(home);
     chownSync(home, SERVICE_UID, SERVICE_UID);
     const start = `--address ${fresh.address} --data-dir service/lib/data`;
+    await fresh.run(`cluster restore copy.db ${start} --dry-run`);
+    assert.deepEqual(readdirSync(home), []);
     const said = await fresh.run(`cluster restore copy.db ${start} --yes`);
     assert.ok(
       said.includes(`The files belong to uid ${SERVICE_UID}.`) && said.endsWith(` serve ${start} ${flags}\n`),
@@ -39,6 +46,11 @@ test("a restore on a new machine keeps the owner and the backup settings", { ski
     }
 
     await fresh.serve(start.split(" ")).untilLogged(READY);
+    const authority = (name: string): string => readFileSync(join(home, "lib/data/authority", name), "latin1");
+    const tls = { ca: authority("authority.pem"), cert: authority("member.pem"), key: authority("member.key") };
+    const store = connect(`https://${fresh.address}:2379`, { tls });
+    writer.restored(said);
+    await writer.verifyAt(store).finally(() => store.close());
     assert.match(await fresh.run("cluster status"), new RegExp(`makes no backups, although .* with ${flags}\n`));
     assert.ok((await fresh.run("cluster invite --data-dir service/lib/data")).endsWith(` ${flags}\n`));
     const resize = fresh.type(

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { markerPath } from "@quorate/lifecycle/directory/layout";
 import { hasObserverNote } from "../opening/observer-note.ts";
 import { MachineClock } from "../world/clock.ts";
+import { lockedFiles } from "../world/lock-table.ts";
 import { Authority, isByOwnAuthority, isOwnAuthority } from "./authority.ts";
 
 export { isOfEarlierRelease } from "@quorate/lifecycle/pki/renewal";
@@ -20,14 +21,20 @@ const INSTALLED = "/var/lib/quorate/data";
 
 /**
  * The data directory of the member on this machine that has an authority: the one `given`, or one below `workingDirectory` whose member has
- * an address of this machine, or that of an installed service. Null if there is none.
+ * an address of this machine, or that of an installed service, or else the only one below `workingDirectory` whose member runs.
+ * Null if there is none.
  */
 export function directoryWithAuthority(given: string | undefined, workingDirectory: string): string | null {
   if (given !== undefined) return has(given) ? given : null;
-  const found = namesIn(workingDirectory)
+  const here = namesIn(workingDirectory)
     .map((name) => join(workingDirectory, name))
-    .filter((directory) => has(directory) && isOfThisMachine(directory));
+    .filter(has);
+  const found = here.filter(isOfThisMachine);
   if (has(INSTALLED)) found.push(INSTALLED);
+  // Behind NAT a member's certificate names no address of its machine. A copy of another member's directory is not locked.
+  const running =
+    found.length > 0 ? [] : here.filter((directory) => lockedFiles([`${directory}/member/lock`])?.length === 1);
+  if (running.length === 1) return running[0]!;
   // A member can do all that an observer can, and sign besides.
   return found.find((directory) => !hasObserverNote(directory)) ?? found[0] ?? null;
 }

@@ -1,5 +1,5 @@
 /** What root makes for a service, as under sudo, has to belong to the service's user. */
-import { existsSync, lchownSync, readdirSync, statSync } from "node:fs";
+import { existsSync, lchownSync, readdirSync, rmdirSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 
 export interface Owner {
@@ -37,6 +37,15 @@ export function handedTo({ uid, gid }: Owner, directory: string): string {
     lchownSync(join(directory, name), uid, gid);
   }
   return directory;
+}
+
+/** Removes the directories above `dataDirectory` that were made for it after {@link ownerFor}, as far as they are empty. */
+export function removeEmptyParents({ directory: highest }: Owner, dataDirectory: string): void {
+  for (let each = resolve(dataDirectory); each !== highest; ) {
+    each = dirname(each);
+    if (!existsSync(each) || readdirSync(each).length > 0) return;
+    rmdirSync(each);
+  }
 }
 
 export function isRoot(): boolean {

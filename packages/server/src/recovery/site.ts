@@ -55,7 +55,7 @@ import { DirectoryLock } from "../world/directory-lock.ts";
 import { NodeDisk } from "../world/disk.ts";
 import { writePrivateFile } from "../world/private-file.ts";
 import { clientOf } from "./comeback.ts";
-import { handedTo, isRoot, type Owner, ownerFor, ownerProblem } from "./owner.ts";
+import { handedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./owner.ts";
 
 export { requestSwitch, switchOutcomeIn, withdrawSwitch } from "./cluster-switch.ts";
 export type { Copy, Loss, Roster, SalvagedCopy, Sighting };
@@ -119,6 +119,8 @@ export class Site {
       );
     }
     makeDurably(site.#scratch, site.#world);
+    // If this command is killed, the next one takes the owner from the directories that this one has made.
+    if (site.#isNew && existsSync(site.#owner.directory)) handedTo(site.#owner, site.#owner.directory);
     site.#lock = await DirectoryLock.acquire(site.#scratch);
     rmSync(`${site.#scratch}/work`, { recursive: true, force: true });
     return site;
@@ -336,6 +338,7 @@ export class Site {
     if (this.#lock === null) return;
     if (this.#offered !== null) withdraw(this.config.dataDirectory, this.#offered);
     rmSync(this.#scratch, { recursive: true, force: true });
+    if (this.#isNew) removeEmptyParents(this.#owner, this.config.dataDirectory);
     this.#lock.release();
     this.#lock = null;
   }
