@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { withoutMounts } from "../harness/cluster.ts";
 import { withoutNamespaces } from "../harness/network.ts";
-import { ended, type Machine, Machines } from "./machines.ts";
+import { ended, type Machine, Machines, Writer } from "./machines.ts";
 
 const READY = /ready to serve client requests/;
 const skip = withoutNamespaces() || withoutMounts();
@@ -43,6 +43,9 @@ test("members with volumes and links in their data directories are restored in p
       ]);
     }
     await Promise.all([a.untilLogged(READY), b.untilLogged(READY)]);
+    const writer = new Writer([a, b].map(({ address }) => `http://${address}:2379`));
+    t.after(() => writer.stop());
+    await writer.untilWritten();
     await a.run("put key old");
     await a.run("snapshot save backup.db");
     await a.run("put key new");
@@ -53,7 +56,11 @@ test("members with volumes and links in their data directories are restored in p
     assert.ok(!existsSync(join(a.directory, "data/member.restored")));
     execFileSync("mount", ["-o", `remount,size=${blocks * bsize}`, memberOf(a)]);
 
-    assert.match(await a.run("cluster restore backup.db --data-dir data --yes"), /Done: 2 of 2 voters/);
+    await writer.verify(t);
+    const said = await a.run("cluster restore backup.db --data-dir data --yes");
+    assert.match(said, /Done: 2 of 2 voters/);
+    writer.restored(said);
+    await writer.verify(t);
     assert.equal(await b.run("get key --print-value-only"), "old\n");
     assert.ok(lstatSync(join(memberOf(a), "wal")).isSymbolicLink() && hasWal(linked) && hasWal(bound));
     const [kept] = readdirSync(join(memberOf(a), "aside"));

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
-import { Machines, untilWell } from "./machines.ts";
+import { Machines, untilWell, Writer } from "./machines.ts";
 
 const READY = /ready to serve client requests/;
 
@@ -26,6 +26,14 @@ test("writes of the old side are reported until one command has merged them", {
     const write = (machine: (typeof all)[number], words: string): Promise<boolean> =>
       until(words, async () => (await machine.type("ctl", ...words.split(" ")).end()).code === 0);
     for (const key of ["changed", "deleted", "both", "kept"]) await write(rescued, `put ${key} before`);
+    // Each client stays on its side. The keys sort behind those that the test lists.
+    const [oldSide, newSide] = [old, [rescued]].map((side, i) => {
+      const urls = side.map(({ address }) => `https://${address}:2379`);
+      const writer = new Writer(urls, { ...rescued.certificates, discover: false }, `~${i}/`);
+      t.after(() => writer.stop());
+      return writer;
+    }) as [Writer, Writer];
+    await Promise.all([oldSide.untilWritten(), newSide.untilWritten()]);
 
     for (const machine of old) machines.network.cutBothWays(rescued.host, machine.host);
     for (const words of [
@@ -39,6 +47,7 @@ test("writes of the old side are reported until one command has merged them", {
       await write(old[0]!, words);
     await rescued.run("cluster rescue --yes");
     for (const words of ["put both new", "put other new", "put job new", "del job"]) await write(rescued, words);
+    await Promise.all([oldSide.untilWritten(), newSide.untilWritten()]);
     machines.network.heal();
     await Promise.all(old.map((machine) => machine.untilEnded()));
 
@@ -55,7 +64,7 @@ test("writes of the old side are reported until one command has merged them", {
     const own = join(aside, readdirSync(aside)[0]!);
     assert.match(await rescued.run(`cluster merge ${own} --yes`, 1), /has nothing beyond the data that was rescued/);
     const plan = await holder.run(`${merge} --dry-run`);
-    assert.match(plan, /put +created +old\n +put +changed +old\n +delete +deleted\n +put +both +old +\(conflict/);
+    assert.match(plan, /put +created +old\n.* put +changed +old\n.* delete +deleted\n.* put +both +old +\(conflict/s);
     assert.equal(await contents(), "both new changed before deleted before kept before other new");
     assert.match(await holder.run(`${merge} --yes`, 1), /Not merged: 2 keys in conflict/);
     assert.equal(await contents(), "both new changed old created old kept before other new");
@@ -65,5 +74,7 @@ test("writes of the old side are reported until one command has merged them", {
     assert.match(await holder.run(`${merge} --overwrite --yes`), /Done: 2 changes applied/);
     assert.equal(await contents(), "both old changed old created old job old kept before other new");
     await untilWell(rescued);
+    await oldSide.verifyAt(newSide.store);
+    await newSide.verify(t);
   });
 });

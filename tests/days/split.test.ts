@@ -1,7 +1,5 @@
 /** The first machine is reinstalled and starts a cluster of its own while the other members are down. Clients write to both clusters. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
 import { type RunningCommand, until } from "../harness/processes.ts";
@@ -39,11 +37,6 @@ function printedFor({ address }: Machine, replace: RunningCommand): Promise<stri
   );
 }
 
-function certificatesOf(machine: Machine): { tls: Record<"ca" | "cert" | "key", string> } {
-  const file = (name: string): string => readFileSync(join(machine.dataDirectory, "authority", name), "latin1");
-  return { tls: { ca: file("authority.pem"), cert: file("member.pem"), key: file("member.key") } };
-}
-
 function writerAt(t: TestContext, ...[urls, options, prefix]: ConstructorParameters<typeof Writer>): Writer {
   const writer = new Writer(urls, options, prefix);
   t.after(() => writer.stop());
@@ -59,7 +52,7 @@ describe("a reinstalled machine that has started a second cluster", {
       const [a, b, c] = all;
       await a.serve(["--address", a.address]).untilLogged(READY);
       const urls = all.map(({ address }) => `https://${address}:2379`);
-      const writer = writerAt(t, urls, certificatesOf(a));
+      const writer = writerAt(t, urls, a.certificates);
       const resize = a.type("cluster", "resize", ...addressesOf(all), "--yes");
       await Promise.all([b, c].map(async (each) => (await each.serveAsTold(resize)).untilLogged(VOTES)));
       await ended(resize);
@@ -67,7 +60,7 @@ describe("a reinstalled machine that has started a second cluster", {
 
       await Promise.all([a.loseDisk(), b.kill(), c.kill()]);
       await a.serve().untilLogged(READY);
-      const stray = writerAt(t, [urls[0]!], certificatesOf(a), "stray/");
+      const stray = writerAt(t, [urls[0]!], a.certificates, "stray/");
       await stray.untilWritten();
       await Promise.all([b.serve(), c.serve(), a].map((each) => each.untilLogged(LOGGED)));
       const [many, lone] = await Promise.all([splitSeenFrom(b), splitSeenFrom(a)]);
