@@ -4,12 +4,11 @@ import { copyFileSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { connect } from "@quorate/client";
 import { followUp } from "../../packages/cli/src/cluster/own-command.ts";
 import { judge, member } from "../../packages/health/src/testing/reports.ts";
 import { withoutNamespaces } from "../harness/network.ts";
-import { MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";
-import { ended, type Machine, Machines, untilWell } from "./machines.ts";
+import { MAIN, NODE, RunningCommand } from "../harness/processes.ts";
+import { ended, type Machine, Machines, untilWell, Writer } from "./machines.ts";
 
 const VOTES = /this member votes now/;
 
@@ -32,6 +31,11 @@ describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), 
     const said = await ended(new RunningCommand(...replace, { cwd: tmpdir() }), 1);
     assert.match(said, /nothing was changed.*\n.*unknown authority.*\n.*--data-dir/);
     assert.doesNotMatch(said, /rescue|restore/);
+    const status = a.host.command(NODE, [MAIN, "cluster", "status", "--data-dir", a.dataDirectory]);
+    assert.match(
+      await ended(new RunningCommand(...status, { cwd: tmpdir() })),
+      /env ETCD_DATA_DIR=\S+ .* cluster roll/,
+    );
   });
 
   it("prints commands that work on a member's machine", async () => {
@@ -54,30 +58,41 @@ describe("advice in a cluster with a built-in CA", { skip: withoutNamespaces(), 
     assert.match(await run(moveLeader!), new RegExp(`Leadership transferred from \\w+ to ${follower!.id}`));
   });
 
-  it("lets a running client follow a resize to all new machines, and tells how to update client files", () =>
+  it("advises no rescue if only a member's client port is closed to the other machines", () =>
+    machines.during(async () => {
+      const { flags } = b;
+      await b.member.end("SIGTERM");
+      await b.serve([...flags, "--listen-client-urls=http://127.0.0.1:2379"]).untilLogged(/ready to serve client/);
+      for (const [words, code] of [
+        ["cluster status", 2],
+        [`cluster replace ${b.address} --yes`, 1],
+      ] as const) {
+        const said = await a.run(words, code);
+        assert.doesNotMatch(said, /rescue|restore|Nothing can be written/);
+        assert.match(said.replace(/\s+/g, " "), /other members are connected to it\. Open its client port/);
+      }
+      await b.member.end("SIGTERM");
+      await b.serve(flags).untilLogged(/ready to serve client/);
+      await untilWell(a);
+    }));
+
+  it("lets a running client follow a resize to all new machines, and tells how to update client files", (t) =>
     machines.during(async () => {
       await a.run("cluster client app");
       const file = join(c.directory, "app.pem");
       copyFileSync(join(a.directory, "app.pem"), file);
-      const store = connect({ file });
-      try {
-        await store.put("before", "1");
-        const resize = a.type("cluster", "resize", c.address, "--yes");
-        await c.serveAsTold(resize);
-        const said = await ended(resize);
-        await Promise.all([a.untilEnded(), b.untilEnded()]);
-        await until("the client writes", () =>
-          store.put("after", "2").then(
-            () => true,
-            () => false,
-          ),
-        );
-        const [, renew] = /Client files .* (cluster certificates --renew) FILE/.exec(said)!;
-        await c.untilLogged(VOTES);
-        await c.run(`${renew} app.pem --yes`);
-        assert.ok(readFileSync(file, "latin1").includes(`https://${c.address}:2379`));
-      } finally {
-        await store.close();
-      }
+      const writer = new Writer([`https://${a.address}:2379`], { file });
+      t.after(() => writer.stop());
+      await writer.untilWritten();
+      const resize = a.type("cluster", "resize", c.address, "--yes");
+      await c.serveAsTold(resize);
+      const said = await ended(resize);
+      assert.match(said, /No voter keeps its address.*kube-apiserver.*\nOn /);
+      await Promise.all([a.untilEnded(), b.untilEnded()]);
+      await writer.verify(t);
+      const [, renew] = /Client files .* (cluster certificates --renew) FILE/.exec(said)!;
+      await c.untilLogged(VOTES);
+      await c.run(`${renew} app.pem --yes`);
+      assert.ok(readFileSync(file, "latin1").includes(`https://${c.address}:2379`));
     }));
 });

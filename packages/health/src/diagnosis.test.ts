@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Diagnosis, diagnose } from "./diagnosis.ts";
+import { withClosedClientPorts } from "./findings/quorum.ts";
+import type { Link } from "./report.ts";
 import { damageIn, entriesBehind, type ReportedMember, reportText, type SelfReport } from "./report.ts";
 import { cluster, DAY_MS, judge, kinds, member, NOW_MS, silent, titles } from "./testing/reports.ts";
 
@@ -275,4 +277,12 @@ test("a timeout or a rejected certificate is named, and is no reason to replace 
   }
   assert.equal(judge([member(1), member(2), silent(3)]).findings[0]!.clusterCommand, "replace m3");
   assert.equal(judge([member(1), silent(2), silent(3)]).findings[0]!.clusterCommand, "rescue");
+});
+
+test("a refused connection is no evidence that a member is down while another member is connected to it", () => {
+  const seenBy = (links: readonly Link[]) => withClosedClientPorts([member(1, { links }), silent(2), silent(3)]);
+  const cut = [2, 3].map((n) => ({ id: `a${n}`, isCut: false }));
+  assert.equal(judge(seenBy(cut)).findings[0]!.clusterCommand, "rescue");
+  const { health, findings } = judge(seenBy(cut.map((link) => ({ ...link, isConnected: true }))));
+  assert.deepEqual([health, findings.flatMap(({ clusterCommand }) => clusterCommand ?? [])], ["unknown", []]);
 });

@@ -15,9 +15,9 @@ export { divergedIn } from "./findings/divergence.ts";
 export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
 export { aboutItself, conditionText, observersText, shortened } from "./findings/observers.ts";
 export { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";
-export { doubtAbout, isQuorumKnownLost } from "./findings/quorum.ts";
+export { CLIENT_PORT_CLOSED, doubtAbout, isQuorumKnownLost, withClosedClientPorts } from "./findings/quorum.ts";
 export { ROUNDED_FROM_REVISION } from "./findings/revision.ts";
-export { clusterAt, isLone, splitText, withDisplaced } from "./findings/split.ts";
+export { canRejoin, clusterAt, splitText, withDisplaced } from "./findings/split.ts";
 export {
   type Fullness,
   fullnessOf,

@@ -184,6 +184,8 @@ export interface Link {
   readonly id: string;
   /** The last probes have failed, and no connection carries messages either. */
   readonly isCut: boolean;
+  /** Present while a connection carries messages. Earlier releases do not tell it. */
+  readonly isConnected?: true;
   /** The shortest of the last three, so that a busy moment does not count. Absent until three in a row were answered. */
   readonly roundTripMs?: number;
   /** How far the other's clock is ahead at least; negative if it is behind. Absent if the last probe has failed. */

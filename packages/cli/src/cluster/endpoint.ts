@@ -5,6 +5,7 @@
 import { connect } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { AuthenticateRequest, AuthenticateResponse, type Init, type MessageType } from "@quorate/api/messages";
+import { CLIENT_PORT_CLOSED } from "@quorate/health";
 import { type Metadata, RpcClient } from "@quorate/rpc";
 import type { ClientTls } from "@quorate/server/client-tls";
 import type { Clock, Timers } from "@quorate/world";
@@ -32,6 +33,10 @@ export const LOG_IN_UNANSWERED = "it runs, and logs nobody in";
 
 /** Problems of members that run but were asked in the wrong way, and what to do then. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
+  [
+    new RegExp(CLIENT_PORT_CLOSED),
+    "Open its client port to this machine: check the firewall, and its --listen-client-urls and --advertise-client-urls",
+  ],
   [/user name is empty/, "The cluster wants to know who asks: give --user NAME:PASSWORD"],
   [/authentication failed|permission denied|invalid auth token/, "This user, or its password, is not known there"],
   [

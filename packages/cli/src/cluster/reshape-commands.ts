@@ -5,9 +5,9 @@ import {
   backupFlags,
   backupSettingsOf,
   type Change,
+  canRejoin,
   clusterAt,
   hasOwnCa,
-  isLone,
   placeOf,
   planOf,
   sentencesOf,
@@ -213,7 +213,7 @@ function byFlags(before: SurveyReport): Arrivals {
 function runsLoneCluster(peerUrl: string, members: SurveyReport["members"]): boolean {
   const member = members.find(({ peerUrls }) => peerUrls.includes(peerUrl));
   const other = member && clusterAt(member, members);
-  return other !== undefined && isLone(other);
+  return other !== undefined && canRejoin(other);
 }
 
 function rejoinLine(operand: string, members: SurveyReport["members"]): string {

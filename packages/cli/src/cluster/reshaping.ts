@@ -22,6 +22,7 @@ import {
 import {
   arithmetic,
   type Change,
+  CLIENT_PORT_CLOSED,
   doubtAbout,
   hasMajority,
   hasOwnCa,
@@ -67,6 +68,10 @@ const SETTLING_MS = 7_000;
 
 /** Running clients read the list of members every 5 seconds (client/src/cluster/members.ts), and then need a moment to grant a lease. */
 const CLIENTS_FOLLOW_MS = 7_000;
+
+const ALL_NEW_WARNING =
+  "No voter keeps its address. Only Quorate's library follows while it runs: give etcd's clients, such as kube-apiserver, and running " +
+  '"ctl" commands the new addresses too, or they lose the cluster at the last step.';
 
 export class Reshaping {
   readonly #access: Access;
@@ -121,6 +126,7 @@ export class Reshaping {
     if (refusal !== null) throw new Refusal(refusal);
     if (steps.length > 0) {
       arrivals.remarks?.forEach(say);
+      if (movesAllVoters(change, seats)) say(ALL_NEW_WARNING);
       if (!(await isToBeDone(values))) return false;
       await arrivals.expect?.(change, report);
       await this.#carryOut(change, seats, arrivals, waitMs);
@@ -241,6 +247,11 @@ export class Reshaping {
   }
 }
 
+function movesAllVoters({ comes, goes }: Change, seats: readonly Seat[]): boolean {
+  const voters = seats.filter(({ isLearner }) => !isLearner);
+  return voters.every(({ id, peerUrls }) => goes.includes(id) && !peerUrls.some((url) => comes.includes(url)));
+}
+
 /** `gone`: client URLs that no voter has any more. */
 function clientAdvice(gone: readonly string[], hasClientFiles: boolean): string {
   const advice = `Running clients of Quorate's library follow by themselves. Replace ${gone.join()} in the settings of all clients before they restart.`;
@@ -266,7 +277,10 @@ export function requireMajority(report: SurveyReport): void {
     ...silent.map((each) => `${nameOf(each)} does not answer: ${each.problem}.`),
     ...(silent.length > 0 ? [doubtAbout(silent)] : []),
   ];
-  if (hasOwnCa(members) && members.some(({ kind }) => kind === "refusing")) {
+  if (
+    hasOwnCa(members) &&
+    members.some(({ kind, problem }) => kind === "refusing" && !problem?.endsWith(CLIENT_PORT_CLOSED))
+  ) {
     lines.push("This command needs a member's certificates: run it as the member's user, with --data-dir DIR.");
   }
   throw new Refusal(lines.join("\n"));

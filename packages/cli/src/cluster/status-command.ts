@@ -14,7 +14,8 @@ import {
 import { forScreen } from "../ctl/terminal.ts";
 import { ACCESS_OPTIONS, ASKING, accessOf, authorityFileOf } from "./access.ts";
 import { type Address, addressText, parseAddress } from "./endpoint.ts";
-import { accessFlags, followUp, ownCommand } from "./own-command.ts";
+import { HERE_OPTIONS } from "./member-here.ts";
+import { accessFlags, followUp, ownCommand, shellWord } from "./own-command.ts";
 import { printable, roleOf, tablesOf } from "./status-tables.ts";
 import { keepShown, type Shown } from "./status-watch.ts";
 import { diagnoseSurvey, type Survey, survey } from "./survey.ts";
@@ -24,6 +25,7 @@ import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, 
 
 export const STATUS_OPTIONS: OptionTable = {
   ...ACCESS_OPTIONS,
+  "data-dir": HERE_OPTIONS["data-dir"]!,
   "write-out": { type: "string", short: "w", value: "table", help: "table or json.", choices: ["table", "json"] },
   watch: {
     type: "boolean",
@@ -116,10 +118,13 @@ function othersOf({ members }: SurveyReport, given: readonly Address[]): Address
 type Typed = Readonly<Record<"own" | "ctl" | "cluster", (words: string) => string>>;
 
 function typedWith(values: OptionValues, local: string | null): Typed {
+  // Not every command takes --data-dir, but each finds a member's certificates by the variable.
+  const directory = textOf(values, "data-dir");
+  const prefix = directory === undefined ? "" : `env ETCD_DATA_DIR=${shellWord(directory)} `;
   return {
-    own: (words) => [ownCommand(), words, ...accessFlags(values, null)].join(" "),
-    ctl: (words) => followUp(words, values, local),
-    cluster: (words) => clusterFollowUp(words, values),
+    own: (words) => prefix + [ownCommand(), words, ...accessFlags(values, null)].join(" "),
+    ctl: (words) => prefix + followUp(words, values, local),
+    cluster: (words) => prefix + clusterFollowUp(words, values),
   };
 }
 

@@ -24,6 +24,7 @@ import {
   FAR_BEHIND_ENTRIES,
   type Finding,
   type SelfReport,
+  withClosedClientPorts,
   withDisplaced,
 } from "@quorate/health";
 import { idText, VERSIONS } from "@quorate/membership";
@@ -218,7 +219,7 @@ async function reportOf(best: Voice, looks: readonly Look[], secondLookMs: numbe
     clusterId: idText(clusterId),
     askedId: idText(memberId),
     revision: Math.max(0, ...statuses.map(({ header }) => header?.revision ?? 0)),
-    members: withDisplaced(looks.map(memberOf).sort(byName)),
+    members: membersIn(looks).sort(byName),
     alarms: alarmsOf(statuses),
   };
   const isLate = ({ member }: Look): boolean => {
@@ -232,7 +233,12 @@ async function reportOf(best: Voice, looks: readonly Look[], secondLookMs: numbe
     const { at, status } = each.answer;
     return { ...each, answer: { at, status: await statusOf(at).catch(() => status) } };
   });
-  return { ...report, later: { ...report, members: withDisplaced((await Promise.all(again)).map(memberOf)) } };
+  return { ...report, later: { ...report, members: membersIn(await Promise.all(again)) } };
+}
+
+/** What members report of each other corrects what a failed call seems to show. */
+function membersIn(looks: readonly Look[]): SurveyedMember[] {
+  return [...withDisplaced(withClosedClientPorts(looks.map(memberOf)))];
 }
 
 function memberOf({ member, answer, own }: Look): SurveyedMember {

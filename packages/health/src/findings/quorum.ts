@@ -49,6 +49,19 @@ function isKnownDown({ kind, problem, clientUrls }: ReportedMember): boolean {
   return clientUrls.length === 0 || (problem ?? "").split("; ").every((each) => ABSENCE.test(each));
 }
 
+/** How the problem ends of a member that runs, and whose client port is closed to the one who asks. */
+export const CLIENT_PORT_CLOSED = "but other members are connected to it";
+
+/** `members`, of which those that seem down count as "refusing" if another member has a connection to them. */
+export function withClosedClientPorts<Member extends ReportedMember>(members: readonly Member[]): readonly Member[] {
+  const links = members.flatMap(({ report }) => report?.links ?? []);
+  return members.map((member) => {
+    const runs = member.clientUrls.length > 0 && links.some(({ id, isConnected }) => id === member.id && isConnected);
+    if (!runs || !isKnownDown(member)) return member;
+    return { ...member, kind: "refusing", problem: `${member.problem}, ${CLIENT_PORT_CLOSED}` };
+  });
+}
+
 /** Whether so many voters are known to be down that the others are no majority. */
 export function isQuorumKnownLost(members: readonly ReportedMember[]): boolean {
   return members.filter((each) => !each.isLearner && !isKnownDown(each)).length < quorumOf(members).needed;

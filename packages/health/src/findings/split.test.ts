@@ -38,6 +38,13 @@ test("nothing advises ending a cluster that has other members, or that a restore
   assert.match(restored!.advice!, /stop the old cluster's members, and keep their data/);
 });
 
+test("a lone member of etcd or of an earlier release has to be stopped, because it cannot rejoin", () => {
+  const { hasWrites: _, ...ofEtcd } = LONE;
+  const [finding] = seeing(ofEtcd).findings;
+  assert.match(finding!.advice!, /stop the member that runs there/);
+  assert.equal(finding!.clusterCommand, "replace m3");
+});
+
 test("a member whose peers all answer as one larger cluster is not advised to rescue", () => {
   const foreignClusters = [2, 3].map((n) => ({ ...LONE, memberCount: 3, claimedUrl: `http://m${n}:2380` }));
   const { findings } = judge([member(1, { leader: null, foreignClusters }), silent(2), silent(3)]);

@@ -15,8 +15,13 @@ export function clusterAt(member: ReportedMember, members: readonly ReportedMemb
   return foreignClustersIn(members).find((each) => !each.isCaller && member.peerUrls.includes(each.claimedUrl));
 }
 
-/** Whether `cluster rejoin` on its machine can end that cluster. A restored cluster is meant to go on. */
-export function isLone({ memberCount, lineage }: ForeignCluster): boolean {
+/** Whether `cluster rejoin` on its machine can end that cluster. etcd and earlier releases, which tell nothing of writes, lack the command. */
+export function canRejoin(other: ForeignCluster): boolean {
+  return isLone(other) && other.hasWrites !== undefined;
+}
+
+/** A restored cluster does not count, because it is meant to go on. */
+function isLone({ memberCount, lineage }: ForeignCluster): boolean {
   return memberCount === 1 && lineage === undefined;
 }
 
@@ -85,11 +90,18 @@ function aboutDisplaced(
       `It also says that a restore or rescue has made it in place of this cluster. If that is true, ${RETIRE}`,
     );
   }
-  const when = hasQuorum ? "This command" : 'Once this cluster has a quorum, "quorate cluster replace"';
-  if (isLone(other)) {
+  const when = hasQuorum ? "The command below" : 'Once this cluster has a quorum, "quorate cluster replace"';
+  if (canRejoin(other)) {
     return about(
       `That happens when the machine of ${name} is reinstalled and started while the other members are down. Clients that reach it use ` +
-        `other data. ${when} prints the command that ends the split there, and keeps that data in quarantine.`,
+        `other data. ${when} prints the one that ends the split there, and keeps that data in quarantine.`,
+      replacement(member, report),
+    );
+  }
+  if ((other.memberCount ?? 1) === 1) {
+    return about(
+      `That happens when the machine of ${name} is reinstalled and started while the other members are down. If so, stop the member that runs ` +
+        `there, and move its data directory away: "quorate cluster merge" can read its writes. ${when} then lets the machine join again.`,
       replacement(member, report),
     );
   }

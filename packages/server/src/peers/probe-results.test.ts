@@ -8,7 +8,13 @@ test("a slow answer is neither a long way nor a clock that differs", () => {
   results.answered(3, 0);
   assert.equal(results.link("a", true).roundTripMs, undefined);
   results.answered(3000, 1400);
-  assert.deepEqual(results.link("a", true), { id: "a", isCut: false, roundTripMs: 2, clockAheadMs: 0 });
+  assert.deepEqual(results.link("a", true), {
+    id: "a",
+    isCut: false,
+    isConnected: true,
+    roundTripMs: 2,
+    clockAheadMs: 0,
+  });
   results.answered(200, -5100);
   assert.equal(results.link("a", true).clockAheadMs, -5000);
   results.answered(2, Number.NaN);

@@ -31,6 +31,7 @@ export class ProbeResults {
     return {
       id,
       isCut: !isActive && this.#failureCount >= FAILURES_OF_A_CUT,
+      ...(isActive ? { isConnected: true } : {}),
       ...(this.#roundTripsMs.length < ROUND_TRIPS_KEPT ? {} : { roundTripMs: Math.min(...this.#roundTripsMs) }),
       ...(Number.isNaN(this.#clockAheadMs) ? {} : { clockAheadMs: this.#clockAheadMs }),
     };
