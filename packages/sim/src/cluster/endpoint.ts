@@ -33,7 +33,10 @@ export interface Carrier {
 /** The part of the server's transport that matters where a machine may run any member of any cluster. */
 export interface Routing {
   readonly memberId: NodeId;
-  machineAt(urls: readonly string[]): NodeId;
+  /** The machine to which messages for a member go. `urls`: as the member list has them. */
+  machineOf(memberId: NodeId, urls: readonly string[]): NodeId;
+  /** Whether a message or a snapshot from this sender of the same cluster may reach Raft. */
+  admits(sender: Routing): boolean;
   /** Whether the process at this member's address has accepted a stream, and that still stands. */
   hasStream(memberId: NodeId): boolean;
   /** As the transport's option of this name. */
@@ -55,8 +58,8 @@ export class SimEndpoint implements PeerNetwork {
   readonly #peers: Map<NodeId, number | null> = new Map();
   readonly #remotes: Set<NodeId> = new Set();
   readonly #routing: Routing | null;
-  /** By member; empty without a routing. */
-  readonly #machines: Map<NodeId, NodeId> = new Map();
+  /** By member. */
+  readonly #urls: Map<NodeId, readonly string[]> = new Map();
   #outbox: Message[] = [];
   #connectsAtMs = 0;
 
@@ -74,7 +77,7 @@ export class SimEndpoint implements PeerNetwork {
   }
 
   machineOf(memberId: NodeId): NodeId {
-    return this.#machines.get(memberId) ?? memberId;
+    return this.#routing?.machineOf(memberId, this.#urls.get(memberId) ?? []) ?? memberId;
   }
 
   send(message: Message): void {
@@ -93,12 +96,12 @@ export class SimEndpoint implements PeerNetwork {
   }
 
   addPeer(id: NodeId, urls: readonly string[]): void {
-    if (this.#routing !== null) this.#machines.set(id, this.#routing.machineAt(urls));
+    this.#urls.set(id, urls);
     if (!this.#peers.has(id)) this.#peers.set(id, null);
   }
 
   addRemote(id: NodeId, urls: readonly string[]): void {
-    if (this.#routing !== null && !this.#peers.has(id)) this.#machines.set(id, this.#routing.machineAt(urls));
+    if (!this.#peers.has(id)) this.#urls.set(id, urls);
     this.#remotes.add(id);
   }
 
@@ -119,7 +122,7 @@ export class SimEndpoint implements PeerNetwork {
 
   /** Whether the server's check of a request's headers lets the other member in. It is spared within one cluster. */
   accepts(from: SimEndpoint): boolean {
-    if (from.#clusterId === this.#clusterId) return true;
+    if (from.#clusterId === this.#clusterId) return this.#routing?.admits(from.#routing!) ?? true;
     return incompatibilityOf(this.#identity(), lowerCased(requestHeaders(from.#identity())), silentLog) === null;
   }
 
@@ -139,7 +142,7 @@ export class SimEndpoint implements PeerNetwork {
 
   /** The member that this one expects at a machine. */
   #memberAt(machine: NodeId): NodeId {
-    for (const id of this.#peers.keys()) if (this.#machines.get(id) === machine) return id;
+    for (const id of this.#peers.keys()) if (this.machineOf(id) === machine) return id;
     return machine;
   }
 

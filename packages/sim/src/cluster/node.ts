@@ -55,6 +55,8 @@ export interface Repairs {
 
 export interface SimNodeOwner {
   readonly world: World;
+  /** The owner starts each member after {@link started}, when it sees fit. Default: the node does, in the next event. */
+  readonly startsMembers?: true;
   hostOf(node: SimNode): NodeHost;
   /** How the node's present process reaches the other members. */
   linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward" | "survivors">;
@@ -225,7 +227,7 @@ export class SimNode {
     this.state = "up";
     this.requests = peerRequestsOf(member);
     owner.started(this);
-    process.deliver(() => member.start());
+    if (owner.startsMembers !== true) process.deliver(() => member.start());
   }
 
   #end(): void {

@@ -40,6 +40,8 @@ export function lifecycleCastOf(deployment: Deployment): Actor[] {
     const bootstrap = deployment.admission === "secret" ? world.step("bootstrap") : null;
     await (bootstrap === null ? operator.settle() : play(roughBootstrap, bootstrap));
     for (let count = 0; count < INCIDENTS_MAX && world.phase === "faults"; count++) {
+      // A copy has joined as a further member, and incidents divide an odd number of machines.
+      if (all.length % 2 === 0) break;
       const dice = world.step("incidents");
       if (dice === null) continue;
       const { name, run } = dice.weighted(INCIDENTS, ({ weight }) => weight)!;

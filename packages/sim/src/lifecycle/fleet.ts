@@ -30,7 +30,7 @@ export interface Addressed {
 
 export class Fleet<Machine extends Addressed> implements ClusterView {
   readonly world: World;
-  /** Every machine there has been. */
+  /** The machines that are not scrapped. */
   readonly all: Machine[] = [];
   readonly nodes: SimNode[] = [];
   readonly on: Listeners = noListeners();
@@ -61,6 +61,13 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
     this.nodes.push(machine.node);
   }
 
+  /** The machine is switched off for good. */
+  scrap(machine: Machine): void {
+    this.world.trace.line(machine.name, () => "IS SCRAPPED");
+    machine.node.retire();
+    this.all.splice(this.all.indexOf(machine), 1);
+  }
+
   get machines(): readonly SimNode[] {
     return this.nodes;
   }
@@ -79,7 +86,7 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   }
 
   machineAt(urls: readonly string[]): Machine | undefined {
-    return this.all.find(({ url }) => urls.includes(url));
+    return urls.map((wanted) => this.all.find(({ url }) => url === wanted)).find((each) => each !== undefined);
   }
 
   /** Says in one line how every machine stands. */

@@ -39,6 +39,10 @@ export const INCIDENTS: readonly Incident[] = [
   { name: "rescueOfMinority", weight: 1, run: rescueOfMinority },
   { name: "restoreOfBackup", weight: 2, run: restoreOfBackup },
   { name: "twoOperators", weight: 2, run: twoOperators },
+  { name: "twoRestoresOfStopped", weight: 2, run: twoRestoresOfStopped },
+  { name: "clonedVm", weight: 1, run: clonedVm },
+  { name: "movedMember", weight: 2, run: movedMember },
+  { name: "movedCluster", weight: 1, run: movedCluster },
   { name: "revertedVm", weight: 1, run: revertedVm },
   { name: "revertedVmWithLoss", weight: 2, run: revertedVmWithLoss },
   { name: "corruptWal", weight: 1, run: corruptWal },
@@ -105,6 +109,77 @@ async function twoOperators({ deployment, operator, dice, machines }: Scene): Pr
   const outcomes = await Promise.all(machines.slice(0, 2).map(restoreAt));
   if (outcomes.includes(true)) return;
   throw world.verdict.broken("liveness", "of two restores at once, one goes on", deployment.describe());
+}
+
+/** All members are stopped, so two restores know nothing of each other. The two clusters may begin in a partition. */
+async function twoRestoresOfStopped({ deployment, operator, dice, machines, pause }: Scene): Promise<void> {
+  const backup = await readCopy(deployment, dice.pick(machines));
+  for (const machine of machines) machine.powerOff();
+  for (const machine of machines.slice(0, 2)) await operator.restoreStopped(machine, backup, dice);
+  const heal = dice.oneIn(3) ? null : deployment.partition([dice.pick(machines.slice(0, 2))]);
+  for (const machine of machines) machine.powerOn(dice.between(0, 2 * deployment.world.scenario.electionMs));
+  await pause(8);
+  heal?.();
+}
+
+/** A clone starts at another address while its original runs. With a join token or the shared secret it becomes a new member. */
+async function clonedVm(scene: Scene): Promise<void> {
+  const { deployment, dice, machines, pause } = scene;
+  const clone = deployment.copyOf(machines[0]!);
+  await pause(2);
+  if (dice.oneIn(2)) clone.joiner.flag = clone.joiner.issueToken(machines.map(({ url }) => url));
+  clone.powerOn();
+  await untilCopyEnds(scene, clone);
+}
+
+/** A copy takes over at a new address while the original is off or cut off. Then the original comes back. */
+async function movedMember(scene: Scene): Promise<void> {
+  const { deployment, writers, dice, machines, pause } = scene;
+  const [original, ...others] = machines as [Machine, ...Machine[]];
+  const isOff = dice.oneIn(2);
+  if (isOff) original.powerOff();
+  const healFirst = deployment.partition([original]);
+  // The copy has all that the original has acknowledged, or it would be a reverted VM as well.
+  await deployment.sleep(2 * deployment.world.scenario.network.delayMs + deployment.world.scenario.heartbeatMs);
+  const moved = deployment.copyOf(original);
+  const heal = deployment.partition([original]);
+  healFirst();
+  moved.powerOn();
+  if (dice.oneIn(2)) {
+    await deployment.sleep(dice.between(0, 10 * deployment.world.scenario.network.delayMs + 50));
+    restart(scene, dice.pick([moved, ...others]));
+  }
+  await writers.insist([moved]);
+  await pause(2);
+  if (dice.oneIn(3)) for (const machine of others) restart(scene, machine);
+  heal();
+  if (isOff) original.powerOn();
+  await untilCopyEnds(scene, original);
+}
+
+/** All machines get new addresses, and start with --new-addresses. */
+async function movedCluster({ deployment, dice, machines }: Scene): Promise<void> {
+  for (const machine of machines) machine.powerOff();
+  const moved = machines.map((machine) => deployment.copyOf(machine));
+  for (const machine of machines) deployment.scrap(machine);
+  for (const machine of moved) {
+    machine.newUrls = moved.map(({ url }) => url);
+    machine.powerOn(dice.between(0, 3 * deployment.world.scenario.electionMs));
+  }
+}
+
+/** Waits until a copy of a member is rejected, and scraps it, or until it has joined as a new member. */
+async function untilCopyEnds({ deployment }: Scene, copy: Machine): Promise<void> {
+  const { memberId } = copy.directory.roster!;
+  copy.isCopy = true;
+  const isNewMember = (): boolean => copy.serving !== null && copy.serving.memberId !== memberId;
+  await deployment.until(
+    "a copy of a member is rejected, or joins as a new member",
+    () => copy.wasRejectedAsCopy || isNewMember(),
+  );
+  deployment.world.count(copy.wasRejectedAsCopy ? "copiesRejected" : "copiesJoined");
+  copy.isCopy = false;
+  if (copy.wasRejectedAsCopy) deployment.scrap(copy);
 }
 
 /** The VM is off until the others have all that it had, and a leader. Otherwise its vote could lose writes that nobody can prove. */

@@ -118,7 +118,11 @@ export class Joiner {
         return { ...member, hasLeader: (await this.#request(member.peerUrls, hasLeader)) === true };
       }),
     );
-    const when = whenToRejoin(roster.memberId, views);
+    const when = whenToRejoin(
+      roster.memberId,
+      views,
+      !views.some(({ id, peerUrls }) => id === roster.memberId && peerUrls.includes(this.#machine.url)),
+    );
     if (when === "now")
       directory.joinToken = this.issueToken(views.flatMap((each) => (each.hasLeader ? each.peerUrls : [])));
     return when;

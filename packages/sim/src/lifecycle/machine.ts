@@ -1,6 +1,6 @@
 /**
  * One machine of a life-cycle world: an address, a data directory, and a service manager that starts the product's supervisor on it. It is
- * also the oracle that a process exits only because its cluster goes on without it.
+ * also the oracle that a process exits only because its cluster goes on without it, or because it is a copy of another.
  */
 import { type Admission, type Exit, type Files, type Inspection, inspect } from "@quorate/lifecycle";
 import type { Bootstrap, MemberParts, ProcessWorld } from "@quorate/member/testing";
@@ -22,6 +22,7 @@ const NO_REPAIRS: Repairs = {
 };
 
 export class Machine implements SimNodeOwner, Surroundings {
+  readonly startsMembers = true;
   readonly world: World;
   readonly name: string;
   readonly url: string;
@@ -36,6 +37,11 @@ export class Machine implements SimNodeOwner, Surroundings {
   isExcused: (error: unknown) => boolean = () => false;
   /** So many more times the process may end amid the steps that replace its files. */
   cutsLeft = 0;
+  newUrls: readonly string[] = [];
+  /** Its data directory is a copy of a member that runs elsewhere. */
+  isCopy = false;
+  /** Its process has exited for that reason. */
+  wasRejectedAsCopy = false;
   readonly #fleet: Fleet<Machine>;
 
   /** `founder`: who the member is at its first start, unless it finds that out by the shared secret. */
@@ -51,9 +57,13 @@ export class Machine implements SimNodeOwner, Surroundings {
     this.node.discover = (stored) => this.joiner.identify(stored);
   }
 
+  get openServer(): MemberServer | null {
+    return this.node.state === "up" ? this.server : null;
+  }
+
   /** The server if its peer port is open. */
   get running(): MemberServer | null {
-    return this.node.state === "up" ? this.server : null;
+    return this.openServer?.hasStarted === true ? this.server : null;
   }
 
   /** The server if it is open to clients. */
@@ -149,7 +159,7 @@ export class Machine implements SimNodeOwner, Surroundings {
 
   ran(node: SimNode): void {
     node.host.poll();
-    if (!node.process.isEnded && !node.host.isInterrupted) this.running?.ran();
+    if (!node.process.isEnded && !node.host.isInterrupted) this.openServer?.ran();
   }
 
   ended(node: SimNode): void {
@@ -165,7 +175,8 @@ export class Machine implements SimNodeOwner, Surroundings {
   exited(node: SimNode, exit: Exit): void {
     const { trace, verdict, scenario } = this.world;
     const reason = exit.kind === "cannotRejoin" ? exit.cause : exit.kind;
-    if (reason !== "superseded" && reason !== "removed") {
+    this.wasRejectedAsCopy = reason === "cloned" && this.isCopy;
+    if (!this.wasRejectedAsCopy && reason !== "superseded" && reason !== "removed") {
       const cause = "error" in exit ? exit.error : exit.kind;
       const rule = "a process exits only if its cluster goes on without it";
       throw verdict.broken("no-failure", rule, `${this.name}: ${cause}`, { cause });

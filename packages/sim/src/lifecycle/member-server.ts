@@ -2,8 +2,8 @@
  * The server around one opened member, as server/src/running/running-server.ts has it: it dials the member's peers, answers at its peer
  * port, and opens to clients. It carries requests, and leaves the decisions to packages/lifecycle.
  *
- *   opened ─▶ dials, and is dialled ─▶ ready ─▶ asks those without a stream ─▶ open to clients
- *                └── a cluster that has replaced this one rejects the first dial, and says so ──▶ the supervisor is interrupted
+ *   opened ─▶ fences its old address, if it has moved ─▶ dials, and is dialled ─▶ ready ─▶ asks those without a stream ─▶ open to clients
+ *                                                           └── a cluster that has replaced this one rejects the first dial, and says so ──▶ the supervisor is interrupted
  */
 import type { SelfReport } from "@quorate/health";
 import {
@@ -15,6 +15,7 @@ import {
   withdraw,
   writeMarker,
 } from "@quorate/lifecycle";
+import { Move } from "@quorate/lifecycle/address/move";
 import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/roster";
 import {
   isForming,
@@ -24,7 +25,12 @@ import {
   type Supersession,
 } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
-import { positionIn, positionText, withCaller } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { positionIn, positionText, withCaller, withRecord } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { IdentityMonitor } from "@quorate/lifecycle/identity/identity-monitor";
+import { answerIn, type InquiryOutcome, type Question, questionIn } from "@quorate/lifecycle/identity/inquiry";
+import { MemberIdentity } from "@quorate/lifecycle/identity/member-identity";
+import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import { membersAtLogEnd } from "@quorate/member";
 import { type Member, type MemberParts, peerRequestsOf } from "@quorate/member/testing";
 import { idText, type Member as Peer } from "@quorate/membership";
 import { NO_NODE, type NodeId } from "@quorate/raft";
@@ -49,8 +55,18 @@ export interface ServerMachine extends Addressed {
   readonly directory: DataDirectory;
   /** The server if its peer port is open. */
   readonly running: MemberServer | null;
-  readonly joiner: { untilVoter(server: MemberServer): Promise<void> };
+  /** The same, or a server that waits to move. */
+  readonly openServer: MemberServer | null;
+  readonly joiner: { readonly flag: string | null; untilVoter(server: MemberServer): Promise<void> };
+  /** The peer URLs of --new-addresses. */
+  readonly newUrls: readonly string[];
 }
+
+/** The response to the request for a stream. `header` is the claim of the process that responds. */
+type DialAnswer =
+  | { readonly kind: "accepted"; readonly header: string; readonly server: MemberServer }
+  | { readonly kind: "rejected"; readonly header: string; readonly duplicateOf: string }
+  | { readonly kind: "superseded"; readonly news: Supersession };
 
 /** The server dials more often, and looks at its directory less often. */
 export const TICK_MS = 250;
@@ -63,11 +79,21 @@ export class MemberServer implements Routing, Caller {
   readonly clusterId: string;
   /** When it was opened to clients (ms); null before that. */
   servingSinceMs: number | null = null;
+  /** False while the member waits to move, and answers only questions of identity. */
+  hasStarted = false;
+  /** The clusters that this one has replaced. */
+  readonly replaces: readonly string[];
   readonly #fleet: Fleet<ServerMachine>;
   readonly #machine: ServerMachine;
   readonly #lock: RecoveryLock;
   /** By peer, the server that has accepted a stream, or null while a dial is under way. */
   readonly #streams = new Map<NodeId, MemberServer | null>();
+  /** By peer, the server whose dial this one has accepted. Messages for the peer go there. */
+  readonly #callers = new Map<NodeId, MemberServer>();
+  readonly #identity: MemberIdentity;
+  readonly #monitor: IdentityMonitor;
+  readonly #listedMembers: readonly Peer[];
+  #isListed = false;
   #inquiry: LineageInquiry | null = null;
   #keptRoster = "";
   #isReady = false;
@@ -80,6 +106,28 @@ export class MemberServer implements Routing, Caller {
     this.memberId = parts.id;
     this.clusterId = idText(parts.state.membership.clusterId);
     this.#lock = new RecoveryLock(this.process.monotonicMs());
+    this.replaces = lineageOf(parts.state)?.replaces ?? [];
+    const { directory, node, url } = machine;
+    const world = node.machine.worldOf({ clock: this.process, timers: this.process });
+    this.#listedMembers = membersAtLogEnd(parts, node.machine.settings.maxLearners);
+    this.#identity = new MemberIdentity(parts, url, DATA, world);
+    this.#monitor = new IdentityMonitor({
+      identity: this.#identity,
+      member: () => this.member,
+      inquire: (asked, question, limitMs) => this.#inquire(asked, question, limitMs),
+      canMove: true,
+      unmerged: (record) => {
+        directory.unmerged = withRecord(directory.unmerged, record);
+      },
+      interrupt: (interruption) => this.#interrupt(interruption),
+    });
+    this.#monitor.gate.attach({
+      disconnect: (id) => {
+        this.#callers.delete(id);
+        this.#closeStream(id);
+      },
+      moved: () => {},
+    });
   }
 
   get member(): Member {
@@ -87,7 +135,11 @@ export class MemberServer implements Routing, Caller {
   }
 
   get isOpenToClients(): boolean {
-    return this.servingSinceMs !== null && this.#machine.running === this && !this.#machine.node.host.isInterrupted;
+    return this.servingSinceMs !== null && !this.#isEnding;
+  }
+
+  get #isEnding(): boolean {
+    return this.#machine.openServer !== this || this.#machine.node.host.isInterrupted;
   }
 
   start(): void {
@@ -103,30 +155,25 @@ export class MemberServer implements Routing, Caller {
       },
       replaced: (news) => this.#interrupt(news),
     });
-    const tick = (): void => {
-      if (this.#machine.running !== this) return;
-      this.keepRoster();
-      for (const peer of member.state.membership.members()) if (peer.id !== member.id) this.#dial(peer);
-      this.#lookForStaged();
-      process.after(TICK_MS, tick);
-    };
-    // The member is started by an event that is yet to come.
-    process.nextTurn(tick);
+    process.deliver(() => this.#fleet.watch(this.#moveAndStart()));
   }
 
   /** Call after each event of the process. */
   ran(): void {
-    if (this.#isReady || !this.#machine.node.machine.isReady) return;
-    this.#isReady = true;
     const { world } = this.#fleet;
+    // A move is asynchronous, and goes on in the microtasks after an event.
+    if (!this.#isListed) world.time.wantMicrotasks();
+    if (this.#isReady || !this.#isListed || !this.#machine.node.machine.isReady) return;
+    this.#isReady = true;
     const open = (): void => {
-      if (this.#machine.running !== this || this.#machine.node.host.isInterrupted) return;
+      if (this.#isEnding) return;
       this.keepRoster();
       this.servingSinceMs = world.time.nowMs;
       world.trace.line(this.#machine.name, () => "opens to clients");
       this.#fleet.watch(this.#machine.joiner.untilVoter(this));
     };
-    this.#fleet.watch(this.#inquiry!.askOthers().then(() => this.process.deliver(open)));
+    const asked = Promise.all([this.#inquiry!.askOthers(), this.#monitor.ready()]);
+    this.#fleet.watch(asked.then(() => this.process.deliver(open)));
   }
 
   keepRoster(): void {
@@ -135,15 +182,27 @@ export class MemberServer implements Routing, Caller {
     this.#keptRoster = encoded;
   }
 
-  machineAt(urls: readonly string[]): NodeId {
-    return this.#fleet.machineAt(urls)?.node.id ?? NO_NODE;
+  machineOf(memberId: NodeId, urls: readonly string[]): NodeId {
+    const caller = this.#callers.get(memberId);
+    if (caller !== undefined && !caller.process.isEnded) return caller.id;
+    return this.#fleet.machineAt(this.#monitor.gate.urlsOf(memberId, urls))?.node.id ?? NO_NODE;
+  }
+
+  /** A message comes on the stream that this member has dialled, or else as a request of its own. */
+  admits(sender: Routing): boolean {
+    const server = sender as MemberServer;
+    const { memberId } = server;
+    if (!this.hasStarted) return false;
+    if (this.#streams.get(memberId) === server || this.member.state.membership.isRemoved(memberId)) return true;
+    return this.#monitor.gate.judgeRequest(memberId, server.#identity.header, server.#machine.url).kind === "admitted";
   }
 
   hasStream(memberId: NodeId): boolean {
     const other = this.#streams.get(memberId) ?? null;
-    if (other === null || other.process.isEnded) return false;
-    if (this.#fleet.network.isConnected(this.id, other.id)) return true;
-    this.#streams.delete(memberId);
+    if (other === null) return false;
+    const isOpen = !other.process.isEnded && other.#callers.get(this.memberId) === this;
+    if (isOpen && this.#fleet.network.isConnected(this.id, other.id)) return true;
+    this.#closeStream(memberId);
     return false;
   }
 
@@ -182,22 +241,92 @@ export class MemberServer implements Routing, Caller {
     return peerRequestsOf(this.member, () => ({ unmerged, divergedPeers: this.#diverged() })).selfReport();
   }
 
+  async #moveAndStart(): Promise<void> {
+    const { process, member } = this;
+    const { joiner, newUrls, name, world } = this.#machine;
+    const move = new Move({
+      member,
+      identity: this.#identity,
+      monitor: this.#monitor,
+      members: this.#listedMembers,
+      newUrls,
+      seeds: [],
+      joinsAs: joiner.flag === null ? null : decodeJoinToken(joiner.flag).memberId,
+      hasCertificate: true,
+      begins: () => world.count("movesBegun"),
+      waiting: (text) => world.trace.line(name, () => text),
+      isEnding: () => this.#isEnding,
+    });
+    const refusal = await move.fenceOldAddress();
+    if (refusal !== null) this.#interrupt(refusal);
+    if (this.#isEnding) return;
+    member.start();
+    this.hasStarted = true;
+    const tick = (): void => {
+      if (this.#machine.openServer !== this) return;
+      this.keepRoster();
+      for (const peer of member.state.membership.members()) if (peer.id !== member.id) this.#dial(peer);
+      this.#lookForStaged();
+      if (this.isOpenToClients) this.#monitor.tick();
+      process.after(TICK_MS, tick);
+    };
+    process.nextTurn(tick);
+    await move.updateMemberList();
+    this.#isListed = true;
+  }
+
+  /** Questions and answers pass the product's parsers. */
+  async #inquire(url: string, question: Question, limitMs: number): Promise<InquiryOutcome> {
+    const text = JSON.stringify(question);
+    const answer = await this.#fleet.request(this, [url], limitMs, async ({ openServer }) =>
+      openServer === null ? null : answerIn(JSON.stringify(await openServer.#monitor.answer(questionIn(text)!))),
+    );
+    return answer === null ? { kind: "unreachable" } : { kind: "answered", answer };
+  }
+
   /** The request for a stream. A dial into a partition fails after an election timeout. */
   #dial({ id, peerUrls }: Peer): void {
     if (this.#streams.get(id) === null || this.hasStream(id)) return;
     const fleet = this.#fleet;
-    const sender = this.#sender();
-    const answer = ({ running }: ServerMachine) => running && { server: running, news: running.newsFor(sender) };
+    const { gate } = this.#monitor;
+    const url = fleet.world.chance.dice("dials").pick(gate.urlsOf(id, peerUrls));
+    const [sender, header] = [this.#sender(), gate.header];
+    const respond = ({ running }: ServerMachine) => running && running.#answerDial(this, sender, header, id);
     this.#streams.set(id, null);
-    const dialled = fleet.request(this, peerUrls, fleet.world.scenario.electionMs, answer).then((answered) => {
-      const { server, news } = answered ?? { server: null, news: null };
-      if (server?.clusterId === this.clusterId && server.memberId === id) this.#streams.set(id, server);
-      else this.#streams.delete(id);
-      if (news === null || this.#machine.running !== this) return;
-      fleet.world.count("dialsRejectedWithNews");
-      this.#inquiry!.rejectedBy(id, news);
+    const dialled = fleet.request(this, [url], fleet.world.scenario.electionMs, respond).then((answer) => {
+      this.#streams.delete(id);
+      if (answer === null || this.#isEnding) return;
+      if (answer.kind === "rejected") gate.dialRejected(url, answer.header, answer.duplicateOf);
+      else if (answer.kind === "superseded") {
+        fleet.world.count("dialsRejectedWithNews");
+        this.#inquiry!.rejectedBy(id, answer.news);
+      } else if (gate.acceptsStream(id, answer.header, url)) this.#streams.set(id, answer.server);
     });
     fleet.watch(dialled);
+  }
+
+  #answerDial(caller: MemberServer, sender: Sender, claim: string, to: NodeId): DialAnswer | null {
+    const { gate } = this.#monitor;
+    const news = this.newsFor(sender);
+    if (news !== null) return { kind: "superseded", news };
+    if (sender.clusterId !== this.clusterId) return null;
+    if (to !== this.memberId || this.member.state.membership.isRemoved(caller.memberId))
+      return { kind: "rejected", header: gate.header, duplicateOf: "" };
+    const verdict = gate.judgeRequest(caller.memberId, claim, sender.peerUrl);
+    if (verdict.kind !== "admitted")
+      return {
+        kind: "rejected",
+        header: gate.header,
+        duplicateOf: verdict.kind === "duplicate" ? verdict.peerUrl : "",
+      };
+    this.#callers.set(caller.memberId, caller);
+    return { kind: "accepted", header: gate.header, server: this };
+  }
+
+  #closeStream(id: NodeId): void {
+    if ((this.#streams.get(id) ?? null) === null) return;
+    this.#streams.delete(id);
+    this.#monitor.gate.streamClosed(id);
   }
 
   #lookForStaged(): void {
@@ -210,7 +339,7 @@ export class MemberServer implements Routing, Caller {
 
   #interrupt(interruption: Interruption): void {
     const { name, node, world } = this.#machine;
-    if (this.#machine.running !== this || !node.host.interrupt(interruption)) return;
+    if (this.#machine.openServer !== this || !node.host.interrupt(interruption)) return;
     world.trace.line(name, () => `is interrupted: ${interruption.kind}`);
   }
 

@@ -1,4 +1,5 @@
 /** Gives the product's merge plan two stores of a life-cycle world, in which no key is ever deleted or gets another value. */
+import type { UnmergedWrites } from "@quorate/health";
 import {
   commonRevision,
   emptyHistory,
@@ -14,9 +15,9 @@ import type { KeyState } from "../oracles/ledger.ts";
 import { keysOf } from "../recovery/snapshot-file.ts";
 import { hashOf } from "../world/chance.ts";
 
-/** The keys of `copy` that `cluster merge` puts. Without a known fork the operator gives --create-missing. */
-export function keysToMerge(copy: Store, cluster: Store, rescue: Fork | null): string[] {
-  const fork = rescue ?? forkOf(copy, cluster);
+/** The keys of `copy` that `cluster merge` puts. `record` is null for a diverged member. Without a known fork the operator gives --create-missing. */
+export function keysToMerge(copy: Store, cluster: Store, record: UnmergedWrites | null): string[] {
+  const fork = record === null ? forkOf(copy, cluster) : record.cause === "secondRecovery" ? null : record.rescue;
   const present = new Map(keysOf(cluster).map((state) => [state.key, state]));
   const historyOf = ({ compactRevision }: Store, state: KeyState | undefined): KeyHistory => {
     const history = emptyHistory(compactRevision);

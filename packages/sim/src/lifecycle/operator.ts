@@ -5,7 +5,7 @@
 import { compareEnds, type SelfReport } from "@quorate/health";
 import { stage, stagedIn, takeRecoveryLocks, writeMarker } from "@quorate/lifecycle";
 import type { Roster } from "@quorate/lifecycle/directory/roster";
-import { newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
+import { type NewClusterOptions, newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import { objectionOf } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText, type Member } from "@quorate/membership";
@@ -49,6 +49,20 @@ export class Operator {
     world.count(rejection === null ? `${by}sOnMachines` : `${by}sRejected`);
     if (rejection === null && at.directory.isMounted) world.count("recoveriesOnMounts");
     return rejection === null;
+  }
+
+  /** Restores a backup at a machine while all members are stopped, so that no lock can be taken. */
+  async restoreStopped(at: Machine, backup: Copy, dice: Dice): Promise<void> {
+    const old = at.directory.roster!;
+    const own = old.members.find(({ id }) => id === old.memberId)!;
+    this.#deployment.world.trace.line(at.name, () => "gets the command RESTORE");
+    await this.#build(
+      at,
+      { by: "restore", copy: backup, old, own, along: [], revision: backup.revision + RAISED_BY },
+      dice,
+    );
+    stage(BUILT, DATA, "restored", at.directory.files);
+    this.#loss.declareRestore(idText(old.clusterId), backup.keys);
   }
 
   /**
@@ -99,14 +113,7 @@ export class Operator {
 
     const along = [...running.keys()].filter((each) => each !== own);
     const revision = Math.max(copy.revision, ...[...running.values()].map((each) => each.revision!)) + RAISED_BY;
-    const bench = new Workbench(world, dice);
-    const source = { ...copy, snapshotPath: bench.putSnapshot(copy.file) };
-    const options = { by: backup === null ? "rescue" : "restore", copy: source, old, own, along, revision } as const;
-    const { bootstrap, contents } = newCluster(options, () => randomId(dice), bench.wallMs);
-    const { disk } = at.node;
-    removeAll(disk, BUILT);
-    makeDurably(disk, BUILT);
-    await bench.build(contents, bootstrap, disk, BUILT);
+    await this.#build(at, { by: backup === null ? "rescue" : "restore", copy, old, own, along, revision }, dice);
     const clusterId = idText(old.clusterId);
     const obstacle = await takeRecoveryLocks([own, ...along], async ({ peerUrls }) => {
       const answer = await this.#request(at, peerUrls, ({ running }) => running?.takeLock(clusterId, at.url) ?? null);
@@ -117,8 +124,18 @@ export class Operator {
 
     stage(BUILT, DATA, backup === null ? "rescued" : "restored", at.directory.files);
     if (backup !== null) this.#loss.declareRestore(clusterId, backup.keys);
-    await deployment.until("a running member adopts a staged directory", () => stagedIn(DATA, disk) === null);
+    await deployment.until("a running member adopts a staged directory", () => stagedIn(DATA, at.node.disk) === null);
     return at.directory.roster?.clusterId === old.clusterId ? "the member has called the rescue off" : null;
+  }
+
+  async #build(at: Machine, options: NewClusterOptions & { readonly copy: Copy }, dice: Dice): Promise<void> {
+    const { disk } = at.node;
+    const bench = new Workbench(this.#deployment.world, dice);
+    const copy = { ...options.copy, snapshotPath: bench.putSnapshot(options.copy.file) };
+    const { bootstrap, contents } = newCluster({ ...options, copy }, () => randomId(dice), bench.wallMs);
+    removeAll(disk, BUILT);
+    makeDurably(disk, BUILT);
+    await bench.build(contents, bootstrap, disk, BUILT);
   }
 
   /** The reports of the members that answer. */
@@ -154,10 +171,12 @@ export class Operator {
     const keys = keysToMerge(
       openSnapshot(copy.file).store,
       node.member.state.store,
-      isDiverged ? null : recordOf(copy)!.rescue,
+      isDiverged ? null : recordOf(copy)!,
     );
     world.trace.line(machine.name, () => `MERGES ${keys.length} keys`);
-    world.count(isDiverged ? "mergesOfDiverged" : "mergesAfterRescue");
+    world.count(
+      isDiverged ? "mergesOfDiverged" : recordOf(copy)!.cause === undefined ? "mergesAfterRescue" : "mergesOfRivals",
+    );
     await Promise.all(keys.map((key) => this.#writers.insist(survivors, key)));
     if (isDiverged) return writeMarker(DATA, "merged", "", machine.directory.files);
     for (const { directory } of all)
@@ -190,7 +209,9 @@ function isComplete(machines: readonly Machine[]): boolean {
     const voters = directory.roster?.members.filter(({ isLearner }) => !isLearner) ?? [];
     return (
       voters.length === machines.length &&
-      machines.every(({ server }) => voters.some(({ id }) => id === server!.memberId))
+      machines.every(({ server, url }) =>
+        voters.some(({ id, peerUrls }) => id === server!.memberId && peerUrls.includes(url)),
+      )
     );
   });
 }

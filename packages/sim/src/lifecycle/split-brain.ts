@@ -4,11 +4,16 @@
  *
  * Two members can talk from the moment at which no partition separates them and the member of the newer cluster serves. They get the time
  * for one dial to fail and another to be answered. A member of the older cluster that starts later gets no time at all.
+ * Two recoveries of one cluster do not dial each other, and get the time that the product promises for finding each other.
+ *
+ * Nor do two machines take writes as one member.
  */
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
 import { TICK_MS } from "./member-server.ts";
 import type { AcknowledgedWrite, Writers } from "./writers.ts";
+
+const RIVALS_MEET_WITHIN_MS = 15_000;
 
 export class SplitBrain {
   readonly #deployment: Deployment;
@@ -29,7 +34,15 @@ export class SplitBrain {
       const newerBy = this.#clusterIds.indexOf(clusterId) - this.#clusterIds.indexOf(other.server.clusterId);
       if (newerBy > 0) this.#judge(other, write);
       else if (newerBy < 0) this.#judge(write, other);
+      else if (other !== write && other.server.memberId === write.server.memberId) this.#judgeCopies(other, write);
     }
+  }
+
+  /** A member may have moved, so one machine may take writes after the other. */
+  #judgeCopies(earlier: AcknowledgedWrite, later: AcknowledgedWrite): void {
+    if (later.server.servingSinceMs! > earlier.sentMs) return;
+    const detail = `${earlier.machine.name} has acknowledged ${earlier.key}, and ${later.machine.name} ${later.key}`;
+    throw this.#deployment.world.verdict.broken("no-split-brain", "no two processes run as one member", detail);
   }
 
   #judge(older: AcknowledgedWrite, newer: AcknowledgedWrite): void {
@@ -37,7 +50,9 @@ export class SplitBrain {
     const { electionMs, network: pace } = world.scenario;
     if (!newer.server.isOpenToClients || network.isCut(older.server.id, newer.server.id)) return;
     const sinceMs = Math.max(healedMs, newer.server.servingSinceMs!);
-    const graceMs = 1.2 * (electionMs + TICK_MS) + 3 * pace.delayMs;
+    const areRivals = older.server.replaces.length > 0 && !newer.server.replaces.includes(older.server.clusterId);
+    const graceMs =
+      1.2 * (electionMs + TICK_MS + (areRivals ? RIVALS_MEET_WITHIN_MS : 0)) + (areRivals ? 9 : 3) * pace.delayMs;
     if (Math.min(older.sentMs, newer.sentMs) <= sinceMs + graceMs) return;
     const [a, b] = [older, newer].map(
       ({ key, machine, server }) => `${machine.name} has acknowledged ${key} in ${server.clusterId}`,
