@@ -123,6 +123,19 @@ for (const [mounted, walDirectory] of LAYOUTS) {
   }
 }
 
+test("a segment whose removal was not synced does not come back in the middle of a swap", () => {
+  for (let seed = 1; seed <= 8; seed++) {
+    const at = machine([WAL], WAL, false, seed);
+    at.disk.remove(`${WAL}/1.wal`);
+    at.disk.onCall = (call, path) => (call === "rename" && path === `${MEMBER}/db` ? new Error("crash") : null);
+    assert.throws(() => start(at), /crash/);
+    at.disk.onCall = null;
+    at.disk.crash();
+    start(at);
+    assert.deepEqual(at.listing(WAL), []);
+  }
+});
+
 test("a mount point that would have to move is named, and the member stays as it was", () => {
   const at = machine([MEMBER, `${MEMBER}/db`], WAL, false);
   const before = at.listing(MEMBER);

@@ -85,6 +85,8 @@ export function beginSwap(paths: MemberPaths, staged: string | null, asideName: 
     const old = `${journal}/old/${asideName}/member`;
     if (hasWalToCopy || outgoing(paths, files).length > 0) files.makeDurably(old);
     if (hasWalToCopy) {
+      // Otherwise a power failure could bring back a segment that the member has deleted, and that the copy lacks.
+      disk.syncDirectory(paths.walDirectory);
       files.makeDurably(`${old}/wal`);
       copyWal(paths.walDirectory, `${old}/wal`, files);
     }
