@@ -20,6 +20,32 @@ const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: "rivals-ignored",
+    fault: "Two clusters that were restored from one take each other for strangers, and both go on.",
+    losesData: true,
+    edits: [
+      {
+        file: "lifecycle/src/identity/history.ts",
+        find: "a.replaces.some((id) => b.replaces.includes(id))",
+        put: "false",
+      },
+    ],
+  },
+  {
+    id: "clone-admitted",
+    fault:
+      "A clone at another address starts as the member, and the others admit any process that has the member's ID.",
+    losesData: true,
+    edits: [
+      { file: "lifecycle/src/address/move.ts", find: "if (oldUrls.length === 0) return null;", put: "return null;" },
+      {
+        file: "lifecycle/src/identity/peer-gate.ts",
+        find: "known.process === claim.process || known.dialedCount === 0",
+        put: "true",
+      },
+    ],
+  },
+  {
     id: "unmerged-unrecorded",
     fault: "A rescued cluster fences the old members, and does not record that they hold later writes.",
     losesData: true,

@@ -18,7 +18,7 @@ const SEEDS = 56;
 const SECONDS = 15;
 const OBSERVED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 const OBSERVED_SECONDS = 10;
-const LIFECYCLE_SEEDS = 24;
+const LIFECYCLE_SEEDS = 31;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
 
@@ -65,7 +65,7 @@ test(`no promise is broken in ${LIFECYCLE_SEEDS} life-cycle worlds, which have e
     for (const name of Object.keys((await kept(lifecycleRecipeOf(seed, 1))).counts)) happened.add(name);
   }
   const wanted = `bootstrapsBySecret dialsRejectedWithNews incidentsOnSlowLinks joinedByToken mergesAfterRescue mergesOfDiverged
-    recoveriesOnMounts restoresRejected stepsCut writesHeldElsewhere`;
+    copiesRejected recoveriesOnMounts restoresRejected stepsCut writesHeldElsewhere`;
   assert.deepEqual(
     [...INCIDENTS.map(({ name }) => name), ...wanted.split(/\s+/)].filter((name) => !happened.has(name)),
     [],

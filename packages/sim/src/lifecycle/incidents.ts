@@ -40,7 +40,7 @@ export const INCIDENTS: readonly Incident[] = [
   { name: "restoreOfBackup", weight: 2, run: restoreOfBackup },
   { name: "twoOperators", weight: 2, run: twoOperators },
   { name: "twoRestoresOfStopped", weight: 2, run: twoRestoresOfStopped },
-  { name: "clonedVm", weight: 1, run: clonedVm },
+  { name: "clonedVm", weight: 2, run: clonedVm },
   { name: "movedMember", weight: 2, run: movedMember },
   { name: "movedCluster", weight: 1, run: movedCluster },
   { name: "revertedVm", weight: 1, run: revertedVm },

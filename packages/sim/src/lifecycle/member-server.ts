@@ -291,7 +291,8 @@ export class MemberServer implements Routing, Caller {
     const { gate } = this.#monitor;
     const url = fleet.world.chance.dice("dials").pick(gate.urlsOf(id, peerUrls));
     const [sender, header] = [this.#sender(), gate.header];
-    const respond = ({ running }: ServerMachine) => running && running.#answerDial(this, sender, header, id);
+    const respond = ({ running }: ServerMachine) =>
+      running === null ? null : running.#answerDial(this, sender, header, id);
     this.#streams.set(id, null);
     const dialled = fleet.request(this, [url], fleet.world.scenario.electionMs, respond).then((answer) => {
       this.#streams.delete(id);

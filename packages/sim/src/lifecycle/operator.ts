@@ -79,20 +79,15 @@ export class Operator {
     await deployment.sleep(world.scenario.electionMs);
     await deployment.until("every member serves one cluster, or is fenced", isSettled);
     const survivors = all.filter((each) => !isFenced(each));
-    const holdings = await this.#loss.judge(survivors);
-    for (const finding of new Set(holdings.map((each) => each.finding))) {
-      await this.#merge(
-        survivors,
-        holdings.filter((each) => each.finding === finding),
-      );
-    }
+    await this.#mergeAll(survivors);
     for (const machine of all.filter(isFenced)) {
       if (machine.contents === "superseded" && deployment.admission === "token") {
         machine.joiner.flag = machine.joiner.issueToken(survivors.map(({ url }) => url));
       }
     }
     await deployment.until("all machines are voters of one cluster again", () => isOneCluster(all) && isComplete(all));
-    const left = await this.#loss.judge(all);
+    // A power failure may have undone a quarantine, so that an old member has called once more after its merge.
+    const left = (await this.#mergeAll(all)) ? await this.#loss.judge(all) : [];
     if (left.length > 0)
       throw world.verdict.broken("no-silent-loss", "a merge ends its finding", left[0]!.finding.title);
   }
@@ -100,7 +95,6 @@ export class Operator {
   /** Resolves with why the command is rejected, or with null. */
   async #recover(at: Machine, backup: Copy | null, dice: Dice): Promise<string | null> {
     const deployment = this.#deployment;
-    const { world } = deployment;
     const old = at.directory.roster;
     const own = old?.members.find(({ id }) => id === old.memberId);
     if (old === null || own === undefined || at.running === null) return "the member here does not tell how it is";
@@ -153,6 +147,18 @@ export class Operator {
     return (await Promise.all(members.map(ask))).some((news) => news !== null);
   }
 
+  /** Lets the oracle judge, and follows each finding. Resolves with whether there was one. */
+  async #mergeAll(survivors: readonly Machine[]): Promise<boolean> {
+    const holdings = await this.#loss.judge(survivors);
+    for (const finding of new Set(holdings.map((each) => each.finding))) {
+      await this.#merge(
+        survivors,
+        holdings.filter((each) => each.finding === finding),
+      );
+    }
+    return holdings.length > 0;
+  }
+
   /** `holdings` are those of one finding. Its advice is to merge one directory: that of the machine which it names first. */
   async #merge(survivors: readonly Machine[], holdings: readonly Holding[]): Promise<void> {
     const { world, all } = this.#deployment;
@@ -178,7 +184,7 @@ export class Operator {
       isDiverged ? "mergesOfDiverged" : recordOf(copy)!.cause === undefined ? "mergesAfterRescue" : "mergesOfRivals",
     );
     await Promise.all(keys.map((key) => this.#writers.insist(survivors, key)));
-    if (isDiverged) return writeMarker(DATA, "merged", "", machine.directory.files);
+    if (isDiverged) return void writeMarker(DATA, "merged", "", machine.directory.files);
     for (const { directory } of all)
       directory.unmerged = withoutMerged(directory.unmerged, idText(copy.roster!.clusterId), copy.revision);
   }
