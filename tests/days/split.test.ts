@@ -54,7 +54,7 @@ describe("a reinstalled machine that has started a second cluster", {
       const urls = all.map(({ address }) => `https://${address}:2379`);
       const writer = writerAt(t, urls, a.certificates);
       const resize = a.type("cluster", "resize", ...addressesOf(all), "--yes");
-      await Promise.all([b, c].map(async (each) => (await each.serveAsTold(resize)).untilLogged(VOTES)));
+      for (const each of [b, c]) await (await each.serveAsTold(resize)).untilLogged(VOTES);
       await ended(resize);
       await writer.untilWritten();
 
