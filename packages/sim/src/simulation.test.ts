@@ -9,16 +9,17 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { FAULTS } from "./faults/nemesis.ts";
-import { INCIDENTS } from "./lifecycle/incidents.ts";
+import { chooseIncident, INCIDENTS } from "./lifecycle/incidents.ts";
 import { ORACLES } from "./oracles/verdict.ts";
 import { type Outcome, simulate } from "./simulation.ts";
+import { Chance } from "./world/chance.ts";
 import { formatRecipe, lifecycleRecipeOf, parseRecipe, type Recipe, recipeOf } from "./world/recipe.ts";
 
 const SEEDS = 56;
 const SECONDS = 15;
 const OBSERVED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 const OBSERVED_SECONDS = 10;
-const LIFECYCLE_SEEDS = 31;
+const WORLDS_PER_INCIDENT = 2;
 
 const textOf = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
 
@@ -59,13 +60,19 @@ test(`no promise is broken in ${OBSERVED_SEEDS.length} worlds with observers`, a
   );
 });
 
-test(`no promise is broken in ${LIFECYCLE_SEEDS} life-cycle worlds, which have every incident`, async () => {
+test(`no promise is broken in ${WORLDS_PER_INCIDENT} life-cycle worlds for each incident`, async () => {
   const happened = new Set<string>();
-  for (let seed = 1; seed <= LIFECYCLE_SEEDS; seed++) {
+  const seeds = Array.from({ length: 500 }, (_each, at) => at + 1);
+  const chosen = INCIDENTS.flatMap((incident) =>
+    seeds
+      .filter((seed) => chooseIncident(new Chance(seed).diceOfStep("incidents", 1)) === incident)
+      .slice(0, WORLDS_PER_INCIDENT),
+  );
+  for (const seed of chosen) {
     for (const name of Object.keys((await kept(lifecycleRecipeOf(seed, 1))).counts)) happened.add(name);
   }
   const wanted = `bootstrapsBySecret dialsRejectedWithNews incidentsOnSlowLinks joinedByToken mergesAfterRescue mergesOfDiverged
-    copiesRejected recoveriesOnMounts restoresRejected stepsCut writesHeldElsewhere`;
+    copiesRejected recoveriesOnMounts restoresRejected splitsEnded stepsCut writesHeldElsewhere`;
   assert.deepEqual(
     [...INCIDENTS.map(({ name }) => name), ...wanted.split(/\s+/)].filter((name) => !happened.has(name)),
     [],

@@ -46,6 +46,8 @@ export interface Surroundings {
   onFiles(work: (files: Files) => void): void;
   /** How the machine gets a join token. */
   readonly readmission: Omit<ReadmissionHost, "close" | "quarantine">;
+  /** Takes the request to switch clusters. Null if it is rejected; otherwise call the result once the files are quarantined. */
+  switchCluster(): (() => void) | null;
   /** Resolves with whether the cluster still has this member. */
   announce(isMerged: boolean): Promise<boolean>;
 }
@@ -202,8 +204,14 @@ export class SimHost implements Host, NodeHost {
       case "finishConversion":
         surroundings.onFiles((files) => finishConversion(paths, files));
         return DONE;
+      case "switchCluster": {
+        const enter = surroundings.switchCluster();
+        if (enter === null) return DECLINED;
+        surroundings.onFiles((files) => quarantine(paths, "split", files));
+        enter();
+        return DONE;
+      }
       case "discard":
-      case "switchCluster":
         throw new Error(`no simulated fault gives a reason for the action ${action.kind}`);
     }
   }
@@ -311,6 +319,7 @@ function fixedIdentity(node: SimNode): Surroundings {
   return {
     admission: "flags",
     buildFromEtcd: null,
+    switchCluster: () => null,
     onFiles: (work) => node.calls.unwatched(() => work(filesOn(node.disk))),
     readmission: {
       mode: "flags",

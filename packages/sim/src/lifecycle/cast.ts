@@ -8,7 +8,7 @@
 import type { Actor } from "../actor.ts";
 import type { Dice } from "../world/chance.ts";
 import type { Deployment } from "./deployment.ts";
-import { INCIDENTS, roughBootstrap, type Scene } from "./incidents.ts";
+import { chooseIncident, roughBootstrap, type Scene } from "./incidents.ts";
 import { Operator } from "./operator.ts";
 import { SilentLoss } from "./silent-loss.ts";
 import { SplitBrain } from "./split-brain.ts";
@@ -44,7 +44,7 @@ export function lifecycleCastOf(deployment: Deployment): Actor[] {
       if (all.length % 2 === 0) break;
       const dice = world.step("incidents");
       if (dice === null) continue;
-      const { name, run } = dice.weighted(INCIDENTS, ({ weight }) => weight)!;
+      const { name, run } = chooseIncident(dice);
       isBusy = writers.isBusy = true;
       world.trace.line("", () => `INCIDENT ${name}`);
       world.count(name);

@@ -92,6 +92,13 @@ export class DataDirectory {
     this.#isMounted = true;
   }
 
+  /** Leaves nothing but the mount point. No process may run on the disk. */
+  wipe(): void {
+    const empty = new SimDisk({ random: this.#world.chance.dice("copies of disks") });
+    makeDurably(empty, this.#mount?.path ?? DATA);
+    this.revertTo(empty);
+  }
+
   /** The kernel neither removes a mount point nor renames across one. Renaming a link, or a parent of either, would change disks. */
   #mountAt(mountPoint: string): void {
     const { disk } = this.#node;

@@ -3,7 +3,7 @@
  * talk. Then the operator settles it (operator.ts).
  */
 import { compareEnds } from "@quorate/health";
-import { isCorruption } from "@quorate/lifecycle";
+import { isCorruption, writeMarker } from "@quorate/lifecycle";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
 import { EntriesForgotten, HistoryDiverged } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
@@ -13,7 +13,7 @@ import type { Dice } from "../world/chance.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";
 import type { Operator } from "./operator.ts";
-import { readCopy } from "./status.ts";
+import { readCopy, status } from "./status.ts";
 import type { Writers } from "./writers.ts";
 
 export interface Scene {
@@ -45,9 +45,14 @@ export const INCIDENTS: readonly Incident[] = [
   { name: "movedCluster", weight: 1, run: movedCluster },
   { name: "revertedVm", weight: 1, run: revertedVm },
   { name: "revertedVmWithLoss", weight: 2, run: revertedVmWithLoss },
+  { name: "reinstalledMachine", weight: 1, run: reinstalledMachine },
   { name: "corruptWal", weight: 1, run: corruptWal },
   { name: "etcdDirectory", weight: 1, run: etcdDirectory },
 ];
+
+export function chooseIncident(dice: Dice): Incident {
+  return dice.weighted(INCIDENTS, ({ weight }) => weight)!;
+}
 
 /** The machines of a shared secret start at different times, and lose power and their network while they find each other. */
 export async function roughBootstrap(scene: Scene): Promise<void> {
@@ -222,6 +227,32 @@ async function revertedVmWithLoss(scene: Scene): Promise<void> {
     machine.isExcused = (error) => error instanceof HistoryDiverged;
     machine.powerOn();
   }
+}
+
+/**
+ * A machine is reinstalled, and starts while the others are down. With a shared secret it waits for them. Otherwise it bootstraps a cluster
+ * of its own: both sides have to name the split, and `cluster rejoin` has to end it.
+ */
+async function reinstalledMachine({ deployment, writers, machines, pause }: Scene): Promise<void> {
+  const [victim, ...others] = machines as [Machine, ...Machine[]];
+  for (const machine of machines) machine.powerOff();
+  deployment.world.trace.line(victim.name, () => "IS REINSTALLED");
+  victim.directory.wipe();
+  victim.cutsLeft = 0;
+  victim.isForeign = deployment.admission === "token";
+  victim.powerOn();
+  await pause(6);
+  for (const machine of others) machine.powerOn();
+  if (!victim.isForeign) return;
+  const asked = await writers.insist(others);
+  const namesSplit = ({ serving }: Machine): boolean =>
+    serving !== null && status(deployment, serving.member).some(({ kind }) => kind === "split");
+  await deployment.until("both sides name a split", () => namesSplit(victim) && namesSplit(asked));
+  const { clusterId } = victim.server!;
+  writeMarker(DATA, "switchRequested", asked.joiner.issueToken(others.map(({ url }) => url)), victim.directory.files);
+  await deployment.until("a member leaves its cluster when asked to", () => victim.server!.clusterId !== clusterId);
+  victim.isForeign = false;
+  deployment.world.count("splitsEnded");
 }
 
 /** All machines lose power. The one that starts first has a corrupt WAL, and has to wait for a leader. */

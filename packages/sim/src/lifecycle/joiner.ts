@@ -2,9 +2,10 @@
  * What a machine asks the others while it has no running member: it finds them by the shared secret, gets a join token, and joins with it.
  * The product's discovery and join service decide; this file carries their requests.
  */
-import { type Admission, whenToRejoin } from "@quorate/lifecycle";
+import { type Admission, readMarker, removeMarker, whenToRejoin } from "@quorate/lifecycle";
 import { type PeerStatus, statusOfMember } from "@quorate/lifecycle/bootstrap/peer-status";
 import { discoverBySecret } from "@quorate/lifecycle/bootstrap/secret-discovery";
+import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
 import { hostOf, type JoinAnswer, type JoinServiceOptions } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken, encodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import { planEntry } from "@quorate/lifecycle/join/start-plan";
@@ -12,7 +13,7 @@ import { BootstrapError, type LogIdentity } from "@quorate/member";
 import type { Bootstrap } from "@quorate/member/testing";
 import { decodeMember, idText } from "@quorate/membership";
 import { silentLog } from "@quorate/world";
-import type { Surroundings } from "../cluster/host.ts";
+import { DATA, type Surroundings } from "../cluster/host.ts";
 import { joinServiceAt, NOT_STARTED, TOKEN_SECRET } from "../cluster/join-service.ts";
 import { peerUrlOf } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
@@ -54,11 +55,11 @@ export class Joiner {
     const entry = planEntry(stored, token);
     if (entry === "awaitLeader") return { ...stored!, members: [], token: "" };
     if (entry === "bootstrap") {
-      if (admission === "token") return this.#founder;
+      if (admission === "token" && this.#machine.server === null) return this.#founder;
       const dice = world.chance.dice("ids");
       const { memberId, clusterId } = stored ?? { memberId: randomId(dice), clusterId: randomId(dice) };
       const own = { id: memberId, name, peerUrls: [url], clientUrls: [], isLearner: false };
-      world.count("bootstrapsBySecret");
+      if (admission === "secret") world.count("bootstrapsBySecret");
       return { kind: "new", memberId, clusterId, members: [own], token: "" };
     }
     const { clusterId, members } = await this.#ask(token!, "place");
@@ -86,6 +87,16 @@ export class Joiner {
         if (token !== null) directory.joinToken = token;
         return token !== null;
       },
+    };
+  }
+
+  switchCluster(): (() => void) | null {
+    const { directory, node } = this.#machine;
+    const token = readMarker(DATA, "switchRequested", node.disk)!;
+    removeMarker(DATA, "switchRequested", directory.files);
+    if (switchProblem(directory.roster, switchRequestIn(token), true) !== null) return null;
+    return () => {
+      directory.joinToken = token;
     };
   }
 

@@ -40,6 +40,8 @@ export class Machine implements SimNodeOwner, Surroundings {
   newUrls: readonly string[] = [];
   /** Its data directory is a copy of a member that runs elsewhere. */
   isCopy = false;
+  /** It runs a cluster with another CA, which no client trusts. */
+  isForeign = false;
   /** Its process has exited for that reason. */
   wasRejectedAsCopy = false;
   readonly #fleet: Fleet<Machine>;
@@ -118,6 +120,10 @@ export class Machine implements SimNodeOwner, Surroundings {
 
   get readmission(): Surroundings["readmission"] {
     return this.joiner.readmission();
+  }
+
+  switchCluster(): (() => void) | null {
+    return this.joiner.switchCluster();
   }
 
   announce(isMerged: boolean): Promise<boolean> {

@@ -9,6 +9,7 @@ import type { SelfReport } from "@quorate/health";
 import {
   type Interruption,
   type LockAnswer,
+  markerPath,
   RecoveryLock,
   readMarker,
   stagedIn,
@@ -29,6 +30,12 @@ import { positionIn, positionText, withCaller, withRecord } from "@quorate/lifec
 import { IdentityMonitor } from "@quorate/lifecycle/identity/identity-monitor";
 import { answerIn, type InquiryOutcome, type Question, questionIn } from "@quorate/lifecycle/identity/inquiry";
 import { MemberIdentity } from "@quorate/lifecycle/identity/member-identity";
+import {
+  CHECK_EVERY_MS,
+  disconnectedFrom,
+  ownClusterOf,
+  SplitDetector,
+} from "@quorate/lifecycle/identity/split-detector";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { membersAtLogEnd } from "@quorate/member";
 import { type Member, type MemberParts, peerRequestsOf } from "@quorate/member/testing";
@@ -92,6 +99,7 @@ export class MemberServer implements Routing, Caller {
   readonly #callers = new Map<NodeId, MemberServer>();
   readonly #identity: MemberIdentity;
   readonly #monitor: IdentityMonitor;
+  readonly #splits: SplitDetector;
   readonly #listedMembers: readonly Peer[];
   #isListed = false;
   #inquiry: LineageInquiry | null = null;
@@ -120,6 +128,17 @@ export class MemberServer implements Routing, Caller {
         directory.unmerged = withRecord(directory.unmerged, record);
       },
       interrupt: (interruption) => this.#interrupt(interruption),
+    });
+    const electionTimeoutMs = fleet.world.scenario.electionMs;
+    this.#splits = new SplitDetector({
+      own: () => ownClusterOf(this.member),
+      disconnected: () => disconnectedFrom(this.member),
+      exchange: (summary) =>
+        fleet.request(this, [summary.claimedUrl], electionTimeoutMs, ({ running }) =>
+          running === null ? null : running.#splits.answer(summary),
+        ),
+      electionTimeoutMs,
+      ...world,
     });
     this.#monitor.gate.attach({
       disconnect: (id) => {
@@ -238,7 +257,11 @@ export class MemberServer implements Routing, Caller {
 
   report(): SelfReport {
     const { unmerged } = this.#machine.directory;
-    return peerRequestsOf(this.member, () => ({ unmerged, divergedPeers: this.#diverged() })).selfReport();
+    return peerRequestsOf(this.member, () => ({
+      unmerged,
+      foreignClusters: this.#splits.foreignClusters,
+      divergedPeers: this.#diverged(),
+    })).selfReport();
   }
 
   async #moveAndStart(): Promise<void> {
@@ -271,6 +294,12 @@ export class MemberServer implements Routing, Caller {
       process.after(TICK_MS, tick);
     };
     process.nextTurn(tick);
+    const lookForSplits = (): void => {
+      if (this.#isEnding) return;
+      this.#fleet.watch(this.#splits.check());
+      process.after(CHECK_EVERY_MS, lookForSplits);
+    };
+    process.after(CHECK_EVERY_MS, lookForSplits);
     await move.updateMemberList();
     this.#isListed = true;
   }
@@ -332,6 +361,7 @@ export class MemberServer implements Routing, Caller {
 
   #lookForStaged(): void {
     const { directory, node } = this.#machine;
+    if (node.disk.exists(markerPath(DATA, "switchRequested"))) return this.#interrupt({ kind: "staged" });
     const kind = stagedIn(DATA, node.disk);
     if (kind === null) return;
     if (kind === "rescued" && hasLiveLeader(this.member)) withdraw(DATA, kind, directory.files);

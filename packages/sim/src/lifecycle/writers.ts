@@ -41,7 +41,7 @@ export class Writers {
   async write(machine: Machine, key = `w${++this.#count}`): Promise<boolean> {
     const { world, calls } = this.#deployment;
     const { serving: server, node } = machine;
-    if (server === null) return false;
+    if (server === null || machine.isForeign) return false;
     const sentMs = world.time.nowMs;
     const request = { key: Buffer.from(key), value: Buffer.from(key) };
     const isAcknowledged = await new Promise<boolean>((resolve) => {
