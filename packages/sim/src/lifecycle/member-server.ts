@@ -88,8 +88,8 @@ export class MemberServer implements Routing, Caller {
   servingSinceMs: number | null = null;
   /** False while the member waits to move, and answers only questions of identity. */
   hasStarted = false;
-  /** The clusters that this one has replaced. */
-  readonly replaces: readonly string[];
+  /** The clusters that this one has replaced. A member that joins knows them only once it serves. */
+  replaces: readonly string[] = [];
   readonly #fleet: Fleet<ServerMachine>;
   readonly #machine: ServerMachine;
   readonly #lock: RecoveryLock;
@@ -114,7 +114,6 @@ export class MemberServer implements Routing, Caller {
     this.memberId = parts.id;
     this.clusterId = idText(parts.state.membership.clusterId);
     this.#lock = new RecoveryLock(this.process.monotonicMs());
-    this.replaces = lineageOf(parts.state)?.replaces ?? [];
     const { directory, node, url } = machine;
     const world = node.machine.worldOf({ clock: this.process, timers: this.process });
     this.#listedMembers = membersAtLogEnd(parts, node.machine.settings.maxLearners);
@@ -188,6 +187,7 @@ export class MemberServer implements Routing, Caller {
       if (this.#isEnding) return;
       this.keepRoster();
       this.servingSinceMs = world.time.nowMs;
+      this.replaces = lineageOf(this.member.state)?.replaces ?? [];
       world.trace.line(this.#machine.name, () => "opens to clients");
       this.#fleet.watch(this.#machine.joiner.untilVoter(this));
     };
