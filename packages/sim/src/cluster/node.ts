@@ -90,6 +90,8 @@ export class SimNode {
   discover: NonNullable<ProcessWorld["discover"]> | null = null;
   /** Called when the supervisor has staged this member of a new cluster; null: the node goes on as that member itself. */
   follow: ((memberId: bigint) => void) | null = null;
+  /** The history that its data belongs to; null until it is opened. */
+  historyId: bigint | null = null;
   /** Of the latest start. */
   host: NodeHost;
   readonly #owner: SimNodeOwner;
@@ -206,6 +208,7 @@ export class SimNode {
     const { process } = this;
     if (!this.disk.exists(MEMBER_DIRECTORY)) makeDurably(this.disk, MEMBER_DIRECTORY);
     this.#makeSnapshotDirectory();
+    this.historyId ??= owner.world.historyId;
     const member = await this.machine.openOver({
       clock: process,
       timers: process,
@@ -216,6 +219,7 @@ export class SimNode {
       ...(this.discover === null ? {} : { discover: this.discover }),
       memberOptions: {
         serverVersion: this.serverVersion,
+        identity: { historyId: this.historyId, process: 0n },
         applyPace: owner.world.scenario.applyPace,
         snapshotHoldMs: owner.world.scenario.snapshotHoldMs,
         watchLimits: owner.world.scenario.watchLimits,

@@ -74,6 +74,7 @@ export class OldObservers implements Actor {
       failed: (_node, _rule, error) => {
         if (!(error instanceof ObserverDiverged) || hasDiverged) throw error;
         hasDiverged = true;
+        node.historyId = null;
         world.trace.line(node.name, () => `DIVERGES: ${error}`);
         world.count("oldObserversDiverged");
       },
@@ -100,6 +101,7 @@ export class OldObservers implements Actor {
         this.#judge(node);
       },
     });
+    node.historyId = old.historyId;
     this.#nodes.push(node);
     copyDirectory(old.disk, MEMBER_DIRECTORY, node.disk, MEMBER_DIRECTORY);
     node.start();

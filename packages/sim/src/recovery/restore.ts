@@ -23,6 +23,8 @@ export async function restore(recovery: Recovery, backups: readonly Backup[]): P
   const founders = world.hasObservers
     ? foundersOf(world.scenario.memberCount)
     : foundersOf(dice.pick([1, 3, 3]), dice.pick(["etcd-cluster", "restored"]));
+  // After a bump, observers have to notice by their positions alone, as those without a history ID do.
+  if (bumpRevision === 0) world.historyId++;
   const next = new Cluster(world, founders);
   for (const { name, disk } of next.nodes) {
     const bench = new Workbench(world, dice);

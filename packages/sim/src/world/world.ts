@@ -40,6 +40,8 @@ export class World {
   readonly counts: Record<string, number>;
   readonly steps: Step[];
   phase: Phase = "faults";
+  /** Stands for the history ID that members and observers store. Only life-cycle worlds run the code that keeps it. */
+  historyId = 1n;
   #weather: "storm" | "calm" | "still" = "storm";
   #isHushed = false;
   readonly #only: ReadonlyMap<string, ReadonlySet<number>> | null;
