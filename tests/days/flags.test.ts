@@ -90,20 +90,20 @@ describe("a cluster with etcd's flags", { skip: withoutNamespaces(), timeout: 48
 
   it("is restored by one command at a time when two are typed at once", (t) =>
     machines.during(async () => {
-      await writer.rest(async () => {
-        const words = ["cluster", "restore", join(a.directory, "backup.db"), "--wal-dir=log", "--yes"];
-        const ends = await Promise.all([a, b].map((machine) => machine.type(...words).end()));
-        // The second is rejected, unless it is so slow that the first has finished.
-        assert.match(
-          ends
-            .map(({ code }) => code)
-            .sort()
-            .join(),
-          /^0,[01]$/,
-          JSON.stringify(ends),
-        );
-      });
+      const words = ["cluster", "restore", join(a.directory, "backup.db"), "--wal-dir=log", "--yes"];
+      const ends = await Promise.all([a, b].map((machine) => machine.type(...words).end()));
+      // The second is rejected, unless it is so slow that the first has finished.
+      assert.match(
+        ends
+          .map(({ code }) => code)
+          .sort()
+          .join(),
+        /^0,[01]$/,
+        JSON.stringify(ends),
+      );
       assert.deepEqual((await untilWell(c, at(c))).voters, addressesOf([a, b, c]));
+      await writer.untilWritten();
+      for (const { code, stdout } of ends) if (code === 0) writer.restored(stdout);
       await writer.verify(t);
     }));
 
