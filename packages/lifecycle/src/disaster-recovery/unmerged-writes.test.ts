@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { UnmergedWrites } from "@quorate/health";
-import { coverageOf, positionIn, UNMERGED_MAX, withCaller, withoutMerged } from "./unmerged-writes.ts";
+import { bootstrapHistory, type History, type HistoryView } from "../identity/history.ts";
+import { coverageOf, positionIn, UNMERGED_MAX, unmergedOfRival, withCaller, withoutMerged } from "./unmerged-writes.ts";
 
 const revisions = { shared: 100, rescued: 103, first: 5000, sharedAuthVersion: 6 };
 const LINEAGE = { replaces: ["c1", "c0"], upTo: { term: 2, index: 110 }, revisions };
@@ -78,4 +79,18 @@ test("callers cannot make the list grow without limit, nor pass off other text a
   });
   for (const text of ["", "1,2,3,4", "1,2,3,4,5,6", "-1,2,3,3,2", "1e3,2,3,3,2", "9007199254740993,2,3,3,2"])
     assert.equal(positionIn(text), null);
+});
+
+function viewOf(history: History, clusterId = "c1"): HistoryView {
+  return { clusterId, memberId: "1", replaces: [], history, use: "used", hasLeader: true };
+}
+
+test("a second forced start records the members that the first has left behind, however short their WALs are", () => {
+  const fork = { removedIds: [], upTo: { term: 9, index: 2000 }, uncommittedCount: 0, authVersion: 6 };
+  const forcedFrom = (formerId: string): HistoryView =>
+    viewOf({ id: "f2", by: "force", atMs: 2, formerUrls: [], unusedAtRevision: 1900, fork: { ...fork, formerId } });
+  const first = viewOf(bootstrapHistory(0xc1n));
+  assert.equal(unmergedOfRival(forcedFrom("c1"), first, CALLER), null);
+  const record = unmergedOfRival(forcedFrom("f1"), first, CALLER);
+  assert.deepEqual([record?.rescue.shared, record?.revision], [0, 900]);
 });

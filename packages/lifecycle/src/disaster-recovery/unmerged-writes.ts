@@ -101,13 +101,14 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
   if (fork === undefined || rescued === undefined) return null;
   // Another member of the same history was forced, too. The two logs have no order.
   const isSibling = history?.fork !== undefined && history.id !== fork.formerId;
+  // After a second forced start, the fork says nothing of the members that the first has left behind.
+  const formerId = isSibling ? history.fork.formerId : (history?.id ?? "");
+  const isRelated = formerId === fork.formerId || (!isSibling && (formerId === "" || fork.formerId === ""));
+  const forkedAt = Math.min(rescued, (isSibling && history.unusedAtRevision) || rescued);
   // An entry makes one revision at most.
-  const shared = Math.max(
-    0,
-    Math.min(rescued, (isSibling && history.unusedAtRevision) || rescued) - fork.uncommittedCount,
-  );
+  const shared = isRelated ? Math.max(0, forkedAt - fork.uncommittedCount) : 0;
   const rescue = { shared, rescued, first: rescued + 1, sharedAuthVersion: fork.authVersion };
-  const upTo = isSibling ? { term: 0, index: 0 } : fork.upTo;
+  const upTo = isSibling || !isRelated ? { term: 0, index: 0 } : fork.upTo;
   const record = writesBeyond({ clusterId, upTo, rescue }, caller);
   return record && { ...record, cause: "force" };
 }
