@@ -16,7 +16,7 @@ export function aboutUnmerged(members: readonly ReportedMember[]): Finding[] {
     const beside = `The old cluster went on beside the ${cause === "force" ? "forced" : "rescued"} one`;
     const title =
       cause === "secondRecovery"
-        ? `Another rescue or restore made a second cluster, which has stopped. The writes that it acknowledged are missing here: its revisions up to ${revision} or later are held by ${holders}.`
+        ? `Another rescue or restore made a second cluster, which has stopped. The writes that it rescued or acknowledged are missing here: its revisions up to ${revision} or later are held by ${holders}.`
         : revision > rescue.shared
           ? `${beside}, and acknowledged writes that are missing here: its revisions ` +
             `${rescue.shared + 1} to ${revision} or later are held by ${holders}.`

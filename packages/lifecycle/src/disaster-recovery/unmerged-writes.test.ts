@@ -2,7 +2,15 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { UnmergedWrites } from "@quorate/health";
 import { bootstrapHistory, type History, type HistoryView } from "../identity/history.ts";
-import { coverageOf, positionIn, UNMERGED_MAX, unmergedOfRival, withCaller, withoutMerged } from "./unmerged-writes.ts";
+import {
+  coverageOf,
+  hasRescuedMore,
+  positionIn,
+  UNMERGED_MAX,
+  unmergedOfRival,
+  withCaller,
+  withoutMerged,
+} from "./unmerged-writes.ts";
 
 const revisions = { shared: 100, rescued: 103, first: 5000, sharedAuthVersion: 6 };
 const LINEAGE = { replaces: ["c1", "c0"], upTo: { term: 2, index: 110 }, revisions };
@@ -93,4 +101,15 @@ test("a second forced start records the members that the first has left behind, 
   assert.equal(unmergedOfRival(forcedFrom("c1"), first, CALLER), null);
   const record = unmergedOfRival(forcedFrom("f1"), first, CALLER);
   assert.deepEqual([record?.rescue.shared, record?.revision], [0, 900]);
+});
+
+test("a rescue that nobody has written to holds writes unless its rival was rescued from the same or a later WAL", () => {
+  const later = { ...LINEAGE, upTo: { term: 2, index: 111 } };
+  const restored = { replaces: LINEAGE.replaces };
+  assert.equal(hasRescuedMore(later, LINEAGE), true);
+  assert.equal(hasRescuedMore(LINEAGE, restored), true);
+  assert.equal(hasRescuedMore({ ...LINEAGE, replaces: ["c2", "c1", "c0"] }, later), true);
+  assert.equal(hasRescuedMore(LINEAGE, LINEAGE), false);
+  assert.equal(hasRescuedMore(LINEAGE, later), false);
+  assert.equal(hasRescuedMore(restored, LINEAGE), false);
 });

@@ -113,6 +113,16 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
   return record && { ...record, cause: "force" };
 }
 
+/**
+ * Whether a rescue that nobody has written to may hold acknowledged writes that its rival `own` lacks: it was made from a later WAL, or
+ * from another cluster.
+ */
+export function hasRescuedMore(caller: Rescue, own: Rescue): boolean {
+  if (caller.upTo === undefined) return false;
+  if (own.upTo === undefined || caller.replaces[0] !== own.replaces[0]) return true;
+  return compareEnds(caller.upTo, own.upTo) > 0;
+}
+
 /** `known` with `record`, which replaces an earlier one of its member. Returns `known` itself if there is nothing new. */
 export function withRecord(known: readonly UnmergedWrites[], record: UnmergedWrites): readonly UnmergedWrites[] {
   const earlier = known.find((each) => each.clusterId === record.clusterId && each.peerUrl === record.peerUrl);

@@ -12,7 +12,7 @@ import { idText } from "@quorate/membership";
 import { assert, Backoff } from "@quorate/world";
 import { MoveWitness } from "../address/witness.ts";
 import { lineageOf } from "../disaster-recovery/lineage.ts";
-import { positionOf, unmergedOfRival } from "../disaster-recovery/unmerged-writes.ts";
+import { hasRescuedMore, positionOf, unmergedOfRival } from "../disaster-recovery/unmerged-writes.ts";
 import type { Interruption } from "../supervisor/actions.ts";
 import { timeText } from "../time-text.ts";
 import { areRivals, type History, originText, type Use, yieldsTo } from "./history.ts";
@@ -67,10 +67,12 @@ export class IdentityMonitor {
     const member = this.#member;
     const { record, claim } = this.#options.identity;
     const { isLeader, leader } = member.consensus;
+    const lineage = lineageOf(member.state);
     return {
       clusterId: record.clusterId,
       memberId: record.memberId,
-      replaces: lineageOf(member.state)?.replaces ?? [],
+      replaces: lineage?.replaces ?? [],
+      upTo: lineage?.upTo,
       history: record.history,
       use: this.#use,
       // A learner remembers a leader that is gone.
@@ -206,7 +208,8 @@ export class IdentityMonitor {
     const { peerUrl } = caller.claim;
     const holder = { ...caller.position, clusterId: caller.clusterId, peerUrl };
     // The caller may yield by this answer. If it was unused when it asked and has been used since, it asks again.
-    const record = caller.use === "used" && yieldsTo(caller, own) ? unmergedOfRival(own, caller, holder) : null;
+    const hasWrites = caller.use === "used" || (caller.clusterId !== own.clusterId && hasRescuedMore(caller, own));
+    const record = hasWrites && yieldsTo(caller, own) ? unmergedOfRival(own, caller, holder) : null;
     if (record !== null) this.#options.unmerged(record);
     const current = this.#member.state.membership.members().flatMap(({ peerUrls }) => peerUrls);
     const isKnown = current.includes(peerUrl) || own.history?.formerUrls.includes(peerUrl) === true;

@@ -2,6 +2,7 @@
  * The one question that members ask each other about identity, POST /members/identity, and its answer. Both are JSON. It is asked only
  * after peer traffic has shown a conflict, by a member that moves, and after a recovery.
  */
+import type { LogEnd } from "@quorate/health";
 import type { Position } from "../disaster-recovery/unmerged-writes.ts";
 import type { Claim } from "./claim.ts";
 import type { History, HistoryView } from "./history.ts";
@@ -10,6 +11,8 @@ import type { History, HistoryView } from "./history.ts";
 export interface Profile extends HistoryView {
   readonly claim: Claim;
   readonly position: Position;
+  /** Only if a rescue has made the cluster: the end of the WAL that was rescued. */
+  readonly upTo?: LogEnd | undefined;
 }
 
 export interface Question {
@@ -119,6 +122,7 @@ const isProfile: Check = shape({
   hasLeader: oneOf(true, false),
   claim: shape({ process: isId, number: isNumber, historyId: isIdOrEmpty, peerUrl: isUrl }),
   position: shape({ revision: isCount, lastEntry: isLogEnd, appliedIndex: isCount, authVersion: isCount }),
+  upTo: optional(isLogEnd),
 } satisfies Record<keyof Profile, Check>);
 
 function parsed<T>(text: string, check: Check): T | null {
