@@ -47,6 +47,18 @@ test("a forced start names its former members only if it runs at its own address
   assert.deepEqual([formerAt(OWN_URL), formerAt("http://elsewhere:2380")], [["http://b:2380"], []]);
 });
 
+test("a second forced start that removes nobody keeps the history of the first, unless it runs at another address", () => {
+  const beginsHistoryAt = (url: string): boolean => {
+    const disk = newDisk();
+    recordForcedStart(forcing(["http://b:2380"]), [OWN_URL], "/data", worldOn(disk));
+    const identity = identityOn(disk);
+    identity.update({ history: identity.record.forced, forced: null });
+    recordForcedStart(forcing([]), [url], "/data", worldOn(disk));
+    return identityOn(disk).record.forced !== null;
+  };
+  assert.deepEqual([beginsHistoryAt(OWN_URL), beginsHistoryAt("http://elsewhere:2380")], [false, true]);
+});
+
 property("an identity file is read as it was written, or not at all", (round) => {
   const record = { ...identityOn(newDisk()).record, incarnation: MOVED };
   const text = encodeIdentity(record);

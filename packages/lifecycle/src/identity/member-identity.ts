@@ -106,6 +106,8 @@ export function recordForcedStart(
   if (others.length === 0 && record.forced !== null) return;
   // A copy at another address, as for a test, is no successor of the cluster, and must not call its members.
   const isInPlace = own?.peerUrls.some((url) => peerUrls.includes(url)) === true;
+  // Forcing a forced member again removes nobody. A new history would count as unused, and forget the members that were left out.
+  if (isInPlace && others.length === 0 && record.history?.fork !== undefined) return;
   const forced: History = {
     id: idText(randomId(world)),
     by: "force",
