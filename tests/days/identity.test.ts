@@ -1,6 +1,6 @@
 /** Machines that are cloned, moved or restored twice, while a client writes. No two processes may run as one member, and no two clusters as one. */
 import assert from "node:assert/strict";
-import { cpSync, readFileSync, renameSync } from "node:fs";
+import { cpSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
@@ -270,6 +270,10 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
   scene("a member that was left out of a snapshot restore with the same IDs is fenced", async (machines, t) => {
     const members = await clusterByFlags(machines);
     const [a, b, c] = members;
+    // A cluster that began with an earlier release has no identity files.
+    await Promise.all(members.map((each) => each.kill()));
+    for (const each of members) rmSync(join(each.dataDirectory, "member/identity"));
+    await Promise.all(members.map((each) => each.serve().untilLogged(/knows its cluster's history ID now/)));
     const backup = join(a.directory, "backup.db");
     await a.run(`ctl snapshot save ${backup}`);
     await c.run("put after-backup 1");
@@ -282,5 +286,19 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     assert.match(await c.serve().untilEnded(), /has had a restore at .* goes on without this member/);
     assert.doesNotMatch(await b.run("ctl get after-backup"), /after-backup/);
     await writer.verify(t);
+  });
+
+  scene("a forced start that no client has written to yields, although its leases expire", async (machines) => {
+    const [a, b, c] = await clusterByFlags(machines);
+    await a.run(`ctl put lock 1 --lease ${/lease (\S+) granted/.exec(await a.run("ctl lease grant 8"))![1]}`);
+    await a.kill();
+    for (const each of [b, c]) machines.network.cutBothWays(a.host, each.host);
+    // A member needs none of the flags of its first start again.
+    const listen = `--listen-peer-urls http://${a.address}:2380`;
+    await a.serve(`--name ${a.address} ${listen} --force-new-cluster`.split(" ")).untilLogged(READY);
+    await until("the lease has expired", async () => !/lock/.test(await a.run("ctl get lock")));
+    machines.network.heal();
+    assert.match(await a.untilEnded(), /the cluster goes on at/);
+    await b.run("put from-b 1");
   });
 });

@@ -49,7 +49,12 @@ export async function buildMember(
   try {
     const revision = latestRevisionOf(storage);
     const id = restoredHistoryId(bootstrap.clusterId, revision + bumpRevision);
-    const history: History = { id, ...(origin ?? { by: "restore", atMs: world.clock.wallMs(), formerUrls: [] }) };
+    const unusedAtRevision = Math.max(1, revision + bumpRevision);
+    const history: History = {
+      id,
+      unusedAtRevision,
+      ...(origin ?? { by: "restore", atMs: world.clock.wallMs(), formerUrls: [] }),
+    };
     writeFirstIdentity(memberDirectory, newIdentity(bootstrap, history), world.disk);
     if (bumpRevision > 0) await raiseRevision(storage, revision, bumpRevision, world.log);
     await commitRows(storage, newClusterChanges(storage, bootstrap));

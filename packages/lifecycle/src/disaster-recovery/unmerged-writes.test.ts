@@ -94,7 +94,7 @@ function viewOf(history: History, clusterId = "c1"): HistoryView {
 }
 
 test("a second forced start records the members that the first has left behind, however short their WALs are", () => {
-  const fork = { removedIds: [], upTo: { term: 9, index: 2000 }, uncommittedCount: 0, authVersion: 6 };
+  const fork = { removedIds: [], removedUrls: [], upTo: { term: 9, index: 2000 }, uncommittedCount: 0, authVersion: 6 };
   const forcedFrom = (formerId: string): HistoryView =>
     viewOf({ id: "f2", by: "force", atMs: 2, formerUrls: [], unusedAtRevision: 1900, fork: { ...fork, formerId } });
   const first = viewOf(bootstrapHistory(0xc1n));

@@ -10,7 +10,14 @@ import {
   yieldsTo,
 } from "./history.ts";
 
-const FORK = { formerId: "c", removedIds: ["2"], upTo: { term: 2, index: 9 }, uncommittedCount: 0, authVersion: 2 };
+const FORK = {
+  formerId: "c",
+  removedIds: ["2"],
+  removedUrls: [""],
+  upTo: { term: 2, index: 9 },
+  uncommittedCount: 0,
+  authVersion: 2,
+};
 const FIRST = bootstrapHistory(0xcn);
 const RESTORED: History = { id: "a1", by: "restore", atMs: 1000, formerUrls: [] };
 const FORCED: History = { id: "a2", by: "force", atMs: 2000, formerUrls: [], fork: FORK };
@@ -68,4 +75,10 @@ test("clusters with different IDs are rivals only if both replace the same one",
 test("restores of different revisions have different IDs, none of them the bootstrap's", () => {
   const ids = [0, 1, 2, 2 ** 53 - 1].map((revision) => restoredHistoryId(0xcn, revision));
   assert.equal(new Set([...ids, FIRST.id]).size, 5);
+});
+
+test("a forced start after an earlier recovery counts as used against a history from before that one", () => {
+  const again = view({ ...FORCED, fork: { ...FORK, formerId: RESTORED.id } }, "unused");
+  assert.deepEqual([yieldsTo(again, view(FIRST)), yieldsTo(view(FIRST), again)], [false, true]);
+  assert.deepEqual([yieldsTo(again, view(RESTORED)), yieldsTo(view(RESTORED), again)], [true, false]);
 });

@@ -28,8 +28,10 @@ export interface History {
   readonly formerUrls: readonly string[];
   /** Only after a forced start. */
   readonly fork?: Fork | undefined;
-  /** The revision at which a sole member first served; 0 if the history began with several. Absent until the member is ready. */
+  /** The revision at which it begins. After a forced start that is absent until the member is ready. */
   readonly unusedAtRevision?: number | undefined;
+  /** How far users and roles had come before the first client, by `authVersionOf`. Absent until the member is ready. */
+  readonly unusedAuthVersion?: number | undefined;
 }
 
 /** Where a forced start has left the old history. */
@@ -37,6 +39,8 @@ export interface Fork {
   /** The ID of the old history; "" if it was not known. */
   readonly formerId: string;
   readonly removedIds: readonly string[];
+  /** Their peer URLs, in the same order. */
+  readonly removedUrls: readonly string[];
   /** The end of the old history's log on this member. */
   readonly upTo: LogEnd;
   /** So many of its last entries were not known to be committed. */
@@ -87,9 +91,17 @@ export function areRivals(a: HistoryView, b: HistoryView): boolean {
 export function yieldsTo(own: HistoryView, other: HistoryView): boolean {
   assert(areRivals(own, other), "only a rival is yielded to");
   const isOtherLater = isLater(other.history, own.history);
-  if (own.use === "used") return other.use === "used" && isOtherLater;
-  if (own.use === "undecided" || other.use === "undecided" || !other.hasLeader) return false;
-  return other.use === "used" || isOtherLater;
+  const [ownUse, otherUse] = [useAgainst(own, other), useAgainst(other, own)];
+  if (ownUse === "used") return otherUse === "used" && isOtherLater;
+  if (ownUse === "undecided" || otherUse === "undecided" || !other.hasLeader) return false;
+  return otherUse === "used" || isOtherLater;
+}
+
+/** A forced start after an earlier recovery has that recovery's writes, which a rival from before it lacks. */
+export function useAgainst(own: HistoryView, { history }: HistoryView): Use {
+  const formerId = own.history?.fork?.formerId;
+  if (formerId === undefined || formerId === "" || formerId === own.clusterId) return own.use;
+  return history?.id === formerId || history?.fork?.formerId === formerId ? own.use : "used";
 }
 
 /** Names the beginning of a history, for the middle of a sentence. */

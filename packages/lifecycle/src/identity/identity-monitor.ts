@@ -1,12 +1,12 @@
 /**
- * Asks and answers the questions of inquiry.ts for one open member. It settles which of two histories goes on, takes the leader's history
- * if the member has none, and testifies for members that move. The host calls {@link IdentityMonitor.tick} about twice a second.
+ * Asks and answers the questions of inquiry.ts for one open member. It settles which of two histories goes on, and testifies for members
+ * that move. The host calls {@link IdentityMonitor.tick} about twice a second.
  *
  * Invariants, which the life-cycle worlds of the simulator check:
  *  - a member yields only on an answer from a URL that it has chosen itself, never on a caller's word;
  *  - the history that goes on has recorded the other's writes before it answers, so no member yields with writes that nobody knows of.
  */
-import type { UnmergedWrites } from "@quorate/health";
+import { compareEnds, type UnmergedWrites } from "@quorate/health";
 import type { Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert, Backoff } from "@quorate/world";
@@ -15,7 +15,8 @@ import { lineageOf } from "../disaster-recovery/lineage.ts";
 import { hasRescuedMore, positionOf, unmergedOfRival } from "../disaster-recovery/unmerged-writes.ts";
 import type { Interruption } from "../supervisor/actions.ts";
 import { timeText } from "../time-text.ts";
-import { areRivals, type History, originText, type Use, yieldsTo } from "./history.ts";
+import { areRivals, type History, originText, useAgainst, yieldsTo } from "./history.ts";
+import { HistoryKeeper } from "./history-keeper.ts";
 import type { Answer, Inquire, InquiryOutcome, MoveRequest, Profile, Question } from "./inquiry.ts";
 import type { MemberIdentity } from "./member-identity.ts";
 import { PeerGate } from "./peer-gate.ts";
@@ -45,10 +46,10 @@ export class IdentityMonitor {
   readonly gate: PeerGate;
   readonly witness: MoveWitness;
   readonly #options: IdentityMonitorOptions;
+  readonly #keeper: HistoryKeeper;
   /** The last comparison with each URL. */
   readonly #comparisons = new Map<string, { readonly done: Promise<void>; endedMs: number }>();
   #isReady = false;
-  #isAdopting = false;
   #formerRoundCount = 0;
   #formerDueMs = 0;
 
@@ -60,6 +61,7 @@ export class IdentityMonitor {
       metHistory: (url) => void this.#compareSoon(url),
       duplicate: (peerUrl) => options.interrupt(duplicateOf(this.#member.id, peerUrl)),
     });
+    this.#keeper = new HistoryKeeper({ ...options, gate: this.gate, ask: (url) => this.ask(url) });
     this.witness = new MoveWitness({ ...options, gate: this.gate, processAt: (url, id) => this.processAt(url, id) });
   }
 
@@ -74,7 +76,7 @@ export class IdentityMonitor {
       replaces: lineage?.replaces ?? [],
       upTo: lineage?.upTo,
       history: record.history,
-      use: this.#use,
+      use: this.#keeper.use,
       // A learner remembers a leader that is gone.
       hasLeader: this.#isReady && (isLeader || member.network.activeSinceMs(leader) !== null),
       claim,
@@ -89,13 +91,13 @@ export class IdentityMonitor {
   async ready(): Promise<void> {
     const member = this.#member;
     this.#isReady = true;
-    this.#settleRecord();
+    this.#completeRecord();
     if (member.upstream !== null) return this.tick();
     const others = member.state.membership.members().filter(({ id }) => id !== member.id);
     const unconnected = others.filter(({ id }) => member.network.activeSinceMs(id) === null);
     const urls = [
       ...unconnected.flatMap(({ peerUrls }) => peerUrls),
-      ...(this.#use === "used" ? [] : this.#formerUrls),
+      ...(this.#keeper.use === "used" ? [] : this.#formerUrls),
     ];
     // An earlier comparison has not known whether this history is used.
     await Promise.all(urls.map((url) => this.#compare(url)));
@@ -109,7 +111,7 @@ export class IdentityMonitor {
 
   tick(): void {
     if (!this.#isReady || this.#member.isStopping) return;
-    if (this.#options.identity.record.history === null) void this.#adoptHistory();
+    void this.#keeper.learn();
     const nowMs = this.#member.options.clock.monotonicMs();
     if (nowMs < this.#formerDueMs) return;
     this.#formerDueMs = nowMs + FORMER_BACKOFF.delayMs(++this.#formerRoundCount);
@@ -147,17 +149,6 @@ export class IdentityMonitor {
     return this.#options.member();
   }
 
-  get #use(): Use {
-    const { history } = this.#options.identity.record;
-    const { state, consensus } = this.#member;
-    if (history === null || history.by === "bootstrap") return "used";
-    // The log of a restored member begins in term 1.
-    if (history.unusedAtRevision === undefined)
-      return consensus.lastEntry.term <= 1 ? "unused" : this.#isReady ? "used" : "undecided";
-    if (state.store.revision > history.unusedAtRevision || state.membership.members().length > 1) return "used";
-    return this.#isReady && consensus.appliedIndex >= consensus.lastEntry.index ? "unused" : "undecided";
-  }
-
   get #formerUrls(): string[] {
     const { history } = this.#options.identity.record;
     const { options, state, upstream } = this.#member;
@@ -166,54 +157,28 @@ export class IdentityMonitor {
     return history.formerUrls.filter((url) => !current.includes(url));
   }
 
-  /** The applied state is up to date now, so it shows whether a forced start has taken effect. */
-  #settleRecord(): void {
+  #completeRecord(): void {
     const { identity, canMove } = this.#options;
     const { record, peerUrl } = identity;
-    const { membership, store } = this.#member.state;
-    const isForced = record.forced?.fork?.removedIds.every((id) => membership.isRemoved(BigInt(`0x${id}`))) === true;
-    const begun = isForced ? record.forced : record.history;
-    const unusedAtRevision = membership.members().length === 1 ? store.revision : 0;
-    const history = begun === null || begun.unusedAtRevision !== undefined ? begun : { ...begun, unusedAtRevision };
+    const history = this.#keeper.completed();
     const incarnation = record.incarnation ?? (canMove ? ({ number: 0, peerUrl, stage: "listed" } as const) : null);
     if (history !== record.history || incarnation !== record.incarnation || record.forced !== null)
       identity.update({ history, incarnation, forced: null });
   }
 
-  /** The leader's log has led to this member's, so the two have one history. */
-  async #adoptHistory(): Promise<void> {
-    const { identity } = this.#options;
-    const { consensus, state, upstream, options } = this.#member;
-    if (upstream !== null) {
-      const standing = upstream.lines.find((line) => line.standing?.id === upstream.sourceId)?.standing;
-      if (standing == null || standing.historyId === 0n) return;
-      identity.update({ history: { id: idText(standing.historyId), by: "bootstrap", atMs: 0, formerUrls: [] } });
-      return;
-    }
-    const { leader } = consensus;
-    const historyId = this.gate.historyOf(leader);
-    const [url] = this.gate.urlsOf(leader, state.membership.member(leader)?.peerUrls ?? []);
-    if (this.#isAdopting || historyId === "" || url === undefined) return;
-    this.#isAdopting = true;
-    const outcome = await this.ask(url);
-    this.#isAdopting = false;
-    if (outcome.kind !== "answered" || this.#member.isStopping) return;
-    const { from } = outcome.answer;
-    if (from.memberId !== idText(leader) || from.history?.id !== historyId || areRivals(this.profile, from)) return;
-    identity.update({ history: { unusedAtRevision: 0, ...from.history } });
-    options.log.info("took the cluster's history ID from the leader", { "history-id": historyId });
-  }
-
   #answerRival(own: Profile, caller: Profile): void {
-    const { peerUrl } = caller.claim;
-    const holder = { ...caller.position, clusterId: caller.clusterId, peerUrl };
+    const { clusterId, memberId, position } = caller;
+    // A member that was restarted without its first flags advertises a default URL.
+    const { membership } = this.#member.state;
+    const listed = clusterId === own.clusterId ? membership.member(BigInt(`0x${memberId}`))?.peerUrls[0] : undefined;
+    const former = own.history?.formerUrls.find((url) => url === caller.claim.peerUrl);
+    const knownUrl = listed ?? own.history?.fork?.removedUrls[own.history.fork.removedIds.indexOf(memberId)] ?? former;
     // The caller may yield by this answer. If it was unused when it asked and has been used since, it asks again.
-    const hasWrites = caller.use === "used" || (caller.clusterId !== own.clusterId && hasRescuedMore(caller, own));
+    const hasWrites = useAgainst(caller, own) === "used" || hasRecoveredMore(caller, own);
+    const holder = { ...position, clusterId, peerUrl: knownUrl || caller.claim.peerUrl };
     const record = hasWrites && yieldsTo(caller, own) ? unmergedOfRival(own, caller, holder) : null;
     if (record !== null) this.#options.unmerged(record);
-    const current = this.#member.state.membership.members().flatMap(({ peerUrls }) => peerUrls);
-    const isKnown = current.includes(peerUrl) || own.history?.formerUrls.includes(peerUrl) === true;
-    if (isKnown && yieldsTo(own, caller)) void this.#compareSoon(peerUrl);
+    if (knownUrl && yieldsTo(own, caller)) void this.#compareSoon(knownUrl);
   }
 
   #compareSoon(url: string): Promise<void> {
@@ -231,7 +196,7 @@ export class IdentityMonitor {
   /** Resolves with false if nobody answers at `url`. */
   async #compare(url: string): Promise<boolean> {
     if (this.#member.isStopping) return false;
-    const told = this.#use;
+    const told = this.#keeper.use;
     const outcome = await this.ask(url);
     if (outcome.kind === "unreachable" || this.#member.isStopping) return false;
     if (outcome.kind !== "answered") return true;
@@ -257,9 +222,16 @@ export function duplicateOf(memberId: bigint, peerUrl: string): Interruption {
   return { kind: "duplicate", text };
 }
 
+/** Whether a recovery that nobody has written to may have kept acknowledged writes that its rival `own` lacks. */
+function hasRecoveredMore(caller: Profile, own: Profile): boolean {
+  if (caller.clusterId !== own.clusterId) return hasRescuedMore(caller, own);
+  const [theirs, ours] = [caller.history?.fork, own.history?.fork];
+  return theirs !== undefined && ours !== undefined && compareEnds(theirs.upTo, ours.upTo) > 0;
+}
+
 function yieldText(own: Profile, other: Profile, url: string): string {
   const since = (history: History): string => `${originText(history)} at ${timeText(history.atMs)}`;
-  if (own.use === "used") {
+  if (useAgainst(own, other) === "used") {
     assert(other.history !== null, "a used history yields only to a later one");
     return (
       `the cluster has had ${since(other.history)}, as ${url} says, and goes on without this member. ` +

@@ -105,12 +105,14 @@ const isHistory: Check = shape({
     shape({
       formerId: isIdOrEmpty,
       removedIds: listOf(isId),
+      removedUrls: listOf(either(oneOf(""), isUrl)),
       upTo: isLogEnd,
       uncommittedCount: isCount,
       authVersion: isCount,
     }),
   ),
   unusedAtRevision: optional(isCount),
+  unusedAuthVersion: optional(isCount),
 } satisfies Record<keyof History, Check>);
 
 const isProfile: Check = shape({

@@ -116,6 +116,7 @@ export function recordForcedStart(
     fork: {
       formerId: record.history?.id ?? "",
       removedIds: others.map(({ id }) => idText(id)),
+      removedUrls: others.map((each) => each.peerUrls[0] ?? ""),
       upTo,
       uncommittedCount,
       authVersion: authVersionOf(forcing.state.auth),

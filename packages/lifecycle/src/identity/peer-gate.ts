@@ -47,7 +47,6 @@ export interface GateOwner {
 /** The process of another member that this one talks to. */
 interface Counterpart {
   readonly process: string;
-  historyId: string;
   /** Where it has answered a dial. */
   url: string;
   dialedCount: number;
@@ -89,9 +88,10 @@ export class PeerGate {
     return moved === undefined || listed.includes(moved) ? listed : [moved, ...listed];
   }
 
-  /** The history that a connected member has claimed; "" for none. */
-  historyOf(id: bigint): string {
-    return this.#counterparts.get(id)?.historyId ?? "";
+  /** Where a member has accepted a stream with a claim; null if no stream is open, or the member is etcd or an earlier release. */
+  urlWithClaimOf(id: bigint): string | null {
+    const known = this.#counterparts.get(id);
+    return known !== undefined && known.dialedCount > 0 && known.process !== "" ? known.url : null;
   }
 
   /** Judges a request by the member `id`. `header` may be "". `peerUrl`: the first of its X-PeerURLs. */
@@ -158,18 +158,15 @@ export class PeerGate {
     return ADMITTED;
   }
 
-  #talkTo(id: bigint, { process, historyId }: Claim): Counterpart {
+  #talkTo(id: bigint, { process }: Claim): Counterpart {
     const known = this.#counterparts.get(id);
-    if (known?.process === process) {
-      known.historyId = historyId;
-      return known;
-    }
+    if (known?.process === process) return known;
     if (known !== undefined) this.#connections?.disconnect(id);
     assert((known?.dialedCount ?? 0) === 0, "no stream of the earlier process is open");
     // A caller chooses its ID, so the map must not grow with each request.
     if (this.#counterparts.size >= RECORDS_MAX)
       for (const [each, { dialedCount }] of this.#counterparts) if (dialedCount === 0) this.#counterparts.delete(each);
-    const counterpart = { process, historyId, url: "", dialedCount: 0, isAsked: false, duplicates: new Set<string>() };
+    const counterpart = { process, url: "", dialedCount: 0, isAsked: false, duplicates: new Set<string>() };
     this.#counterparts.set(id, counterpart);
     return counterpart;
   }
