@@ -19,7 +19,7 @@ function run(command: string): SpawnSyncReturns<string> {
 
 test("the simulator's commands run as they are shown", () => {
   const commands = SHOWN.filter((command) => command.startsWith("npm run sim --"));
-  assert.equal(commands.length, 7);
+  assert.equal(commands.length, 8);
   for (const command of commands) {
     const { status, stdout, stderr } = run(command.replace("1..5000", "4..4").replace("3001..3300", "4..4"));
     assert.equal(status, 0, `${command}\n${stdout}${stderr}`);
