@@ -179,6 +179,20 @@ test("a client that goes away in the middle of a long read lets go of its revisi
   assert.equal(simulated.member.state.store.pendingCompactions, 0);
 });
 
+test("a long read that is abandoned for a stop, or for too many others, tells its client why", async () => {
+  const simulated = await withMany();
+  const { longReads, state } = simulated.member;
+  for (const [reason, error] of [
+    ["stopped", ERRORS.Stopped],
+    ["tooMuch", ERRORS.TooManyRequests],
+  ] as const) {
+    longReads.add = (read) => read.abandon(reason);
+    const call = simulated.send(RANGE, RangeRequest, ALL);
+    simulated.settle();
+    assert.deepEqual([call.status?.message, state.store.pinCount], [error.message, 0]);
+  }
+});
+
 test("a long read is refused if permissions have changed before its end", async () => {
   const simulated = await withMany();
   const users = new Users(simulated);

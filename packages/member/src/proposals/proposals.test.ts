@@ -259,3 +259,22 @@ test("what its caller gave up while there was no leader is not written over what
   const { kvs } = cluster.call(other, RANGE, RangeRequest, { key: Buffer.from("k") }, RangeResponse);
   assert.equal(Buffer.from(kvs[0]!.value).toString(), "new");
 });
+
+test("a stop ends the writes, changes of members and reads that wait for a quorum, at once", async () => {
+  const cluster = await SimulatedCluster.serving(3, { strictReconfigCheck: false });
+  const { leader } = cluster;
+  cluster.cutOff(leader);
+  const calls = [
+    leader.send("/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("k") }),
+    leader.send("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, { peerURLs: [peerUrlOf("new")] }),
+    leader.send("/etcdserverpb.KV/Range", RangeRequest, { key: Buffer.from("k") }),
+  ];
+  cluster.settle();
+  assert.ok(calls.every(({ isOpen }) => isOpen));
+  leader.member.stop(() => {});
+  cluster.settle();
+  assert.deepEqual(
+    calls.map(({ status }) => status?.message),
+    calls.map(() => "etcdserver: server stopped"),
+  );
+});

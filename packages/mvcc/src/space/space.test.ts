@@ -114,14 +114,14 @@ test("a survey leaves out what a compaction under way is about to remove, and ke
   assert.equal(meanwhile.liveBytes, liveBytesAt(store, "app/", 0));
 });
 
-test("a survey names no key of which only a compacted tombstone is left", () => {
+test("a key of which only a compacted tombstone is left makes no prefix in a survey", () => {
   const store = new TestStore();
-  for (const key of ["gone/a", "kept/a"]) store.put(key, "value");
-  store.delete("gone/a");
+  for (const key of ["app/gone", "app/kept"]) store.put(key, "value");
+  store.delete("app/gone");
   store.store.compact(store.store.revision);
   store.compactAll();
   const { parts } = walked(store.store, new PrefixSurvey(store.store, bytes(""), 0), 10).finish();
-  assert.deepEqual([...new Set(parts.map(({ prefix }) => text(prefix).slice(0, 4)))], ["kept"]);
+  assert.deepEqual(parts.map(({ prefix }) => text(prefix)), ["app/kept"]);
 });
 
 test("the revision that frees so many bytes does, and the one before it would not", () => {

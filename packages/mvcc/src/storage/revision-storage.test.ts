@@ -202,6 +202,33 @@ test("a full disk rejects the commit; reads go on, and with room again nothing i
   assert.deepEqual(mainsIn(storage), mains(2, 1000));
 });
 
+test("a large commit that does not fit is given up before it has filled the disk, which the log needs too", async () => {
+  const fileBytes = 128 * 64 * 1024;
+  const storages = new SimulatedStorages(1, fileBytes);
+  const storage = storages.open();
+  const { disk } = storages;
+  disk.capacityBytes = 1024 * 1024;
+  let leastFreeBytes = disk.capacityBytes;
+  disk.onCall = () => {
+    leastFreeBytes = Math.min(leastFreeBytes, disk.freeBytes);
+    return null;
+  };
+  // This would fit, but leave less than 64 KiB.
+  await assert.rejects(fill(storage, 2, 4800), { kind: "StorageFull" });
+  assert.ok(leastFreeBytes > 16 * 1024, `${leastFreeBytes} bytes`);
+});
+
+test("a small commit may use the space that a large one has to leave", async () => {
+  const storages = new SimulatedStorages(1, 128 * 64 * 1024);
+  const storage = storages.open();
+  const { disk } = storages;
+  disk.capacityBytes = 1024 * 1024;
+  await fill(storage, 2, 3);
+  disk.capacityBytes -= disk.freeBytes - 48 * 1024;
+  await fill(storage, 3, 12);
+  assert.deepEqual(mainsIn(storage), mains(2, 12));
+});
+
 test("whichever write of a commit lacks space, the same storage commits it later, and a crash in between loses nothing", async () => {
   for (let failAt = 0, isHit = true; isHit; failAt++) {
     for (const crashes of [false, true]) {
