@@ -17,6 +17,8 @@ export interface Checked {
 }
 
 const SITES_MAX = 1 << 16;
+/** A test that uses less processor time than this within a minute waits for something that never comes, and has failed. */
+const IDLE_MICROSECONDS = 50_000;
 const [output, ...names] = process.argv.slice(2) as [string, ...string[]];
 const record = recorder();
 
@@ -32,6 +34,14 @@ async function runTests(file: string): Promise<void> {
     process.exit(1);
   });
   process.on("exit", (code) => record(file, failure ?? (code === 0 ? null : `exit code ${code}`)));
+  let before = process.cpuUsage();
+  setInterval(() => {
+    const { user, system } = process.cpuUsage(before);
+    before = process.cpuUsage();
+    if (user + system >= IDLE_MICROSECONDS) return;
+    failure = "a test never ends";
+    process.exit(1);
+  }, 60_000).unref();
   await import(resolve(file));
 }
 

@@ -12,8 +12,6 @@ export const TEST_SECONDS = 15;
 /** A run hangs when it has taken so many times its time in the survey, and the grace. Worlds take twice as long until they are compiled. */
 const HANG_FACTOR = 3;
 const GRACE_SECONDS = 5;
-/** Ends a test that waits without using the processor. */
-const TEST_WAIT_MS = 300_000;
 
 export interface Judgement {
   /** "hangs" includes running out of memory, and does not count as found. */
@@ -35,7 +33,7 @@ export async function runChecks(
 ): Promise<{ checked: Checked[]; exit: Exit }> {
   const output = join(copy.root, "checked.jsonl");
   rmSync(output, { force: true });
-  const flags = isTest(names[0]!) ? ["--test-force-exit", `--test-timeout=${TEST_WAIT_MS}`] : SIMULATOR.slice(0, -1);
+  const flags = isTest(names[0]!) ? ["--test-force-exit"] : SIMULATOR.slice(0, -1);
   const exit = await copy.run([...flags, "packages/sim/mutants/sample/check.ts", output, ...names], { secondsMax });
   return { checked: readJournal(output), exit };
 }
