@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/member";
-import { RepairMonitor } from "./repair-monitor.ts";
+import { SimDisk } from "@quorate/wal/testing";
+import { silentLog } from "@quorate/world";
+import { writeMarker } from "../directory/markers.ts";
+import { RepairMonitor, recallCorruption } from "./repair-monitor.ts";
 
 /** Member 1 of three voters, with a corrupt database. The others offer theirs. */
 function scene() {
@@ -48,4 +51,15 @@ test("a member asks once at a time, and goes on if its database has been replace
   facts.damage.text = null;
   await Promise.all(checks);
   assert.deepEqual([facts.asked, facts.stops], [2, 0]);
+});
+
+test("corruption is recalled and checked again only if an earlier run has left its marker", () => {
+  const disk = new SimDisk({ random: { below: () => 0 } });
+  for (const path of ["/data", "/data/member"]) disk.makeDirectory(path);
+  const told: unknown[] = [];
+  const state = { damage: { recall: (text: string) => told.push(text) }, recheckDamage: () => told.push("recheck") };
+  const recall = (): string | null => recallCorruption({ state } as unknown as Member, "/data", disk);
+  assert.deepEqual([recall(), told], [null, []]);
+  writeMarker("/data", "corrupt", "a bad block", { disk, log: silentLog });
+  assert.deepEqual([recall(), told], ["a bad block", ["a bad block", "recheck"]]);
 });

@@ -675,6 +675,21 @@ test("what is committed while others are being told comes together, in order, al
   assert.equal(scene.sink.story(watchers[20]!).at(-1), "7 k=v7");
 });
 
+test("a turn reads fewer changes when their values are large", () => {
+  const scene = new Scene({ turnWork: 50 });
+  const watcher = scene.watch("a", { end: "z" });
+  const writes = Array.from({ length: 100 }, (_, i) => ({ key: `key${i}`, value: "v".repeat(100_000) }));
+  scene.store.commit(writes, scene.hub);
+  let most = 0;
+  for (let more = true; more; ) {
+    const before = scene.store.visitedCount;
+    more = scene.hub.step();
+    most = Math.max(most, scene.store.visitedCount - before);
+  }
+  assert.ok(most >= 1 && most <= 3, `${most} changes read in one turn`);
+  assert.equal(scene.sink.of(watcher)[0]!.events.length, 100);
+});
+
 test("a revision of many changes is read in slices, for synced watchers and for those behind, and comes whole", () => {
   const scene = new Scene({ turnWork: 50 });
   const synced = scene.watch("a", { end: "z" });

@@ -16,8 +16,7 @@ export type CallResult =
 export type Metadata = Readonly<Record<string, string>>;
 
 /** A member has to end these calls by itself. So half of the clients that give one up do not tell it, and bounds.ts waits for the end. */
-export const ENDS_BY_ITSELF: RegExp =
-  /\.(Auth|KV|Maintenance)\/(?!Snapshot)|\/(Lease(?!KeepAlive)|Unlock|Proclaim|Resign|Leader$)/;
+export const ENDS_BY_ITSELF: RegExp = /\.(Auth|KV|Maintenance)\/|\/(Lease(?!KeepAlive)|Unlock|Proclaim|Resign|Leader$)/;
 
 const NO_ANSWER: CallResult = { bytes: null, error: null };
 

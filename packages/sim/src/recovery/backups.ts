@@ -22,7 +22,6 @@ export interface Backup {
 
 const PATH = "/etcdserverpb.Maintenance/Snapshot";
 const DIGEST_BYTES = 32;
-const PATIENCE_MS = 10_000;
 
 export class Backups {
   /** Oldest first. */
@@ -52,7 +51,8 @@ export class Backups {
   #download(node: SimNode, dice: Dice): void {
     const { world, calls } = this.#cluster;
     const { process } = node;
-    const patienceMs = dice.oneIn(6) ? dice.between(0, 5 * world.scenario.machine.storageMs) : PATIENCE_MS;
+    // A patient client waits to the end, and bounds.ts with it.
+    const patienceMs = dice.oneIn(6) ? dice.between(0, 5 * world.scenario.machine.storageMs) : null;
     process.deliver(() => {
       if (node.state !== "up") return;
       const call = calls.newCall(node, PATH);
@@ -63,7 +63,7 @@ export class Backups {
         const blobs = call.messages.map((each) => SnapshotResponse.decode(each, 0, each.length).blob);
         world.time.after(0, () => this.#judge(node, Buffer.concat(blobs), leastRevision));
       };
-      world.time.after(patienceMs, () => call.cancel("deadline"), process);
+      if (patienceMs !== null) world.time.after(patienceMs, () => call.cancel("deadline"), process);
       node.machine.send(PATH, SnapshotRequest, {}, call);
       this.#cluster.moment(node, "backup begins");
     });

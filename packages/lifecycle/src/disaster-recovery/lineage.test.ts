@@ -1,0 +1,59 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Member } from "@quorate/member";
+import type { Superseded } from "../supervisor/actions.ts";
+import { LineageInquiry, type Supersession } from "./lineage.ts";
+
+const NEWS: Supersession = { clusterId: "c2", by: "rescue", atMs: 1, memberId: "a" };
+
+/** A member of three, whose questions are answered with `answer`; null: they get no answer. */
+function inquiryWith(answer: Supersession | null) {
+  const members = [1n, 2n, 3n].map((id) => ({ id, peerUrls: [`http://m${id}`] }));
+  const other = members[1]!;
+  const member = {
+    id: 1n,
+    options: { heartbeatMs: 100, electionTicks: 10 },
+    network: { activeSinceMs: () => 0 },
+    consensus: { lastEntry: { term: 2, index: 9 } },
+    state: {
+      store: { revision: 5 },
+      auth: { revision: 1, isEnabled: false },
+      membership: {
+        clusterId: 7n,
+        members: () => members,
+        member: (id: bigint) => members.find((each) => each.id === id),
+      },
+    },
+  } as unknown as Member;
+  const asked: string[] = [];
+  const told: Superseded[] = [];
+  const supersession = async (urls: readonly string[]) => {
+    asked.push(urls[0]!);
+    return answer === null ? ({ kind: "unreachable" } as const) : ({ kind: "answered", news: answer } as const);
+  };
+  const inquiry = new LineageInquiry({ member, client: { supersession }, replaced: (news) => told.push(news) });
+  return { inquiry, member, other, asked, told };
+}
+
+test("news that comes with a rejection fences the member at once, although no question gets through", () => {
+  const { inquiry, other, told } = inquiryWith(null);
+  inquiry.rejectedBy(other.id, NEWS);
+  assert.deepEqual(told, [{ ...NEWS, kind: "superseded", peerUrl: other.peerUrls[0] }]);
+});
+
+test("a member that rejects without news is asked, once at a time, and its answer fences", async () => {
+  const { inquiry, other, asked, told } = inquiryWith(NEWS);
+  for (const id of [other.id, other.id, 99n]) inquiry.rejectedBy(id, null);
+  await inquiry.askOthers();
+  assert.deepEqual([asked, told.map(({ memberId }) => memberId)], [[other.peerUrls[0]], ["a"]]);
+});
+
+test("a member whose log has gone on since the rescue does not take the id that is offered", () => {
+  const { inquiry, member, other, told } = inquiryWith(null);
+  const { term, index } = member.consensus.lastEntry;
+  for (const last of [index, index - 1]) inquiry.rejectedBy(other.id, { ...NEWS, upTo: { term, index: last } });
+  assert.deepEqual(
+    told.map(({ memberId }) => memberId),
+    ["a", null],
+  );
+});
