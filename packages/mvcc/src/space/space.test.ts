@@ -121,7 +121,10 @@ test("a key of which only a compacted tombstone is left makes no prefix in a sur
   store.store.compact(store.store.revision);
   store.compactAll();
   const { parts } = walked(store.store, new PrefixSurvey(store.store, bytes(""), 0), 10).finish();
-  assert.deepEqual(parts.map(({ prefix }) => text(prefix)), ["app/kept"]);
+  assert.deepEqual(
+    parts.map(({ prefix }) => text(prefix)),
+    ["app/kept"],
+  );
 });
 
 test("the revision that frees so many bytes does, and the one before it would not", () => {
