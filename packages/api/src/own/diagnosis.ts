@@ -28,10 +28,13 @@ export interface DismissUnmergedRequest {
   readonly clusterId: string;
   /** Its members that have come further than this are still reported. */
   readonly revision: number;
+  /** Only the member with this peer URL is no longer reported. Empty: all members. */
+  readonly peerUrl: string;
 }
 export const DismissUnmergedRequest: MessageType<DismissUnmergedRequest> = message("quorate.DismissUnmergedRequest", {
   clusterId: string(1, "cluster_id"),
   revision: int64(2),
+  peerUrl: string(3, "peer_url"),
 });
 
 export interface DismissUnmergedResponse {

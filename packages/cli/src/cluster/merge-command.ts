@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
 import type { Cluster } from "@quorate/client/cluster";
 import { compareEnds, divergedIn, nameOf, type RescuePoint, type UnmergedWrites } from "@quorate/health";
-import { coverageOf } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { coverageOf, recordsOfCopy } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
 import { divergedDirectory } from "@quorate/server/authority";
 import type { Copy } from "@quorate/server/recovery";
@@ -127,7 +127,7 @@ async function giveUp(target: Target, values: OptionValues): Promise<void> {
   }
   if (diverged !== null) say(`Give up the unmerged writes in ${diverged}: ${RELEASE}.`);
   if (!(await isToBeDone(values))) return;
-  for (const { clusterId, revision } of target.records) await dismiss(target, clusterId, revision);
+  for (const record of target.records) await dismiss(target, record, record.revision);
   if (diverged !== null) (await import("@quorate/server/recovery")).markMerged(diverged);
   say("Done.");
 }
@@ -157,7 +157,9 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
 
 async function mergeFrom(copy: Copy, { site }: Here, target: Target, values: OptionValues): Promise<void> {
   const clusterId = copy.roster === null ? null : idText(copy.roster.clusterId);
-  const record = target.records.find((each) => each.clusterId === clusterId);
+  const currentIds = target.report.members.map(({ id }) => id);
+  const records = copy.roster === null ? [] : recordsOfCopy(target.records, copy.roster, currentIds);
+  const [record] = records;
   const points = target.report.members.map(({ report }) => report?.rescuedFrom);
   const point: RescuePoint | undefined = record ?? points.find((each) => each?.clusterId === clusterId);
   if (point !== undefined && compareEnds(copy.lastEntry, point.upTo) <= 0) {
@@ -194,21 +196,27 @@ async function mergeFrom(copy: Copy, { site }: Here, target: Target, values: Opt
     throw new Refusal(`${applied}. Not merged: ${result.left.join("; ")}${ending}`);
   }
   if (isPart) throw new Refusal(`${applied}, but ${lead}`);
-  if (record !== undefined) await dismiss(target, record.clusterId, copy.revision);
+  for (const each of records) await dismiss(target, each, copy.revision);
   if (releases) (await import("@quorate/server/recovery")).markMerged(copy.path);
-  const other = record === undefined && !releases ? elsewhere(target) : null;
+  const rest = target.records.filter((each) => !records.includes(each));
+  const other = rest.length > 0 || (record === undefined && !releases) ? elsewhere({ ...target, records: rest }) : null;
   if (other !== null) throw new Refusal(`${applied}, but the cluster knows of other unmerged writes: ${other}`);
   say(`Done: ${applied}.`);
 }
 
 /** At each member that has a record. */
-async function dismiss({ report, access }: Target, clusterId: string, revision: number): Promise<void> {
+async function dismiss(
+  { report, access }: Target,
+  { clusterId, peerUrl }: UnmergedWrites,
+  revision: number,
+): Promise<void> {
   for (const member of report.members.filter((each) => each.report?.unmerged !== undefined)) {
     const endpoint = new Endpoint(addressOf(member, access), access.credentials, CALL_MS);
     await endpoint
       .call("/quorate.Diagnosis/DismissUnmerged", DismissUnmergedRequest, DismissUnmergedResponse, {
         clusterId,
         revision,
+        peerUrl,
       })
       .finally(() => endpoint.close());
   }

@@ -6,6 +6,7 @@ import {
   coverageOf,
   hasRescuedMore,
   positionIn,
+  recordsOfCopy,
   UNMERGED_MAX,
   unmergedOfRival,
   withCaller,
@@ -112,4 +113,28 @@ test("a rescue that nobody has written to holds writes unless its rival was resc
   assert.equal(hasRescuedMore(LINEAGE, LINEAGE), false);
   assert.equal(hasRescuedMore(LINEAGE, later), false);
   assert.equal(hasRescuedMore(restored, LINEAGE), false);
+});
+
+test("after a forced start, a merge ends only the records of holders that have the copy's history", () => {
+  const urlOf = (id: number): string => `https://m${id}:2380`;
+  const recordOf = (id: number, upTo: UnmergedWrites["upTo"]): UnmergedWrites => ({
+    ...CALLER,
+    peerUrl: urlOf(id),
+    upTo,
+    rescue: revisions,
+    cause: "force",
+  });
+  // 1 goes on, 2 and 3 were left out, and 4 and 5 were forced too.
+  const unrelated = { term: 0, index: 0 };
+  const known = [recordOf(2, LINEAGE.upTo), recordOf(3, LINEAGE.upTo), recordOf(4, unrelated), recordOf(5, unrelated)];
+  const endedBy = (id: bigint, at: number, currentIds = ["1"]): string[] => {
+    const members = [{ id, name: "", peerUrls: [urlOf(at)], clientUrls: [], isLearner: false }];
+    return recordsOfCopy(known, { clusterId: 0xc1n, memberId: id, members }, currentIds).map(({ peerUrl }) => peerUrl);
+  };
+  assert.deepEqual(endedBy(1n, 1), []);
+  assert.deepEqual(endedBy(2n, 2), [urlOf(2), urlOf(3)]);
+  assert.deepEqual(endedBy(4n, 4), [urlOf(4)]);
+  // The holder's machine has rejoined as member 6, with the data of the cluster.
+  assert.deepEqual(endedBy(6n, 2, ["1", "6"]), []);
+  assert.deepEqual(withoutMerged(known, "c1", 900, urlOf(4)), known.toSpliced(2, 1));
 });

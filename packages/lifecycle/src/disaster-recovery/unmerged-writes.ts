@@ -7,6 +7,7 @@
  */
 import { compareEnds, type LogEnd, type RescuePoint, type RescueRevisions, type UnmergedWrites } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
+import { idText, type Member } from "@quorate/membership";
 import { assert } from "@quorate/world";
 import type { HistoryView } from "../identity/history.ts";
 import { authVersionOf } from "./auth-differences.ts";
@@ -35,6 +36,13 @@ interface Rescue {
   readonly replaces: readonly string[];
   readonly upTo?: LogEnd | undefined;
   readonly revisions?: RescueRevisions | undefined;
+}
+
+/** These fields of a copy's Roster (directory/roster.ts). */
+interface CopyRoster {
+  readonly clusterId: bigint;
+  readonly memberId: bigint;
+  readonly members: readonly Member[];
 }
 
 /** Far more than the members of one cluster. */
@@ -155,7 +163,34 @@ export function coverageOf(lastEntry: LogEnd, record: UnmergedWrites): "none" | 
   return compareEnds(lastEntry, record.lastEntry) < 0 ? "part" : "all";
 }
 
-/** `known` without the holders that have nothing beyond `revision` of the cluster `clusterId`. */
-export function withoutMerged(known: readonly UnmergedWrites[], clusterId: string, revision: number): UnmergedWrites[] {
-  return known.filter((each) => each.clusterId !== clusterId || each.revision > revision);
+/**
+ * The records whose holders have the history of the copy with this roster, in the order of `known`. Only those may end by a merge of the
+ * copy. `currentIds`: the members of the cluster that goes on, hexadecimal.
+ *
+ * A forced start keeps the cluster ID. So the ID is also that of the cluster that goes on, and of each other member that was forced.
+ */
+export function recordsOfCopy(
+  known: readonly UnmergedWrites[],
+  { clusterId, memberId, members }: CopyRoster,
+  currentIds: readonly string[],
+): UnmergedWrites[] {
+  const records = known.filter((each) => each.clusterId === idText(clusterId));
+  if (records.every(({ cause }) => cause !== "force")) return records;
+  const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls ?? [];
+  const own = records.find(({ peerUrl }) => peerUrls.includes(peerUrl));
+  if (own === undefined || currentIds.includes(idText(memberId))) return [];
+  // Without a common log, nothing is known about how two holders relate.
+  return own.upTo.index === 0 ? [own] : records.filter(({ upTo }) => compareEnds(upTo, own.upTo) === 0);
+}
+
+/** `known` without the holders that have nothing beyond `revision` of the cluster `clusterId`. `peerUrl`: only that one; default: all. */
+export function withoutMerged(
+  known: readonly UnmergedWrites[],
+  clusterId: string,
+  revision: number,
+  peerUrl = "",
+): UnmergedWrites[] {
+  const isNamed = (each: UnmergedWrites): boolean =>
+    each.clusterId === clusterId && ["", each.peerUrl].includes(peerUrl);
+  return known.filter((each) => !isNamed(each) || each.revision > revision);
 }

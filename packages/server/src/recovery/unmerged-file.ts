@@ -46,8 +46,8 @@ export class UnmergedFile {
     if (records !== this.#records) this.#save(records);
   };
 
-  readonly dismiss = (clusterId: string, revision: number): void => {
-    const records = withoutMerged(this.#records, clusterId, revision);
+  readonly dismiss = (clusterId: string, revision: number, peerUrl: string): void => {
+    const records = withoutMerged(this.#records, clusterId, revision, peerUrl);
     if (records.length < this.#records.length) this.#save(records);
   };
 
