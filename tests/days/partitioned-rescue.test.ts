@@ -1,6 +1,6 @@
 /** An operator rescues a cluster whose other members are only partitioned, and clients write to both sides. */
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { withoutNamespaces } from "../harness/network.ts";
@@ -56,6 +56,9 @@ test("writes of the old side are reported until one command has merged them", {
     const status = (await rescued.run("cluster status", 1)).replace(/\s+/g, " ");
     assert.match(status, /acknowledged writes that are missing here: its revisions \d+ to \d+ or later are held by/);
     const [, address, merge] = /On the machine of https:\/\/([\d.]+).*?"quorate (cluster merge .*?)"/.exec(status)!;
+    const added = await (await machines.add()).serveAsTold(rescued.type("cluster", "invite"));
+    await added.untilLogged(/this member votes now/);
+    await until("a new member has copied the finding", () => existsSync(join(added.dataDirectory, "unmerged.json")));
     const holder = old.find((machine) => machine.address === address)!;
     const contents = async (): Promise<string> => (await rescued.run("ctl get a z")).trim().split("\n").join(" ");
 

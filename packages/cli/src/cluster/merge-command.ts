@@ -204,19 +204,22 @@ async function mergeFrom(copy: Copy, { site }: Here, target: Target, values: Opt
   say(`Done: ${applied}.`);
 }
 
-/** At each member that has a record. */
+/** At each member, because any may have copied the record since the report. One that had none may be of an earlier release. */
 async function dismiss(
   { report, access }: Target,
   { clusterId, peerUrl }: UnmergedWrites,
   revision: number,
 ): Promise<void> {
-  for (const member of report.members.filter((each) => each.report?.unmerged !== undefined)) {
+  for (const member of report.members.filter((each) => each.report !== null && each.relayedFor === undefined || each.report?.unmerged !== undefined)) {
     const endpoint = new Endpoint(addressOf(member, access), access.credentials, CALL_MS);
     await endpoint
       .call("/quorate.Diagnosis/DismissUnmerged", DismissUnmergedRequest, DismissUnmergedResponse, {
         clusterId,
         revision,
         peerUrl,
+      })
+      .catch((error: unknown) => {
+        if (member.report!.unmerged !== undefined) throw error;
       })
       .finally(() => endpoint.close());
   }

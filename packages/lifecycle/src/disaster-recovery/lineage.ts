@@ -9,7 +9,7 @@
  * The record is a row of the table "cluster", which nobody else reads. So it travels in snapshots to every later member, and needs no
  * entry in the log. It counts only in the cluster that it names: a backup may be restored with any ids, those of the old cluster too.
  */
-import { type BackupSettings, compareEnds, type LogEnd, type RescueRevisions } from "@quorate/health";
+import { type BackupSettings, compareEnds, type LogEnd, type RescuePoint, type RescueRevisions } from "@quorate/health";
 import type { Member, MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
@@ -32,6 +32,8 @@ export interface Supersession {
 export interface Lineage extends Omit<Supersession, "memberId"> {
   /** After a rescue, unless commit f942494b has made it. */
   readonly revisions?: RescueRevisions | undefined;
+  /** After a rescue of a cluster that a rescue had made. The members of those earlier clusters may still return. */
+  readonly earlierRescues?: readonly RescuePoint[] | undefined;
   /** The latest first. */
   readonly replaces: readonly string[];
   /** The new ids of the members that were taken along, by their old ones. */

@@ -67,6 +67,7 @@ export function newCluster(options: NewClusterOptions, newId: () => bigint, wall
     backups: options.backups,
     upTo: by === "rescue" ? copy.lastEntry : undefined,
     revisions: by === "rescue" ? revisions : undefined,
+    earlierRescues: by === "rescue" ? copy.rescuePoints?.slice(0, REPLACED_MAX - 1) : undefined,
     replaces: old === null ? [] : [idText(old.clusterId), ...old.replaces].slice(0, REPLACED_MAX),
     successors: Object.fromEntries(along.map((member) => [idText(member.id), idText(successors.get(member)!)])),
   };

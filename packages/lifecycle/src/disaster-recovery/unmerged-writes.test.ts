@@ -138,3 +138,9 @@ test("after a forced start, a merge ends only the records of holders that have t
   assert.deepEqual(endedBy(6n, 2, ["1", "6"]), []);
   assert.deepEqual(withoutMerged(known, "c1", 900, urlOf(4)), known.toSpliced(2, 1));
 });
+
+test("a member that an earlier rescue has left out is compared with that rescue", () => {
+  const earlier = { clusterId: "c0", upTo: { term: 1, index: 7 }, rescue: revisions };
+  const [record] = withCaller([], { ...LINEAGE, earlierRescues: [earlier] }, { ...CALLER, clusterId: "c0" });
+  assert.deepEqual([record?.clusterId, record?.upTo], ["c0", earlier.upTo]);
+});

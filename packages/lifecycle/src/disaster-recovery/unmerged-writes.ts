@@ -36,6 +36,7 @@ interface Rescue {
   readonly replaces: readonly string[];
   readonly upTo?: LogEnd | undefined;
   readonly revisions?: RescueRevisions | undefined;
+  readonly earlierRescues?: readonly RescuePoint[] | undefined;
 }
 
 /** These fields of a copy's Roster (directory/roster.ts). */
@@ -82,15 +83,21 @@ export function rescuePointOf(lineage: Rescue | null): RescuePoint | undefined {
     : { clusterId, upTo, rescue };
 }
 
+/** The rescue that has made the cluster, and those before it since the last restore, the latest first. */
+export function rescuePointsOf(lineage: Rescue | null): RescuePoint[] {
+  const point = rescuePointOf(lineage);
+  return point === undefined ? [] : [point, ...(lineage!.earlierRescues ?? [])];
+}
+
 /** `known` with what the caller holds beyond the rescued data. Returns `known` itself if there is nothing new. */
 export function withCaller(
   known: readonly UnmergedWrites[],
   lineage: Rescue,
   caller: OldCaller,
 ): readonly UnmergedWrites[] {
-  const point = rescuePointOf(lineage);
+  const point = rescuePointsOf(lineage).find(({ clusterId }) => clusterId === caller.clusterId);
   // A restore gives later writes up on purpose.
-  if (point?.clusterId !== caller.clusterId) return known;
+  if (point === undefined) return known;
   const { shared, rescued, first } = point.rescue;
   assert(shared <= rescued && rescued < first, "a rescue only adds revisions");
   const record = writesBeyond(point, caller);

@@ -5,11 +5,11 @@
  *   every 30 s: look ── the same findings as logged ──▶ nothing, but a reminder once a day
  *                 └──── others ── 5 s ──▶ look again ── what both looks agree on is logged
  *
- * So an election or a restart leaves no line. A look is one request to each other member, and writes nothing. An observer
+ * So an election or a restart leaves no line. A look is one request to each other member. An observer
  * looks only at its own report: it cannot tell members that are down from its own broken network, and hundreds would ask.
  */
 import { aboutItself, type ClusterReport, diagnose, type Finding, type SelfReport } from "@quorate/health";
-import type { Clock, Log, LogFields, Timer, Timers } from "@quorate/world";
+import { type Clock, type Log, type LogFields, type Timer, type Timers, throwIfBroken } from "@quorate/world";
 
 const FIRST_MS = 15_000;
 const EVERY_MS = 30_000;
@@ -43,7 +43,9 @@ export class FindingLog {
     return [...this.#standing.values()].map(({ finding }) => finding);
   }
 
-  start(): void {
+  /** `isNewMember`: it looks once at once, without logging, because the member that it replaces may be removed before the first look. */
+  start(isNewMember = false): void {
+    if (isNewMember) void this.#look().catch(throwIfBroken);
     this.#lookAfter(FIRST_MS);
   }
 

@@ -183,7 +183,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     const passwords = passwordsOf(config, { ...world, log: log.for("auth/passwords") });
     // The member makes it while it is built.
     let transport: PeerTransport | null = null;
-    const unmerged = new UnmergedFile(config.dataDirectory, log.for("recovery"));
+    const unmerged = new UnmergedFile(config.dataDirectory, clock, log.for("recovery"));
     const diverged = new DivergedPeers(
       config.dataDirectory,
       (): Membership => member.state.membership,

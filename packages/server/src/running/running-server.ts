@@ -159,7 +159,7 @@ export class RunningServer {
     if (!config.authority?.gathering) this.#openToNewcomers();
     duties?.serve(member, client, this.#intervals);
     this.#opened.backups?.start();
-    this.#opened.findingLog.start();
+    this.#opened.findingLog.start(isMember && !this.#opened.isInitialized && this.otherMembers.length > 0);
     logReady(config, log);
     nowServing();
     return true;

@@ -82,8 +82,12 @@ export function servicesOf(parts: ServiceParts): Services {
     ofProcess,
     askCluster: (done) => void clusterReport().then(done),
   });
-  const look = async () =>
-    member.upstream === null ? askCluster(reports, REPORT_LIMIT_MS, clock) : reports.selfReport();
+  const look = async () => {
+    if (member.upstream !== null) return reports.selfReport();
+    const report = await askCluster(reports, REPORT_LIMIT_MS, clock);
+    if (!member.isStopping) parts.unmerged.copyFrom(report);
+    return report;
+  };
   const findingLog = new FindingLog(look, { ...world, log: log.for("diagnosis") });
   metrics.watchDiagnosis({ selfReport: reports.selfReport, findings: () => findingLog.findings });
   const web = new Web({
