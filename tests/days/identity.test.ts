@@ -250,6 +250,26 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     },
   );
 
+  scene("a rescued member that has moved names the writes of old members, which cannot reach it", async (machines) => {
+    const [a, b, c] = await cluster(machines);
+    const a2 = await machines.add();
+    // Afterwards the WALs of both say that the last promotion is committed.
+    for (const each of [b, c]) await each.run("put shared 1");
+    await Promise.all([b.kill(), c.kill()]);
+    await a.run("cluster rescue --yes");
+    await a.kill();
+    move(a, a2);
+    await Promise.all([b, c].map((each) => each.serve().untilLogged(READY)));
+    await b.run("put from-b 1");
+    await a2.serve(["--address", a2.address]).untilLogged(/has replaced still takes writes: stop its members/);
+    await a2.untilLogged(READY);
+    const status = (await a2.run("cluster status", 1)).replace(/\s+/g, " ");
+    assert.match(status, new RegExp(`beside the rescued one.* held by .*${b.address}:2380`));
+    await Promise.all([b.kill(), c.kill()]);
+    await b.run(`${/"quorate (cluster merge [^"]+)"/.exec(status)![1]} --yes`);
+    assert.match(await a2.run("get from-b"), /1/);
+  });
+
   scene("a forced start that clients have written to fences the others, and names their writes", async (machines) => {
     const [a, b, c] = await clusterByFlags(machines);
     await a.run("put shared 1");

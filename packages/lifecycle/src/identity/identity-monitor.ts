@@ -12,7 +12,7 @@ import { idText } from "@quorate/membership";
 import { assert, Backoff } from "@quorate/world";
 import { MoveWitness } from "../address/witness.ts";
 import { lineageOf } from "../disaster-recovery/lineage.ts";
-import { hasRescuedMore, positionOf, unmergedOfRival } from "../disaster-recovery/unmerged-writes.ts";
+import { hasRescuedMore, positionOf, unmergedOfRival, withCaller } from "../disaster-recovery/unmerged-writes.ts";
 import type { Interruption } from "../supervisor/actions.ts";
 import { timeText } from "../time-text.ts";
 import { areRivals, type History, originText, useAgainst, yieldsTo } from "./history.ts";
@@ -181,6 +181,17 @@ export class IdentityMonitor {
     if (knownUrl && yieldsTo(own, caller)) void this.#compareSoon(knownUrl);
   }
 
+  /** The members of a replaced cluster are fenced only at the addresses that they know, which this cluster may have left. */
+  #metReplaced({ clusterId, position, hasLeader }: Profile, peerUrl: string): void {
+    const { options, state } = this.#member;
+    const [record] = withCaller([], lineageOf(state)!, { ...position, clusterId, peerUrl });
+    if (record !== undefined) this.#options.unmerged(record);
+    if (!hasLeader) return;
+    options.log.warn("the cluster that this one has replaced still takes writes: stop its members", {
+      "remote-peer-url": peerUrl,
+    });
+  }
+
   #compareSoon(url: string): Promise<void> {
     const { clock } = this.#member.options;
     const last = this.#comparisons.get(url);
@@ -202,6 +213,7 @@ export class IdentityMonitor {
     if (outcome.kind !== "answered") return true;
     const own = this.profile;
     const other = outcome.answer.from;
+    if (own.replaces.includes(other.clusterId)) this.#metReplaced(other, url);
     if (!areRivals(own, other)) return true;
     if (own.use !== told) return this.#compare(url);
     const { log } = this.#member.options;
