@@ -210,7 +210,9 @@ async function dismiss(
   { clusterId, peerUrl }: UnmergedWrites,
   revision: number,
 ): Promise<void> {
-  for (const member of report.members.filter((each) => each.report !== null && each.relayedFor === undefined || each.report?.unmerged !== undefined)) {
+  for (const member of report.members.filter(
+    (each) => (each.report !== null && each.relayedFor === undefined) || each.report?.unmerged !== undefined,
+  )) {
     const endpoint = new Endpoint(addressOf(member, access), access.credentials, CALL_MS);
     await endpoint
       .call("/quorate.Diagnosis/DismissUnmerged", DismissUnmergedRequest, DismissUnmergedResponse, {

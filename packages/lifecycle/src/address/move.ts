@@ -144,7 +144,9 @@ export class Move {
     const isUsed = (id: bigint): boolean =>
       id === member.id || member.state.membership.isRemoved(id) || members.some((each) => each.id === id);
     if (joinsAs !== null && !isUsed(joinsAs)) return "and --join has a token for a new member";
-    return hasCertificate ? null : "which cannot issue its certificate for the new address: it is a learner, or the log above names the error";
+    return hasCertificate
+      ? null
+      : "which cannot issue its certificate for the new address: it is a learner, or the log above names the error";
   }
 
   /** A move that is not durable would be forgotten while the other members reject the old incarnation. */

@@ -5,7 +5,7 @@
  * Entries that the member did not know to be committed are applied, too: a log learns of a commit only with later entries, so the newest
  * acknowledged writes are among them. With them may come a few whose clients were never answered.
  */
-import type { BackupSettings, RescuePoint, LogEnd } from "@quorate/health";
+import type { BackupSettings, LogEnd, RescuePoint } from "@quorate/health";
 import { type AppliedState, Member, type MemberOptions, type MemberParts, type PeerNetwork } from "@quorate/member";
 import { EMPTY_HARD_STATE } from "@quorate/raft";
 import { assert } from "@quorate/world";

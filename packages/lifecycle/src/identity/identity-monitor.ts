@@ -187,9 +187,12 @@ export class IdentityMonitor {
     const [record] = withCaller([], lineageOf(state)!, { ...position, clusterId, peerUrl });
     if (record !== undefined) this.#options.unmerged(record);
     if (!hasLeader) return;
-    options.log.warn("the cluster that this one has replaced still takes writes: stop its members", {
-      "remote-peer-url": peerUrl,
-    });
+    options.log.warn(
+      "the cluster that this one has replaced still takes writes: stop its members, unless this one is only a copy for a test",
+      {
+        "remote-peer-url": peerUrl,
+      },
+    );
   }
 
   #compareSoon(url: string): Promise<void> {

@@ -56,7 +56,8 @@ export class UnmergedFile {
   /** Takes over the records of the other members. Malformed ones are left out. */
   copyFrom({ members }: ClusterReport): void {
     if (this.#clock.monotonicMs() < this.#dismissedMs + DISMISSAL_MS) return;
-    for (const record of members.flatMap(({ report }) => report?.unmerged ?? [])) if (isRecord(record)) this.add(record);
+    for (const record of members.flatMap(({ report }) => report?.unmerged ?? []))
+      if (isRecord(record)) this.add(record);
   }
 
   readonly dismiss = (clusterId: string, revision: number, peerUrl: string): void => {
