@@ -1,13 +1,13 @@
 /**
  * Asks and answers the questions of inquiry.ts for one open member. It settles which of two histories goes on, and testifies for members
- * that move. The host calls {@link IdentityMonitor.tick} about twice a second.
+ * that move. The host calls {@link IdentityMonitor.tick} about twice a second once the member has started.
  *
  * Invariants, which the life-cycle worlds of the simulator check:
  *  - a member yields only on an answer from a URL that it has chosen itself, never on a caller's word;
  *  - the history that goes on has recorded the other's writes before it answers, so no member yields with writes that nobody knows of.
  */
 import { compareEnds, type UnmergedWrites } from "@quorate/health";
-import type { Member } from "@quorate/member";
+import type { Member, MemberParts } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert, Backoff } from "@quorate/world";
 import { MoveWitness } from "../address/witness.ts";
@@ -20,12 +20,15 @@ import { HistoryKeeper } from "./history-keeper.ts";
 import type { Answer, Inquire, InquiryOutcome, MoveRequest, Profile, Question } from "./inquiry.ts";
 import type { MemberIdentity } from "./member-identity.ts";
 import { PeerGate } from "./peer-gate.ts";
+import { rivalAmong } from "./stranded-member.ts";
 
 export interface IdentityMonitorOptions {
   readonly identity: MemberIdentity;
   /** Is not called before the member is made, which needs the gate. */
   readonly member: () => Member;
   readonly inquire: Inquire;
+  /** As in MemberParts. */
+  readonly firstPeers: MemberParts["firstPeers"];
   /** Whether the member updates its peer URL by itself, as with the cluster's own CA. */
   readonly canMove: boolean;
   /** Makes the record durable before it returns. */
@@ -52,6 +55,7 @@ export class IdentityMonitor {
   #isReady = false;
   #formerRoundCount = 0;
   #formerDueMs = 0;
+  #strandedDueMs = 0;
 
   constructor(options: IdentityMonitorOptions) {
     this.#options = options;
@@ -110,7 +114,9 @@ export class IdentityMonitor {
   }
 
   tick(): void {
-    if (!this.#isReady || this.#member.isStopping) return;
+    if (this.#member.isStopping) return;
+    void this.#checkStranded();
+    if (!this.#isReady) return;
     void this.#keeper.learn();
     const nowMs = this.#member.options.clock.monotonicMs();
     if (nowMs < this.#formerDueMs) return;
@@ -155,6 +161,32 @@ export class IdentityMonitor {
     if (history === null || upstream !== null || options.clock.wallMs() > history.atMs + FORMER_MS) return [];
     const current = state.membership.members().flatMap(({ peerUrls }) => peerUrls);
     return history.formerUrls.filter((url) => !current.includes(url));
+  }
+
+  /** Only the cluster's own CA shows that the process at a member's address belongs to this lineage. */
+  async #checkStranded(): Promise<void> {
+    const { canMove, firstPeers, identity, interrupt } = this.#options;
+    const member = this.#member;
+    const { consensus, network, options } = member;
+    const isLost = (): boolean =>
+      identity.record.history === null &&
+      !member.isStopping &&
+      !consensus.isLeader &&
+      network.activeSinceMs(consensus.leader) === null;
+    if (!canMove || !isLost() || options.clock.monotonicMs() < this.#strandedDueMs) return;
+    const listed = member.state.membership.members();
+    const members = listed.some(({ id }) => id === member.id) ? listed : firstPeers;
+    const urls = members.flatMap(({ id, peerUrls }) => (id === member.id ? [] : peerUrls.slice(0, 1)));
+    this.#strandedDueMs = Number.POSITIVE_INFINITY;
+    const outcomes = await Promise.all(urls.map((url) => this.ask(url)));
+    this.#strandedDueMs = options.clock.monotonicMs() + ASK_EVERY_MS;
+    const isLearner = members.some((each) => each.id === member.id && each.isLearner);
+    const url = isLost() ? rivalAmong(this.profile, isLearner, outcomes) : null;
+    if (url !== null)
+      interrupt({
+        kind: "historyReplaced",
+        text: `the cluster that this member has joined has stopped, and another goes on at ${url}. Keep its data directory`,
+      });
   }
 
   #completeRecord(): void {

@@ -209,6 +209,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       identity,
       member: () => member,
       inquire: (url, question, limitMs) => client.inquire(url, question, limitMs),
+      firstPeers: directory.parts.firstPeers,
       canMove,
       unmerged: unmerged.add,
       interrupt: owner.fenced,

@@ -145,6 +145,7 @@ export class RunningServer {
     duties?.start(member, client, this.#intervals, () => void this.#removed());
     if (config.authority?.gathering) this.#openToNewcomers();
     corruption.start();
+    this.#intervals.every(IDENTITY_TICK_MS, () => identityMonitor.tick());
     if (isMember) this.#watch.start(this.#intervals);
     if (isMember) this.#intervals.every(CHECK_EVERY_MS, () => void this.#opened.splits.check());
     observing?.start(member, client, this.#intervals, ({ cause, why }) => this.#obsolete(cause, why));
@@ -153,7 +154,6 @@ export class RunningServer {
     // Members that return after a rescue may have elected a leader among themselves. No client must find them.
     if (!this.#isEnding) await Promise.all([isMember && this.#watch.askOthers(), identityMonitor.ready()]);
     if (this.#isEnding) return false;
-    this.#intervals.every(IDENTITY_TICK_MS, () => identityMonitor.tick());
     if (isMember) this.#watch.keepRoster();
     listeners.openToClients(handlers);
     if (!config.authority?.gathering) this.#openToNewcomers();

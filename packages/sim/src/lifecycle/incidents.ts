@@ -123,16 +123,9 @@ async function twoRestoresOfStopped({ deployment, operator, dice, machines, paus
   const [one, other] = machines as [Machine, Machine];
   for (const machine of [one, other]) await operator.restoreStopped(machine, backup, dice);
   const heal = dice.oneIn(3) ? null : deployment.partition([dice.pick([one, other])]);
-  // A machine that joins a cluster just as that one yields waits for ever (docs/reliability.md), and a shared secret joins unasked.
-  const late = deployment.admission === "secret" ? machines.slice(2) : [];
-  for (const machine of machines.filter((each) => !late.includes(each)))
-    machine.powerOn(dice.between(0, 2 * deployment.world.scenario.electionMs));
+  for (const machine of machines) machine.powerOn(dice.between(0, 2 * deployment.world.scenario.electionMs));
   await pause(8);
   heal?.();
-  if (late.length === 0) return;
-  const isOneLeft = (): boolean => one.serving !== null && one.serving.clusterId === other.serving?.clusterId;
-  await deployment.until("two restored clusters end as one", isOneLeft);
-  for (const machine of late) machine.powerOn();
 }
 
 /** A clone starts at another address while its original runs. With a join token or the shared secret it becomes a new member. */

@@ -122,6 +122,7 @@ export class MemberServer implements Routing, Caller {
       identity: this.#identity,
       member: () => this.member,
       inquire: (asked, question, limitMs) => this.#inquire(asked, question, limitMs),
+      firstPeers: parts.firstPeers,
       canMove: true,
       unmerged: (record) => {
         directory.unmerged = withRecord(directory.unmerged, record);
@@ -290,7 +291,7 @@ export class MemberServer implements Routing, Caller {
       this.keepRoster();
       for (const peer of member.state.membership.members()) if (peer.id !== member.id) this.#dial(peer);
       this.#lookForStaged();
-      if (this.isOpenToClients) this.#monitor.tick();
+      if (!this.#isEnding) this.#monitor.tick();
       process.after(TICK_MS, tick);
     };
     process.nextTurn(tick);

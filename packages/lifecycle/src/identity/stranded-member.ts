@@ -1,0 +1,26 @@
+/**
+ * A machine may join a cluster just as that one yields to a rival (history.ts), before it has taken the history from the leader. No member is
+ * left then that would call it or fence it. It finds that out when the members that admitted it have gone over to the other cluster.
+ */
+import type { InquiryOutcome, Profile } from "./inquiry.ts";
+
+/**
+ * The peer URL at which the rival goes on; null unless the member is stranded. `outcomes` are those at the other members' URLs. A learner
+ * with an empty WAL does not know its lineage yet, and has no vote to forget.
+ */
+export function rivalAmong(
+  own: Pick<Profile, "clusterId" | "replaces">,
+  isLearner: boolean,
+  outcomes: readonly InquiryOutcome[],
+): string | null {
+  if (outcomes.some(({ kind }) => kind === "earlierRelease")) return null;
+  const profiles = outcomes.flatMap((outcome) => (outcome.kind === "answered" ? [outcome.answer.from] : []));
+  if (profiles.some(({ clusterId }) => clusterId === own.clusterId)) return null;
+  // A cluster that replaces this one fences its members by itself, and may take them along.
+  const isRival = ({ clusterId, hasLeader, replaces }: Profile): boolean =>
+    hasLeader &&
+    !replaces.includes(own.clusterId) &&
+    !own.replaces.includes(clusterId) &&
+    replaces.some((id) => isLearner || own.replaces.includes(id));
+  return profiles.find(isRival)?.claim.peerUrl ?? null;
+}
