@@ -169,10 +169,10 @@ export class IdentityMonitor {
     const member = this.#member;
     const { consensus, network, options } = member;
     const isLost = (): boolean =>
-      identity.record.history === null &&
       !member.isStopping &&
       !consensus.isLeader &&
-      network.activeSinceMs(consensus.leader) === null;
+      network.activeSinceMs(consensus.leader) === null &&
+      (identity.record.history === null || this.#keeper.use === "undecided");
     if (!canMove || !isLost() || options.clock.monotonicMs() < this.#strandedDueMs) return;
     const listed = member.state.membership.members();
     const members = listed.some(({ id }) => id === member.id) ? listed : firstPeers;

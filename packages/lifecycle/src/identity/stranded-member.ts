@@ -1,6 +1,6 @@
 /**
- * A machine may join a cluster just as that one yields to a rival (history.ts), before it has taken the history from the leader. No member is
- * left then that would call it or fence it. It finds that out when the members that admitted it have gone over to the other cluster.
+ * A member may be new, or down, when its cluster yields to a rival (history.ts), before it has the history, or knows whether that is used.
+ * No leader is left to tell it. It finds that out when the members that admitted it have gone over to the other cluster.
  */
 import type { InquiryOutcome, Profile } from "./inquiry.ts";
 
