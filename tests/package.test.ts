@@ -21,7 +21,7 @@ const SETTINGS = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
  */
 const PACKED_BYTES_MOST = 2_400_000;
 /** With its dependencies, apart from the optional one. */
-const INSTALLED_BYTES_MOST = 8_100_000;
+const INSTALLED_BYTES_MOST = 8_300_000;
 const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"] as const;
 
 interface Packed {

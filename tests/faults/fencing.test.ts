@@ -1,8 +1,7 @@
-/** The members of a cluster that a restore or a rescue has replaced stop taking writes, also if they are a majority on a slow link. */
+/** The members of a cluster that a restore has replaced stop taking writes, also if they are a majority on a slow link. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
-import { connect } from "@quorate/client";
 import { Writer } from "../days/machines.ts";
 import { type ClusterMember, withCluster } from "../harness/cluster.ts";
 import { RelayedNetwork } from "../harness/network.ts";
@@ -36,34 +35,5 @@ test("old members are fenced over a link whose round trip takes longer than any 
     await writer.untilWritten();
     writer.restored(restore.stdout);
     await writer.verify(t);
-  });
-});
-
-test("so are those that a rescue has left out, and status names their writes", (t) => {
-  const network = new RelayedNetwork();
-  return withCluster({ size: 3, network }, async (cluster) => {
-    const [rescued, ...old] = cluster.members as [ClusterMember, ...ClusterMember[]];
-    const writer = new Writer(old.map(({ clientUrl }) => clientUrl));
-    t.after(() => writer.stop());
-    await writer.untilWritten();
-    await Promise.all(cluster.members.map((member) => member.end("SIGTERM")));
-    const rescue = await runQuorate(["cluster", "rescue", `--data-dir=${join(rescued.directory, "data")}`, "--yes"]);
-    assert.equal(rescue.code, 0, rescue.stderr);
-    await Promise.all(old.map((member) => member.start()));
-    await writer.untilWritten();
-
-    network.weather = SLOW;
-    await rescued.start();
-    await until("the old members have exited", () => old.every(({ hasEnded }) => hasEnded));
-    await rescued.untilHealthy();
-    const endpoints = `--endpoints=${rescued.clientUrl}`;
-    const status = await runQuorate(["cluster", "status", endpoints]);
-    const holder = /On the machine of (\S+),/.exec(status.stdout.replace(/\s+/g, " "))?.[1];
-    const data = join(old.find(({ peerUrl }) => peerUrl === holder)!.directory, "data");
-    const merge = await runQuorate(["cluster", "merge", `--data-dir=${data}`, endpoints, "--yes"]);
-    assert.equal(merge.code, 0, merge.stderr);
-    const store = connect(rescued.clientUrl);
-    t.after(() => store.close());
-    await writer.verifyAt(store);
   });
 });

@@ -71,7 +71,7 @@ describe("--force-new-cluster at the wrong time", { timeout: 300_000 }, () => {
       await cluster.untilHealthy();
       await load.untilAnswered(200);
       await until("the forced member has yielded", () => forced.hasEnded);
-      assert.match(forced.lastWords, /the cluster goes on at http:.*, with a leader and another history/);
+      assert.match(forced.log, /the cluster goes on at http:.*, with a leader and another history/);
       await sleep(WOULD_HAVE_ENDED_MS);
       assert.deepEqual(
         others.map(({ hasEnded }) => hasEnded),
