@@ -28,7 +28,7 @@ export interface DismissUnmergedRequest {
   readonly clusterId: string;
   /** Its members that have come further than this are still reported. */
   readonly revision: number;
-  /** Only the member with this peer URL is no longer reported. Empty: all members. */
+  /** The call dismisses only the record of the member with this peer URL, or the records of all members if it is empty. */
   readonly peerUrl: string;
 }
 export const DismissUnmergedRequest: MessageType<DismissUnmergedRequest> = message("quorate.DismissUnmergedRequest", {

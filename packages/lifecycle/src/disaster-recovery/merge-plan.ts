@@ -61,7 +61,7 @@ export interface KeyVersion {
   readonly value: Uint8Array;
 }
 
-/** What is left of one key's history, in the copy or in the cluster. */
+/** The part of one key's history that the copy or the cluster still has after compaction. */
 export interface KeyHistory {
   /** Undefined if there is no record of the key. */
   readonly last: KeyVersion | undefined;

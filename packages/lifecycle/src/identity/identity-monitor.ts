@@ -2,7 +2,7 @@
  * Asks and answers the questions of inquiry.ts for one open member. It settles which of two histories goes on, and testifies for members
  * that move. The host calls {@link IdentityMonitor.tick} about twice a second once the member has started.
  *
- * Invariants, which the life-cycle worlds of the simulator check:
+ * Invariants (the simulator's oracle `no-silent-loss` checks the second):
  *  - a member yields only on an answer from a URL that it has chosen itself, never on a caller's word;
  *  - the history that goes on has recorded the other's writes before it answers, so no member yields with writes that nobody knows of.
  */

@@ -1,6 +1,6 @@
 /**
- * Who an open member is beyond its IDs: its history, its incarnation and its process. The first two are stored in `member/identity`, with
- * the incarnations of the other members that have moved:
+ * Holds an open member's history, incarnation and process ID. The first two are stored in `member/identity`, with the incarnations of
+ * the other members that have moved:
  *
  *   CRC-32C as 8 hexadecimal digits │ space │ IdentityRecord as JSON
  *

@@ -16,7 +16,7 @@ import { timeText } from "../time-text.ts";
 
 export interface Quarantined {
   readonly isCorrupt: boolean;
-  /** Of its databases. Is called for intact directories only. */
+  /** Returns the size of the directory's databases. It is called for intact directories only. */
   sizeBytes(): number;
 }
 

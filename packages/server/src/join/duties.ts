@@ -225,7 +225,7 @@ export class AuthorityDuties {
     };
   }
 
-  /** Whom a caller's certificate names. */
+  /** Returns the role that the caller's certificate proves. */
   roleOf(member: Member, { socket }: IncomingMessage): "observer" | "member" | "voter" {
     const shown = "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
     if (shown === undefined) return "member";

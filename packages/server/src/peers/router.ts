@@ -38,7 +38,7 @@ export interface PeerPort {
   readonly rejected: (name: RouteName) => void;
   /** The response for a caller that is fenced off, whatever it asks; null for all others. Default: no caller is fenced off. */
   readonly fence?: (call: PeerCall) => HttpResponse | null;
-  /** Whom the caller's certificate names. Default: "member", because only the cluster's own CA tells them apart. */
+  /** Returns the role that the caller's certificate proves. Default: "member", because only the cluster's own CA has roles. */
   readonly roleOf?: (request: IncomingMessage) => "observer" | "member" | "voter";
 }
 

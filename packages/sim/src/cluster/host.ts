@@ -38,7 +38,7 @@ import { type NodeHost, type Repairs, type SimNode, type SimNodeOwner, SNAPSHOT_
 import type { SimProcess } from "./process.ts";
 
 /** What a host needs beyond its node where machines change their identity (lifecycle/machine.ts). */
-export interface Surroundings {
+export interface HostEnvironment {
   readonly admission: Admission;
   /** Writes a member's files into a directory, in place of the server's reading of etcd's formats; null without --import-etcd. */
   readonly buildFromEtcd: ((directory: string) => void) | null;
@@ -62,7 +62,7 @@ export class SimHost implements Host, NodeHost {
   readonly #node: SimNode;
   readonly #owner: SimNodeOwner;
   readonly #repairs: Repairs;
-  readonly #surroundings: Surroundings;
+  readonly #environment: HostEnvironment;
   readonly #supervisor: Supervisor;
   #process: SimProcess;
   /** Null unless the action under way is "serve". */
@@ -73,9 +73,14 @@ export class SimHost implements Host, NodeHost {
   /** The member has failed, or could not be opened. It writes nothing more, so releasing its files is all that is left. */
   #hasFailed = false;
 
-  constructor(node: SimNode, owner: SimNodeOwner, repairs: Repairs, surroundings: Surroundings = fixedIdentity(node)) {
-    this.#surroundings = surroundings;
-    this.#supervisor = new Supervisor(this, surroundings.admission);
+  constructor(
+    node: SimNode,
+    owner: SimNodeOwner,
+    repairs: Repairs,
+    environment: HostEnvironment = fixedIdentity(node),
+  ) {
+    this.#environment = environment;
+    this.#supervisor = new Supervisor(this, environment.admission);
     this.#node = node;
     this.#owner = owner;
     this.#repairs = repairs;
@@ -87,7 +92,7 @@ export class SimHost implements Host, NodeHost {
   }
 
   get importsEtcd(): boolean {
-    return this.#surroundings.buildFromEtcd !== null;
+    return this.#environment.buildFromEtcd !== null;
   }
 
   get paths(): MemberPaths {
@@ -151,7 +156,7 @@ export class SimHost implements Host, NodeHost {
   async #carryOut(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
     const node = this.#node;
     const { paths } = this;
-    const surroundings = this.#surroundings;
+    const environment = this.#environment;
     switch (action.kind) {
       case "open":
         await this.#open();
@@ -168,12 +173,12 @@ export class SimHost implements Host, NodeHost {
         await this.#repairs.repair(node, null);
         return DONE;
       case "mark":
-        surroundings.onFiles((files) => writeMarker(DATA, action.marker, action.text, files));
+        environment.onFiles((files) => writeMarker(DATA, action.marker, action.text, files));
         return DONE;
       case "rejoin":
         return this.#rejoin(action.cause);
       case "announce":
-        return (await surroundings.announce(action.isMerged)) ? DONE : DECLINED;
+        return (await environment.announce(action.isMerged)) ? DONE : DECLINED;
       case "wait":
         if (this.#hasFailed) this.#release();
         await sleep(this.#process, action.delayMs);
@@ -184,30 +189,30 @@ export class SimHost implements Host, NodeHost {
         return DONE;
       case "follow": {
         const world = node.machine.worldOf({ clock: this.#process, timers: this.#process });
-        surroundings.onFiles((files) => stage(buildFollower(DATA, action, files, world), DATA, "following", files));
+        environment.onFiles((files) => stage(buildFollower(DATA, action, files, world), DATA, "following", files));
         node.follow?.(action.memberId);
         return DONE;
       }
       case "adopt":
-        surroundings.onFiles((files) => {
+        environment.onFiles((files) => {
           files.makeDurably(MEMBER_DIRECTORY);
           adopt(paths, action.staged, files);
         });
         return DONE;
       case "convert":
-        surroundings.onFiles((files) => {
-          surroundings.buildFromEtcd!(beginConversion(paths, files));
+        environment.onFiles((files) => {
+          environment.buildFromEtcd!(beginConversion(paths, files));
           commitConversion(paths, "etcd", files, () => {});
           finishConversion(paths, files);
         });
         return DONE;
       case "finishConversion":
-        surroundings.onFiles((files) => finishConversion(paths, files));
+        environment.onFiles((files) => finishConversion(paths, files));
         return DONE;
       case "switchCluster": {
-        const enter = surroundings.switchCluster();
+        const enter = environment.switchCluster();
         if (enter === null) return DECLINED;
-        surroundings.onFiles((files) => quarantine(paths, "split", files));
+        environment.onFiles((files) => quarantine(paths, "split", files));
         enter();
         return DONE;
       }
@@ -219,9 +224,9 @@ export class SimHost implements Host, NodeHost {
   async #rejoin(cause: RejoinCause): Promise<Outcome> {
     if (this.#hasFailed) this.#release();
     const outcome = await readmit(cause, {
-      ...this.#surroundings.readmission,
+      ...this.#environment.readmission,
       close: async () => void (this.#node.state === "up" && (await this.#close())),
-      quarantine: async () => this.#surroundings.onFiles((files) => quarantine(this.paths, cause, files)),
+      quarantine: async () => this.#environment.onFiles((files) => quarantine(this.paths, cause, files)),
     });
     return { kind: outcome === "admitted" ? "done" : outcome };
   }
@@ -315,7 +320,7 @@ export class SimHost implements Host, NodeHost {
 }
 
 /** The operator gives each new member another machine, so no cluster expects one at this address. No fault strikes these steps. */
-function fixedIdentity(node: SimNode): Surroundings {
+function fixedIdentity(node: SimNode): HostEnvironment {
   return {
     admission: "flags",
     buildFromEtcd: null,

@@ -13,7 +13,7 @@ import { BootstrapError, type LogIdentity } from "@quorate/member";
 import type { Bootstrap } from "@quorate/member/testing";
 import { decodeMember, idText } from "@quorate/membership";
 import { silentLog } from "@quorate/world";
-import { DATA, type Surroundings } from "../cluster/host.ts";
+import { DATA, type HostEnvironment } from "../cluster/host.ts";
 import { joinServiceAt, NOT_STARTED, TOKEN_SECRET } from "../cluster/join-service.ts";
 import { peerUrlOf } from "../cluster/node.ts";
 import type { SimProcess } from "../cluster/process.ts";
@@ -45,7 +45,7 @@ export class Joiner {
     this.#founder = founder;
   }
 
-  /** Who a member without entries is. */
+  /** Finds the IDs and the first peers of a member whose WAL has no entries. */
   async identify(stored: LogIdentity | null): Promise<Bootstrap> {
     const { directory, admission, url, name, world } = this.#machine;
     if (admission === "secret" && directory.joinToken === null)
@@ -75,7 +75,7 @@ export class Joiner {
     this.#machine.world.count("joinedByToken");
   }
 
-  readmission(): Surroundings["readmission"] {
+  readmission(): HostEnvironment["readmission"] {
     const { directory, admission } = this.#machine;
     return {
       mode: admission === "secret" ? "secret" : "ca",
@@ -176,8 +176,8 @@ export class Joiner {
     return statusOfMember({ host: hostOf(running.member), authority, clock: node.process, isServing }, asker);
   }
 
-  /** Asks the members of the token in turn, or those that they name, until one has granted the wish. */
-  async #ask<Wish extends "place" | "vote">(code: string, wants: Wish): Promise<Extract<JoinAnswer, { kind: Wish }>> {
+  /** Asks the members of the token in turn, or those that they name, until one has granted the request. */
+  async #ask<Step extends "place" | "vote">(code: string, wants: Step): Promise<Extract<JoinAnswer, { kind: Step }>> {
     const { url, name, node, world } = this.#machine;
     const { process } = node;
     const answerAt = ({ serving, node: at, joiner }: JoiningMachine): Promise<JoinAnswer> | null =>
@@ -187,7 +187,7 @@ export class Joiner {
         const answer = await this.#request([`http://${peer}`], answerAt, 5);
         if (answer === null) continue;
         world.trace.line(name, () => `asks ${peer} for a ${wants}: ${"why" in answer ? answer.why : answer.kind}`);
-        if (answer.kind === wants) return answer as Extract<JoinAnswer, { kind: Wish }>;
+        if (answer.kind === wants) return answer as Extract<JoinAnswer, { kind: Step }>;
         if (answer.kind === "refused") throw new BootstrapError(answer.why);
         if (answer.kind === "elsewhere") named = answer.peers;
         break;

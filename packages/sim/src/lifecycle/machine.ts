@@ -5,7 +5,7 @@
 import { type Admission, type Exit, type Files, type Inspection, inspect } from "@quorate/lifecycle";
 import type { Bootstrap, MemberParts, ProcessWorld } from "@quorate/member/testing";
 import { roleName } from "@quorate/raft";
-import { SimHost, type Surroundings } from "../cluster/host.ts";
+import { type HostEnvironment, SimHost } from "../cluster/host.ts";
 import { simLeaderLink } from "../cluster/leader-link.ts";
 import { type NodeHost, peerUrlOf, type Repairs, SimNode, type SimNodeOwner } from "../cluster/node.ts";
 import { ProcessEnded } from "../cluster/process.ts";
@@ -21,7 +21,7 @@ const NO_REPAIRS: Repairs = {
   repair: () => Promise.reject(new Error("a member repairs its database")),
 };
 
-export class Machine implements SimNodeOwner, Surroundings {
+export class Machine implements SimNodeOwner, HostEnvironment {
   readonly startsMembers = true;
   readonly world: World;
   readonly name: string;
@@ -32,7 +32,7 @@ export class Machine implements SimNodeOwner, Surroundings {
   readonly joiner: Joiner;
   /** The server around the member that was opened last; null before the first. */
   server: MemberServer | null = null;
-  buildFromEtcd: Surroundings["buildFromEtcd"] = null;
+  buildFromEtcd: HostEnvironment["buildFromEtcd"] = null;
   /** Which failures of the member a fault has given a reason for. Its supervisor has to remedy them without an exit. */
   isExcused: (error: unknown) => boolean = () => false;
   /** So many more times the process may end amid the steps that replace its files. */
@@ -118,7 +118,7 @@ export class Machine implements SimNodeOwner, Surroundings {
     }
   }
 
-  get readmission(): Surroundings["readmission"] {
+  get readmission(): HostEnvironment["readmission"] {
     return this.joiner.readmission();
   }
 
