@@ -5,7 +5,7 @@
 import { type Admission, type Exit, type Files, type Inspection, inspect } from "@quorate/lifecycle";
 import type { Bootstrap, MemberParts, ProcessWorld } from "@quorate/member/testing";
 import { roleName } from "@quorate/raft";
-import { type HostEnvironment, SimHost } from "../cluster/host.ts";
+import { DATA, type HostEnvironment, SimHost } from "../cluster/host.ts";
 import { simLeaderLink } from "../cluster/leader-link.ts";
 import { type NodeHost, peerUrlOf, type Repairs, SimNode, type SimNodeOwner } from "../cluster/node.ts";
 import { ProcessEnded } from "../cluster/process.ts";
@@ -153,7 +153,9 @@ export class Machine implements SimNodeOwner, HostEnvironment {
     node.machine.isRemoved = false;
   }
 
-  opened(_node: SimNode, parts: MemberParts): void {
+  opened(node: SimNode, parts: MemberParts): void {
+    // The server syncs the data directory when it opens a member, since a kill may have preceded the sync of the rename to member/.
+    node.disk.syncDirectory(DATA);
     this.server = new MemberServer(this.#fleet, this, parts);
   }
 
