@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { encodeJoinToken } from "./join-token.ts";
-import { planEntry, planStart, type StartFacts, type StartPlan } from "./start-plan.ts";
+import { planEntry, planStart, promotersOf, type StartFacts, type StartPlan } from "./start-plan.ts";
 
 const fingerprint = Buffer.alloc(16, 1);
 const tokenOf = (memberId: bigint, authority = fingerprint): string =>
@@ -46,4 +46,10 @@ test("an empty WAL overrules the stored token", () => {
   assert.equal(planEntry({ kind: "new", memberId: 1n }, FIRST), "bootstrap");
   assert.equal(planEntry({ kind: "join", memberId: 1n }, FIRST), "join");
   for (const token of [null, SECOND]) assert.equal(planEntry({ kind: "join", memberId: 1n }, token), "awaitLeader");
+});
+
+test("a learner asks the voters for its vote before the peers of its token that are none", () => {
+  const voters = ["https://a:1", "https://b:1"].map((url) => ({ peerUrls: [url] }));
+  assert.deepEqual(promotersOf(["gone:1"], voters), ["a:1", "b:1", "gone:1"]);
+  assert.deepEqual(promotersOf(["gone:1", "b:1"], voters), ["b:1", "a:1", "gone:1"]);
 });

@@ -11,9 +11,10 @@
  * Invariant: a machine that has data, has run a member, or is given a join token never bootstraps a cluster.
  */
 import type { LogIdentity } from "@quorate/member";
+import type { Member } from "@quorate/membership";
 import { assert } from "@quorate/world";
 import type { CaFiles } from "../pki/recovered-ca.ts";
-import { codeIn, decodeJoinToken } from "./join-token.ts";
+import { codeIn, decodeJoinToken, peerOf } from "./join-token.ts";
 
 export interface StartFacts {
   readonly hasWal: boolean;
@@ -82,4 +83,13 @@ export function planEntry(
   if (stored === null) return token === null ? "bootstrap" : "join";
   if (stored.kind === "new") return "bootstrap";
   return token !== null && decodeJoinToken(token).memberId === stored.memberId ? "join" : "awaitLeader";
+}
+
+/**
+ * Whom a learner asks for its vote, as `host:port`, in this order. `named`: the peers of its join token, which a rescue or a restore may
+ * have left out of the cluster since. They cannot rejoin while the learner takes the only place, so the voters come before them.
+ */
+export function promotersOf(named: readonly string[], voters: readonly Pick<Member, "peerUrls">[]): string[] {
+  const voting = voters.flatMap(({ peerUrls }) => peerUrls.map(peerOf));
+  return [...new Set([...named.filter((peer) => voting.includes(peer)), ...voting, ...named])];
 }

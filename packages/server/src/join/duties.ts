@@ -262,7 +262,7 @@ export class AuthorityDuties {
         await new Newcomer(invitation, this.#peerUrl, {
           ...this.#world,
           isStopping: () => member.isStopping,
-        }).untilVoter();
+        }).untilVoter(member.state.membership);
       }
       while (!member.isStopping) {
         const others = member.state.membership.voters().filter(({ id }) => id !== member.id);

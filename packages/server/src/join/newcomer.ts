@@ -2,8 +2,9 @@
 import { createPublicKey } from "node:crypto";
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import { promotersOf } from "@quorate/lifecycle/join/start-plan";
 import { type Bootstrap, BootstrapError } from "@quorate/member";
-import { decodeMember, mayJoin, VERSIONS } from "@quorate/membership";
+import { decodeMember, type Membership, mayJoin, VERSIONS } from "@quorate/membership";
 import type { Authority } from "../pki/authority.ts";
 import { type CallerWorld, ReceptionCaller } from "./reception-caller.ts";
 
@@ -49,7 +50,8 @@ export class Newcomer {
   }
 
   /** Resolves when this member has a vote: once it has caught up. Rejects with {@link BootstrapError} if it will never get one. */
-  async untilVoter(): Promise<void> {
-    await this.#caller.ask({ ...this.#own, wants: "vote" }, Number.POSITIVE_INFINITY);
+  async untilVoter(membership: Pick<Membership, "voters">): Promise<void> {
+    const promoters = (named: readonly string[]): string[] => promotersOf(named, membership.voters());
+    await this.#caller.ask({ ...this.#own, wants: "vote" }, Number.POSITIVE_INFINITY, promoters);
   }
 }

@@ -46,34 +46,40 @@ type Wanted<Kind extends JoinAnswer["kind"]> = Extract<JoinAnswer, { readonly ki
 export class ReceptionCaller {
   readonly #invitation: Pick<JoinToken, "authority" | "peers">;
   readonly #world: CallerWorld;
-  #peers: readonly string[];
+  /** The peers to which a member has last referred the caller; null if none has. */
+  #referred: readonly string[] | null = null;
   /** Why members have not answered the last question. */
   #problems: readonly string[] = [];
 
   constructor(invitation: Pick<JoinToken, "authority" | "peers">, world: CallerWorld) {
     this.#invitation = invitation;
     this.#world = world;
-    this.#peers = invitation.peers;
   }
 
-  /** Rejects with {@link BootstrapError} if the question is refused, or no member answers for `silenceMs`. */
+  /**
+   * Rejects with {@link BootstrapError} if the question is refused, or no member answers for `silenceMs`. `choosePeers` is given the join
+   * token's peers before each attempt, and returns whom to ask.
+   */
   async ask<Asked extends Question>(
     question: Asked,
     silenceMs: number = this.#world.isPatient === true ? PATIENT_SILENCE_MS : SILENCE_MS,
+    choosePeers = (named: readonly string[]): readonly string[] => named,
   ): Promise<Wanted<Asked["wants"]>> {
     const { wants } = question;
     const { clock, timers, log } = this.#world;
     let told = "";
     let isRedirected = false;
     for (let heardMs = clock.monotonicMs(); ; ) {
-      const answer = await this.#answerOf({ ...question, nowMs: clock.wallMs() });
+      const peers = new Set([...(this.#referred ?? []), ...choosePeers(this.#invitation.peers)]);
+      const answer = await this.#answerOf({ ...question, nowMs: clock.wallMs() }, peers);
       if (this.#world.isStopping?.() === true) throw new BootstrapError("the member has stopped");
       if (answer.kind === wants) return answer as Wanted<Asked["wants"]>;
       if (answer.kind === "refused")
         throw new (answer.isRemoved === true ? RemovedNewcomer : BootstrapError)(answer.why);
-      const isNews = answer.kind === "elsewhere" && answer.peers.join() !== this.#peers.join();
-      if (answer.kind === "elsewhere") this.#peers = answer.peers;
-      const why = "why" in answer ? answer.why : `only ${this.#peers.join()} can tell. ${this.#problems.join("; ")}`;
+      const isNews = answer.kind === "elsewhere" && answer.peers.join() !== (this.#referred ?? [...peers]).join();
+      if (answer.kind === "elsewhere") this.#referred = answer.peers;
+      const why =
+        "why" in answer ? answer.why : `only ${this.#referred?.join()} can tell. ${this.#problems.join("; ")}`;
       if (answer.kind !== "silence") heardMs = clock.monotonicMs();
       else if (clock.monotonicMs() - heardMs >= silenceMs)
         throw new BootstrapError(`no member of the invitation answers: ${why}. ${SILENCE_ADVICE}`);
@@ -87,10 +93,9 @@ export class ReceptionCaller {
   }
 
   /** The first answer of one of the members. */
-  async #answerOf(asked: JoinRequest | ObserverRequest): Promise<JoinAnswer | Silence> {
+  async #answerOf(asked: JoinRequest | ObserverRequest, peers: ReadonlySet<string>): Promise<JoinAnswer | Silence> {
     const problems: string[] = [];
     this.#problems = problems;
-    const peers = new Set([...this.#peers, ...this.#invitation.peers]);
     let tooOldCount = 0;
     for (const peer of peers) {
       try {

@@ -8,7 +8,7 @@ import { discoverBySecret } from "@quorate/lifecycle/bootstrap/secret-discovery"
 import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
 import { hostOf, type JoinAnswer, type JoinServiceOptions } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken, encodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
-import { planEntry } from "@quorate/lifecycle/join/start-plan";
+import { planEntry, promotersOf } from "@quorate/lifecycle/join/start-plan";
 import { BootstrapError, type LogIdentity } from "@quorate/member";
 import type { Bootstrap } from "@quorate/member/testing";
 import { decodeMember, idText } from "@quorate/membership";
@@ -71,7 +71,8 @@ export class Joiner {
   /** A learner that has come by a join token asks for its vote. */
   async untilVoter({ member }: MemberServer): Promise<void> {
     if (!member.isLearner) return;
-    await this.#ask(this.#machine.directory.joinToken!, "vote");
+    const promoters = (named: readonly string[]): string[] => promotersOf(named, member.state.membership.voters());
+    await this.#ask(this.#machine.directory.joinToken!, "vote", promoters);
     this.#machine.world.count("joinedByToken");
   }
 
@@ -177,19 +178,23 @@ export class Joiner {
   }
 
   /** Asks the members of the token in turn, or those that they name, until one has granted the request. */
-  async #ask<Step extends "place" | "vote">(code: string, wants: Step): Promise<Extract<JoinAnswer, { kind: Step }>> {
+  async #ask<Step extends "place" | "vote">(
+    code: string,
+    wants: Step,
+    choosePeers = (named: readonly string[]): readonly string[] => named,
+  ): Promise<Extract<JoinAnswer, { kind: Step }>> {
     const { url, name, node, world } = this.#machine;
     const { process } = node;
     const answerAt = ({ serving, node: at, joiner }: JoiningMachine): Promise<JoinAnswer> | null =>
       serving && joinServiceAt(at, world, joiner.#peerClient()).answer({ code, peerUrl: url, wants });
-    for (let named: readonly string[] = []; ; ) {
-      for (const peer of new Set([...named, ...decodeJoinToken(code).peers])) {
+    for (let referred: readonly string[] = []; ; ) {
+      for (const peer of new Set([...referred, ...choosePeers(decodeJoinToken(code).peers)])) {
         const answer = await this.#request([`http://${peer}`], answerAt, 5);
         if (answer === null) continue;
         world.trace.line(name, () => `asks ${peer} for a ${wants}: ${"why" in answer ? answer.why : answer.kind}`);
         if (answer.kind === wants) return answer as Extract<JoinAnswer, { kind: Step }>;
         if (answer.kind === "refused") throw new BootstrapError(answer.why);
-        if (answer.kind === "elsewhere") named = answer.peers;
+        if (answer.kind === "elsewhere") referred = answer.peers;
         break;
       }
       await new Promise<void>((resolve) =>
