@@ -25,6 +25,7 @@ export {
   withdraw,
 } from "./directory/staging.ts";
 export { asideDirectoryOf, layoutProblem, needsSwap } from "./directory/swap.ts";
+export { DivergedPeers } from "./disaster-recovery/diverged-peers.ts";
 export { type LockAnswer, RecoveryLock, takeRecoveryLocks } from "./disaster-recovery/recovery-lock.ts";
 export { RepairMonitor, recallCorruption } from "./repair/repair-monitor.ts";
 export type {

@@ -8,7 +8,7 @@ import type { Log } from "@quorate/world";
 import { IDENTITY_HEADER } from "./claim.ts";
 
 /** By their names in lower case. */
-type ReceivedHeaders = Readonly<Record<string, string | string[] | undefined>>;
+export type ReceivedHeaders = Readonly<Record<string, string | string[] | undefined>>;
 
 export interface LocalIdentity {
   readonly memberId: bigint;

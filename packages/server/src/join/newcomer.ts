@@ -1,24 +1,25 @@
 /** A new member's side of the join service (join-service.ts): it asks for a certificate, a place and a vote. */
 import { createPublicKey } from "node:crypto";
+import type { JoinClient, JoinClientWorld } from "@quorate/lifecycle/join/join-client";
 import type { JoinAnswer } from "@quorate/lifecycle/join/join-service";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { promotersOf } from "@quorate/lifecycle/join/start-plan";
 import { type Bootstrap, BootstrapError } from "@quorate/member";
 import { decodeMember, type Membership, mayJoin, VERSIONS } from "@quorate/membership";
 import type { Authority } from "../pki/authority.ts";
-import { type CallerWorld, ReceptionCaller } from "./reception-caller.ts";
+import { joinClientOf } from "./join-caller.ts";
 
 export class Newcomer {
   readonly #memberId: bigint;
   readonly #own: { readonly code: string; readonly peerUrl: string };
-  readonly #caller: ReceptionCaller;
+  readonly #caller: JoinClient;
 
   /** Throws BadJoinToken. `peerUrl`: where the others will find this member. */
-  constructor(code: string, peerUrl: string, world: CallerWorld) {
+  constructor(code: string, peerUrl: string, world: JoinClientWorld) {
     const invitation = decodeJoinToken(code);
     this.#memberId = invitation.memberId;
     this.#own = { code: codeIn(code), peerUrl };
-    this.#caller = new ReceptionCaller(invitation, world);
+    this.#caller = joinClientOf(invitation, world);
   }
 
   /** Gets this member's certificate. Rejects with {@link BootstrapError}; nothing has changed then. */

@@ -3,12 +3,13 @@
  * at first with an invitation, and when half of the time has passed with the certificate that it has.
  */
 import { createPublicKey, X509Certificate } from "node:crypto";
+import type { JoinClientWorld } from "@quorate/lifecycle/join/join-client";
 import { codeIn, decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import { Backoff, throwIfBroken } from "@quorate/world";
 import type { AuthorityConfig } from "../config/own-address.ts";
 import { Authority, isObservers } from "../pki/authority.ts";
+import { joinClientOf } from "./join-caller.ts";
 import { signatureOf } from "./observer-request.ts";
-import { type CallerWorld, ReceptionCaller } from "./reception-caller.ts";
 
 /**
  * The backoff after a renewal whose certificate is due at once: it is by a voter of an earlier release, or a clock is months off. It doubles
@@ -19,13 +20,13 @@ const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10 * 60_000 });
 export class ObserverCertificate {
   readonly #files: Authority;
   readonly #hosts: readonly string[];
-  readonly #world: CallerWorld;
+  readonly #world: JoinClientWorld;
   #isRenewing = false;
   #restsUntilMs = 0;
   #failureCount = 0;
   #problem = "";
 
-  constructor({ directory, host, givenNames }: AuthorityConfig, world: CallerWorld) {
+  constructor({ directory, host, givenNames }: AuthorityConfig, world: JoinClientWorld) {
     this.#files = new Authority(directory);
     this.#hosts = [host, ...givenNames];
     this.#world = world;
@@ -55,7 +56,7 @@ export class ObserverCertificate {
   /** Resolves with the call that puts the new certificate into the directory, which must exist. Rejects with BootstrapError. */
   async obtain(code: string): Promise<() => void> {
     const publicKey = createPublicKey(this.#files.memberKey()).export({ type: "spki", format: "pem" }) as string;
-    const caller = new ReceptionCaller(decodeJoinToken(code), this.#world);
+    const caller = joinClientOf(decodeJoinToken(code), this.#world);
     const proof = { code: codeIn(code), publicKey };
     const { certificate, authority } = await caller.ask({ wants: "observer", hosts: this.#hosts, proof });
     return () => this.#files.accept(certificate, authority, null);
@@ -89,7 +90,7 @@ export class ObserverCertificate {
   async #renew(peerUrls: readonly string[]): Promise<void> {
     const files = this.#files;
     const hosts = this.#hosts;
-    const caller = new ReceptionCaller({ authority: files.fingerprint, peers: peerUrls.map(peerOf) }, this.#world);
+    const caller = joinClientOf({ authority: files.fingerprint, peers: peerUrls.map(peerOf) }, this.#world);
     const proof = { certificate: files.ownCertificate!.toString(), signature: signatureOf(hosts, files.memberKey()) };
     const { certificate, authority } = await caller.ask({ wants: "observer", hosts, proof }, 0);
     files.accept(certificate, authority, null);

@@ -242,7 +242,7 @@ export class PeerClient {
     });
   }
 
-  /** Tells a member that `memberId` holds entries which their cluster has lost, or no longer does (recovery/diverged-peers.ts). */
+  /** Tells a member that `memberId` holds entries which their cluster has lost, or no longer does (recovery/diverged-route.ts). */
   async announceDivergence(
     urls: readonly string[],
     { clusterId, memberId }: Pick<LocalIdentity, "clusterId" | "memberId">,

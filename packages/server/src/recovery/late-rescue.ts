@@ -1,7 +1,8 @@
 /** Looks for the members of the old cluster before a staged rescue is adopted (lifecycle/src/disaster-recovery/staged-rescue.ts). */
 import { isRescueObsolete } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
+import { lookForAll } from "@quorate/lifecycle/disaster-recovery/survivors";
 import type { World } from "@quorate/member";
-import { lookForAll } from "../bootstrap/survivors.ts";
+import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import type { Config } from "../config/config.ts";
 import { withdraw } from "../opening/directories.ts";
 import { readRoster } from "../opening/roster.ts";
@@ -11,7 +12,7 @@ import { clientOf } from "./comeback.ts";
 export async function callOffIfObsolete(config: Config, world: World): Promise<void> {
   const roster = readRoster(config.dataDirectory);
   if (roster === null) return;
-  const around = { client: clientOf(config, world), timers: world.timers, ownUrls: config.advertisePeerUrls };
+  const around = { probes: peerProbesOf(clientOf(config, world), world.timers), ownUrls: config.advertisePeerUrls };
   const found = await lookForAll(roster.members, roster.clusterId, around);
   const members = roster.members.map(({ id, isLearner }) => {
     const sighting = found.find(({ member }) => member.id === id);

@@ -18,6 +18,7 @@ import { type NewClusterOptions, newCluster, type OldMember } from "@quorate/lif
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { goesOnWithout } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-member";
+import { lookForAll, type Sighting } from "@quorate/lifecycle/disaster-recovery/survivors";
 import { type CaSource, caSourceFor } from "@quorate/lifecycle/pki/recovered-ca";
 import { askAll, type Bootstrap, type World } from "@quorate/member";
 import type { MemberFiles } from "@quorate/member/salvage";
@@ -26,7 +27,7 @@ import { Wal } from "@quorate/wal";
 import { silentLog, sleep } from "@quorate/world";
 import { notedSettings } from "../backups/note.ts";
 import { callerAt } from "../bootstrap/callers.ts";
-import { lookForAll, type Sighting } from "../bootstrap/survivors.ts";
+import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import { type Config, configOf } from "../config/config.ts";
 import type { Settings } from "../config/settings.ts";
 import { newDirectoryProblem } from "../config/unexpanded.ts";
@@ -208,7 +209,7 @@ export class Site {
 
   /** The members that run, the one here included. */
   look({ members, clusterId }: Roster): Promise<Sighting[]> {
-    return lookForAll(members, clusterId, { client: this.#client, timers: this.#world.timers, ownUrls: [] });
+    return lookForAll(members, clusterId, { probes: peerProbesOf(this.#client, this.#world.timers), ownUrls: [] });
   }
 
   /**

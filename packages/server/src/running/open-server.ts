@@ -9,7 +9,7 @@
  */
 
 import type { RequestListener } from "node:http";
-import type { Interruption } from "@quorate/lifecycle";
+import { DivergedPeers, type Interruption } from "@quorate/lifecycle";
 import { lineageOf } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { positionText, rescuePointOf } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
@@ -55,13 +55,14 @@ import { type PeerPort, peerRouter } from "../peers/router.ts";
 import { answerSummary, exchangeSummary } from "../peers/summary-exchange.ts";
 import { PeerTransport } from "../peers/transport.ts";
 import { noteDamage, recallDamage } from "../recovery/damage-mark.ts";
-import { DivergedPeers } from "../recovery/diverged-peers.ts";
+import { answerDiverged } from "../recovery/diverged-route.ts";
 import { supersededResponse } from "../recovery/lineage-requests.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
 import { UnmergedFile } from "../recovery/unmerged-file.ts";
 import { logTls } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import type { DirectoryLock } from "../world/directory-lock.ts";
+import { NodeDisk } from "../world/disk.ts";
 import type { ServerHooks } from "./hooks.ts";
 import { Listeners, type TrafficHandlers, trafficHandlers, withBoundPorts } from "./listeners.ts";
 import { servicesOf } from "./services.ts";
@@ -160,11 +161,12 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       return discover(stored, config, world, client);
     };
     const askSurvivors: FindSurvivors = async (others, membership) => {
-      const { Callers, findSurvivors } = await import("../bootstrap/survivors.ts");
+      const { Callers, findSurvivors } = await import("@quorate/lifecycle/disaster-recovery/survivors");
+      const { peerProbesOf } = await import("../bootstrap/peer-probes.ts");
       const callers = new Callers(membership);
       listeners.listenForPeers((headers) => callers.heard(headers));
       const { timers } = world;
-      const around = { client, timers, ownUrls: config.advertisePeerUrls, callers };
+      const around = { probes: peerProbesOf(client, timers), timers, ownUrls: config.advertisePeerUrls, callers };
       return findSurvivors(others, membership.clusterId, around);
     };
     const directory = await openDataDirectory(config, world, discoverOthers, askSurvivors, (text) => {
@@ -184,11 +186,10 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     // The member makes it while it is built.
     let transport: PeerTransport | null = null;
     const unmerged = new UnmergedFile(config.dataDirectory, clock, log.for("recovery"));
-    const diverged = new DivergedPeers(
-      config.dataDirectory,
-      (): Membership => member.state.membership,
-      log.for("recovery"),
-    );
+    const diverged = new DivergedPeers(config.dataDirectory, (): Membership => member.state.membership, {
+      disk: new NodeDisk(),
+      log: log.for("recovery"),
+    });
     const splits = splitDetectorOf(() => member, client, config, { ...world, log: log.for("recovery") });
     const ofProcess = (): ProcessReport => ({
       ...(splits.foreignClusters.length === 0 ? {} : { foreignClusters: splits.foreignClusters }),
@@ -292,7 +293,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
           ...(guard && {
             stopState: ({ respond }) => guard.report((state) => respond(text(200, `${idText(member.id)} ${state}`))),
           }),
-          diverged: (call) => diverged.answer(call),
+          diverged: (call) => answerDiverged(diverged, call),
           recoveryLock: answerRecoveryLock,
           summary: (call) => answerSummary(splits, call),
           identity: identityRoute((question) => (member.isStopping ? null : identityMonitor.answer(question))),

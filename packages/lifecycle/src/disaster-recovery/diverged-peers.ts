@@ -1,33 +1,26 @@
 /**
  * A member that holds committed entries which its cluster has lost takes no part in it, and serves no client. So the other members
  * report it: it tells them at their peer ports, and they remember it across restarts, because it may be switched off afterwards.
- *
- *   POST   /members/diverged   the sender holds such entries       204; 410 if the sender was removed
- *   DELETE /members/diverged   an operator has merged them         the same
  */
-import { existsSync, readFileSync } from "node:fs";
-import type { IncomingMessage } from "node:http";
-import { markerPath } from "@quorate/lifecycle";
-import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
+import type { World } from "@quorate/member";
 import { idText, type Membership } from "@quorate/membership";
-import type { Log } from "@quorate/world";
-import { text } from "../http/responses.ts";
-import { writeMarker } from "../opening/directories.ts";
-import type { PeerCall } from "../peers/router.ts";
+import { readMarker, writeMarker } from "../directory/markers.ts";
+import { idOf } from "../identity/compatibility.ts";
+
+type Members = Pick<Membership, "member" | "isRemoved">;
 
 export class DivergedPeers {
   readonly #dataDirectory: string;
-  readonly #membership: () => Membership;
-  readonly #log: Log;
+  readonly #membership: () => Members;
+  readonly #world: Pick<World, "disk" | "log">;
   readonly #ids: Set<bigint>;
 
   /** Throws the system's error if the file exists and cannot be read. */
-  constructor(dataDirectory: string, membership: () => Membership, log: Log) {
+  constructor(dataDirectory: string, membership: () => Members, world: Pick<World, "disk" | "log">) {
     this.#dataDirectory = dataDirectory;
     this.#membership = membership;
-    this.#log = log;
-    const path = markerPath(dataDirectory, "divergedPeers");
-    const lines = existsSync(path) ? readFileSync(path, "utf8").split("\n") : [];
+    this.#world = world;
+    const lines = readMarker(dataDirectory, "divergedPeers", world.disk)?.split("\n") ?? [];
     this.#ids = new Set(lines.flatMap((line) => idOf(line) ?? []));
   }
 
@@ -41,28 +34,22 @@ export class DivergedPeers {
     if (member === undefined || this.#ids.has(id)) return;
     this.#ids.add(id);
     this.#save();
-    this.#log.error(
+    this.#world.log.error(
       "another member holds committed entries that this member lacks: the cluster has lost acknowledged writes, as after a revert of a " +
         'VM or disk. Keep that member\'s data directory; "quorate cluster status" tells how to recover the writes',
       { "remote-peer-id": idText(id), "remote-peer-name": member.name },
     );
   }
 
-  answer({ request, respond }: PeerCall): void {
-    respond(text(this.#take(request), ""));
-  }
-
-  #take({ method, headers }: IncomingMessage): number {
-    const membership = this.#membership();
-    const id = idOf(headerOf(headers, "x-server-from"));
-    if (id === null) return 400;
-    if (membership.isRemoved(id)) return 410;
-    if (method === "POST") this.add(id);
+  /** Takes a member's announcement; `isMerged`: an operator has merged its writes. False tells it that it was removed, and may give up its files. */
+  heard(id: bigint, isMerged: boolean): boolean {
+    if (this.#membership().isRemoved(id)) return false;
+    if (!isMerged) this.add(id);
     else if (this.#ids.delete(id)) this.#save();
-    return 204;
+    return true;
   }
 
   #save(): void {
-    writeMarker(this.#dataDirectory, "divergedPeers", this.ids.join("\n"), this.#log);
+    writeMarker(this.#dataDirectory, "divergedPeers", this.ids.join("\n"), this.#world);
   }
 }

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { createServer, type Server } from "node:net";
 import { afterEach, test } from "node:test";
+import { Callers, findSurvivors } from "@quorate/lifecycle/disaster-recovery/survivors";
 import type { MembersOutcome } from "../peers/peer-client.ts";
 import { MachineTimers } from "../world/clock.ts";
-import { Callers, findSurvivors } from "./survivors.ts";
+import { peerProbesOf } from "./peer-probes.ts";
 
 const CLUSTER = 7n;
 const UNREACHABLE: MembersOutcome = { kind: "unreachable", message: "request timed out" };
@@ -34,7 +35,8 @@ async function found(
   };
   const member = { id: 2n, name: "b", peerUrls: [url], clientUrls: [], isLearner: false };
   const { ownUrls = [], callers = { members: [] } } = options;
-  const around = { client: client as never, timers: new MachineTimers(), ownUrls, callers, rounds: 1 };
+  const timers = new MachineTimers();
+  const around = { probes: peerProbesOf(client as never, timers), timers, ownUrls, callers, rounds: 1 };
   const survivors = await findSurvivors([member], CLUSTER, around);
   return survivors.map(({ url, revision }) => ({ url, revision }));
 }

@@ -1,18 +1,15 @@
-/** Calls the join service of a cluster (join-service.ts) without a certificate: asks whichever member can answer, until one has. */
-import { Authorities, judge, readCertificate } from "@quorate/certificates";
-import type { JoinAnswer, JoinRequest, ObserverRequest } from "@quorate/lifecycle/join/join-service";
-import { fingerprintOf, type JoinToken } from "@quorate/lifecycle/join/join-token";
+/**
+ * The caller's side of the join service (join-service.ts): decides which member is asked, when it is asked again, and when a new member
+ * or observer gives up. The server supplies the requests.
+ *
+ * Invariant: a learner that waits for its vote never gives up because members are silent. It is a member, and has data.
+ */
 import { BootstrapError } from "@quorate/member";
-import { parseUrl } from "@quorate/membership";
-import type { Clock, Log, Timers } from "@quorate/world";
-import { sleep } from "@quorate/world";
-import { Dialer } from "../peers/dialer.ts";
-import { HttpClient } from "../peers/http-client.ts";
-import { ROUTES } from "../peers/routes.ts";
-import { isObservers } from "../pki/authority.ts";
-import type { ServerCheck } from "../tls/dial.ts";
+import { assert, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/world";
+import { timeText } from "../time-text.ts";
+import type { JoinAnswer, JoinRequest, ObserverRequest } from "./join-service.ts";
 
-export interface CallerWorld {
+export interface JoinClientWorld {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -22,37 +19,42 @@ export interface CallerWorld {
   readonly isPatient?: boolean;
 }
 
+/** Sends a request to `host:port`, within a time limit. Rejects with the TLS or system error, or with one whose `cause` is the HTTP status. */
+export type PostJoin = (peer: string, request: JoinRequest | ObserverRequest) => Promise<JoinAnswer>;
+
 const AGAIN_MS = 500;
-const ANSWER_MS = 10_000;
-/** Before anything has changed, silence ends the start: a wrong address will not mend itself. */
+/** Before anything has changed, silence ends the start: a wrong address does not become right. */
 const SILENCE_MS = 10_000;
 const PATIENT_SILENCE_MS = 120_000;
 
 const SILENCE_ADVICE =
   "If the members run, open their peer port in the firewall, or start them with an --address that this machine can reach, and make a new join token";
 
-/** The member of the invitation was removed before it had any data. */
-export class RemovedNewcomer extends BootstrapError {
+/** The member of the join token was removed before it had any data. */
+class RemovedNewcomer extends BootstrapError {
   readonly wasRemoved = true;
 }
 
-/** A reception answers so to a request of a kind that it does not know. */
+/** The join service answers so to a request of a kind that it does not know. */
 const UNKNOWN_REQUEST = 400;
 const TOO_OLD = "its release has no observers: upgrade the members first";
 
 type Question = Omit<JoinRequest, "nowMs"> | Omit<ObserverRequest, "nowMs">;
 type Wanted<Kind extends JoinAnswer["kind"]> = Extract<JoinAnswer, { readonly kind: Kind }>;
 
-export class ReceptionCaller {
-  readonly #invitation: Pick<JoinToken, "authority" | "peers">;
-  readonly #world: CallerWorld;
+export class JoinClient {
+  readonly #tokenPeers: readonly string[];
+  readonly #post: PostJoin;
+  readonly #world: JoinClientWorld;
   /** The peers to which a member has last referred the caller; null if none has. */
   #referred: readonly string[] | null = null;
   /** Why members have not answered the last question. */
   #problems: readonly string[] = [];
 
-  constructor(invitation: Pick<JoinToken, "authority" | "peers">, world: CallerWorld) {
-    this.#invitation = invitation;
+  /** `peers`: the members that the join token names, as `host:port`. */
+  constructor(peers: readonly string[], post: PostJoin, world: JoinClientWorld) {
+    this.#tokenPeers = peers;
+    this.#post = post;
     this.#world = world;
   }
 
@@ -66,11 +68,12 @@ export class ReceptionCaller {
     choosePeers = (named: readonly string[]): readonly string[] => named,
   ): Promise<Wanted<Asked["wants"]>> {
     const { wants } = question;
+    assert(wants !== "vote" || silenceMs === Number.POSITIVE_INFINITY, "a learner outwaits silent members");
     const { clock, timers, log } = this.#world;
     let told = "";
     let isRedirected = false;
     for (let heardMs = clock.monotonicMs(); ; ) {
-      const peers = new Set([...(this.#referred ?? []), ...choosePeers(this.#invitation.peers)]);
+      const peers = new Set([...(this.#referred ?? []), ...choosePeers(this.#tokenPeers)]);
       const answer = await this.#answerOf({ ...question, nowMs: clock.wallMs() }, peers);
       if (this.#world.isStopping?.() === true) throw new BootstrapError("the member has stopped");
       if (answer.kind === wants) return answer as Wanted<Asked["wants"]>;
@@ -99,12 +102,13 @@ export class ReceptionCaller {
     let tooOldCount = 0;
     for (const peer of peers) {
       try {
-        return JSON.parse(await this.#post(peer, JSON.stringify(asked))) as JoinAnswer;
+        return await this.#post(peer, asked);
       } catch (error) {
-        // The invitation vouches for the authority, so it is not the certificate that is wrong.
+        throwIfBroken(error);
+        // The join token vouches for the CA, so it is not the certificate that is wrong.
         const { code } = error as NodeJS.ErrnoException;
         if (code === "CERT_NOT_YET_VALID" || code === "CERT_HAS_EXPIRED") {
-          const now = new Date(this.#world.clock.wallMs()).toISOString();
+          const now = timeText(this.#world.clock.wallMs());
           return { kind: "refused", why: clockText(code, peer, now) };
         }
         const isTooOld = asked.wants === "observer" && (error as Error).cause === UNKNOWN_REQUEST;
@@ -114,29 +118,6 @@ export class ReceptionCaller {
     }
     if (tooOldCount > 0 && tooOldCount === peers.size) return { kind: "refused", why: problems.join("; ") };
     return { kind: "silence", why: problems.join("; ") };
-  }
-
-  async #post(peer: string, body: string): Promise<string> {
-    const url = parseUrl(`https://${peer}`);
-    const { clock, timers } = this.#world;
-    const { authority } = this.#invitation;
-    const check: ServerCheck = (shown) => {
-      const own = shown.find(({ publicKey }) => fingerprintOf(publicKey).equals(authority));
-      if (own === undefined || isObservers(shown[0]!))
-        return { text: "another cluster, or somebody in between", code: "CERT_REJECTED" };
-      const authorities = new Authorities([readCertificate(own)]);
-      const verdict = judge(shown, { authorities, purpose: "server", wallMs: clock.wallMs() }, url.host);
-      return "refusal" in verdict ? verdict.refusal : null;
-    };
-    const { status, body: answer } = await new HttpClient(new Dialer(check, ANSWER_MS, timers)).exchange(url, {
-      method: "POST",
-      path: ROUTES.join.path,
-      headers: { "content-type": "application/json" },
-      body: Buffer.from(body),
-      limitMs: ANSWER_MS,
-    });
-    if (status !== 200) throw new Error(`status ${status}`, { cause: status });
-    return answer.toString("utf8");
   }
 }
 

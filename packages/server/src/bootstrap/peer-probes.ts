@@ -1,0 +1,50 @@
+/** The sockets by which lifecycle/src/disaster-recovery/survivors.ts finds out what runs at a peer URL. */
+import { connect } from "node:net";
+import type { PeerProbes } from "@quorate/lifecycle/disaster-recovery/survivors";
+import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
+import type { Timers } from "@quorate/world";
+import { WAITING_NAME } from "../config/own-address.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+
+const ANSWER_MS = 1_000;
+
+export function peerProbesOf(client: Pick<PeerClient, "members" | "report">, timers: Timers): PeerProbes {
+  return {
+    isListening: (url) => isListening(url, timers),
+    members: (url) => client.members([url], ANSWER_MS),
+    isWaitingToJoin: (url) => isWaitingRoom(url, timers),
+    report: async (url, id, clusterId) => {
+      const outcome = await client.report({ id, peerUrls: [url] }, clusterId, ANSWER_MS);
+      return outcome.kind === "reported" ? outcome.report : null;
+    },
+  };
+}
+
+/** A machine that has lost its data and waits to be let in (bootstrap/waiting-room.ts) answers by the name on its certificate. */
+async function isWaitingRoom(text: string, timers: Timers): Promise<boolean> {
+  const [url] = parseUrls(text) as [ServiceUrl];
+  if (!isTls(url) || url.path !== "") return false;
+  const { glanceAt } = await import("@quorate/certificates/machine");
+  const socket = connect({ host: url.host || "localhost", port: url.port });
+  const timer = timers.after(ANSWER_MS, () => socket.destroy(new Error("no answer in time")));
+  const [own] = await glanceAt(socket, url.host).catch(() => []);
+  timer.cancel();
+  return own?.subject.endsWith(`CN=${WAITING_NAME}`) === true;
+}
+
+function isListening(text: string, timers: Timers): Promise<boolean> {
+  const [url] = parseUrls(text) as [ServiceUrl];
+  return new Promise((resolve) => {
+    const socket = connect(url.path === "" ? { host: url.host || "localhost", port: url.port } : { path: url.path });
+    const timer = timers.after(ANSWER_MS, () => socket.destroy());
+    socket.on("error", () => {});
+    socket.on("connect", () => {
+      resolve(true);
+      socket.destroy();
+    });
+    socket.on("close", () => {
+      timer.cancel();
+      resolve(false);
+    });
+  });
+}
