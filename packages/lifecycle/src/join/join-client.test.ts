@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { silentLog, type Timers } from "@quorate/world";
+import { UNREACHABLE_NEWCOMER } from "../bootstrap/advice.ts";
 import { JoinClient } from "./join-client.ts";
 import type { JoinAnswer } from "./join-service.ts";
 
@@ -72,4 +73,24 @@ test("an observer gives up at once only if every member is of a release without 
     /upgrade the members/,
   );
   assert.equal(await clientOf([tooOld, DOWN, admitted], ["a:1", "b:1"]).client.ask(question), admitted);
+});
+
+test("a machine that waits for its place outlasts probes that time out, and gives up after three in a row", async () => {
+  const unreached: JoinAnswer = { kind: "refused", why: `${UNREACHABLE_NEWCOMER} ${OWN.peerUrl}: request timed out` };
+  assert.equal(await clientOf([unreached, unreached, LATER, unreached, unreached, PLACED]).client.ask(PLACE), PLACED);
+  const { client, asked } = clientOf([unreached]);
+  await assert.rejects(client.ask(PLACE), { message: unreached.why });
+  assert.equal(asked.length, 3);
+});
+
+test("a request for a place that times out is repeated, because it may have added the learner", async () => {
+  assert.equal(await clientOf([LATER, TIMEOUT, TIMEOUT, PLACED]).client.ask(PLACE), PLACED);
+  for (const [question, count] of [
+    [PLACE, 3],
+    [CERTIFICATE, 1],
+  ] as const) {
+    const { client, asked } = clientOf([TIMEOUT]);
+    await assert.rejects(client.ask(question), /request timed out/);
+    assert.equal(asked.length, count);
+  }
 });

@@ -6,6 +6,7 @@
  */
 import { BootstrapError } from "@quorate/member";
 import { assert, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/world";
+import { UNREACHABLE_NEWCOMER } from "../bootstrap/advice.ts";
 import { timeText } from "../time-text.ts";
 import type { JoinAnswer, JoinRequest, ObserverRequest } from "./join-service.ts";
 
@@ -26,6 +27,11 @@ const AGAIN_MS = 500;
 /** Before anything has changed, silence ends the start: a wrong address does not become right. */
 const SILENCE_MS = 10_000;
 const PATIENT_SILENCE_MS = 120_000;
+/**
+ * A request for a place is given up only after so many failures in a row. A member probes this machine at each request, and on busy machines
+ * a probe or the request may time out. A request that has timed out may also have added the learner, which would block other joins.
+ */
+const PLACE_ATTEMPTS = 3;
 
 const SILENCE_ADVICE =
   "If the members run, open their peer port in the firewall, or start them with an --address that this machine can reach, and make a new join token";
@@ -72,19 +78,23 @@ export class JoinClient {
     const { clock, timers, log } = this.#world;
     let told = "";
     let isRedirected = false;
+    let failureCount = 0;
     for (let heardMs = clock.monotonicMs(); ; ) {
       const peers = new Set([...(this.#referred ?? []), ...choosePeers(this.#tokenPeers)]);
       const answer = await this.#answerOf({ ...question, nowMs: clock.wallMs() }, peers);
       if (this.#world.isStopping?.() === true) throw new BootstrapError("the member has stopped");
       if (answer.kind === wants) return answer as Wanted<Asked["wants"]>;
-      if (answer.kind === "refused")
+      const isUnreached = answer.kind === "refused" && answer.why.startsWith(UNREACHABLE_NEWCOMER);
+      failureCount = isUnreached || answer.kind === "silence" ? failureCount + 1 : 0;
+      const mustRetry = wants === "place" && failureCount > 0 && failureCount < PLACE_ATTEMPTS;
+      if (answer.kind === "refused" && !mustRetry)
         throw new (answer.isRemoved === true ? RemovedNewcomer : BootstrapError)(answer.why);
       const isNews = answer.kind === "elsewhere" && answer.peers.join() !== (this.#referred ?? [...peers]).join();
       if (answer.kind === "elsewhere") this.#referred = answer.peers;
       const why =
         "why" in answer ? answer.why : `only ${this.#referred?.join()} can tell. ${this.#problems.join("; ")}`;
       if (answer.kind !== "silence") heardMs = clock.monotonicMs();
-      else if (clock.monotonicMs() - heardMs >= silenceMs)
+      else if (clock.monotonicMs() - heardMs >= silenceMs && !mustRetry)
         throw new BootstrapError(`no member of the invitation answers: ${why}. ${SILENCE_ADVICE}`);
       // The next one may answer at once.
       isRedirected = isNews && !isRedirected;
