@@ -19,7 +19,7 @@
  */
 import { type Bootstrap, BootstrapError, type LogIdentity } from "@quorate/member";
 import { clusterIdOf, type Member, memberIdOf } from "@quorate/membership";
-import { assert } from "@quorate/world";
+import { assert, sleep } from "@quorate/world";
 import {
   type ClusterConfig,
   checkDuplicates,
@@ -75,7 +75,7 @@ async function patientLists(urls: readonly string[], world: DiscoveryWorld): Pro
   for (let attempt = 1; ; attempt++) {
     const lists = await listsOfMembers(urls, world);
     if (lists.length > 0 || urls.length === 0 || attempt === LIST_ATTEMPTS) return lists;
-    await new Promise<void>((resolve) => world.timers.after(LIST_PAUSE_MS, resolve));
+    await sleep(world.timers, LIST_PAUSE_MS);
   }
 }
 

@@ -7,7 +7,7 @@
  *
  * Invariant: a machine whose files show that a cluster exists bootstraps none.
  */
-import { BootstrapError } from "@quorate/member";
+import { askAll, BootstrapError, type Unreachable } from "@quorate/member";
 import { assert, Backoff, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/world";
 import { decodeJoinToken } from "../join/join-token.ts";
 import type { Pod } from "../stateful-set/pod.ts";
@@ -87,7 +87,7 @@ export async function discoverBySecret(
   const election = new BootstrapElection({ name, peerUrl, run }, knowsCluster);
   const decide = async (): Promise<Decision> => {
     const replicas = (await options.replicas?.()) ?? null;
-    const { statuses, doubts } = await askAll(options.endpoints, network);
+    const { statuses, doubts } = await handshakeAll(options.endpoints, network);
     const { lastCall } = listener;
     if (lastCall !== null && clock.monotonicMs() - lastCall.atMs < REDIAL_MS) {
       doubts.push(`a member at ${lastCall.from} calls this machine as one of its cluster`);
@@ -129,7 +129,7 @@ export async function wasRemoved(
   endpoints: readonly Endpoint[],
   network: DiscoveryNetwork,
 ): Promise<boolean> {
-  const { statuses } = await askAll(endpoints, network, id);
+  const { statuses } = await handshakeAll(endpoints, network, id);
   return statuses.some((each) => {
     if (each.kind !== "cluster" || each.invitation === null || each.hasRemoved !== true) return false;
     return decodeJoinToken(each.invitation).authority.equals(fingerprint);
@@ -138,7 +138,7 @@ export async function wasRemoved(
 
 /** One round for an observer, which takes no part in the election. Resolves with a join token, or with why there is none. */
 export async function askForJoinToken(endpoints: readonly Endpoint[], network: DiscoveryNetwork): Promise<Decision> {
-  const round = await askAll(endpoints, network);
+  const round = await handshakeAll(endpoints, network);
   if (round.statuses.some(({ kind }) => kind === "cluster")) return joinOrWait(round);
   return { kind: "wait", why: ["no cluster is found at the names of --join", ...round.doubts].join("; ") };
 }
@@ -152,30 +152,29 @@ export function requiredMachines(
   return { count, names: Array.from({ length }, (_, ordinal) => `${pod!.set}-${ordinal}`) };
 }
 
-async function askAll(
+/** The statuses are in the order of their arrival, so the member that answers first supplies the join token. */
+async function handshakeAll(
   endpoints: readonly Endpoint[],
   network: DiscoveryNetwork,
   asker = 0n,
 ): Promise<{ statuses: PeerStatus[]; doubts: string[] }> {
   const statuses: PeerStatus[] = [];
-  const doubts: string[] = [];
-  const ask = async (endpoint: Endpoint): Promise<void> => {
+  const ask = async (endpoint: Endpoint): Promise<Unreachable | null> => {
     try {
       statuses.push(await network.handshake(endpoint, asker));
+      return null;
     } catch (error) {
       throwIfBroken(error);
       const { code, message } = error as Error & { readonly code?: string };
-      doubts.push(`${endpoint.host}, port ${endpoint.port}: ${code ?? message}`);
+      return { kind: "unreachable", message: `${endpoint.host}, port ${endpoint.port}: ${code ?? message}` };
     }
   };
-  await Promise.all(
-    endpoints.map(async ({ host, port }) => {
-      const addresses = await network.addresses(host).catch(() => []);
-      if (addresses.length === 0) doubts.push(`${host} does not resolve`);
-      await Promise.all([...new Set(addresses)].map((address) => ask({ host: address, port })));
-    }),
-  );
-  return { statuses, doubts: doubts.sort() };
+  const { answers } = await askAll(endpoints, async ({ host, port }) => {
+    const addresses = await network.addresses(host).catch(() => []);
+    if (addresses.length === 0) return [`${host} does not resolve`];
+    return (await askAll(new Set(addresses), (address) => ask({ host: address, port }))).problems;
+  });
+  return { statuses, doubts: [...answers.values()].flat().sort() };
 }
 
 /** Null if the token was accepted. No operator watches this start, and the next token may come from another member. */

@@ -4,6 +4,9 @@
  *
  *   begin ─▶ the file arrives ─▶ it is read, and raft takes it up ─▶ ended
  *                 └─ failed ─────────────┴─▶ ended: the next attempt waits, and asks another member
+ *
+ * A repair (opening/mending.ts) uses the same transfer, with other retries: its member is closed, so it polls for offers, drops a donor that
+ * has failed, and gives up in favour of a rejoin. An observer runs, knows the members' positions from its streams, and never gives up.
  */
 import { idText } from "@quorate/membership";
 import { Message, MessageType, NO_NODE, term } from "@quorate/raft";

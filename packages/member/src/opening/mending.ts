@@ -18,7 +18,7 @@
 
 import { damageIn } from "@quorate/health";
 import type { Storage } from "@quorate/mvcc";
-import { type Disk, throwIfBroken } from "@quorate/world";
+import { type Disk, sleep, throwIfBroken } from "@quorate/world";
 import { askAll } from "../peers/ask-all.ts";
 import type { Failed, Unreachable } from "../peers/peer-requests.ts";
 import { type DatabaseSet, databasesIn, removeTree } from "./database-set.ts";
@@ -125,7 +125,7 @@ export class Mending {
         );
       }
       if (nowMs - startedMs >= patienceMs && !(waitsOn && open.size === givers.length)) return false;
-      await new Promise<void>((resolve) => timers.after(ASK_EVERY_MS, resolve));
+      await sleep(timers, ASK_EVERY_MS);
     }
   }
 

@@ -12,7 +12,7 @@ import type { Move } from "@quorate/lifecycle/address/move";
 import { CHECK_EVERY_MS } from "@quorate/lifecycle/identity/split-detector";
 import { checkBeforeServing } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
-import { Intervals } from "@quorate/world";
+import { Intervals, sleep } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 
 import type { ZapLog } from "../log/zap-log.ts";
@@ -209,7 +209,7 @@ export class RunningServer {
     const { member, duties, world } = this.#opened;
     const isVoter = (): boolean => member.state.membership.voters().some(({ id }) => id === member.id);
     while (duties !== null && !this.#isEnding && !isVoter()) {
-      await new Promise<void>((resolve) => world.timers.after(VOTE_LOOK_MS, resolve));
+      await sleep(world.timers, VOTE_LOOK_MS);
     }
   }
 
@@ -252,7 +252,7 @@ export class RunningServer {
     const { config, log, world, rpc, member } = this.#opened;
     if (config.initialCluster.length < 2 || member.options.observes || !config.isSynced) return;
     const { clock, timers } = world;
-    await new Promise<void>((resolve) => timers.after(CONNECT_MS, resolve));
+    await sleep(timers, CONNECT_MS);
     const { warmUp } = await import("../warm-up/warm-up.ts");
     const isIdle = (): boolean => rpc.connectionCount === 0;
     const isCatchingUp = (): boolean => member.isCatchingUp;
