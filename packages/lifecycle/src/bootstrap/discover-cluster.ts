@@ -11,7 +11,7 @@
  *  - a member that has been running is refused if its disk is empty, or a copy from before its first entry: it has forgotten its
  *    votes and entries, so with its old id it could elect a second leader or undo acknowledged writes;
  *  - a member joins a running cluster only if it supports the cluster's version, and takes ids from the cluster, not from its flags.
- * They depend on what other members compute and answer, so discover-cluster.test.ts checks them.
+ * A joining member asserts its id. The rest depends on what other members compute and answer, so discover-cluster.test.ts checks it.
  *
  * A start may end before the log has any entry: by a crash, or while the leader is still sending a snapshot, which can take long.
  * The next start then has a log that says who the member is, with every vote that it has given, so nothing is forgotten, and it

@@ -5,6 +5,7 @@
 
 import { askAll, type Bootstrap, BootstrapError } from "@quorate/member";
 import { idText, type Member, mayJoin, parseVersion, VERSIONS } from "@quorate/membership";
+import { assert } from "@quorate/world";
 import { addAdvice } from "./advice.ts";
 import {
   type ClusterConfig,
@@ -46,6 +47,8 @@ export async function joinCluster(
     world,
   );
   checkLearnerCount(members, config.maxLearners);
+  const listed = members.find(({ id }) => id === memberId);
+  assert(listed?.clientUrls.length === 0, "a member joins under an id that the cluster lists, and that has never run");
   return { kind: "join", memberId, clusterId, members, token: config.initialClusterToken };
 }
 

@@ -78,6 +78,8 @@ export function commitConversion(
   const { dataDirectory, walDirectory } = paths;
   const { disk } = files;
   const built = builtPath(dataDirectory);
+  const hasWal = disk.readDirectory(`${built}/wal`).some((name) => name.endsWith(".wal"));
+  assert(hasWal, "the new files have a WAL segment, which stays when the fence goes");
   for (const directory of [`${built}/wal`, built]) disk.syncDirectory(directory);
   files.makeDurably(`${walDirectory}/${FENCE_NAME}`);
   verify();
@@ -186,6 +188,7 @@ function move(from: string, to: string, ifExists: IfExists, files: Files): void 
     disk.rename(`${to}.partial`, to);
   }
   disk.syncDirectory(posix.dirname(to));
+  assert(disk.exists(to), "a file is deleted only after it has been copied");
   disk.remove(from);
 }
 

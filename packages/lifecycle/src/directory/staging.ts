@@ -8,7 +8,7 @@
  */
 import { posix } from "node:path";
 import { createLog, ForcedMark, type LogIdentity, type World } from "@quorate/member";
-import { type Disk, silentLog } from "@quorate/world";
+import { assert, type Disk, silentLog } from "@quorate/world";
 import { asideName, copyWal, type Files, keptAside } from "./files.ts";
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./swap.ts";
@@ -95,6 +95,7 @@ export function adopt(paths: MemberPaths, kind: StagedKind, files: Files): void 
   if (needsSwap(paths, files)) {
     beginSwap(paths, claimed, asideName(why, files), files);
     withdraw(dataDirectory, "following", files);
+    assert(stagedIn(dataDirectory, disk) !== null, "an unfinished swap counts as a staged directory");
     finishSwap(paths, files);
     return;
   }

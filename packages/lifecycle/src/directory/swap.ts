@@ -94,6 +94,11 @@ export function beginSwap(paths: MemberPaths, staged: string | null, asideName: 
     files.removeAll(journal);
     throw error;
   }
+  const isCopied = (name: string): boolean => files.isLockName(name) || disk.exists(`${journal}/new/${name}`);
+  assert(
+    staged === null || namesIn(disk, staged).every(isCopied),
+    "the new files are copied before the journal counts",
+  );
   disk.rename(journal, `${member}/${JOURNAL}`);
   disk.syncDirectory(member);
 }

@@ -137,7 +137,8 @@ test("a newcomer takes the place of the member that had its address, or that its
     done({ kind: "done" });
   };
   const lost = { ...NEW, id: 9n, clientUrls: ["https://10.0.0.2:2379"] };
-  assert.equal((await answerTo("place", { known: [lost], reshape })).kind, "place");
+  const members = (): Member[] => [FIRST, changes.length === 0 ? lost : NEW];
+  assert.equal((await answerTo("place", { members, reshape })).kind, "place");
   const replacing = encodeJoinToken({ ...invitation, replaces: 0xbn }, authority.invitationSecret);
   assert.deepEqual(await answerTo("vote", { known: [NEW], asked: { code: replacing }, reshape }), { kind: "vote" });
   assert.deepEqual(changes, [

@@ -18,7 +18,7 @@ import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { Change } from "@quorate/health";
 import { Reconfiguration, type Reshaped, type Member as RunningMember, reshape } from "@quorate/member";
 import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
-import { type Clock, type Log, throwIfBroken } from "@quorate/world";
+import { assert, type Clock, type Log, throwIfBroken } from "@quorate/world";
 import { BY_INVITATION, UNREACHABLE_NEWCOMER } from "../bootstrap/advice.ts";
 import {
   clockProblem,
@@ -239,6 +239,8 @@ export class JoinService {
       const added = host.members().find((each) => each.id === id);
       if (added === undefined) return { kind: "later", why: "the member that was asked does not know this one yet" };
       if (!added.peerUrls.includes(peerUrl)) return usedBy(added);
+      const isAlone = host.members().every((each) => each.id === id || !each.peerUrls.includes(peerUrl));
+      assert(isAlone, "the member that had the newcomer's address is removed before the place is given");
     }
     return { kind: "place", clusterId: idText(host.clusterId), members: host.members().map(encodeMember) };
   }

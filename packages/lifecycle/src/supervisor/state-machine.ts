@@ -90,6 +90,14 @@ export function next(state: State, event: Event): Step {
   // A member that leaves its cluster while it stops must remember that.
   if (step.isStopping && action.kind !== "mark") return exit(step, { kind: "stopped" });
   assertSafe(step, event.directory);
+  if (event.directory.kind === "diverged" && (action.kind === "rejoin" || action.kind === "resync")) {
+    const isReleased =
+      state.action?.kind === "announce" && (state.action.isMerged || event.outcome.kind === "declined");
+    assert(
+      isReleased,
+      "a diverged member keeps its files until its writes are merged, or its cluster has gone on without it",
+    );
+  }
   return step;
 }
 
