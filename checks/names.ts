@@ -15,6 +15,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "cluster.json", // `quorate cluster up` writes it.
   "control.json", // The same, while it runs.
   "unmerged.json", // A member writes it into its data directory.
+  "dismissed.json", // Likewise.
   "member/roster.json", // A member writes it into its data directory.
   "roster.json",
   "observer.json", // An observer writes it into its data directory.

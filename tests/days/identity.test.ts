@@ -250,7 +250,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     },
   );
 
-  scene("a rescued member that has moved names the writes of old members, which cannot reach it", async (machines) => {
+  scene("a rescued member that has moved fences the old members, and names their writes", async (machines) => {
     const [a, b, c] = await cluster(machines);
     const a2 = await machines.add();
     // Afterwards the WALs of both say that the last promotion is committed.
@@ -261,11 +261,10 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     move(a, a2);
     await Promise.all([b, c].map((each) => each.serve().untilLogged(READY)));
     await b.run("put from-b 1");
-    await a2.serve(["--address", a2.address]).untilLogged(/has replaced still takes writes: stop its members/);
-    await a2.untilLogged(READY);
+    await a2.serve(["--address", a2.address]).untilLogged(READY);
+    for (const each of [b, c]) assert.match(await each.untilEnded(), /has had a rescue .* goes on without this member/);
     const status = (await a2.run("cluster status", 1)).replace(/\s+/g, " ");
     assert.match(status, new RegExp(`beside the rescued one.* held by .*${b.address}:2380`));
-    await Promise.all([b.kill(), c.kill()]);
     await b.run(`${/"quorate (cluster merge [^"]+)"/.exec(status)![1]} --yes`);
     assert.match(await a2.run("get from-b"), /1/);
   });

@@ -102,6 +102,8 @@ export interface SelfReport {
   readonly observers?: ObserversReport;
   /** Present if old members have called it after a rescue, and hold writes that this cluster lacks. */
   readonly unmerged?: readonly UnmergedWrites[];
+  /** Present if an operator has merged or dismissed such writes. It ends the finding at members that were down then. */
+  readonly dismissedWrites?: readonly UnmergedWrites[];
   /** Present if other clusters claim the address of a member of this one. */
   readonly foreignClusters?: readonly ForeignCluster[];
   /** Present if a rescue has made this cluster. */

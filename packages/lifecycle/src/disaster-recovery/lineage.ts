@@ -9,12 +9,12 @@
  * The record is a row of the table "cluster", which nobody else reads. So it travels in snapshots to every later member, and needs no
  * entry in the log. It counts only in the cluster that it names: a backup may be restored with any ids, those of the old cluster too.
  */
-import { type BackupSettings, compareEnds, type LogEnd, type RescuePoint, type RescueRevisions } from "@quorate/health";
+import { type BackupSettings, compareEnds, type LogEnd, type RescueRevisions } from "@quorate/health";
 import type { Member, MemberView } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
 import type { Superseded } from "../supervisor/actions.ts";
-import { positionText } from "./unmerged-writes.ts";
+import { type LineagePoint, positionText, type RescuedFork } from "./unmerged-writes.ts";
 
 /** What a member of a new cluster answers a member of the cluster that it replaces. Ids are hexadecimal. */
 export interface Supersession {
@@ -32,8 +32,10 @@ export interface Supersession {
 export interface Lineage extends Omit<Supersession, "memberId"> {
   /** After a rescue, unless commit f942494b has made it. */
   readonly revisions?: RescueRevisions | undefined;
+  /** After a rescue of a cluster that a forced start had made. */
+  readonly fork?: RescuedFork | undefined;
   /** After a rescue of a cluster that a rescue had made. The members of those earlier clusters may still return. */
-  readonly earlierRescues?: readonly RescuePoint[] | undefined;
+  readonly earlierRescues?: readonly LineagePoint[] | undefined;
   /** The latest first. */
   readonly replaces: readonly string[];
   /** The new ids of the members that were taken along, by their old ones. */

@@ -13,8 +13,10 @@ import type { Bootstrap } from "@quorate/member";
 import { ascending, idText, type Member } from "@quorate/membership";
 import { assert } from "@quorate/world";
 import type { Roster } from "../directory/roster.ts";
+import type { ForcedHistory } from "../identity/history.ts";
 import { type Lineage, lineageRow } from "./lineage.ts";
 import type { Contents } from "./restored-member.ts";
+import type { RescuedFork } from "./unmerged-writes.ts";
 import type { CopyContents } from "./wal-replay.ts";
 
 export type OldMember = Pick<Member, "id" | "name" | "peerUrls">;
@@ -30,6 +32,8 @@ export interface NewClusterOptions {
   readonly along: readonly OldMember[];
   /** The first revision of the new cluster; above the copy's. */
   readonly revision: number;
+  /** Default: no forced start has begun the copy's history. */
+  readonly forced?: ForcedHistory | undefined;
   /** How the old cluster made backups. Default: it made none. */
   readonly backups?: BackupSettings | undefined;
 }
@@ -60,6 +64,7 @@ export function newCluster(options: NewClusterOptions, newId: () => bigint, wall
     first: revision,
     sharedAuthVersion: copy.committedAuthVersion,
   };
+  const earlierRescues = copy.rescuePoints?.filter((point) => old?.replaces.includes(point.clusterId));
   const lineage: Lineage = {
     clusterId: idText(clusterId),
     by,
@@ -67,7 +72,8 @@ export function newCluster(options: NewClusterOptions, newId: () => bigint, wall
     backups: options.backups,
     upTo: by === "rescue" ? copy.lastEntry : undefined,
     revisions: by === "rescue" ? revisions : undefined,
-    earlierRescues: by === "rescue" ? copy.rescuePoints?.slice(0, REPLACED_MAX - 1) : undefined,
+    fork: by === "rescue" ? forkOf(options) : undefined,
+    earlierRescues: by === "rescue" ? earlierRescues?.slice(0, REPLACED_MAX - 1) : undefined,
     replaces: old === null ? [] : [idText(old.clusterId), ...old.replaces].slice(0, REPLACED_MAX),
     successors: Object.fromEntries(along.map((member) => [idText(member.id), idText(successors.get(member)!)])),
   };
@@ -87,10 +93,21 @@ export function newCluster(options: NewClusterOptions, newId: () => bigint, wall
   return { bootstrap, contents, successors };
 }
 
+function forkOf({ forced, copy, old }: NewClusterOptions): RescuedFork | undefined {
+  if (forced === undefined) return undefined;
+  const { removedIds, upTo, authVersion, uncommittedCount } = forced.fork;
+  const ids = (copy.roster ?? old)?.members.map(({ id }) => idText(id)) ?? [];
+  // An entry makes one revision at most.
+  const shared = Math.max(0, (forced.unusedAtRevision ?? 0) - uncommittedCount);
+  return { keptIds: ids.filter((id) => !removedIds.includes(id)), removedIds, upTo, shared, authVersion };
+}
+
 /** A copy that is restored at another address, as for a test, is no rival of the recoveries on the members' own machines. */
-function formerUrlsOf({ old, own, along }: NewClusterOptions): string[] {
+function formerUrlsOf({ old, own, along, forced }: NewClusterOptions): string[] {
   const members = old?.members ?? [];
   if (!members.some(({ peerUrls }) => peerUrls.some((url) => own.peerUrls.includes(url)))) return [];
   const isLeftOut = ({ id }: Member): boolean => [own, ...along].every((each) => each.id !== id);
-  return members.filter(isLeftOut).flatMap(({ peerUrls }) => peerUrls.slice(0, 1));
+  const urls = members.filter(isLeftOut).flatMap(({ peerUrls }) => peerUrls.slice(0, 1));
+  const isTaken = (url: string): boolean => [own, ...along].some(({ peerUrls }) => peerUrls.includes(url));
+  return [...new Set([...urls, ...(forced?.formerUrls.filter((url) => !isTaken(url)) ?? [])])];
 }

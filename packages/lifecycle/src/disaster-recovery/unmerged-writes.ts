@@ -9,7 +9,7 @@ import { compareEnds, type LogEnd, type RescuePoint, type RescueRevisions, type 
 import type { MemberView } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
 import { assert } from "@quorate/world";
-import type { HistoryView } from "../identity/history.ts";
+import type { Fork, HistoryView } from "../identity/history.ts";
 import { authVersionOf } from "./auth-differences.ts";
 
 /** Carries a {@link Position} as "revision,term,index,appliedIndex,authVersion". */
@@ -28,7 +28,21 @@ export interface Position {
 /** A member of a replaced cluster that has called. Ids are hexadecimal. */
 export interface OldCaller extends Position {
   readonly clusterId: string;
+  /** Default: unknown. */
+  readonly memberId?: string;
   readonly peerUrl: string;
+}
+
+/** The rescued copy had been through a forced start. So the old cluster's ID is also that of members whose WALs have no order with it. */
+export interface RescuedFork extends Pick<Fork, "authVersion" | "removedIds" | "upTo"> {
+  /** The members of the forced history. */
+  readonly keptIds: readonly string[];
+  /** The last revision that is known to be common to both histories. */
+  readonly shared: number;
+}
+
+export interface LineagePoint extends RescuePoint {
+  readonly fork?: RescuedFork | undefined;
 }
 
 /** These fields of the new cluster's Lineage (lineage.ts). */
@@ -36,8 +50,12 @@ interface Rescue {
   readonly replaces: readonly string[];
   readonly upTo?: LogEnd | undefined;
   readonly revisions?: RescueRevisions | undefined;
-  readonly earlierRescues?: readonly RescuePoint[] | undefined;
+  readonly fork?: RescuedFork | undefined;
+  readonly earlierRescues?: readonly LineagePoint[] | undefined;
 }
+
+/** These fields of a Profile (identity/inquiry.ts). */
+type RescuedWal = Pick<Rescue, "replaces" | "upTo"> & { readonly isForked?: true | undefined };
 
 /** These fields of a copy's Roster (directory/roster.ts). */
 interface CopyRoster {
@@ -75,18 +93,20 @@ export function positionIn(text: string): Position | null {
   return { revision, lastEntry: { term, index }, appliedIndex, authVersion };
 }
 
-/** Undefined unless a rescue has made the cluster. The revisions say nothing of an earlier cluster than the rescued one. */
+/**
+ * Where every copy of the rescued cluster has left this one. Undefined unless a rescue has made the cluster, and after a fork. The revisions
+ * say nothing of an earlier cluster than the rescued one.
+ */
 export function rescuePointOf(lineage: Rescue | null): RescuePoint | undefined {
-  const { replaces: [clusterId] = [], revisions: rescue, upTo } = lineage ?? {};
-  return clusterId === undefined || rescue === undefined || upTo === undefined
-    ? undefined
-    : { clusterId, upTo, rescue };
+  const [point] = rescuePointsOf(lineage);
+  return point?.fork === undefined ? point : undefined;
 }
 
 /** The rescue that has made the cluster, and those before it since the last restore, the latest first. */
-export function rescuePointsOf(lineage: Rescue | null): RescuePoint[] {
-  const point = rescuePointOf(lineage);
-  return point === undefined ? [] : [point, ...(lineage!.earlierRescues ?? [])];
+export function rescuePointsOf(lineage: Rescue | null): LineagePoint[] {
+  const { replaces: [clusterId] = [], revisions: rescue, upTo, fork, earlierRescues = [] } = lineage ?? {};
+  if (clusterId === undefined || rescue === undefined || upTo === undefined) return [];
+  return [{ clusterId, upTo, rescue, ...(fork && { fork }) }, ...earlierRescues];
 }
 
 /** `known` with what the caller holds beyond the rescued data. Returns `known` itself if there is nothing new. */
@@ -95,13 +115,24 @@ export function withCaller(
   lineage: Rescue,
   caller: OldCaller,
 ): readonly UnmergedWrites[] {
-  const point = rescuePointsOf(lineage).find(({ clusterId }) => clusterId === caller.clusterId);
+  const found = rescuePointsOf(lineage).find(({ clusterId }) => clusterId === caller.clusterId);
   // A restore gives later writes up on purpose.
-  if (point === undefined) return known;
+  if (found === undefined) return known;
+  const { fork, ...point } = found;
   const { shared, rescued, first } = point.rescue;
   assert(shared <= rescued && rescued < first, "a rescue only adds revisions");
-  const record = writesBeyond(point, caller);
+  const isOfRescued = fork === undefined || fork.keptIds.includes(caller.memberId ?? "");
+  const record = isOfRescued ? writesBeyond(point, caller) : writesBeyondFork(point, fork, caller);
   return record === null ? known : withRecord(known, record);
+}
+
+function writesBeyondFork(point: RescuePoint, fork: RescuedFork, caller: OldCaller): UnmergedWrites | null {
+  // Any other member has joined one of the two sides later, or was left out by an earlier forced start.
+  const isRemoved = fork.removedIds.includes(caller.memberId ?? "");
+  const shared = isRemoved ? Math.min(fork.shared, point.rescue.shared) : 0;
+  const rescue = { ...point.rescue, shared, sharedAuthVersion: fork.authVersion };
+  const record = writesBeyond({ ...point, upTo: isRemoved ? fork.upTo : { term: 0, index: 0 }, rescue }, caller);
+  return record && { ...record, cause: "force" };
 }
 
 /** What the member of a rival history holds that `own` lacks (identity/history.ts); null if it is nothing, or was given up on purpose. */
@@ -130,10 +161,11 @@ export function unmergedOfRival(own: HistoryView, { history }: HistoryView, call
 
 /**
  * Whether a rescue that nobody has written to may hold acknowledged writes that its rival `own` lacks: it was made from a later WAL, or
- * from another cluster.
+ * from another cluster, or from the other side of a fork.
  */
-export function hasRescuedMore(caller: Rescue, own: Rescue): boolean {
+export function hasRescuedMore(caller: RescuedWal, own: RescuedWal): boolean {
   if (caller.upTo === undefined) return false;
+  if (caller.isForked || own.isForked) return true;
   if (own.upTo === undefined || caller.replaces[0] !== own.replaces[0]) return true;
   return compareEnds(caller.upTo, own.upTo) > 0;
 }

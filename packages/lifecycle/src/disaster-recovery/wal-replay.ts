@@ -5,7 +5,7 @@
  * Entries that the member did not know to be committed are applied, too: a log learns of a commit only with later entries, so the newest
  * acknowledged writes are among them. With them may come a few whose clients were never answered.
  */
-import type { BackupSettings, LogEnd, RescuePoint } from "@quorate/health";
+import type { BackupSettings, LogEnd } from "@quorate/health";
 import { type AppliedState, Member, type MemberOptions, type MemberParts, type PeerNetwork } from "@quorate/member";
 import { EMPTY_HARD_STATE } from "@quorate/raft";
 import { assert } from "@quorate/world";
@@ -13,8 +13,8 @@ import { type Roster, rosterOf } from "../directory/roster.ts";
 import { authVersionOf } from "./auth-differences.ts";
 import { storedBackupSettings } from "./backup-settings.ts";
 import { closeDatabase } from "./database-steps.ts";
-import { lineageOf, storedLineage } from "./lineage.ts";
-import { rescuePointsOf } from "./unmerged-writes.ts";
+import { storedLineage } from "./lineage.ts";
+import { type LineagePoint, rescuePointsOf } from "./unmerged-writes.ts";
 
 /** What a copy of a cluster's data holds. */
 export interface CopyContents {
@@ -37,8 +37,8 @@ export interface CopyContents {
   readonly isAuthEnabled: boolean;
   /** Those of the backup that it is, or that its cluster was restored from. */
   readonly backups?: BackupSettings | undefined;
-  /** The rescues that have led to its cluster. Default: none. */
-  readonly rescuePoints?: readonly RescuePoint[];
+  /** The rescues that this data has been through, in whichever cluster: a snapshot does not name its own. Default: none. */
+  readonly rescuePoints?: readonly LineagePoint[];
 }
 
 interface Opened {
@@ -106,7 +106,7 @@ export function knownOf(
     foundedAs: storedLineage(state)?.clusterId ?? null,
     revision: store.revision,
     committedAuthVersion: authVersionOf(state.auth),
-    rescuePoints: rescuePointsOf(lineageOf(state)),
+    rescuePoints: rescuePointsOf(storedLineage(state)),
     backups: storedBackupSettings(state) ?? storedLineage(state)?.backups,
     isAuthEnabled: state.auth.isEnabled,
   };

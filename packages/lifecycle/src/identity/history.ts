@@ -34,6 +34,9 @@ export interface History {
   readonly unusedAuthVersion?: number | undefined;
 }
 
+/** What a rescue keeps of a history that a forced start has begun. */
+export type ForcedHistory = Pick<History, "formerUrls" | "unusedAtRevision"> & { readonly fork: Fork };
+
 /** Where a forced start has left the old history. */
 export interface Fork {
   /** The ID of the old history; "" if it was not known. */

@@ -3,12 +3,13 @@
  * that move. The host calls {@link IdentityMonitor.tick} about twice a second once the member has started.
  *
  * Invariants (the simulator's oracle `no-silent-loss` checks the second):
- *  - a member yields only on an answer from a URL that it has chosen itself, never on a caller's word;
+ *  - a member yields only on an answer to its own question, never on a caller's word. It asks at a URL that a caller names only if the
+ *    cluster's own CA vouches for both;
  *  - the history that goes on has recorded the other's writes before it answers, so no member yields with writes that nobody knows of.
  */
 import { compareEnds, type UnmergedWrites } from "@quorate/health";
 import type { Member, MemberParts } from "@quorate/member";
-import { idText } from "@quorate/membership";
+import { idText, type Member as ListedMember } from "@quorate/membership";
 import { assert, Backoff } from "@quorate/world";
 import { MoveWitness } from "../address/witness.ts";
 import { lineageOf } from "../disaster-recovery/lineage.ts";
@@ -20,7 +21,7 @@ import { HistoryKeeper } from "./history-keeper.ts";
 import type { Answer, Inquire, InquiryOutcome, MoveRequest, Profile, Question } from "./inquiry.ts";
 import type { MemberIdentity } from "./member-identity.ts";
 import { PeerGate } from "./peer-gate.ts";
-import { rivalAmong } from "./stranded-member.ts";
+import { mayHoldWrites, rivalAmong } from "./stranded-member.ts";
 
 export interface IdentityMonitorOptions {
   readonly identity: MemberIdentity;
@@ -43,6 +44,7 @@ const ANSWER_MS_MIN = 1000;
 const ASK_EVERY_MS = 1000;
 /** Two recoveries of one cluster have no peer traffic with each other. So each asks at the former members' URLs, for this long. */
 const FORMER_MS = 7 * 24 * 60 * 60_000;
+const COPIES_MAX = 64;
 const FORMER_BACKOFF = new Backoff({ minMs: 1000, maxMs: 15_000 });
 
 export class IdentityMonitor {
@@ -52,7 +54,10 @@ export class IdentityMonitor {
   readonly #keeper: HistoryKeeper;
   /** The last comparison with each URL. */
   readonly #comparisons = new Map<string, { readonly done: Promise<void>; endedMs: number }>();
+  /** The IDs of histories that were begun with a copy of a member that still runs. */
+  readonly #copies = new Set<string>();
   #isReady = false;
+  #isStranded = false;
   #formerRoundCount = 0;
   #formerDueMs = 0;
   #strandedDueMs = 0;
@@ -79,6 +84,8 @@ export class IdentityMonitor {
       memberId: record.memberId,
       replaces: lineage?.replaces ?? [],
       upTo: lineage?.upTo,
+      isForked: lineage?.fork && true,
+      isStranded: this.#isStranded || undefined,
       history: record.history,
       use: this.#keeper.use,
       // A learner remembers a leader that is gone.
@@ -127,6 +134,9 @@ export class IdentityMonitor {
   /** May be called before the member starts, and not once it is stopping. */
   async answer({ from, move }: Question): Promise<Answer> {
     const own = this.profile;
+    if (own.replaces.includes(from.clusterId)) this.#recordReplaced(from, from.claim.peerUrl);
+    else if (from.isStranded && from.clusterId !== own.clusterId) this.#record(own, from, from.claim.peerUrl);
+    if (this.#isLeftOutBy(own, from)) void this.#compareSoon(from.claim.peerUrl);
     if (areRivals(own, from)) this.#answerRival(own, from);
     else if (move !== undefined && from.clusterId === own.clusterId && from.memberId !== own.memberId)
       return { from: own, testimony: await this.witness.testify(from, move) };
@@ -178,10 +188,19 @@ export class IdentityMonitor {
     const members = listed.some(({ id }) => id === member.id) ? listed : firstPeers;
     const urls = members.flatMap(({ id, peerUrls }) => (id === member.id ? [] : peerUrls.slice(0, 1)));
     this.#strandedDueMs = Number.POSITIVE_INFINITY;
-    const outcomes = await Promise.all(urls.map((url) => this.ask(url)));
-    this.#strandedDueMs = options.clock.monotonicMs() + ASK_EVERY_MS;
     const isLearner = members.some((each) => each.id === member.id && each.isLearner);
-    const url = isLost() ? rivalAmong(this.profile, isLearner, outcomes) : null;
+    const findRival = async (): Promise<string | null> => {
+      const outcomes = await Promise.all(urls.map((url) => this.ask(url)));
+      return isLost() ? rivalAmong(this.profile, isLearner, outcomes) : null;
+    };
+    let url = await findRival();
+    // This member may be the last holder of acknowledged writes. The second round has the rival record that before it answers.
+    if (url !== null && mayHoldWrites(this.profile)) {
+      this.#isStranded = true;
+      url = await findRival();
+      this.#isStranded = false;
+    }
+    this.#strandedDueMs = options.clock.monotonicMs() + ASK_EVERY_MS;
     if (url !== null)
       interrupt({
         kind: "historyReplaced",
@@ -199,27 +218,53 @@ export class IdentityMonitor {
   }
 
   #answerRival(own: Profile, caller: Profile): void {
-    const { clusterId, memberId, position } = caller;
+    const { clusterId, memberId } = caller;
     // A member that was restarted without its first flags advertises a default URL.
     const { membership } = this.#member.state;
     const listed = clusterId === own.clusterId ? membership.member(BigInt(`0x${memberId}`))?.peerUrls[0] : undefined;
     const former = own.history?.formerUrls.find((url) => url === caller.claim.peerUrl);
     const knownUrl = listed ?? own.history?.fork?.removedUrls[own.history.fork.removedIds.indexOf(memberId)] ?? former;
     // The caller may yield by this answer. If it was unused when it asked and has been used since, it asks again.
-    const hasWrites = useAgainst(caller, own) === "used" || hasRecoveredMore(caller, own);
-    const holder = { ...position, clusterId, peerUrl: knownUrl || caller.claim.peerUrl };
-    const record = hasWrites && yieldsTo(caller, own) ? unmergedOfRival(own, caller, holder) : null;
-    if (record !== null) this.#options.unmerged(record);
+    if (losesWrites(caller, own)) this.#record(own, caller, knownUrl || caller.claim.peerUrl);
     if (knownUrl && yieldsTo(own, caller)) void this.#compareSoon(knownUrl);
   }
 
-  /** The members of a replaced cluster are fenced only at the addresses that they know, which this cluster may have left. */
-  #metReplaced({ clusterId, position, hasLeader }: Profile, peerUrl: string): void {
-    const { options, state } = this.#member;
-    const [record] = withCaller([], lineageOf(state)!, { ...position, clusterId, peerUrl });
+  #record(own: Profile, rival: Profile, peerUrl: string): void {
+    const record = unmergedOfRival(own, rival, { ...rival.position, clusterId: rival.clusterId, peerUrl });
+    if (record !== null) this.#options.unmerged(record);
+  }
+
+  #recordReplaced({ clusterId, memberId, position }: Profile, peerUrl: string): void {
+    const [record] = withCaller([], lineageOf(this.#member.state)!, { ...position, clusterId, memberId, peerUrl });
     if (record !== undefined) this.#options.unmerged(record);
-    if (!hasLeader) return;
-    options.log.warn(
+  }
+
+  /**
+   * Whether `other` is of a recovery that has run on the machine of a member and has left this one out. It may have moved since, to an
+   * address that no Raft request of this member reaches. If the member that it began with still runs, it is a copy, as for a test.
+   */
+  #isLeftOutBy(own: Profile, other: Profile): boolean {
+    const { history } = other;
+    if (!this.#options.canMove || history?.formerUrls.includes(own.claim.peerUrl) !== true) return false;
+    const isForced = history.fork !== undefined && other.clusterId === own.clusterId;
+    if (!(isForced ? areRivals(own, other) && yieldsTo(own, other) : other.replaces.includes(own.clusterId)))
+      return false;
+    const { network, state } = this.#member;
+    const isOriginal = ({ id, peerUrls }: ListedMember): boolean =>
+      isForced ? idText(id) === other.memberId : !peerUrls.some((url) => history.formerUrls.includes(url));
+    const hasOriginal = state.membership
+      .members()
+      .some((each) => isOriginal(each) && network.activeSinceMs(each.id) !== null);
+    if (!hasOriginal) return !this.#copies.has(history.id);
+    if (this.#copies.size < COPIES_MAX) this.#copies.add(history.id);
+    return false;
+  }
+
+  /** Members of a replaced cluster with etcd's flags are fenced only at the addresses that they know, which this cluster may have left. */
+  #metReplaced(other: Profile, peerUrl: string): void {
+    this.#recordReplaced(other, peerUrl);
+    if (!other.hasLeader) return;
+    this.#member.options.log.warn(
       "the cluster that this one has replaced still takes writes: stop its members, unless this one is only a copy for a test",
       {
         "remote-peer-url": peerUrl,
@@ -240,17 +285,25 @@ export class IdentityMonitor {
   }
 
   /** Resolves with false if nobody answers at `url`. */
-  async #compare(url: string): Promise<boolean> {
+  async #compare(url: string, isRepeated = false): Promise<boolean> {
     if (this.#member.isStopping) return false;
-    const told = this.#keeper.use;
+    const told = this.profile;
     const outcome = await this.ask(url);
     if (outcome.kind === "unreachable" || this.#member.isStopping) return false;
     if (outcome.kind !== "answered") return true;
     const own = this.profile;
     const other = outcome.answer.from;
     if (own.replaces.includes(other.clusterId)) this.#metReplaced(other, url);
+    // The other has recorded the position of the question. The first write beyond it may have been acknowledged since.
+    const isOutdated = !isRepeated && compareEnds(own.position.lastEntry, told.position.lastEntry) !== 0;
+    if (other.replaces.includes(own.clusterId) && this.#isLeftOutBy(own, other)) {
+      if (isOutdated) return this.#compare(url, true);
+      this.#options.interrupt({ kind: "historyReplaced", text: leftOutText(other.history!, url) });
+    }
     if (!areRivals(own, other)) return true;
-    if (own.use !== told) return this.#compare(url);
+    if (own.use !== told.use || (isOutdated && yieldsTo(own, other))) return this.#compare(url, true);
+    // The other may be unable to ask, if this member has moved.
+    if (losesWrites(other, own)) this.#record(own, other, url);
     const { log } = this.#member.options;
     if (yieldsTo(own, other)) this.#options.interrupt({ kind: "historyReplaced", text: yieldText(own, other, url) });
     else if (own.history?.fork?.removedIds.includes(other.memberId) !== true) {
@@ -269,6 +322,11 @@ export function duplicateOf(memberId: bigint, peerUrl: string): Interruption {
   return { kind: "duplicate", text };
 }
 
+/** Whether `rival` yields to `own`, and may hold acknowledged writes that `own` lacks. */
+function losesWrites(rival: Profile, own: Profile): boolean {
+  return (useAgainst(rival, own) === "used" || hasRecoveredMore(rival, own)) && yieldsTo(rival, own);
+}
+
 /** Whether a recovery that nobody has written to may have kept acknowledged writes that its rival `own` lacks. */
 function hasRecoveredMore(caller: Profile, own: Profile): boolean {
   if (caller.clusterId !== own.clusterId) return hasRescuedMore(caller, own);
@@ -276,14 +334,21 @@ function hasRecoveredMore(caller: Profile, own: Profile): boolean {
   return theirs !== undefined && ours !== undefined && compareEnds(theirs.upTo, ours.upTo) > 0;
 }
 
+function since(history: History): string {
+  return `${originText(history)} at ${timeText(history.atMs)}`;
+}
+
+function leftOutText(history: History, url: string): string {
+  return (
+    `the cluster has had ${since(history)}, as ${url} says, and goes on without this member. ` +
+    "Keep its data directory, which may have writes that the cluster lacks"
+  );
+}
+
 function yieldText(own: Profile, other: Profile, url: string): string {
-  const since = (history: History): string => `${originText(history)} at ${timeText(history.atMs)}`;
   if (useAgainst(own, other) === "used") {
     assert(other.history !== null, "a used history yields only to a later one");
-    return (
-      `the cluster has had ${since(other.history)}, as ${url} says, and goes on without this member. ` +
-      "Keep its data directory, which may have writes that the cluster lacks"
-    );
+    return leftOutText(other.history, url);
   }
   assert(own.history !== null, "an unknown history counts as used");
   return `this member's data is from ${since(own.history)}, but the cluster goes on at ${url}, with a leader and another history`;

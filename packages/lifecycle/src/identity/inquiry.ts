@@ -13,6 +13,10 @@ export interface Profile extends HistoryView {
   readonly position: Position;
   /** Only if a rescue has made the cluster: the end of the WAL that was rescued. */
   readonly upTo?: LogEnd | undefined;
+  /** Present if that WAL had been through a forced start, so that `upTo` has no order with other WALs. */
+  readonly isForked?: true | undefined;
+  /** Present if the member is about to stop, because its cluster has (stranded-member.ts). */
+  readonly isStranded?: true | undefined;
 }
 
 export interface Question {
@@ -125,6 +129,8 @@ const isProfile: Check = shape({
   claim: shape({ process: isId, number: isNumber, historyId: isIdOrEmpty, peerUrl: isUrl }),
   position: shape({ revision: isCount, lastEntry: isLogEnd, appliedIndex: isCount, authVersion: isCount }),
   upTo: optional(isLogEnd),
+  isForked: optional(oneOf(true)),
+  isStranded: optional(oneOf(true)),
 } satisfies Record<keyof Profile, Check>);
 
 function parsed<T>(text: string, check: Check): T | null {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Forcing } from "@quorate/member";
 import { property } from "@quorate/world/testing";
-import { decodeClaim, encodeClaim } from "./claim.ts";
+import { decodeClaim, encodeClaim, isOutdated } from "./claim.ts";
 import { answerIn, type Profile, questionIn } from "./inquiry.ts";
 import { decodeIdentity, encodeIdentity, recordForcedStart } from "./member-identity.ts";
 import { identityOn, newDisk, OWN_URL, worldOn } from "./testing/identities.ts";
@@ -45,6 +45,18 @@ test("a forced start names its former members only if it runs at its own address
     return identityOn(disk).record.forced?.formerUrls;
   };
   assert.deepEqual([formerAt(OWN_URL), formerAt("http://elsewhere:2380")], [["http://b:2380"], []]);
+});
+
+test("a forced start fails if its history cannot be stored", () => {
+  const start = (): void => recordForcedStart(forcing(["http://b:2380"]), [OWN_URL], "/missing", worldOn(newDisk()));
+  assert.throws(start, /has changed nothing, because it cannot write \/missing\/member\/identity/);
+});
+
+test("a member that has moved keeps its incarnation with etcd's flags, whichever URL they advertise", () => {
+  const disk = newDisk();
+  identityOn(disk).update({ incarnation: MOVED });
+  assert.equal(isOutdated(identityOn(disk, 1n, "http://localhost:2380", false).claim, MOVED), false);
+  assert.equal(isOutdated(identityOn(disk, 1n, "https://clone:2380").claim, MOVED), true);
 });
 
 test("a second forced start that removes nobody keeps the history of the first, unless it runs at another address", () => {

@@ -15,7 +15,7 @@ import { MARKER_FILES, markerPath } from "../directory/layout.ts";
 import { readMarker, writeMarker } from "../directory/markers.ts";
 import { authVersionOf } from "../disaster-recovery/auth-differences.ts";
 import { type Claim, encodeClaim, type Incarnation } from "./claim.ts";
-import { bootstrapHistory, type History } from "./history.ts";
+import { bootstrapHistory, type ForcedHistory, type History } from "./history.ts";
 
 /** How far a move has come. "claimed": too few voters have recorded it. "recorded": the member list has the old peer URL. */
 export type MoveStage = "claimed" | "recorded" | "listed";
@@ -40,21 +40,24 @@ export class MemberIdentity {
   readonly process: bigint;
   /** The first peer URL that the member advertises; "" for an observer. */
   readonly peerUrl: string;
+  readonly #canMove: boolean;
   readonly #dataDirectory: string;
   readonly #world: IdentityWorld;
   #record: IdentityRecord;
   #header = "";
 
-  /** Call when the member's files are open. Begins the history of a new cluster. */
+  /** Call when the member's files are open. Begins the history of a new cluster. `canMove`: as in IdentityMonitorOptions. */
   constructor(
     parts: Pick<MemberParts, "hasBootstrapped" | "id" | "state">,
     peerUrl: string,
     dataDirectory: string,
     world: IdentityWorld,
+    canMove = true,
   ) {
     const { clusterId } = parts.state.membership;
     this.process = randomId(world);
     this.peerUrl = peerUrl;
+    this.#canMove = canMove;
     this.#dataDirectory = dataDirectory;
     this.#world = world;
     this.#record = readIdentity(dataDirectory, { clusterId, memberId: parts.id }, world);
@@ -73,7 +76,9 @@ export class MemberIdentity {
 
   get claim(): Claim {
     const { history, incarnation } = this.#record;
-    const { peerUrl } = this;
+    // With etcd's flags a member begins no incarnation. Under another URL, the one that it has would count as a copy that was left behind.
+    const peerUrl =
+      !this.#canMove && incarnation !== null && incarnation.number > 0 ? incarnation.peerUrl : this.peerUrl;
     return { process: idText(this.process), number: incarnation?.number ?? 0, historyId: history?.id ?? "", peerUrl };
   }
 
@@ -93,7 +98,7 @@ export class MemberIdentity {
   }
 }
 
-/** Call before a forced start changes the log. `peerUrls`: those that the member advertises. */
+/** Call before a forced start changes the log. `peerUrls`: those that the member advertises. Throws if the record is not durable. */
 export function recordForcedStart(
   forcing: Forcing,
   peerUrls: readonly string[],
@@ -122,7 +127,24 @@ export function recordForcedStart(
       authVersion: authVersionOf(forcing.state.auth),
     },
   };
-  writeMarker(dataDirectory, "identity", encodeIdentity({ ...record, forced }), world);
+  // With its old history ID, the member would neither fence the others nor report their writes.
+  if (!writeMarker(dataDirectory, "identity", encodeIdentity({ ...record, forced }), world)) {
+    const path = markerPath(dataDirectory, "identity");
+    throw new Error(`--force-new-cluster has changed nothing, because it cannot write ${path}`);
+  }
+  if (isInPlace || others.length === 0) return;
+  world.log.warn(
+    "this member does not advertise its listed peer URL, so the forced cluster counts as a copy: it may never learn that the " +
+      "removed members still take writes. Unless it is only for a test, make sure that they stay stopped",
+    { "removed-peer-urls": forced.fork!.removedUrls },
+  );
+}
+
+/** The fork of the history in a data directory; undefined unless a forced start has begun it. */
+export function storedFork(dataDirectory: string, ids: Ids, world: IdentityWorld): ForcedHistory | undefined {
+  const { forced, history } = readIdentity(dataDirectory, ids, world);
+  const { fork, formerUrls, unusedAtRevision } = forced ?? history ?? {};
+  return fork && { fork, formerUrls: formerUrls!, unusedAtRevision };
 }
 
 export function newIdentity({ clusterId, memberId }: Ids, history: History | null): IdentityRecord {

@@ -24,3 +24,8 @@ export function rivalAmong(
     replaces.some((id) => isLearner || own.replaces.includes(id));
   return profiles.find(isRival)?.claim.peerUrl ?? null;
 }
+
+/** Whether a stranded member may hold acknowledged writes. Nobody can tell it which of its entries were committed. */
+export function mayHoldWrites({ position }: Pick<Profile, "position">): boolean {
+  return position.lastEntry.index > 0;
+}

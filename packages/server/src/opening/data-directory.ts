@@ -5,6 +5,7 @@
  *   <data-dir>/authority/    certificates of a member with --address or --join (pki/authority.ts)
  *   <data-dir>/observer.json the directory is an observer's (opening/observer-note.ts)
  *   <data-dir>/unmerged.json old members that hold writes which this rescued cluster lacks (recovery/unmerged-file.ts)
+ *   <data-dir>/dismissed.json those whose writes an operator has merged or dismissed
  *   <data-dir>/member/       locked by the process that uses it
  *     wal/                   the log: the source of truth (or where --wal-dir says); has a lock of its own
  *     db/                    applied state (mvcc/src/storage); or db.<index>, made from a snapshot that the leader sent at that index

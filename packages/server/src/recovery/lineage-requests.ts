@@ -18,12 +18,13 @@ export function supersededResponse(
 ): HttpResponse | null {
   const { headers } = request;
   const clusterId = headerOf(headers, "x-etcd-cluster-id");
-  const news = newsFor(member, clusterId, headerOf(headers, "x-server-from"));
+  const memberId = headerOf(headers, "x-server-from");
+  const news = newsFor(member, clusterId, memberId);
   if (news === null) return null;
   const position = positionIn(headerOf(headers, POSITION_HEADER));
   const peerUrl = urlsOf([headerOf(headers, "x-peerurls")])?.[0]?.text;
   if (position !== null && peerUrl !== undefined)
-    unmerged.heard(lineageOf(member.state)!, { ...position, clusterId, peerUrl });
+    unmerged.heard(lineageOf(member.state)!, { ...position, clusterId, memberId, peerUrl });
   if (path === ROUTES.lineage.path) return json(200, JSON.stringify(news));
   return {
     status: request.method === "GET" ? 410 : 403,

@@ -19,6 +19,7 @@ import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error
 import { goesOnWithout } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
 import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-member";
 import { lookForAll, type Sighting } from "@quorate/lifecycle/disaster-recovery/survivors";
+import { storedFork } from "@quorate/lifecycle/identity/member-identity";
 import { type CaSource, caSourceFor } from "@quorate/lifecycle/pki/recovered-ca";
 import { askAll, type Bootstrap, type World } from "@quorate/member";
 import type { MemberFiles } from "@quorate/member/salvage";
@@ -276,7 +277,11 @@ export class Site {
   async build(founding: Founding): Promise<(isRunning: boolean) => Promise<Bootstrap>> {
     const { by, old, along } = founding;
     const world = this.#world;
-    const { bootstrap, contents, successors } = newCluster(founding, randomId, world.clock.wallMs());
+    // A snapshot has no identity file. It counts as a copy of the history here.
+    const [source, ids] =
+      founding.copy.roster === null ? [this.config.dataDirectory, old] : [founding.copy.path, founding.copy.roster];
+    const forced = ids === null ? undefined : storedFork(source, ids, world);
+    const { bootstrap, contents, successors } = newCluster({ ...founding, forced }, randomId, world.clock.wallMs());
     const { clusterId } = bootstrap;
     const directory = `${this.#scratch}/work/member`;
     makeDurably(`${directory}/wal`, world);

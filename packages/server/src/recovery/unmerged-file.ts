@@ -1,93 +1,91 @@
 /**
- * `<data-dir>/unmerged.json` lists the old members that hold writes which this cluster lacks (lifecycle/src/disaster-recovery/unmerged-writes.ts).
- * It lies beside `member/`, so it stays when the member rejoins or follows another rescue. Members copy each other's records, so that
- * these outlast the member that an old one has called.
+ * `<data-dir>/unmerged.json` lists the old members that hold writes which this cluster lacks, and `dismissed.json` those whose writes were
+ * merged or given up. lifecycle/src/disaster-recovery/unmerged-ledger.ts decides their contents. They lie beside `member/`, so they stay
+ * when the member rejoins or follows another rescue.
  */
 import { existsSync, readFileSync } from "node:fs";
 import type { ClusterReport, UnmergedWrites } from "@quorate/health";
 import type { Lineage } from "@quorate/lifecycle/disaster-recovery/lineage";
 import {
-  type OldCaller,
-  withCaller,
-  withoutMerged,
-  withRecord,
-} from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
-import type { Clock, Log } from "@quorate/world";
+  type Ledger,
+  recordsAmong,
+  withCopies,
+  withDismissal,
+  withOpen,
+} from "@quorate/lifecycle/disaster-recovery/unmerged-ledger";
+import { type OldCaller, withCaller } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import type { Log } from "@quorate/world";
 import { writePrivateFile } from "../world/private-file.ts";
 
-/** A dismissal reaches the members one after the other, and must not be undone by a copy from one that it has yet to reach. */
-const DISMISSAL_MS = 60_000;
+const FILES = { open: "unmerged.json", dismissed: "dismissed.json" } as const;
 
 export class UnmergedFile {
-  readonly #path: string;
+  readonly #dataDirectory: string;
   readonly #log: Log;
-  readonly #clock: Clock;
-  #dismissedMs = Number.NEGATIVE_INFINITY;
-  #records: readonly UnmergedWrites[] = [];
+  #ledger: Ledger;
+  /** What the files hold. After a failed write it lags, and the next change or copy writes again. */
+  #stored: Ledger;
 
   /** A file that cannot be read or written is a warning: fencing and serving must not depend on it. */
-  constructor(dataDirectory: string, clock: Clock, log: Log) {
-    this.#clock = clock;
-    this.#path = `${dataDirectory}/unmerged.json`;
+  constructor(dataDirectory: string, log: Log) {
+    this.#dataDirectory = dataDirectory;
     this.#log = log;
-    try {
-      if (existsSync(this.#path)) this.#records = recordsIn(readFileSync(this.#path, "utf8"));
-    } catch (error) {
-      log.warn("cannot read which old members hold writes that this cluster lacks", { path: this.#path, error });
-    }
+    this.#ledger = { open: this.#read("open"), dismissed: this.#read("dismissed") };
+    this.#stored = this.#ledger;
   }
 
   get records(): readonly UnmergedWrites[] {
-    return this.#records;
+    return this.#ledger.open;
+  }
+
+  get dismissed(): readonly UnmergedWrites[] {
+    return this.#ledger.dismissed;
   }
 
   /** The record is durable on return. The file is written only when a caller has something new, a few times after a rescue. */
   heard(lineage: Lineage, caller: OldCaller): void {
-    const records = withCaller(this.#records, lineage, caller);
-    if (records !== this.#records) this.#save(records);
+    for (const record of withCaller([], lineage, caller)) this.add(record);
   }
 
   /** As {@link heard}, for a member of a rival history. */
-  readonly add = (record: UnmergedWrites): void => {
-    const records = withRecord(this.#records, record);
-    if (records !== this.#records) this.#save(records);
-  };
+  readonly add = (record: UnmergedWrites): void => this.#save(withOpen(this.#ledger, record));
 
   /** Takes over the records of the other members. Malformed ones are left out. */
   copyFrom({ members }: ClusterReport): void {
-    if (this.#clock.monotonicMs() < this.#dismissedMs + DISMISSAL_MS) return;
-    for (const record of members.flatMap(({ report }) => report?.unmerged ?? []))
-      if (isRecord(record)) this.add(record);
+    const others = members.map(({ report }) => ({
+      open: recordsAmong(report?.unmerged),
+      dismissed: recordsAmong(report?.dismissedWrites),
+    }));
+    this.#save(withCopies(this.#ledger, others));
   }
 
-  readonly dismiss = (clusterId: string, revision: number, peerUrl: string): void => {
-    this.#dismissedMs = this.#clock.monotonicMs();
-    const records = withoutMerged(this.#records, clusterId, revision, peerUrl);
-    if (records.length < this.#records.length) this.#save(records);
-  };
+  readonly dismiss = (clusterId: string, revision: number, peerUrl: string): void =>
+    this.#save(withDismissal(this.#ledger, clusterId, revision, peerUrl));
 
-  #save(records: readonly UnmergedWrites[]): void {
-    this.#records = records;
+  #read(list: keyof Ledger): UnmergedWrites[] {
+    const path = `${this.#dataDirectory}/${FILES[list]}`;
+    let records: UnmergedWrites[] = [];
     try {
-      writePrivateFile(this.#path, `${JSON.stringify(records)}\n`);
+      const stored = existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as unknown[]) : [];
+      records = recordsAmong(stored);
+      if (records.length !== stored.length) throw new Error("a record is malformed");
     } catch (error) {
-      this.#log.warn("cannot record which old members hold writes that this cluster lacks", { records, error });
+      this.#log.warn("cannot read which old members hold writes that this cluster lacks", { path, error });
+    }
+    return records;
+  }
+
+  #save(ledger: Ledger): void {
+    this.#ledger = ledger;
+    for (const list of ["open", "dismissed"] as const) {
+      const records = ledger[list];
+      if (records === this.#stored[list]) continue;
+      try {
+        writePrivateFile(`${this.#dataDirectory}/${FILES[list]}`, `${JSON.stringify(records)}\n`);
+        this.#stored = { ...this.#stored, [list]: records };
+      } catch (error) {
+        this.#log.warn("cannot record which old members hold writes that this cluster lacks", { records, error });
+      }
     }
   }
-}
-
-/** Throws if the text is not what {@link UnmergedFile} writes. */
-function recordsIn(text: string): UnmergedWrites[] {
-  const records = JSON.parse(text) as UnmergedWrites[];
-  if (!records.every(isRecord)) throw new Error("a record is malformed");
-  return records;
-}
-
-function isRecord(record: UnmergedWrites | null): boolean {
-  const { clusterId, peerUrl, revision, lastEntry, upTo, rescue } = record ?? {};
-  return (
-    [clusterId, peerUrl].every((each) => typeof each === "string") &&
-    [revision, rescue?.shared, rescue?.rescued, rescue?.first, rescue?.sharedAuthVersion].every(Number.isSafeInteger) &&
-    [lastEntry?.term, lastEntry?.index, upTo?.term, upTo?.index].every(Number.isSafeInteger)
-  );
 }

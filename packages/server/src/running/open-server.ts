@@ -185,7 +185,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     const passwords = passwordsOf(config, { ...world, log: log.for("auth/passwords") });
     // The member makes it while it is built.
     let transport: PeerTransport | null = null;
-    const unmerged = new UnmergedFile(config.dataDirectory, clock, log.for("recovery"));
+    const unmerged = new UnmergedFile(config.dataDirectory, log.for("recovery"));
     const diverged = new DivergedPeers(config.dataDirectory, (): Membership => member.state.membership, {
       disk: new NodeDisk(),
       log: log.for("recovery"),
@@ -196,6 +196,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       ...(diverged.ids.length === 0 ? {} : { divergedPeers: diverged.ids }),
       ...processReportOf({ config, tls, clientDoor: doors.client, links: transport?.links ?? [] }),
       ...(unmerged.records.length === 0 ? {} : { unmerged: unmerged.records }),
+      ...(unmerged.dismissed.length === 0 ? {} : { dismissedWrites: unmerged.dismissed }),
       rescuedFrom: member.isStopping ? undefined : rescuePointOf(lineageOf(member.state)),
       ...(backups === null
         ? { predecessorBackups: member.isStopping ? undefined : lineageOf(member.state)?.backups }
@@ -205,7 +206,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
     const listedMembers = canMove ? membersAtLogEnd(directory.parts, config.maxLearners) : [];
     const ownUrl = isObserver ? "" : config.advertisePeerUrls[0]!;
     const identityWorld = { ...world, log: log.for("identity") };
-    const identity = new MemberIdentity(directory.parts, ownUrl, config.dataDirectory, identityWorld);
+    const identity = new MemberIdentity(directory.parts, ownUrl, config.dataDirectory, identityWorld, canMove);
     const identityMonitor = new IdentityMonitor({
       identity,
       member: () => member,

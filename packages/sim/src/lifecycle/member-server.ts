@@ -236,7 +236,7 @@ export class MemberServer implements Routing, Caller {
     const news = newsFor(this.member, clusterId, memberId);
     const reached = positionIn(position);
     if (news !== null && reached !== null) {
-      const caller = { ...reached, clusterId, peerUrl };
+      const caller = { ...reached, clusterId, memberId, peerUrl };
       directory.unmerged = withCaller(directory.unmerged, lineageOf(this.member.state)!, caller);
     }
     return news;

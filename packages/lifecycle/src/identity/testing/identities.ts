@@ -18,8 +18,8 @@ export function worldOn(disk: SimDisk): IdentityWorld {
 }
 
 /** The member founds its cluster if the disk has no identity file. */
-export function identityOn(disk: SimDisk, id = 1n, peerUrl: string = OWN_URL): MemberIdentity {
+export function identityOn(disk: SimDisk, id = 1n, peerUrl: string = OWN_URL, canMove = true): MemberIdentity {
   const state = { membership: { clusterId: 0xcn } } as MemberParts["state"];
   const hasBootstrapped = !disk.exists("/data/member/identity");
-  return new MemberIdentity({ id, state, hasBootstrapped }, peerUrl, "/data", worldOn(disk));
+  return new MemberIdentity({ id, state, hasBootstrapped }, peerUrl, "/data", worldOn(disk), canMove);
 }

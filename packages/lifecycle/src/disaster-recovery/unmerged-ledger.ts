@@ -1,0 +1,71 @@
+/**
+ * Decides which records of unmerged writes (unmerged-writes.ts) a member keeps. Members copy each other's open records, so that these
+ * outlast the member that an old one has called. They copy the dismissed ones too, so that a member that was down cannot undo a dismissal.
+ *
+ * Invariant: an open record ends only by a dismissal of its own holder and fork that has at least its writes.
+ */
+import { compareEnds, type UnmergedWrites } from "@quorate/health";
+import { UNMERGED_MAX, withoutMerged, withRecord } from "./unmerged-writes.ts";
+
+export interface Ledger {
+  readonly open: readonly UnmergedWrites[];
+  /** The latest last. */
+  readonly dismissed: readonly UnmergedWrites[];
+}
+
+/** `ledger` with an open record. Here and below, a list that has not changed is returned itself. */
+export function withOpen({ open, dismissed }: Ledger, record: UnmergedWrites): Ledger {
+  return { open: dismissed.some((each) => covers(each, record)) ? open : withRecord(open, record), dismissed };
+}
+
+/** `ledger` after an operator's dismissal, whose arguments are those of {@link withoutMerged}. */
+export function withDismissal(ledger: Ledger, clusterId: string, revision: number, peerUrl: string): Ledger {
+  const kept = withoutMerged(ledger.open, clusterId, revision, peerUrl);
+  return ledger.open.filter((each) => !kept.includes(each)).reduce(withDismissed, ledger);
+}
+
+/** `ledger` with what the other members report. */
+export function withCopies(ledger: Ledger, others: readonly Ledger[]): Ledger {
+  // Members with full lists would otherwise hand each other the records that they have dropped, for ever.
+  const copy = (into: Ledger, record: UnmergedWrites): Ledger =>
+    into.dismissed.length < UNMERGED_MAX || into.open.some((each) => covers(record, each))
+      ? withDismissed(into, record)
+      : into;
+  const dismissed = others.flatMap((each) => each.dismissed);
+  const open = others.flatMap((each) => each.open).filter((record) => !dismissed.some((each) => covers(each, record)));
+  return open.reduce(withOpen, dismissed.reduce(copy, ledger));
+}
+
+/** The well-formed records in a file's or a report's list. */
+export function recordsAmong(list: unknown): UnmergedWrites[] {
+  return Array.isArray(list) ? list.filter(isRecord) : [];
+}
+
+function withDismissed({ open, dismissed }: Ledger, record: UnmergedWrites): Ledger {
+  const isCovered = (each: UnmergedWrites): boolean => covers(record, each);
+  const isKnown = dismissed.some((each) => covers(each, record));
+  return {
+    open: open.some(isCovered) ? open.filter((each) => !isCovered(each)) : open,
+    dismissed: isKnown ? dismissed : [...dismissed.filter((each) => !isCovered(each)), record].slice(-UNMERGED_MAX),
+  };
+}
+
+/** A forced start keeps the cluster ID, so one holder may be left out of one cluster twice. The fork tells the two records apart. */
+function covers(dismissed: UnmergedWrites, record: UnmergedWrites): boolean {
+  const { clusterId, peerUrl, upTo, rescue } = dismissed;
+  if (record.clusterId !== clusterId || record.peerUrl !== peerUrl) return false;
+  if (compareEnds(record.upTo, upTo) !== 0 || record.rescue.first !== rescue.first) return false;
+  const order = compareEnds(record.lastEntry, dismissed.lastEntry);
+  // Without a common log, a shorter WAL may have other writes.
+  if (upTo.index === 0) return order === 0 && record.revision === dismissed.revision;
+  return order <= 0 && record.revision <= dismissed.revision;
+}
+
+function isRecord(record: UnmergedWrites | null): boolean {
+  const { clusterId, peerUrl, revision, lastEntry, upTo, rescue } = record ?? {};
+  return (
+    [clusterId, peerUrl].every((each) => typeof each === "string") &&
+    [revision, rescue?.shared, rescue?.rescued, rescue?.first, rescue?.sharedAuthVersion].every(Number.isSafeInteger) &&
+    [lastEntry?.term, lastEntry?.index, upTo?.term, upTo?.index].every(Number.isSafeInteger)
+  );
+}

@@ -1,0 +1,104 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setImmediate as settle } from "node:timers/promises";
+import type { UnmergedWrites } from "@quorate/health";
+import type { Member, MemberParts } from "@quorate/member";
+import { idText } from "@quorate/membership";
+import type { Lineage } from "../disaster-recovery/lineage.ts";
+import type { History } from "./history.ts";
+import { IdentityMonitor } from "./identity-monitor.ts";
+import { MemberIdentity } from "./member-identity.ts";
+import { newDisk, worldOn } from "./testing/identities.ts";
+
+const urlOf = (id: bigint): string => `https://m${id}:2380`;
+const UP_TO = { term: 2, index: 10 };
+const RESCUE: History = { id: "77", by: "rescue", atMs: 1, formerUrls: [urlOf(2n)], unusedAtRevision: 1000 };
+
+interface Cast {
+  readonly id: bigint;
+  readonly clusterId: bigint;
+  readonly memberIds: readonly bigint[];
+  readonly history: History | null;
+  /** A rescue of cluster c has made its cluster. */
+  readonly isRescued?: boolean;
+  readonly canMove?: boolean;
+}
+
+/** A member at the URL of its ID, which leads if it is alone, and whose WAL ends beyond the rescued one. */
+function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
+  const { id, clusterId, memberIds, history, isRescued = false, canMove = true } = cast;
+  const revisions = { shared: 5, rescued: 5, first: 1000, sharedAuthVersion: 2 };
+  const lineage: Partial<Lineage> = { clusterId: idText(clusterId), replaces: ["c"], upTo: UP_TO, revisions };
+  const members = memberIds.map((each) => ({ id: each, peerUrls: [urlOf(each)], isLearner: false }));
+  const state = {
+    membership: { clusterId, members: () => members, member: () => undefined },
+    backend: { storage: { get: () => (isRescued ? Buffer.from(JSON.stringify(lineage)) : undefined) } },
+    store: { revision: 1_000_000 },
+    auth: { revision: 1, isEnabled: false },
+  };
+  const world = worldOn(newDisk());
+  const connected = new Set<bigint>();
+  const member = {
+    id,
+    state,
+    upstream: null,
+    isStopping: false,
+    consensus: { isLeader: members.length === 1, leader: 0n, lastEntry: { term: 3, index: 20 }, appliedIndex: 20 },
+    network: { activeSinceMs: (each: bigint) => (connected.has(each) ? 0 : null) },
+    options: { ...world, heartbeatMs: 100, electionTicks: 10 },
+  } as unknown as Member;
+  const identity = new MemberIdentity({ id, state } as unknown as MemberParts, urlOf(id), "/data", world);
+  identity.update({ history });
+  const [records, interruptions]: [UnmergedWrites[], string[]] = [[], []];
+  const monitor = new IdentityMonitor({
+    identity,
+    member: () => member,
+    inquire: async (url, question) => {
+      await settle();
+      const answer = await network.get(url)?.answer(question);
+      return answer === undefined ? { kind: "unreachable" } : { kind: "answered", answer };
+    },
+    firstPeers: [],
+    canMove,
+    unmerged: (record) => records.push(record),
+    interrupt: ({ kind }) => interruptions.push(kind),
+  });
+  network.set(urlOf(id), monitor);
+  return { monitor, connected, records, interruptions };
+}
+
+async function exchange(): Promise<void> {
+  for (let count = 0; count < 10; count++) await settle();
+}
+
+test("a rescued member that has moved fences an old one, unless it is a copy or no CA vouches for it", async () => {
+  for (const kind of ["successor", "hasOriginal", "beganElsewhere", "etcdFlags"]) {
+    const network = new Map<string, IdentityMonitor>();
+    const history = kind === "beganElsewhere" ? { ...RESCUE, formerUrls: [] } : RESCUE;
+    const moved = memberIn(network, { id: 9n, clusterId: 0xdn, memberIds: [9n], history, isRescued: true });
+    const canMove = kind !== "etcdFlags";
+    const old = memberIn(network, { id: 2n, clusterId: 0xcn, memberIds: [1n, 2n], history: null, canMove });
+    if (kind === "hasOriginal") old.connected.add(1n);
+    await moved.monitor.ask(urlOf(2n));
+    // A restart of the original does not turn its copy into a successor.
+    old.connected.clear();
+    await moved.monitor.ask(urlOf(2n));
+    await exchange();
+    assert.deepEqual(old.interruptions, kind === "successor" ? ["historyReplaced"] : [], kind);
+    if (kind === "successor") assert.equal(moved.records[0]?.peerUrl, urlOf(2n));
+  }
+});
+
+test("a stranded member stops only after the rival has recorded what it holds", async () => {
+  const network = new Map<string, IdentityMonitor>();
+  const rival = memberIn(network, { id: 1n, clusterId: 0xdn, memberIds: [1n], history: RESCUE, isRescued: true });
+  await rival.monitor.ready();
+  const stranded = memberIn(network, { id: 3n, clusterId: 0xen, memberIds: [1n, 3n], history: null, isRescued: true });
+  stranded.monitor.tick();
+  await exchange();
+  assert.deepEqual(stranded.interruptions, ["historyReplaced"]);
+  assert.deepEqual(
+    rival.records.map(({ peerUrl, cause }) => [peerUrl, cause]),
+    [[urlOf(3n), "secondRecovery"]],
+  );
+});
