@@ -61,6 +61,8 @@ const FAIR: Weather = { delayMs: 0, jitterMs: 0, stallShare: 0, stallMs: 0 };
  */
 export class RelayedNetwork implements Network {
   weather: Weather = FAIR;
+  /** The relays before these hosts close each new connection, as a proxy does that cannot reach its backend. */
+  unreachable: readonly Host[] = [];
   readonly #servers: Server[] = [];
   readonly #connections: Set<Socket> = new Set();
 
@@ -91,6 +93,7 @@ export class RelayedNetwork implements Network {
 
   heal(): void {
     this.weather = FAIR;
+    this.unreachable = [];
   }
 
   dispose(): void {
@@ -99,6 +102,7 @@ export class RelayedNetwork implements Network {
   }
 
   #relay(from: Socket, port: number): void {
+    if (this.unreachable.some(({ ports }) => ports.peerListen === port)) return void from.destroy();
     const to = connect({ host: "127.0.0.1", port, noDelay: true });
     this.#carry(from, to);
     this.#carry(to, from);

@@ -7,6 +7,7 @@ import { Callers, findSurvivors, lookForAll, type PeerProbes } from "./survivors
 const MEMBER = { id: 2n, name: "b", peerUrls: ["http://b:2380"], clientUrls: [], isLearner: false };
 const HANGING: PeerProbes = {
   isListening: async () => true,
+  hangsUp: async () => false,
   members: async () => ({ kind: "unreachable", message: "request timed out" }),
   isWaitingToJoin: async () => false,
   report: async () => null,

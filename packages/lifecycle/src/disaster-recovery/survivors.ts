@@ -1,7 +1,7 @@
 /**
  * Looks for the members that --force-new-cluster is about to throw out. Whatever accepts connections at a member's peer URL is taken
  * for that member, also if it hangs, is just starting, or if our certificates have expired: only an answer shows that somebody else has
- * the address now.
+ * the address now. The exception is a port that closes a connection on which nothing was sent: a TCP proxy does so when its backend is down.
  *
  * If this member was away while others were replaced, it knows none of the new ones. But they know it, and call it several times a
  * second.
@@ -20,6 +20,8 @@ const PAUSE_MS = 1_000;
 export interface PeerProbes {
   isListening(url: string): Promise<boolean>;
   members(url: string): Promise<{ readonly kind: "answered"; readonly clusterId: bigint } | Unreachable>;
+  /** Whether the other end closes an idle connection at once. A member waits for a request or a handshake, and so does one that hangs. */
+  hangsUp(url: string): Promise<boolean>;
   /** Whether the machine there has lost its data, and waits to be admitted. */
   isWaitingToJoin(url: string): Promise<boolean>;
   /** Null if the member makes none, or does not answer. */
@@ -106,7 +108,7 @@ async function lookFor(
     if (ownUrls.includes(url) || !(await probes.isListening(url))) continue;
     const answer = await probes.members(url);
     if (answer.kind === "answered" ? answer.clusterId !== clusterId : answer.isStranger) continue;
-    if (answer.kind === "unreachable" && (await probes.isWaitingToJoin(url))) continue;
+    if (answer.kind === "unreachable" && ((await probes.hangsUp(url)) || (await probes.isWaitingToJoin(url)))) continue;
     const report = await probes.report(url, member.id, clusterId);
     // A learner stands for no election, so it never forgets a leader that is gone.
     return { member, url, report: report !== null && member.isLearner ? { ...report, leader: null } : report };

@@ -54,6 +54,14 @@ test("so is one that takes connections but does not answer: it may hang, or refu
   assert.deepEqual(await found(url, UNREACHABLE), [{ url, revision: null }]);
 });
 
+test("a proxy that accepts connections and closes them, because its backend is down, is no member", async () => {
+  for (const close of ["end", "resetAndDestroy"] as const) {
+    const url = await silentPort();
+    servers.at(-1)!.on("connection", (socket) => setTimeout(() => socket[close](), 20));
+    assert.deepEqual(await found(url, { kind: "unreachable", message: "socket hang up" }), []);
+  }
+});
+
 // covers: MB-19
 test("a member that has joined while this one was away is found where it says it is", async () => {
   const lost = await silentPort();

@@ -1,5 +1,5 @@
 /** The sockets by which lifecycle/src/disaster-recovery/survivors.ts finds out what runs at a peer URL. */
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import type { PeerProbes } from "@quorate/lifecycle/disaster-recovery/survivors";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/world";
@@ -12,6 +12,7 @@ export function peerProbesOf(client: Pick<PeerClient, "members" | "report">, tim
   return {
     isListening: (url) => isListening(url, timers),
     members: (url) => client.members([url], ANSWER_MS),
+    hangsUp: (url) => hangsUp(url, timers),
     isWaitingToJoin: (url) => isWaitingRoom(url, timers),
     report: async (url, id, clusterId) => {
       const outcome = await client.report({ id, peerUrls: [url] }, clusterId, ANSWER_MS);
@@ -32,10 +33,29 @@ async function isWaitingRoom(text: string, timers: Timers): Promise<boolean> {
   return own?.subject.endsWith(`CN=${WAITING_NAME}`) === true;
 }
 
-function isListening(text: string, timers: Timers): Promise<boolean> {
-  const [url] = parseUrls(text) as [ServiceUrl];
+function hangsUp(url: string, timers: Timers): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect(url.path === "" ? { host: url.host || "localhost", port: url.port } : { path: url.path });
+    const socket = connectTo(url).resume();
+    const timer = timers.after(ANSWER_MS, () => {
+      resolve(false);
+      socket.destroy();
+    });
+    socket.on("error", () => {});
+    socket.on("close", () => {
+      timer.cancel();
+      resolve(true);
+    });
+  });
+}
+
+function connectTo(text: string): Socket {
+  const [url] = parseUrls(text) as [ServiceUrl];
+  return connect(url.path === "" ? { host: url.host || "localhost", port: url.port } : { path: url.path });
+}
+
+function isListening(url: string, timers: Timers): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connectTo(url);
     const timer = timers.after(ANSWER_MS, () => socket.destroy());
     socket.on("error", () => {});
     socket.on("connect", () => {
