@@ -30,6 +30,15 @@ function splitSeenFrom(machine: Machine): Promise<string> {
   });
 }
 
+/** Waits until `cluster status` names the quarantined writes, and returns the words of the command that merges them. */
+function mergeAdvisedAt(machine: Machine): Promise<string> {
+  return until(`${machine.address} names the quarantined writes`, async () => {
+    const { code, stdout } = await machine.type("cluster", "status").end();
+    const advice = /acknowledged writes .* is quarantined there.*?"quorate (cluster merge \/.*?)"/;
+    return code === 1 && advice.exec(stdout.replace(/\s+/g, " "))?.[1];
+  });
+}
+
 /** The words of the command that `replace` prints for the machine, without the program. */
 function printedFor({ address }: Machine, replace: RunningCommand): Promise<string> {
   return replace.until("it says what to run", () =>
@@ -80,6 +89,7 @@ describe("a reinstalled machine that has started a second cluster", {
       await a.untilLogged(VOTES);
       const [, count, merge] = /It holds (\d+) changes.* (cluster merge .*)/.exec(said)!;
       assert.ok(Number(count) >= stray.acknowledged.length, said);
+      assert.equal(await mergeAdvisedAt(b), merge);
       await a.run(`${merge} --yes`);
       await stray.verifyAt(writer.store);
       await writer.verify(t);
@@ -95,6 +105,8 @@ describe("a reinstalled machine that has started a second cluster", {
       await (await a.serveAsTold(again)).untilLogged(VOTES);
       assert.match(a.member.log, /It holds 1 change\./);
       await ended(again);
+      await mergeAdvisedAt(a);
+      await a.run("cluster merge --dismiss --yes");
       await writer.verify(t);
       assert.deepEqual((await untilWell(a)).voters, addressesOf(all));
     }));
@@ -116,8 +128,8 @@ describe("a reinstalled machine that has started a second cluster", {
     },
   };
   for (const [way, flagsOf] of Object.entries(ways)) {
-    it(`rejoins with ${way}, and keeps its flags`, (t) =>
-      day(t, async (all) => {
+    it(`rejoins by one command with ${way}, and keeps its flags`, (t) =>
+      day(t, async (all, machines) => {
         const [a, b, c] = all;
         await Promise.all(all.map((each) => each.serve(flagsOf(each, all)).untilLogged(READY)));
         await until("all vote", async () => (await untilWell(b)).voters.length === 3);
@@ -125,16 +137,32 @@ describe("a reinstalled machine that has started a second cluster", {
         await Promise.all([a.loseDisk(), b.kill(), c.kill()]);
         await a.serve(flagsOf(a, [a])).untilLogged(READY);
         await Promise.all([b.serve(), c.serve(), a].map((each) => each.untilLogged(LOGGED)));
-        const [many] = await Promise.all([splitSeenFrom(b), splitSeenFrom(a)]);
+        const [many, lone] = await Promise.all([splitSeenFrom(b), splitSeenFrom(a)]);
         assert.match(many, /says that it has 1 member and has taken no writes/);
         await a.run("put stray 1");
-        const replace = b.type(.../ (cluster replace \S+) /.exec(many)![1]!.split(" "), "--yes");
-        assert.match(await a.run(`${await printedFor(a, replace)} --yes`), /It holds 1 change\./);
-        await ended(replace);
+        const [rejoin, rejoinHere] = [many, lone].map((text) => /"quorate (cluster rejoin \S+)"/.exec(text)![1]!);
+        assert.match(rejoinHere!, /rejoin (https:|--endpoints=CLIENT-URL)/);
+        const toItself = rejoin!.replace(/[\d.]{7,}/, a.address);
+        assert.match(await a.run(`${toItself} --yes`, 1), /own cluster|no join token/);
+        assert.match(await a.run(`${rejoin} --yes`), /It holds 1 change\./);
+        await mergeAdvisedAt(b);
         await a.kill();
         await a.serve().untilLogged(READY);
-        assert.deepEqual((await untilWell(a)).voters, addressesOf(all));
         assert.equal(await a.run("ctl get s t"), "side\nmany\n");
+        await a.run(`${await mergeAdvisedAt(a)} --yes`);
+        assert.deepEqual((await untilWell(a)).voters, addressesOf(all));
+        assert.equal(await b.run("ctl get s t"), "side\nmany\nstray\n1\n");
+        if (way === "--join-secret") return;
+
+        // Once more, by the command that `replace` prints. The stray cluster takes no write, so no finding stays.
+        await a.loseDisk();
+        for (const other of [b, c]) machines.network.cutBothWays(a.host, other.host);
+        await a.serve().untilLogged(READY);
+        machines.network.heal();
+        const replace = b.type(.../ (cluster replace \S+) /.exec(await splitSeenFrom(b))![1]!.split(" "), "--yes");
+        assert.match(await a.run(`${await printedFor(a, replace)} --yes`), /It holds no change/);
+        await ended(replace);
+        assert.deepEqual((await untilWell(a)).voters, addressesOf(all));
       }));
   }
 });

@@ -106,6 +106,8 @@ export interface SelfReport {
   readonly dismissedWrites?: readonly UnmergedWrites[];
   /** Present if other clusters claim the address of a member of this one. */
   readonly foreignClusters?: readonly ForeignCluster[];
+  /** Present if it runs with a join secret. */
+  readonly hasJoinSecret?: true;
   /** Present if a rescue has made this cluster. */
   readonly rescuedFrom?: RescuePoint | undefined;
 }
@@ -141,8 +143,13 @@ export interface UnmergedWrites extends RescuePoint {
   /**
    * Absent after a rescue. "force": the revisions are those of --force-new-cluster, and `rescue.shared` may be too low. "secondRecovery":
    * the member's cluster was made by another rescue or restore of the same cluster, and has no revision in common with this one.
+   * "split": the member ran a cluster of its own, and has quarantined that data to rejoin. If it could not read it, `lastEntry.index` is 0.
    */
-  readonly cause?: "force" | "secondRecovery";
+  readonly cause?: "force" | "secondRecovery" | "split";
+  /** With "split": when it left that cluster. With etcd's flags, each cluster that a reinstalled machine starts has the same ID. */
+  readonly leftAtMs?: number;
+  /** With "split": the quarantined directory. Absent if the member crashed while it moved the data. */
+  readonly forRoot?: { readonly directory: string };
   readonly peerUrl: string;
   /** The old member's revision when it called. Its WAL may have later writes, which it had not applied. */
   readonly revision: number;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { ForeignCluster, ReportedMember } from "../report.ts";
+import type { ForeignCluster, ReportedMember, SelfReport, UnmergedWrites } from "../report.ts";
 import { judge, kinds, member, silent } from "../testing/reports.ts";
 import { sentencesOf } from "./finding.ts";
 
@@ -29,6 +29,30 @@ test("a lone cluster at a member's address is one finding, which advises replaci
     assert.equal(finding!.clusterCommand, "replace m3");
   }
   assert.deepEqual(kinds(seeing(LONE, member(3))), []);
+});
+
+test("one command is advised only where the reinstalled machine can have a credential of the original cluster", () => {
+  const adviceWith = (report: Partial<SelfReport>): string =>
+    judge([member(1, { foreignClusters: [LONE], ...report }), member(2), REFUSING]).findings[0]!.advice!;
+  const certificates = [{ shownTo: "members", untilMs: Number.MAX_SAFE_INTEGER, renewer: "member" }] as const;
+  assert.match(adviceWith({}), /"quorate cluster rejoin --endpoints=http:\/\/m1:2379"/);
+  assert.match(adviceWith({ certificates, hasJoinSecret: true }), /"quorate cluster rejoin http:\/\/m1:2380"/);
+  assert.doesNotMatch(adviceWith({ certificates }), /rejoin/);
+});
+
+test("quarantined writes are one finding, which names the directory if a member tells it", () => {
+  const rescue = { shared: 1, rescued: 1, first: 2, sharedAuthVersion: 2 };
+  const ends = { upTo: { term: 0, index: 0 }, lastEntry: { term: 2, index: 9 } };
+  const record = { cause: "split", clusterId: "b", peerUrl: M3, revision: 5, rescue, ...ends } as const;
+  const textWith = (own: UnmergedWrites): string =>
+    judge([member(1, { unmerged: [record] }), member(2), member(3, { unmerged: [own] })])
+      .findings.map(sentencesOf)
+      .join("\n");
+  assert.match(
+    textWith({ ...record, forRoot: { directory: "/d/aside/x" } }),
+    /^.*m3:2380 .* revision 5, .*merge \/d\/aside\/x --after-revision 1".*$/,
+  );
+  assert.match(textWith(record), /in aside\/ of the data directory.*merge DIRECTORY/);
 });
 
 test("nothing advises ending a cluster that has other members, or that a restore has made", () => {

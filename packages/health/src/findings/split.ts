@@ -2,7 +2,7 @@
  * The findings about a split: two clusters claim one address, as when a machine is reinstalled and starts a cluster of its own while the
  * other members are down. What the other cluster says is not authenticated, so each finding words it as a claim.
  */
-import { type ClusterReport, type ForeignCluster, nameOf, type ReportedMember } from "../report.ts";
+import { type ClusterReport, type ForeignCluster, hasOwnCa, nameOf, type ReportedMember } from "../report.ts";
 import { asWord, type Finding, finding, replacement } from "./finding.ts";
 
 /** The problem of a member whose machine has started over. It shows that the member does not run. */
@@ -92,9 +92,15 @@ function aboutDisplaced(
   }
   const when = hasQuorum ? "The command below" : 'Once this cluster has a quorum, "quorate cluster replace"';
   if (canRejoin(other)) {
+    const voter = report.members.find(({ kind, isLearner }) => kind === "reported" && !isLearner);
+    const rejoin = hasQuorum ? rejoinCommand(report, voter?.peerUrls[0], voter?.clientUrls[0]) : null;
+    const remedy =
+      rejoin === null
+        ? `${when} prints the one that ends the split there, and keeps that data in quarantine.`
+        : `On that machine, ${rejoin} ends the split, and keeps that data in quarantine. If that machine has other settings or lacks the credentials, use the command below.`;
     return about(
       `That happens when the machine of ${name} is reinstalled and started while the other members are down. Clients that reach it use ` +
-        `other data. ${when} prints the one that ends the split there, and keeps that data in quarantine.`,
+        `other data. ${remedy}`,
       replacement(member, report),
     );
   }
@@ -114,14 +120,25 @@ function aboutDisplaced(
 function aboutCaller(other: ForeignCluster, report: ClusterReport): Finding {
   const replace = `quorate cluster replace ${asWord(other.claimedUrl, "MEMBER")}`;
   const there = `"quorate cluster status" on the machine of ${other.peerUrl} shows whether the claim is true.`;
+  const rejoin = rejoinCommand(report, other.peerUrl, undefined);
   const remedy =
     other.lineage === "predecessor"
       ? `This cluster has replaced that one by a restore or rescue, and cannot fence it: ${RETIRE}`
       : report.members.length === 1
-        ? `If this machine was reinstalled and belongs to that cluster, run "${replace}" there. It prints the command that ends the split ` +
-          "here, and keeps this cluster's data in quarantine."
+        ? `If this machine was reinstalled and belongs to that cluster, ${rejoin === null ? "" : `${rejoin} here ends the split. Or `}` +
+          `run "${replace}" there. It prints the command that ends the split here. This cluster's data is kept in quarantine.`
         : `If this machine belongs to this cluster, run "${replace} --with ADDRESS" there.`;
   return finding("degraded", "split", titleOf(other, report), { advice: `${there} ${remedy}` });
+}
+
+/**
+ * The one command that ends a split on the reinstalled machine, in quotes; the URLs are those of a voter of the original cluster. Null if
+ * the clusters have their own CAs and no join secret: then that machine has no credential of the original cluster, and needs a join token.
+ */
+function rejoinCommand({ members }: ClusterReport, peerUrl?: string, clientUrl?: string): string | null {
+  if (members.some(({ report }) => report?.hasJoinSecret))
+    return `"quorate cluster rejoin ${asWord(peerUrl, "PEER-URL")}"`;
+  return hasOwnCa(members) ? null : `"quorate cluster rejoin --endpoints=${asWord(clientUrl, "CLIENT-URL")}"`;
 }
 
 const RETIRE =

@@ -1,5 +1,5 @@
 /** The finding about writes that the old cluster has acknowledged beside the one that has replaced it. */
-import { compareEnds, type ReportedMember } from "../report.ts";
+import { compareEnds, type ReportedMember, type UnmergedWrites } from "../report.ts";
 import { asWord, type Finding, finding } from "./finding.ts";
 
 /** One finding for each replaced cluster. It names the member that has the most. */
@@ -11,6 +11,7 @@ export function aboutUnmerged(members: readonly ReportedMember[]): Finding[] {
   const best = all.filter((each) => each === all.find(({ clusterId }) => clusterId === each.clusterId));
   return best.map(({ clusterId, peerUrl, rescue, cause }) => {
     const records = all.filter((each) => each.clusterId === clusterId);
+    if (cause === "split") return aboutQuarantined(records.find(({ forRoot }) => forRoot) ?? records[0]!);
     const holders = [...new Set(records.map((each) => each.peerUrl))].join(" and ");
     const revision = Math.max(...records.map((each) => each.revision));
     const beside = `The old cluster went on beside the ${cause === "force" ? "forced" : "rescued"} one`;
@@ -29,4 +30,20 @@ export function aboutUnmerged(members: readonly ReportedMember[]): Finding[] {
       `"quorate cluster merge --endpoints=${asWord(endpoint, "URL")}". With --dismiss it gives them up.`;
     return finding("degraded", "unmerged-writes", title, { advice });
   });
+}
+
+function aboutQuarantined({ peerUrl, revision, lastEntry, rescue, forRoot }: UnmergedWrites): Finding {
+  const held =
+    lastEntry.index === 0
+      ? "Its data could not be read, and may hold acknowledged writes that are missing here"
+      : revision > rescue.shared
+        ? `It acknowledged writes up to its revision ${revision}, which are missing here`
+        : "It changed users or roles, and those changes are missing here";
+  const place = forRoot?.directory ?? "aside/ of the data directory";
+  const title = `The machine of ${peerUrl} ran a second cluster before it rejoined. ${held}. That data is quarantined there, in ${place}.`;
+  const advice =
+    "Keep that directory. On that machine, this lists the changes and offers to apply them: " +
+    `"quorate cluster merge ${asWord(forRoot?.directory, "DIRECTORY")} --after-revision ${rescue.shared}". ` +
+    '"quorate cluster merge --dismiss" gives them up.';
+  return finding("degraded", "unmerged-writes", title, { advice });
 }

@@ -136,11 +136,15 @@ export async function wasRemoved(
   });
 }
 
-/** One round for an observer, which takes no part in the election. Resolves with a join token, or with why there is none. */
-export async function askForJoinToken(endpoints: readonly Endpoint[], network: DiscoveryNetwork): Promise<Decision> {
+/** One round without the election, for an observer or a member that rejoins. Resolves with a join token, or with why there is none. */
+export async function askForJoinToken(
+  endpoints: readonly Endpoint[],
+  network: DiscoveryNetwork,
+  where = "the names of --join",
+): Promise<Decision> {
   const round = await handshakeAll(endpoints, network);
   if (round.statuses.some(({ kind }) => kind === "cluster")) return joinOrWait(round);
-  return { kind: "wait", why: ["no cluster is found at the names of --join", ...round.doubts].join("; ") };
+  return { kind: "wait", why: [`no cluster is found at ${where}`, ...round.doubts].join("; ") };
 }
 
 /** A StatefulSet that grows may have enough new pods for a second cluster. The pods with the data have the lowest ordinals. */

@@ -11,7 +11,7 @@ export function authVersionOf({ revision, isEnabled }: Pick<AuthContents, "isEna
   return 2 * Math.max(1, revision) + Number(isEnabled);
 }
 
-const UNUSED_VERSION = authVersionOf({ revision: 1, isEnabled: false });
+export const UNUSED_VERSION: number = authVersionOf({ revision: 1, isEnabled: false });
 
 export type AuthDifference =
   | { readonly kind: "authentication"; readonly isEnabledInCopy: boolean }

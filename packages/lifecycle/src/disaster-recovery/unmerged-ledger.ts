@@ -53,7 +53,8 @@ function withDismissed({ open, dismissed }: Ledger, record: UnmergedWrites): Led
 /** A forced start keeps the cluster ID, so one holder may be left out of one cluster twice. The fork tells the two records apart. */
 function covers(dismissed: UnmergedWrites, record: UnmergedWrites): boolean {
   const { clusterId, peerUrl, upTo, rescue } = dismissed;
-  if (record.clusterId !== clusterId || record.peerUrl !== peerUrl) return false;
+  if (record.clusterId !== clusterId || record.peerUrl !== peerUrl || record.leftAtMs !== dismissed.leftAtMs)
+    return false;
   if (compareEnds(record.upTo, upTo) !== 0 || record.rescue.first !== rescue.first) return false;
   const order = compareEnds(record.lastEntry, dismissed.lastEntry);
   // Without a common log, a shorter WAL may have other writes.

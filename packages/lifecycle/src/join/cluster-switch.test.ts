@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/membership";
 import type { Roster } from "../directory/roster.ts";
-import { awaitedIdentity, heldText, switchProblem, switchRequestIn } from "./cluster-switch.ts";
+import { withOpen } from "../disaster-recovery/unmerged-ledger.ts";
+import { awaitedIdentity, heldText, switchProblem, switchRequestIn, unmergedOfLeft } from "./cluster-switch.ts";
 import { BadJoinToken } from "./join-token.ts";
 
 const HERE = "http://m1:2380";
@@ -22,6 +23,7 @@ test("only the sole member of a cluster may leave it, for a cluster that admits 
   assert.deepEqual([switchProblem(LONE, token, true), switchProblem(LONE, urls, false)], [null, null]);
   assert.match(switchProblem(LONE, token, false)!, /started with etcd's flags/);
   assert.match(switchProblem(LONE, urls, true)!, /started with --address/);
+  assert.equal(switchProblem(LONE, urls, true, true), null);
   assert.match(switchProblem(null, token, true)!, /cannot be read/);
   const two = { ...LONE, members: [...LONE.members, memberAt("http://m9:2380", 9n)] };
   assert.match(switchProblem(two, token, true)!, /other members \(http:\/\/m9:2380\)/);
@@ -32,6 +34,22 @@ test("a member takes only an ID of another cluster that no list knows to have ru
   assert.deepEqual(awaitedIdentity([awaiting], LONE, [HERE]), { clusterId: 2n, memberId: 7n });
   assert.equal(awaitedIdentity([awaiting, { clusterId: 2n, members: [memberAt(HERE, 7n)] }], LONE, [HERE]), null);
   assert.equal(awaitedIdentity([{ ...awaiting, clusterId: 1n }], LONE, [HERE]), null);
+});
+
+test("the data of a cluster that is left is reported, unless it is known to hold no change", () => {
+  const empty = { revision: 1, lastEntry: { term: 2, index: 4 }, committedAuthVersion: 2 };
+  const recordOf = (copy: typeof empty | null) => unmergedOfLeft(copy, LONE, HERE, 0);
+  assert.equal(recordOf(empty), null);
+  assert.partialDeepStrictEqual(recordOf({ ...empty, revision: 2 }), { clusterId: "1", peerUrl: HERE, revision: 2 });
+  assert.equal(recordOf({ ...empty, committedAuthVersion: 4 })!.hasAuthChanges, true);
+  assert.equal(recordOf(null)!.lastEntry.index, 0);
+});
+
+test("a dismissal does not hide the writes of a later split, whose cluster has the same ID and as many changes", () => {
+  const copy = { revision: 2, lastEntry: { term: 2, index: 5 }, committedAuthVersion: 2 };
+  const [first, second] = [1000, 2000].map((atMs) => unmergedOfLeft(copy, LONE, HERE, atMs)!);
+  const ledger = { open: [], dismissed: [first!] };
+  assert.deepEqual([withOpen(ledger, first!).open, withOpen(ledger, second!).open], [[], [second]]);
 });
 
 test("changes are counted by revisions, unless a restore has skipped some", () => {

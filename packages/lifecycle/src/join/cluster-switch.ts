@@ -5,10 +5,14 @@
  *   request ─▶ the member closes ─▶ the other cluster admits it ─▶ its files are quarantined ─▶ it starts empty, as a learner
  *                                   └─ otherwise nothing changes
  */
+import type { UnmergedWrites } from "@quorate/health";
+import { idText } from "@quorate/membership";
 import type { Roster } from "../directory/roster.ts";
+import { UNUSED_VERSION } from "../disaster-recovery/auth-differences.ts";
+import type { CopyContents } from "../disaster-recovery/wal-replay.ts";
 import { decodeJoinToken } from "./join-token.ts";
 
-/** How the other cluster is found: by its join token, or with etcd's flags by the peer URLs of its members. */
+/** How the other cluster is found: by its join token, or with a join secret or etcd's flags by the peer URLs of its members. */
 export type SwitchRequest = { readonly token: string } | { readonly peerUrls: readonly string[] };
 
 /** `text`: a join token, or peer URLs with commas between them. Throws BadJoinToken if it is neither. */
@@ -19,17 +23,26 @@ export function switchRequestIn(text: string): SwitchRequest {
   return { token: text };
 }
 
-/** Why the member of `roster` may not leave its cluster, as a clause; null if it may. `hasOwnCa`: it was started with --address or --join. */
-export function switchProblem(roster: Roster | null, request: SwitchRequest, hasOwnCa: boolean): string | null {
+/**
+ * Why the member of `roster` may not leave its cluster, as a clause; null if it may. `hasOwnCa`: it was started with --address or --join.
+ * `hasSecret`: also with a join secret, for which the other cluster issues a join token.
+ */
+export function switchProblem(
+  roster: Roster | null,
+  request: SwitchRequest,
+  hasOwnCa: boolean,
+  hasSecret = false,
+): string | null {
   if (roster === null) return "its list of members cannot be read, so it is unknown whether other members need it";
   const others = roster.members.filter(({ id }) => id !== roster.memberId);
   if (others.length > 0) {
     const names = others.map(({ name, peerUrls }) => name || peerUrls[0]).join(", ");
     return `its cluster has other members (${names}), which may need its vote: remove it there first, with "quorate cluster resize"`;
   }
-  if ("token" in request === hasOwnCa) return null;
+  if ("token" in request === hasOwnCa || (hasOwnCa && hasSecret)) return null;
   return hasOwnCa
-    ? 'it was started with --address, and the other cluster with etcd\'s flags: stop it, and start it as "quorate cluster replace" says, with another --data-dir'
+    ? 'it was started with --address and without a join secret, so it needs the join token that "quorate cluster replace" prints on the other cluster. ' +
+        "If that cluster runs with etcd's flags, stop this member, and start it as that command says, with another --data-dir"
     : "it was started with etcd's flags, and the other cluster with --address: stop it, and start it with --join TOKEN and another --data-dir";
 }
 
@@ -39,6 +52,26 @@ export function heldText(revision: number | null, { replaces }: Pick<Roster, "re
   // A restore or rescue skips revisions.
   if (replaces.length > 0) return `keys up to revision ${revision}`;
   return revision === 1 ? "no change of any key" : `${revision - 1} ${revision === 2 ? "change" : "changes"}`;
+}
+
+/**
+ * The record by which the other cluster reports the quarantined writes until they are merged or dismissed; null if there are none. `copy` is
+ * null if the data cannot be read.
+ */
+export function unmergedOfLeft(
+  copy: Pick<CopyContents, "revision" | "lastEntry" | "committedAuthVersion"> | null,
+  { clusterId }: Pick<Roster, "clusterId">,
+  peerUrl: string,
+  leftAtMs: number,
+): UnmergedWrites | null {
+  // Both clusters have started empty, at revision 1, and share nothing else.
+  const rescue = { shared: 1, rescued: 1, first: 2, sharedAuthVersion: UNUSED_VERSION };
+  const upTo = { term: 0, index: 0 };
+  const { revision = rescue.shared, lastEntry = upTo, committedAuthVersion = UNUSED_VERSION } = copy ?? {};
+  const hasAuthChanges = committedAuthVersion > UNUSED_VERSION;
+  if (copy !== null && revision <= rescue.shared && !hasAuthChanges) return null;
+  const held = { peerUrl, revision, lastEntry, ...(hasAuthChanges && { hasAuthChanges: true as const }) };
+  return { cause: "split", leftAtMs, clusterId: idText(clusterId), upTo, rescue, ...held };
 }
 
 /**

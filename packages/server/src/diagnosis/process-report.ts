@@ -21,6 +21,7 @@ export function processReportOf({ config, tls, clientDoor, links }: ProcessSourc
   return {
     certificates: expiriesOf(tls, config.authority?.directory ?? null),
     links,
+    ...(config.authority?.gathering ? { hasJoinSecret: true } : {}),
     ...(config.isPeerUrlGiven ? { peerUrls: config.advertisePeerUrls } : {}),
     // JSON has no room for NaN and infinity.
     ...(Number.isFinite(descriptors.used + descriptors.limit) ? { descriptors } : {}),

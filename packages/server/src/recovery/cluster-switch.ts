@@ -11,6 +11,7 @@
 import { chownSync, cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { markerPath } from "@quorate/lifecycle";
+import { askForJoinToken } from "@quorate/lifecycle/bootstrap/secret-discovery";
 import type { Roster } from "@quorate/lifecycle/directory/roster";
 import {
   awaitedIdentity,
@@ -18,13 +19,16 @@ import {
   type SwitchRequest,
   switchProblem,
   switchRequestIn,
+  unmergedOfLeft,
 } from "@quorate/lifecycle/join/cluster-switch";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { askAll, BootstrapError, type World } from "@quorate/member";
+import { parseUrl } from "@quorate/membership";
 import { shellWord, silentLog, throwIfBroken } from "@quorate/world";
+import { Handshakes } from "../bootstrap/handshake.ts";
 import { type Config, electionMsOf } from "../config/config.ts";
 import { Newcomer } from "../join/newcomer.ts";
-import { readCopy } from "../offline/copies.ts";
+import { type Copy, readCopy } from "../offline/copies.ts";
 import { isRunningIn } from "../offline/stopped-member.ts";
 import {
   adoptStaged,
@@ -39,6 +43,7 @@ import { Authority } from "../pki/authority.ts";
 import { writePrivateFile } from "../world/private-file.ts";
 import { clientOf } from "./comeback.ts";
 import { isRoot, ownerFor } from "./owner.ts";
+import { UnmergedFile } from "./unmerged-file.ts";
 
 export interface SwitchOutcome {
   /** False: nothing has changed. */
@@ -119,14 +124,22 @@ export async function switchAtStart(config: Config, failure: Error, world: World
 /** Changes nothing. `isExplicit`: the operator has asked to leave the cluster. Rejects with BootstrapError, whose message is a clause. */
 async function admission(config: Config, request: SwitchRequest, isExplicit: boolean, world: World): Promise<Leave> {
   const roster = readRoster(config.dataDirectory);
-  const problem = switchProblem(roster, request, config.authority !== null) ?? layoutProblem(config, world);
+  const secret = config.authority?.gathering?.secret;
+  const problem =
+    switchProblem(roster, request, config.authority !== null, secret !== undefined) ?? layoutProblem(config, world);
   if (problem !== null) throw new BootstrapError(problem);
   if (await isRunningIn(config.dataDirectory)) {
     throw new BootstrapError('it runs in another process: "quorate cluster rejoin TOKEN" moves a running member');
   }
-  return "token" in request
-    ? admissionByToken(config, request.token, isExplicit, world)
-    : admissionByFlags(config, request.peerUrls, roster!, world);
+  if ("token" in request) return admissionByToken(config, request.token, isExplicit, world);
+  if (secret === undefined) return admissionByFlags(config, request.peerUrls, roster!, world);
+  // In the handshake each side proves that it has the secret, so neither relies on the other's CA.
+  const network = await Handshakes.of(secret, world.timers);
+  const decision = await askForJoinToken(request.peerUrls.map(parseUrl), network, request.peerUrls.join());
+  if (decision.kind === "join") return admissionByToken(config, decision.token, isExplicit, world);
+  throw new BootstrapError(
+    `its join secret gets it no join token${decision.kind === "wait" ? `: ${decision.why}` : ""}`,
+  );
 }
 
 async function admissionByToken(config: Config, token: string, isExplicit: boolean, world: World): Promise<Leave> {
@@ -174,12 +187,20 @@ async function admissionByFlags(
 }
 
 async function leaveCluster(config: Config, leave: Leave, world: World): Promise<{ admitted: Config; text: string }> {
-  const held = heldText(await revisionOf(config, world), readRoster(config.dataDirectory)!);
+  const copy = await contentsOf(config, world);
+  const roster = readRoster(config.dataDirectory)!;
+  const held = heldText(copy?.revision ?? null, roster);
+  const record = unmergedOfLeft(copy, roster, config.advertisePeerUrls[0]!, world.clock.wallMs());
+  const unmerged = new UnmergedFile(config.dataDirectory, world.log);
   const aside = resolve(asideDirectoryOf(config.dataDirectory));
   const names = (): string[] => (existsSync(aside) ? readdirSync(aside) : []);
   const before = names();
+  // The record comes first, so that no crash leaves quarantined writes of which status says nothing.
+  if (record !== null) unmerged.replace(record);
   const admitted = await leave();
-  const directory = shellWord(resolve(aside, names().find((name) => !before.includes(name)) ?? ""));
+  const path = resolve(aside, names().find((name) => !before.includes(name)) ?? "");
+  if (record !== null) unmerged.replace({ ...record, forRoot: { directory: path } });
+  const directory = shellWord(path);
   // Both clusters have started empty, at revision 1, and share nothing else.
   const text =
     `The data of the cluster that ran here is quarantined in ${directory}. It holds ${held}. To list them and apply them to the other ` +
@@ -189,13 +210,12 @@ async function leaveCluster(config: Config, leave: Leave, world: World): Promise
 }
 
 /** With every entry of the WAL applied. Null if the data cannot be read, which is no reason to keep two clusters. */
-async function revisionOf({ dataDirectory, walDirectory }: Config, world: World): Promise<number | null> {
+async function contentsOf({ dataDirectory, walDirectory }: Config, world: World): Promise<Copy | null> {
   const scratch = `${dataDirectory}/member.counting`;
   rmSync(scratch, { recursive: true, force: true });
   try {
-    return (
-      await readCopy({ path: dataDirectory, walDirectory, scratch }, { ...world, log: silentLog, raftLog: silentLog })
-    ).revision;
+    const silent = { ...world, log: silentLog, raftLog: silentLog };
+    return await readCopy({ path: dataDirectory, walDirectory, scratch }, silent);
   } catch (error) {
     throwIfBroken(error);
     world.log.warn("cannot count the changes of this member's cluster", { error });

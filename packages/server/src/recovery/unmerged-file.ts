@@ -13,7 +13,7 @@ import {
   withDismissal,
   withOpen,
 } from "@quorate/lifecycle/disaster-recovery/unmerged-ledger";
-import { type OldCaller, withCaller } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { type OldCaller, withCaller, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { Log } from "@quorate/world";
 import { writePrivateFile } from "../world/private-file.ts";
 
@@ -49,6 +49,12 @@ export class UnmergedFile {
 
   /** As {@link heard}, for a member of a rival history. */
   readonly add = (record: UnmergedWrites): void => this.#save(withOpen(this.#ledger, record));
+
+  /** As {@link add}, but it replaces the record of the same member in any case. */
+  replace(record: UnmergedWrites): void {
+    const others = withoutMerged(this.records, record.clusterId, Number.POSITIVE_INFINITY, record.peerUrl);
+    this.#save({ ...this.#ledger, open: [...others, record] });
+  }
 
   /** Takes over the records of the other members. Malformed ones are left out. */
   copyFrom({ members }: ClusterReport): void {
