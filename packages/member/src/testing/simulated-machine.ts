@@ -21,7 +21,7 @@ import { Counter } from "../counters/instruments.ts";
 import { Member, type MemberOwner, type Outward } from "../member.ts";
 import type { MemberOptions, MemberSettings, RecordMemory } from "../member-options.ts";
 import type { Bootstrap, LogIdentity } from "../opening/bootstrap.ts";
-import type { Survivor } from "../opening/forced-start.ts";
+import type { Forcing, Survivor } from "../opening/forced-start.ts";
 import {
   createLog,
   type MemberParts,
@@ -88,6 +88,8 @@ export interface ProcessWorld {
   readonly memberOptions?: Partial<MemberOptions>;
   /** The members that --force-new-cluster finds running. Default: none. */
   readonly survivors?: readonly Survivor[];
+  /** Called before --force-new-cluster changes the log. Default: nothing. */
+  readonly onForcing?: (forcing: Forcing) => void;
   /** How the member reaches others. Default: there are none. */
   readonly outward?: Partial<Outward>;
 }
@@ -190,6 +192,7 @@ export class SimulatedMachine {
       serverVersion: process.memberOptions?.serverVersion,
       identify,
       findSurvivors: () => Promise.resolve(process.survivors ?? []),
+      onForcing: process.onForcing,
     });
     if (run !== this.#run) return null;
     process.opened?.(parts);

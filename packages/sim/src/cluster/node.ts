@@ -59,7 +59,7 @@ export interface SimNodeOwner {
   readonly startsMembers?: true;
   hostOf(node: SimNode): NodeHost;
   /** How the node's present process reaches the other members. */
-  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward" | "survivors">;
+  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "onForcing" | "outward" | "survivors">;
   opening(node: SimNode): void;
   /** The parts are open and nothing has been done with them. */
   opened(node: SimNode, parts: MemberParts): void;

@@ -44,6 +44,8 @@ export class Fleet<Machine extends Addressed> implements ClusterView {
   readonly outside: SimProcess;
   /** When a partition has last healed (ms). */
   healedMs = 0;
+  /** For each forced start that has not yielded, the members that it has removed. The oracles tell its cluster by them. */
+  forcedOut: readonly (readonly NodeId[])[] = [];
 
   constructor(world: World) {
     const { time, chance, scenario } = world;

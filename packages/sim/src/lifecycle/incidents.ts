@@ -37,6 +37,7 @@ export interface Incident {
 export const INCIDENTS: readonly Incident[] = [
   { name: "rescueBesideMajority", weight: 3, run: rescueBesideMajority },
   { name: "rescueOfMinority", weight: 1, run: rescueOfMinority },
+  { name: "forcedStart", weight: 200, run: forcedStart },
   { name: "restoreOfBackup", weight: 2, run: restoreOfBackup },
   { name: "twoOperators", weight: 2, run: twoOperators },
   { name: "twoRestoresOfStopped", weight: 2, run: twoRestoresOfStopped },
@@ -90,6 +91,51 @@ async function rescueOfMinority(scene: Scene): Promise<void> {
   await rescue(scene, minority);
   await scene.pause(4);
   for (const machine of majority) machine.powerOn();
+}
+
+/** One member starts with --force-new-cluster while the others are off or cut off. They return, whether clients have written to it or not. */
+async function forcedStart(scene: Scene): Promise<void> {
+  const { deployment, writers, dice, machines, pause } = scene;
+  const [forced, ...others] = machines as [Machine, ...Machine[]];
+  // The flag works only once, until a start without it.
+  if (forced.node.disk.exists(`${MEMBER_DIRECTORY}/forced`)) {
+    restart(scene, forced);
+    await writers.insist([forced]);
+  }
+  const areOff = dice.oneIn(2);
+  const heal = deployment.partition([forced]);
+  if (!areOff) await pause(2);
+  if (areOff) for (const machine of others) machine.powerOff();
+  writers.isBusy = !dice.oneIn(3);
+  const earlier = deployment.forcedOut;
+  const { memberId } = forced.server!;
+  deployment.forcedOut = [...earlier, others.map(({ server }) => server!.memberId)];
+  deployment.world.trace.line(forced.name, () => "GETS --force-new-cluster");
+  forced.forcesNewCluster = true;
+  restart(scene, forced);
+  if (dice.oneIn(3)) {
+    await deployment.until("a member starts", () => forced.node.state === "up");
+    restart(scene, forced);
+  }
+  await deployment.until("a forced member serves alone", () => forced.serving !== null);
+  forced.forcesNewCluster = false;
+  if (writers.isBusy && dice.oneIn(2)) await Promise.all([writers.insist([forced]), areOff || writers.insist(others)]);
+  await pause(2);
+  if (dice.oneIn(3)) restart(scene, forced);
+  heal();
+  if (areOff) for (const machine of others) machine.powerOn(dice.between(0, 2 * deployment.world.scenario.electionMs));
+  if (!writers.isBusy) await pause(6);
+  writers.isBusy = true;
+  const isLeftOut = (machine: Machine, id: bigint): boolean =>
+    machine.contents === "superseded" || machine.server!.memberId !== id;
+  const removedIds = deployment.forcedOut.at(-1)!;
+  await deployment.until(
+    "a forced member yields, or the others do",
+    () => isLeftOut(forced, memberId) || others.every((machine, at) => isLeftOut(machine, removedIds[at]!)),
+  );
+  if (!isLeftOut(forced, memberId)) return;
+  deployment.forcedOut = earlier;
+  deployment.world.count("forcedStartsYielded");
 }
 
 /** The cluster runs, and some members may be cut off from the machine of the command. */

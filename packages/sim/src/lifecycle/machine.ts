@@ -3,6 +3,7 @@
  * also the oracle that a process exits only because its cluster goes on without it, or because it is a copy of another.
  */
 import { type Admission, type Exit, type Files, type Inspection, inspect } from "@quorate/lifecycle";
+import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
 import type { Bootstrap, MemberParts, ProcessWorld } from "@quorate/member/testing";
 import { roleName } from "@quorate/raft";
 import { DATA, type HostEnvironment, SimHost } from "../cluster/host.ts";
@@ -95,6 +96,12 @@ export class Machine implements SimNodeOwner, HostEnvironment {
     this.#fleet.serviceManager.startLater(this.node, afterMs);
   }
 
+  /** Sets --force-new-cluster for the next starts. */
+  set forcesNewCluster(forceNewCluster: boolean) {
+    const { machine } = this.node;
+    machine.settings = { ...machine.settings, forceNewCluster };
+  }
+
   onFiles(work: (files: Files) => void): void {
     const { world, node } = this;
     const { disk } = node;
@@ -134,11 +141,15 @@ export class Machine implements SimNodeOwner, HostEnvironment {
     return new SimHost(node, this, NO_REPAIRS, this);
   }
 
-  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward"> {
+  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "onForcing" | "outward"> {
     const fleet = this.#fleet;
     const { network } = fleet;
     return {
       leaderLink: simLeaderLink(node, fleet, network),
+      onForcing: (forcing) => {
+        const { process } = node;
+        recordForcedStart(forcing, [this.url], DATA, node.machine.worldOf({ clock: process, timers: process }));
+      },
       outward: {
         network: (owner) => network.endpoint(node, owner, this.server),
         askVersions: (members, done) => {

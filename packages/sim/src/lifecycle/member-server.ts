@@ -153,6 +153,13 @@ export class MemberServer implements Routing, Caller {
     return this.#machine.node.member;
   }
 
+  /** Tells clusters apart without trusting the product's history IDs. A forced start keeps the cluster ID. */
+  get cluster(): string {
+    const { membership } = this.member.state;
+    const count = this.#fleet.forcedOut.findLastIndex((ids) => ids.every((id) => membership.isRemoved(id))) + 1;
+    return count === 0 ? this.clusterId : `${this.clusterId} after forced start ${count}`;
+  }
+
   get isOpenToClients(): boolean {
     return this.servingSinceMs !== null && !this.#isEnding;
   }

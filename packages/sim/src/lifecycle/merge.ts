@@ -17,7 +17,8 @@ import { hashOf } from "../world/chance.ts";
 
 /** The keys of `copy` that `cluster merge` puts. `record` is null for a diverged member. Without a known fork the operator gives --create-missing. */
 export function keysToMerge(copy: Store, cluster: Store, record: UnmergedWrites | null): string[] {
-  const fork = record === null ? forkOf(copy, cluster) : record.cause === "secondRecovery" ? null : record.rescue;
+  const isSameCluster = record === null || record.cause === "force";
+  const fork = isSameCluster ? forkOf(copy, cluster) : record.cause === "secondRecovery" ? null : record.rescue;
   const present = new Map(keysOf(cluster).map((state) => [state.key, state]));
   const historyOf = ({ compactRevision }: Store, state: KeyState | undefined): KeyHistory => {
     const history = emptyHistory(compactRevision);

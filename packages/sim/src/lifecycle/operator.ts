@@ -7,7 +7,7 @@ import { stage, stagedIn, takeRecoveryLocks, writeMarker } from "@quorate/lifecy
 import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { type NewClusterOptions, newCluster } from "@quorate/lifecycle/disaster-recovery/new-cluster";
 import { objectionOf } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
-import { withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { recordsOfCopy, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText, type Member } from "@quorate/membership";
 import { DATA } from "../cluster/host.ts";
 import { makeDurably, removeAll } from "../recovery/files.ts";
@@ -24,6 +24,7 @@ import type { Writers } from "./writers.ts";
 
 const BUILT = `${DATA}/recovering/member`;
 const RAISED_BY = 1_000_000_000;
+const MERGES = { rescue: "mergesAfterRescue", secondRecovery: "mergesOfRivals", force: "mergesAfterForcedStart" };
 
 export class Operator {
   readonly #deployment: Deployment;
@@ -161,32 +162,32 @@ export class Operator {
 
   /** `holdings` are those of one finding. Its advice is to merge one directory: that of the machine which it names first. */
   async #merge(survivors: readonly Machine[], holdings: readonly Holding[]): Promise<void> {
-    const { world, all } = this.#deployment;
+    const { world, all, forcedOut } = this.#deployment;
     const { finding } = holdings[0]!;
     const machine =
       holdings.find(({ machine }) => finding.advice?.includes(machine.url))?.machine ?? holdings[0]!.machine;
     const records = survivors.flatMap(({ directory }) => directory.unmerged);
-    const recordOf = ({ roster }: Holding) => records.find(({ clusterId }) => clusterId === idText(roster!.clusterId));
+    const currentIds = survivors.map(({ server }) => idText(server!.memberId));
+    const recordsOf = ({ roster }: Holding) => recordsOfCopy(records, roster!, currentIds);
     const isDiverged = finding.memberId !== undefined;
+    // An earlier forced start that has yielded leaves a directory with the same cluster ID, and perhaps a later term.
+    const isHolder = (each: Holding): boolean =>
+      recordsOf(each).some(({ cause }) => cause !== "force" || forcedOut.at(-1)!.includes(each.roster!.memberId));
     const isMeant = (each: Holding): boolean =>
-      isDiverged ? finding.memberId === idText(each.roster!.memberId) : recordOf(each) !== undefined;
+      isDiverged ? finding.memberId === idText(each.roster!.memberId) : isHolder(each);
     // A machine may have quarantined an earlier member of the same cluster.
     const meant = holdings.filter((each) => each.machine === machine && isMeant(each));
     const copy = meant.sort((a, b) => compareEnds(b.lastEntry, a.lastEntry))[0]!;
     const { node } = await this.#writers.insist(survivors);
-    const keys = keysToMerge(
-      openSnapshot(copy.file).store,
-      node.member.state.store,
-      isDiverged ? null : recordOf(copy)!,
-    );
+    const record = isDiverged ? null : recordsOf(copy)[0]!;
+    const keys = keysToMerge(openSnapshot(copy.file).store, node.member.state.store, record);
     world.trace.line(machine.name, () => `MERGES ${keys.length} keys`);
-    world.count(
-      isDiverged ? "mergesOfDiverged" : recordOf(copy)!.cause === undefined ? "mergesAfterRescue" : "mergesOfRivals",
-    );
+    world.count(record === null ? "mergesOfDiverged" : MERGES[record.cause ?? "rescue"]);
     await Promise.all(keys.map((key) => this.#writers.insist(survivors, key)));
     if (isDiverged) return void writeMarker(DATA, "merged", "", machine.directory.files);
-    for (const { directory } of all)
-      directory.unmerged = withoutMerged(directory.unmerged, idText(copy.roster!.clusterId), copy.revision);
+    for (const { clusterId, peerUrl } of recordsOf(copy))
+      for (const { directory } of all)
+        directory.unmerged = withoutMerged(directory.unmerged, clusterId, copy.revision, peerUrl);
   }
 
   #request<Answer>(
@@ -202,9 +203,9 @@ export class Operator {
 
 /** Whether all these machines serve as voters of one cluster, which has a leader among them. */
 function isOneCluster(machines: readonly Machine[]): boolean {
-  const clusterId = machines[0]?.serving?.clusterId;
+  const cluster = machines[0]?.serving?.cluster;
   return (
-    machines.every(({ serving }) => serving !== null && serving.clusterId === clusterId && !serving.member.isLearner) &&
+    machines.every(({ serving }) => serving !== null && serving.cluster === cluster && !serving.member.isLearner) &&
     machines.some(({ node }) => node.member.consensus.isLeader)
   );
 }

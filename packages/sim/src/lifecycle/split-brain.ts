@@ -5,6 +5,7 @@
  * Two members can talk from the moment at which no partition separates them and the member of the newer cluster serves. They get the time
  * for one dial to fail and another to be answered. A member of the older cluster that starts later gets no time at all.
  * Two recoveries of one cluster do not dial each other, and get the time that the product promises for finding each other.
+ * A forced member that nobody has written to fences nobody, so the time begins no earlier than its first write.
  *
  * Nor do two machines take writes as one member.
  */
@@ -18,7 +19,9 @@ const RIVALS_MEET_WITHIN_MS = 15_000;
 export class SplitBrain {
   readonly #deployment: Deployment;
   /** In the order in which they have taken their first writes. */
-  readonly #clusterIds: string[] = [];
+  readonly #clusters: string[] = [];
+  /** By cluster, when it has acknowledged its first write (ms). */
+  readonly #usedSinceMs = new Map<string, number>();
   readonly #latest = new Map<Machine, AcknowledgedWrite>();
 
   constructor(deployment: Deployment, writers: Writers) {
@@ -27,11 +30,14 @@ export class SplitBrain {
   }
 
   #acknowledged(write: AcknowledgedWrite): void {
-    const { clusterId } = write.server;
-    if (!this.#clusterIds.includes(clusterId)) this.#clusterIds.push(clusterId);
+    const { cluster } = write;
+    if (!this.#clusters.includes(cluster)) {
+      this.#clusters.push(cluster);
+      this.#usedSinceMs.set(cluster, this.#deployment.world.time.nowMs);
+    }
     this.#latest.set(write.machine, write);
     for (const other of this.#latest.values()) {
-      const newerBy = this.#clusterIds.indexOf(clusterId) - this.#clusterIds.indexOf(other.server.clusterId);
+      const newerBy = this.#clusters.indexOf(cluster) - this.#clusters.indexOf(other.cluster);
       if (newerBy > 0) this.#judge(other, write);
       else if (newerBy < 0) this.#judge(write, other);
       else if (other !== write && other.server.memberId === write.server.memberId) this.#judgeCopies(other, write);
@@ -49,13 +55,19 @@ export class SplitBrain {
     const { world, network, healedMs } = this.#deployment;
     const { electionMs, network: pace } = world.scenario;
     if (!newer.server.isOpenToClients || network.isCut(older.server.id, newer.server.id)) return;
-    const sinceMs = Math.max(healedMs, newer.server.servingSinceMs!);
-    const areRivals = older.server.replaces.length > 0 && !newer.server.replaces.includes(older.server.clusterId);
+    const isForced = older.server.clusterId === newer.server.clusterId;
+    const sinceMs = Math.max(
+      healedMs,
+      newer.server.servingSinceMs!,
+      isForced ? this.#usedSinceMs.get(newer.cluster)! : 0,
+    );
+    const areRivals =
+      !isForced && older.server.replaces.length > 0 && !newer.server.replaces.includes(older.server.clusterId);
     const graceMs =
       1.2 * (electionMs + TICK_MS + (areRivals ? RIVALS_MEET_WITHIN_MS : 0)) + (areRivals ? 9 : 3) * pace.delayMs;
     if (Math.min(older.sentMs, newer.sentMs) <= sinceMs + graceMs) return;
     const [a, b] = [older, newer].map(
-      ({ key, machine, server }) => `${machine.name} has acknowledged ${key} in ${server.clusterId}`,
+      ({ key, machine, cluster }) => `${machine.name} has acknowledged ${key} in ${cluster}`,
     );
     const rule = "at most one cluster of a lineage takes writes once its members can talk";
     throw world.verdict.broken("no-split-brain", rule, `${a}, and ${b}; they can talk since ${sinceMs.toFixed(0)} ms`);

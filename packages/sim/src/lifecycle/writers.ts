@@ -9,6 +9,8 @@ export interface AcknowledgedWrite {
   readonly machine: Machine;
   /** The server that has answered. */
   readonly server: MemberServer;
+  /** As {@link MemberServer.cluster} was when the client sent it. */
+  readonly cluster: string;
   /** When the client sent it (ms). */
   readonly sentMs: number;
 }
@@ -43,6 +45,7 @@ export class Writers {
     const { serving: server, node } = machine;
     if (server === null || machine.isForeign) return false;
     const sentMs = world.time.nowMs;
+    const { cluster } = server;
     const request = { key: Buffer.from(key), value: Buffer.from(key) };
     const isAcknowledged = await new Promise<boolean>((resolve) => {
       calls.call(
@@ -58,8 +61,8 @@ export class Writers {
       );
     });
     if (!isAcknowledged) return false;
-    const write = { key, machine, server, sentMs };
-    world.trace.detail(machine.name, () => `acknowledges ${key} in ${server.clusterId}`);
+    const write = { key, machine, server, cluster, sentMs };
+    world.trace.detail(machine.name, () => `acknowledges ${key} in ${cluster}`);
     world.count("lifecycleWrites");
     this.acknowledged.push(write);
     for (const listener of this.onAcknowledged) listener(write);
