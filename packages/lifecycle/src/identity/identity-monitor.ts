@@ -331,6 +331,8 @@ function losesWrites(rival: Profile, own: Profile): boolean {
 function hasRecoveredMore(caller: Profile, own: Profile): boolean {
   if (caller.clusterId !== own.clusterId) return hasRescuedMore(caller, own);
   const [theirs, ours] = [caller.history?.fork, own.history?.fork];
+  // The history that the caller was forced from has all that it had committed.
+  if (theirs?.formerId === own.history?.id) return false;
   return theirs !== undefined && ours !== undefined && compareEnds(theirs.upTo, ours.upTo) > 0;
 }
 
