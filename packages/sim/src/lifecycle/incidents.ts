@@ -37,9 +37,9 @@ export interface Incident {
 export const INCIDENTS: readonly Incident[] = [
   { name: "rescueBesideMajority", weight: 3, run: rescueBesideMajority },
   { name: "rescueOfMinority", weight: 1, run: rescueOfMinority },
-  { name: "forcedStart", weight: 200, run: forcedStart },
   { name: "restoreOfBackup", weight: 2, run: restoreOfBackup },
   { name: "twoOperators", weight: 2, run: twoOperators },
+  { name: "forcedStart", weight: 2, run: forcedStart },
   { name: "twoRestoresOfStopped", weight: 2, run: twoRestoresOfStopped },
   { name: "clonedVm", weight: 2, run: clonedVm },
   { name: "movedMember", weight: 2, run: movedMember },
