@@ -30,6 +30,10 @@ export class Operator {
   readonly #deployment: Deployment;
   readonly #writers: Writers;
   readonly #loss: SilentLoss;
+  /** The members when the last incident was settled. */
+  #settledIds: readonly bigint[] = [];
+  /** The members that were gone by then. */
+  readonly #formerIds = new Set<bigint>();
 
   constructor(deployment: Deployment, writers: Writers, loss: SilentLoss) {
     this.#deployment = deployment;
@@ -91,6 +95,9 @@ export class Operator {
     const left = (await this.#mergeAll(all)) ? await this.#loss.judge(all) : [];
     if (left.length > 0)
       throw world.verdict.broken("no-silent-loss", "a merge ends its finding", left[0]!.finding.title);
+    const ids = all.map(({ server }) => server!.memberId);
+    for (const id of this.#settledIds) if (!ids.includes(id)) this.#formerIds.add(id);
+    this.#settledIds = ids;
   }
 
   /** Resolves with why the command is rejected, or with null. */
@@ -162,7 +169,7 @@ export class Operator {
 
   /** `holdings` are those of one finding. Its advice is to merge one directory: that of the machine which it names first. */
   async #merge(survivors: readonly Machine[], holdings: readonly Holding[]): Promise<void> {
-    const { world, all, forcedOut } = this.#deployment;
+    const { world, all } = this.#deployment;
     const { finding } = holdings[0]!;
     const machine =
       holdings.find(({ machine }) => finding.advice?.includes(machine.url))?.machine ?? holdings[0]!.machine;
@@ -170,14 +177,12 @@ export class Operator {
     const currentIds = survivors.map(({ server }) => idText(server!.memberId));
     const recordsOf = ({ roster }: Holding) => recordsOfCopy(records, roster!, currentIds);
     const isDiverged = finding.memberId !== undefined;
-    // An earlier forced start that has yielded leaves a directory with the same cluster ID, and perhaps a later term.
-    const isHolder = (each: Holding): boolean =>
-      recordsOf(each).some(({ cause }) => cause !== "force" || forcedOut.at(-1)!.includes(each.roster!.memberId));
     const isMeant = (each: Holding): boolean =>
-      isDiverged ? finding.memberId === idText(each.roster!.memberId) : isHolder(each);
-    // A machine may have quarantined an earlier member of the same cluster.
+      isDiverged ? finding.memberId === idText(each.roster!.memberId) : recordsOf(each).length > 0;
+    // A machine may have quarantined an earlier member of the same cluster, whose term is the later one if a forced start lies between.
+    const age = ({ roster }: Holding): number => Number(this.#formerIds.has(roster!.memberId));
     const meant = holdings.filter((each) => each.machine === machine && isMeant(each));
-    const copy = meant.sort((a, b) => compareEnds(b.lastEntry, a.lastEntry))[0]!;
+    const copy = meant.sort((a, b) => age(a) - age(b) || compareEnds(b.lastEntry, a.lastEntry))[0]!;
     const { node } = await this.#writers.insist(survivors);
     const record = isDiverged ? null : recordsOf(copy)[0]!;
     const keys = keysToMerge(openSnapshot(copy.file).store, node.member.state.store, record);
