@@ -24,7 +24,12 @@ import type { Writers } from "./writers.ts";
 
 const BUILT = `${DATA}/recovering/member`;
 const RAISED_BY = 1_000_000_000;
-const MERGES = { rescue: "mergesAfterRescue", secondRecovery: "mergesOfRivals", force: "mergesAfterForcedStart" };
+const MERGES = {
+  rescue: "mergesAfterRescue",
+  secondRecovery: "mergesOfRivals",
+  force: "mergesAfterForcedStart",
+  split: "mergesAfterSplit",
+};
 
 export class Operator {
   readonly #deployment: Deployment;
