@@ -4,6 +4,7 @@ import { setImmediate as settle } from "node:timers/promises";
 import type { UnmergedWrites } from "@quorate/health";
 import type { Member, MemberParts } from "@quorate/member";
 import { idText } from "@quorate/membership";
+import type { SimDisk } from "@quorate/wal/testing";
 import type { Lineage } from "../disaster-recovery/lineage.ts";
 import type { History } from "./history.ts";
 import { IdentityMonitor } from "./identity-monitor.ts";
@@ -22,6 +23,8 @@ interface Cast {
   /** A rescue of cluster c has made its cluster. */
   readonly isRescued?: boolean;
   readonly canMove?: boolean;
+  /** Default: an empty one. */
+  readonly disk?: SimDisk;
 }
 
 /** A member at the URL of its ID, which leads if it is alone, and whose WAL ends beyond the rescued one. */
@@ -36,7 +39,7 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
     store: { revision: 1_000_000 },
     auth: { revision: 1, isEnabled: false },
   };
-  const world = worldOn(newDisk());
+  const world = worldOn(cast.disk ?? newDisk());
   const connected = new Set<bigint>();
   const member = {
     id,
@@ -87,6 +90,18 @@ test("a rescued member that has moved fences an old one, unless it is a copy or 
     assert.deepEqual(old.interruptions, kind === "successor" ? ["historyReplaced"] : [], kind);
     if (kind === "successor") assert.equal(moved.records[0]?.peerUrl, urlOf(2n));
   }
+});
+
+test("a member that has met a copy is not fenced by it after a restart, although the original is down", async () => {
+  const network = new Map<string, IdentityMonitor>();
+  const copy = memberIn(network, { id: 9n, clusterId: 0xdn, memberIds: [9n], history: RESCUE, isRescued: true });
+  const cast = { id: 2n, clusterId: 0xcn, memberIds: [1n, 2n], history: null, disk: newDisk() };
+  memberIn(network, cast).connected.add(1n);
+  await copy.monitor.ask(urlOf(2n));
+  const restarted = memberIn(network, cast);
+  await copy.monitor.ask(urlOf(2n));
+  await exchange();
+  assert.deepEqual(restarted.interruptions, []);
 });
 
 test("a stranded member stops only after the rival has recorded what it holds", async () => {

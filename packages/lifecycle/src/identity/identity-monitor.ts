@@ -54,8 +54,6 @@ export class IdentityMonitor {
   readonly #keeper: HistoryKeeper;
   /** The last comparison with each URL. */
   readonly #comparisons = new Map<string, { readonly done: Promise<void>; endedMs: number }>();
-  /** The IDs of histories that were begun with a copy of a member that still runs. */
-  readonly #copies = new Set<string>();
   #isReady = false;
   #isStranded = false;
   #formerRoundCount = 0;
@@ -255,9 +253,12 @@ export class IdentityMonitor {
     const hasOriginal = state.membership
       .members()
       .some((each) => isOriginal(each) && network.activeSinceMs(each.id) !== null);
-    if (!hasOriginal) return !this.#copies.has(history.id);
-    if (this.#copies.size < COPIES_MAX) this.#copies.add(history.id);
-    return false;
+    const { identity } = this.#options;
+    const { copies = [] } = identity.record;
+    if (copies.includes(history.id)) return false;
+    // The copy calls for days. After a power cut this member may start before the original.
+    if (hasOriginal) identity.update({ copies: [...copies, history.id].slice(-COPIES_MAX) });
+    return !hasOriginal;
   }
 
   /** Members of a replaced cluster with etcd's flags are fenced only at the addresses that they know, which this cluster may have left. */

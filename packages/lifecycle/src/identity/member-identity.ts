@@ -31,6 +31,8 @@ export interface IdentityRecord {
   readonly incarnation: (Incarnation & { readonly stage: MoveStage }) | null;
   /** By member ID. */
   readonly others: Readonly<Record<string, Incarnation>>;
+  /** The IDs of recovered histories that have called while their original ran, the latest last. They never fence this member. */
+  readonly copies?: readonly string[];
 }
 
 export type IdentityWorld = Pick<World, "clock" | "disk" | "log" | "random">;
