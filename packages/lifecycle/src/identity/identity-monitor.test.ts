@@ -6,7 +6,7 @@ import type { Member, MemberParts } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { SimDisk } from "@quorate/wal/testing";
 import type { Lineage } from "../disaster-recovery/lineage.ts";
-import type { History } from "./history.ts";
+import { bootstrapHistory, type History } from "./history.ts";
 import { IdentityMonitor } from "./identity-monitor.ts";
 import { MemberIdentity } from "./member-identity.ts";
 import { newDisk, worldOn } from "./testing/identities.ts";
@@ -14,6 +14,18 @@ import { newDisk, worldOn } from "./testing/identities.ts";
 const urlOf = (id: bigint): string => `https://m${id}:2380`;
 const UP_TO = { term: 2, index: 10 };
 const RESCUE: History = { id: "77", by: "rescue", atMs: 1, formerUrls: [urlOf(2n)], unusedAtRevision: 1000 };
+const FORCE: History = {
+  ...RESCUE,
+  by: "force",
+  fork: {
+    formerId: "c",
+    removedIds: ["2"],
+    removedUrls: [urlOf(2n)],
+    upTo: UP_TO,
+    uncommittedCount: 0,
+    authVersion: 2,
+  },
+};
 
 interface Cast {
   readonly id: bigint;
@@ -23,13 +35,15 @@ interface Cast {
   /** A rescue of cluster c has made its cluster. */
   readonly isRescued?: boolean;
   readonly canMove?: boolean;
+  /** Default: the URL of its ID. */
+  readonly url?: string;
   /** Default: an empty one. */
   readonly disk?: SimDisk;
 }
 
-/** A member at the URL of its ID, which leads if it is alone, and whose WAL ends beyond the rescued one. */
+/** A member that leads if it is alone, and whose WAL ends beyond the rescued one. */
 function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
-  const { id, clusterId, memberIds, history, isRescued = false, canMove = true } = cast;
+  const { id, clusterId, memberIds, history, isRescued = false, canMove = true, url = urlOf(id) } = cast;
   const revisions = { shared: 5, rescued: 5, first: 1000, sharedAuthVersion: 2 };
   const lineage: Partial<Lineage> = { clusterId: idText(clusterId), replaces: ["c"], upTo: UP_TO, revisions };
   const members = memberIds.map((each) => ({ id: each, peerUrls: [urlOf(each)], isLearner: false }));
@@ -50,7 +64,7 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
     network: { activeSinceMs: (each: bigint) => (connected.has(each) ? 0 : null) },
     options: { ...world, heartbeatMs: 100, electionTicks: 10 },
   } as unknown as Member;
-  const identity = new MemberIdentity({ id, state } as unknown as MemberParts, urlOf(id), "/data", world);
+  const identity = new MemberIdentity({ id, state } as unknown as MemberParts, url, "/data", world);
   identity.update({ history });
   const [records, interruptions]: [UnmergedWrites[], string[]] = [[], []];
   const monitor = new IdentityMonitor({
@@ -66,7 +80,7 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
     unmerged: (record) => records.push(record),
     interrupt: ({ kind }) => interruptions.push(kind),
   });
-  network.set(urlOf(id), monitor);
+  network.set(url, monitor);
   return { monitor, connected, records, interruptions };
 }
 
@@ -89,6 +103,25 @@ test("a rescued member that has moved fences an old one, unless it is a copy or 
     await exchange();
     assert.deepEqual(old.interruptions, kind === "successor" ? ["historyReplaced"] : [], kind);
     if (kind === "successor") assert.equal(moved.records[0]?.peerUrl, urlOf(2n));
+  }
+});
+
+test("after a forced start and a move, each member fences an old one and records its writes, unless the original runs", async () => {
+  // Member 1 was forced, and member 9 has joined it since.
+  for (const id of [1n, 9n]) {
+    for (const hasOriginal of [false, true]) {
+      const network = new Map<string, IdentityMonitor>();
+      const moved = memberIn(network, { id, url: urlOf(8n), clusterId: 0xcn, memberIds: [1n, 9n], history: FORCE });
+      const old = memberIn(network, { id: 2n, clusterId: 0xcn, memberIds: [1n, 2n], history: bootstrapHistory(0xcn) });
+      if (hasOriginal) old.connected.add(1n);
+      await moved.monitor.ask(urlOf(2n));
+      await exchange();
+      assert.deepEqual(old.interruptions, hasOriginal ? [] : ["historyReplaced"], `member ${id} calls`);
+      assert.deepEqual(
+        moved.records.slice(0, 1).map(({ peerUrl, cause }) => [peerUrl, cause]),
+        hasOriginal ? [] : [[urlOf(2n), "force"]],
+      );
+    }
   }
 });
 

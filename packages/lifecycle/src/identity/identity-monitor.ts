@@ -248,8 +248,9 @@ export class IdentityMonitor {
     if (!(isForced ? areRivals(own, other) && yieldsTo(own, other) : other.replaces.includes(own.clusterId)))
       return false;
     const { network, state } = this.#member;
-    const isOriginal = ({ id, peerUrls }: ListedMember): boolean =>
-      isForced ? idText(id) === other.memberId : !peerUrls.some((url) => history.formerUrls.includes(url));
+    // The caller's ID does not name the original: the caller may have joined the recovered cluster later.
+    const isOriginal = ({ peerUrls }: ListedMember): boolean =>
+      !peerUrls.some((url) => history.formerUrls.includes(url));
     const hasOriginal = state.membership
       .members()
       .some((each) => isOriginal(each) && network.activeSinceMs(each.id) !== null);
