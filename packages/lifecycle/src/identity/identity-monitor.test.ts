@@ -49,7 +49,10 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
   const members = memberIds.map((each) => ({ id: each, peerUrls: [urlOf(each)], isLearner: false }));
   const state = {
     membership: { clusterId, members: () => members, member: () => undefined },
-    backend: { storage: { get: () => (isRescued ? Buffer.from(JSON.stringify(lineage)) : undefined) } },
+    backend: {
+      stamps: { of: () => [] },
+      storage: { get: () => (isRescued ? Buffer.from(JSON.stringify(lineage)) : undefined) },
+    },
     store: { revision: 1_000_000 },
     auth: { revision: 1, isEnabled: false },
   };
@@ -135,6 +138,16 @@ test("a member that has met a copy is not fenced by it after a restart, although
   await copy.monitor.ask(urlOf(2n));
   await exchange();
   assert.deepEqual(restarted.interruptions, []);
+});
+
+test("a recovered copy that no client has written to fences nobody, although its original is down", async () => {
+  const network = new Map<string, IdentityMonitor>();
+  const history = { ...RESCUE, unusedAtRevision: 1_000_000 };
+  const copy = memberIn(network, { id: 9n, clusterId: 0xdn, memberIds: [9n], history, isRescued: true });
+  const old = memberIn(network, { id: 2n, clusterId: 0xcn, memberIds: [1n, 2n], history: null });
+  await copy.monitor.ask(urlOf(2n));
+  await exchange();
+  assert.deepEqual(old.interruptions, []);
 });
 
 test("a stranded member stops only after the rival has recorded what it holds", async () => {

@@ -259,7 +259,8 @@ export class IdentityMonitor {
     if (copies.includes(history.id)) return false;
     // The copy calls for days. After a power cut this member may start before the original.
     if (hasOriginal) identity.update({ copies: [...copies, history.id].slice(-COPIES_MAX) });
-    return !hasOriginal;
+    // A restore drill that only reads must not stop a cluster. A real recovery calls again once clients have written to it.
+    return !hasOriginal && other.use === "used";
   }
 
   /** Members of a replaced cluster with etcd's flags are fenced only at the addresses that they know, which this cluster may have left. */
