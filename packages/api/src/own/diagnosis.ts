@@ -30,11 +30,14 @@ export interface DismissUnmergedRequest {
   readonly revision: number;
   /** The call dismisses only the record of the member with this peer URL, or the records of all members if it is empty. */
   readonly peerUrl: string;
+  /** Unless it is 0, the call dismisses only the record of the split that has ended at this time. */
+  readonly leftAtMs: number;
 }
 export const DismissUnmergedRequest: MessageType<DismissUnmergedRequest> = message("quorate.DismissUnmergedRequest", {
   clusterId: string(1, "cluster_id"),
   revision: int64(2),
   peerUrl: string(3, "peer_url"),
+  leftAtMs: int64(4, "left_at_ms"),
 });
 
 export interface DismissUnmergedResponse {

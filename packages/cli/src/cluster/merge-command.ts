@@ -2,11 +2,11 @@
  * `quorate cluster merge`: lists the acknowledged writes that a data directory holds and the cluster lacks, and applies them. This file
  * finds the copy and the cluster, and ends the finding; merge.ts compares and applies.
  */
-import { existsSync } from "node:fs";
+import { existsSync, realpathSync } from "node:fs";
 import { DismissUnmergedRequest, DismissUnmergedResponse } from "@quorate/api/messages";
 import type { Cluster } from "@quorate/client/cluster";
 import { compareEnds, divergedIn, nameOf, type RescuePoint, type UnmergedWrites } from "@quorate/health";
-import { coverageOf, recordsOfCopy } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { coverageOf, mayBeOfCopy, recordsOfCopy } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import { idText } from "@quorate/membership";
 import { divergedDirectory } from "@quorate/server/authority";
 import type { Copy } from "@quorate/server/recovery";
@@ -158,7 +158,8 @@ async function merge(target: Target, values: OptionValues, path: string | undefi
 async function mergeFrom(copy: Copy, { site }: Here, target: Target, values: OptionValues): Promise<void> {
   const clusterId = copy.roster === null ? null : idText(copy.roster.clusterId);
   const currentIds = target.report.members.map(({ id }) => id);
-  const records = copy.roster === null ? [] : recordsOfCopy(target.records, copy.roster, currentIds);
+  const candidates = target.records.filter((each) => mayBeOfCopy(each, { ...copy, path: realpathSync(copy.path) }));
+  const records = copy.roster === null ? [] : recordsOfCopy(candidates, copy.roster, currentIds);
   const [record] = records;
   const points = target.report.members.map(({ report }) => report?.rescuedFrom);
   const point: RescuePoint | undefined = record ?? points.find((each) => each?.clusterId === clusterId);
@@ -207,7 +208,7 @@ async function mergeFrom(copy: Copy, { site }: Here, target: Target, values: Opt
 /** At each member, because any may have copied the record since the report. One that had none may be of an earlier release. */
 async function dismiss(
   { report, access }: Target,
-  { clusterId, peerUrl }: UnmergedWrites,
+  { clusterId, peerUrl, leftAtMs = 0 }: UnmergedWrites,
   revision: number,
 ): Promise<void> {
   for (const member of report.members.filter(
@@ -219,6 +220,7 @@ async function dismiss(
         clusterId,
         revision,
         peerUrl,
+        leftAtMs,
       })
       .catch((error: unknown) => {
         if (member.report!.unmerged !== undefined) throw error;

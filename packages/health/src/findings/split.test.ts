@@ -53,6 +53,7 @@ test("quarantined writes are one finding, which names the directory if a member 
     /^.*m3:2380 .* revision 5, .*merge \/d\/aside\/x --after-revision 1".*$/,
   );
   assert.match(textWith(record), /in aside\/ of the data directory.*merge DIRECTORY/);
+  assert.equal(textWith({ ...record, leftAtMs: 2000 }).split("\n").length, 2);
 });
 
 test("nothing advises ending a cluster that has other members, or that a restore has made", () => {

@@ -8,9 +8,12 @@ export function aboutUnmerged(members: readonly ReportedMember[]): Finding[] {
     .flatMap(({ report }) => report?.unmerged ?? [])
     .sort((a, b) => compareEnds(b.lastEntry, a.lastEntry));
   const endpoint = members.find(({ kind, isLearner }) => kind === "reported" && !isLearner)?.clientUrls[0];
-  const best = all.filter((each) => each === all.find(({ clusterId }) => clusterId === each.clusterId));
-  return best.map(({ clusterId, peerUrl, rescue, cause }) => {
-    const records = all.filter((each) => each.clusterId === clusterId);
+  const ofSameCluster = ({ clusterId, leftAtMs }: UnmergedWrites): UnmergedWrites[] =>
+    all.filter((each) => each.clusterId === clusterId && each.leftAtMs === leftAtMs);
+  const best = all.filter((each) => each === ofSameCluster(each)[0]);
+  return best.map((record) => {
+    const { peerUrl, rescue, cause } = record;
+    const records = ofSameCluster(record);
     if (cause === "split") return aboutQuarantined(records.find(({ forRoot }) => forRoot) ?? records[0]!);
     const holders = [...new Set(records.map((each) => each.peerUrl))].join(" and ");
     const revision = Math.max(...records.map((each) => each.revision));

@@ -19,8 +19,14 @@ export function withOpen({ open, dismissed }: Ledger, record: UnmergedWrites): L
 }
 
 /** `ledger` after an operator's dismissal, whose arguments are those of {@link withoutMerged}. */
-export function withDismissal(ledger: Ledger, clusterId: string, revision: number, peerUrl: string): Ledger {
-  const kept = withoutMerged(ledger.open, clusterId, revision, peerUrl);
+export function withDismissal(
+  ledger: Ledger,
+  clusterId: string,
+  revision: number,
+  peerUrl: string,
+  leftAtMs = 0,
+): Ledger {
+  const kept = withoutMerged(ledger.open, clusterId, revision, peerUrl, leftAtMs);
   return ledger.open.filter((each) => !kept.includes(each)).reduce(withDismissed, ledger);
 }
 

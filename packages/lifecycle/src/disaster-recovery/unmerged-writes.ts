@@ -172,7 +172,10 @@ export function hasRescuedMore(caller: RescuedWal, own: RescuedWal): boolean {
 
 /** `known` with `record`, which replaces an earlier one of its member. Returns `known` itself if there is nothing new. */
 export function withRecord(known: readonly UnmergedWrites[], record: UnmergedWrites): readonly UnmergedWrites[] {
-  const earlier = known.find((each) => each.clusterId === record.clusterId && each.peerUrl === record.peerUrl);
+  const earlier = known.find(
+    ({ clusterId, peerUrl, leftAtMs }) =>
+      clusterId === record.clusterId && peerUrl === record.peerUrl && leftAtMs === record.leftAtMs,
+  );
   if (earlier === undefined) return known.length < UNMERGED_MAX ? [...known, record] : known;
   const isLonger = compareEnds(record.lastEntry, earlier.lastEntry) > 0;
   if (!isLonger && earlier.revision >= record.revision) return known;
@@ -222,14 +225,31 @@ export function recordsOfCopy(
   return own.upTo.index === 0 ? [own] : records.filter(({ upTo }) => compareEnds(upTo, own.upTo) === 0);
 }
 
-/** `known` without the holders that have nothing beyond `revision` of the cluster `clusterId`. `peerUrl`: only that one; default: all. */
+/**
+ * Whether `record` is about the copy at `path`. Only a record of a split can tell: the clusters that one machine starts with etcd's flags
+ * share their ID and nothing else. The name of a directory in aside/ has the time, so it identifies the copy wherever that is mounted.
+ */
+export function mayBeOfCopy(
+  record: UnmergedWrites,
+  { path, revision, lastEntry }: Pick<Position, "lastEntry" | "revision"> & { readonly path: string },
+): boolean {
+  if (record.cause !== "split") return true;
+  if (record.forRoot !== undefined) return path.split("/").includes(record.forRoot.directory.split("/").at(-1)!);
+  return revision === record.revision && compareEnds(lastEntry, record.lastEntry) === 0;
+}
+
+/**
+ * `known` without the holders that have nothing beyond `revision` of the cluster `clusterId`. `peerUrl`: only that one; default: all.
+ * `leftAtMs`: only the record of that split; default: all.
+ */
 export function withoutMerged(
   known: readonly UnmergedWrites[],
   clusterId: string,
   revision: number,
   peerUrl = "",
+  leftAtMs = 0,
 ): UnmergedWrites[] {
   const isNamed = (each: UnmergedWrites): boolean =>
-    each.clusterId === clusterId && ["", each.peerUrl].includes(peerUrl);
+    each.clusterId === clusterId && ["", each.peerUrl].includes(peerUrl) && [0, each.leftAtMs].includes(leftAtMs);
   return known.filter((each) => !isNamed(each) || each.revision > revision);
 }

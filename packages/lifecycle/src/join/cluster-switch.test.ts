@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/membership";
 import type { Roster } from "../directory/roster.ts";
-import { withOpen } from "../disaster-recovery/unmerged-ledger.ts";
+import { withDismissal, withOpen } from "../disaster-recovery/unmerged-ledger.ts";
+import { mayBeOfCopy } from "../disaster-recovery/unmerged-writes.ts";
 import { awaitedIdentity, heldText, switchProblem, switchRequestIn, unmergedOfLeft } from "./cluster-switch.ts";
 import { BadJoinToken } from "./join-token.ts";
 
@@ -50,6 +51,19 @@ test("a dismissal does not hide the writes of a later split, whose cluster has t
   const [first, second] = [1000, 2000].map((atMs) => unmergedOfLeft(copy, LONE, HERE, atMs)!);
   const ledger = { open: [], dismissed: [first!] };
   assert.deepEqual([withOpen(ledger, first!).open, withOpen(ledger, second!).open], [[], [second]]);
+});
+
+test("the writes of two splits whose clusters have the same ID are reported, merged and dismissed apart", () => {
+  const copy = { revision: 2, lastEntry: { term: 2, index: 5 }, committedAuthVersion: 2 };
+  const records = [1000, 2000].map((atMs) => ({
+    ...unmergedOfLeft(copy, LONE, HERE, atMs)!,
+    forRoot: { directory: `/data/aside/${atMs}-split` },
+  }));
+  const ledger = records.reduce(withOpen, { open: [], dismissed: [] });
+  assert.deepEqual(ledger.open, records);
+  const isOf = (path: string) => records.map((each) => mayBeOfCopy(each, { ...copy, path }));
+  assert.deepEqual(isOf("/mnt/aside/2000-split"), [false, true]);
+  assert.deepEqual(withDismissal(ledger, "1", 2, HERE, 2000).open, [records[0]]);
 });
 
 test("changes are counted by revisions, unless a restore has skipped some", () => {

@@ -13,7 +13,7 @@ import {
   withDismissal,
   withOpen,
 } from "@quorate/lifecycle/disaster-recovery/unmerged-ledger";
-import { type OldCaller, withCaller, withoutMerged } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { type OldCaller, withCaller } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
 import type { Log } from "@quorate/world";
 import { writePrivateFile } from "../world/private-file.ts";
 
@@ -50,9 +50,11 @@ export class UnmergedFile {
   /** As {@link heard}, for a member of a rival history. */
   readonly add = (record: UnmergedWrites): void => this.#save(withOpen(this.#ledger, record));
 
-  /** As {@link add}, but it replaces the record of the same member in any case. */
+  /** As {@link add}, for a split. It replaces the cluster's record that names no directory, which an unfinished quarantine leaves. */
   replace(record: UnmergedWrites): void {
-    const others = withoutMerged(this.records, record.clusterId, Number.POSITIVE_INFINITY, record.peerUrl);
+    const others = this.records.filter(
+      ({ clusterId, forRoot }) => clusterId !== record.clusterId || forRoot !== undefined,
+    );
     this.#save({ ...this.#ledger, open: [...others, record] });
   }
 
@@ -65,8 +67,8 @@ export class UnmergedFile {
     this.#save(withCopies(this.#ledger, others));
   }
 
-  readonly dismiss = (clusterId: string, revision: number, peerUrl: string): void =>
-    this.#save(withDismissal(this.#ledger, clusterId, revision, peerUrl));
+  readonly dismiss = (clusterId: string, revision: number, peerUrl: string, leftAtMs = 0): void =>
+    this.#save(withDismissal(this.#ledger, clusterId, revision, peerUrl, leftAtMs));
 
   #read(list: keyof Ledger): UnmergedWrites[] {
     const path = `${this.#dataDirectory}/${FILES[list]}`;

@@ -4,15 +4,15 @@ import type { Method } from "@quorate/rpc";
 import { answer, headerOf, unary } from "../../front/unary.ts";
 import type { MemberView } from "../../member-view.ts";
 
-/** Drops the records of the cluster `clusterId` (hexadecimal) up to `revision`: that of `peerUrl`, or all if it is empty. */
-export type DismissUnmerged = (clusterId: string, revision: number, peerUrl: string) => void;
+/** Drops the records of the cluster `clusterId` (hexadecimal) up to `revision`: that of `peerUrl`, or all if it is empty; likewise `leftAtMs` or 0. */
+export type DismissUnmerged = (clusterId: string, revision: number, peerUrl: string, leftAtMs: number) => void;
 
 export function dismissUnmergedMethod(
   member: Pick<MemberView, "id" | "state">,
   dismiss?: DismissUnmerged,
 ): [string, Method] {
   return unary("/quorate.Diagnosis/DismissUnmerged", DismissUnmergedRequest, (call, request) => {
-    dismiss?.(request.clusterId, request.revision, request.peerUrl);
+    dismiss?.(request.clusterId, request.revision, request.peerUrl, request.leftAtMs);
     answer(call, DismissUnmergedResponse, { header: headerOf(member) });
   });
 }
