@@ -144,7 +144,9 @@ describe("a reinstalled machine that has started a second cluster", {
         assert.match(rejoinHere!, /rejoin (https:|--endpoints=CLIENT-URL)/);
         const toItself = rejoin!.replace(/[\d.]{7,}/, a.address);
         assert.match(await a.run(`${toItself} --yes`, 1), /own cluster|no join token/);
-        assert.match(await a.run(`${rejoin} --yes`), /It holds 1 change\./);
+        const said = await a.run(`${rejoin} --yes`);
+        assert.match(said, /It holds 1 change\./);
+        assert.equal(/--after-revision 1 --endpoints=/.test(said), way !== "--join-secret", said);
         await mergeAdvisedAt(b);
         await a.kill();
         await a.serve().untilLogged(READY);

@@ -50,7 +50,7 @@ test("quarantined writes are one finding, which names the directory if a member 
       .join("\n");
   assert.match(
     textWith({ ...record, forRoot: { directory: "/d/aside/x" } }),
-    /^.*m3:2380 .* revision 5, .*merge \/d\/aside\/x --after-revision 1".*$/,
+    /^.*m3:2380 .* revision 5, .*merge \/d\/aside\/x --after-revision 1 --endpoints=http:\/\/m1:2379".*--dismiss --endpoints=.*$/,
   );
   assert.match(textWith(record), /in aside\/ of the data directory.*merge DIRECTORY/);
   assert.equal(textWith({ ...record, leftAtMs: 2000 }).split("\n").length, 2);

@@ -1,5 +1,5 @@
 /** The finding about writes that the old cluster has acknowledged beside the one that has replaced it. */
-import { compareEnds, type ReportedMember, type UnmergedWrites } from "../report.ts";
+import { compareEnds, hasOwnCa, type ReportedMember, type UnmergedWrites } from "../report.ts";
 import { asWord, type Finding, finding } from "./finding.ts";
 
 /** One finding for each replaced cluster. It names the member that has the most. */
@@ -8,13 +8,15 @@ export function aboutUnmerged(members: readonly ReportedMember[]): Finding[] {
     .flatMap(({ report }) => report?.unmerged ?? [])
     .sort((a, b) => compareEnds(b.lastEntry, a.lastEntry));
   const endpoint = members.find(({ kind, isLearner }) => kind === "reported" && !isLearner)?.clientUrls[0];
+  // With etcd's flags a member need not listen at the default endpoint, and another cluster may.
+  const target = hasOwnCa(members) ? "" : ` --endpoints=${asWord(endpoint, "URL")}`;
   const ofSameCluster = ({ clusterId, leftAtMs }: UnmergedWrites): UnmergedWrites[] =>
     all.filter((each) => each.clusterId === clusterId && each.leftAtMs === leftAtMs);
   const best = all.filter((each) => each === ofSameCluster(each)[0]);
   return best.map((record) => {
     const { peerUrl, rescue, cause } = record;
     const records = ofSameCluster(record);
-    if (cause === "split") return aboutQuarantined(records.find(({ forRoot }) => forRoot) ?? records[0]!);
+    if (cause === "split") return aboutQuarantined(records.find(({ forRoot }) => forRoot) ?? records[0]!, target);
     const holders = [...new Set(records.map((each) => each.peerUrl))].join(" and ");
     const revision = Math.max(...records.map((each) => each.revision));
     const beside = `The old cluster went on beside the ${cause === "force" ? "forced" : "rescued"} one`;
@@ -35,7 +37,7 @@ export function aboutUnmerged(members: readonly ReportedMember[]): Finding[] {
   });
 }
 
-function aboutQuarantined({ peerUrl, revision, lastEntry, rescue, forRoot }: UnmergedWrites): Finding {
+function aboutQuarantined({ peerUrl, revision, lastEntry, rescue, forRoot }: UnmergedWrites, target: string): Finding {
   const held =
     lastEntry.index === 0
       ? "Its data could not be read, and may hold acknowledged writes that are missing here"
@@ -46,7 +48,7 @@ function aboutQuarantined({ peerUrl, revision, lastEntry, rescue, forRoot }: Unm
   const title = `The machine of ${peerUrl} ran a second cluster before it rejoined. ${held}. That data is quarantined there, in ${place}.`;
   const advice =
     "Keep that directory. On that machine, this lists the changes and offers to apply them: " +
-    `"quorate cluster merge ${asWord(forRoot?.directory, "DIRECTORY")} --after-revision ${rescue.shared}". ` +
-    '"quorate cluster merge --dismiss" gives them up.';
+    `"quorate cluster merge ${asWord(forRoot?.directory, "DIRECTORY")} --after-revision ${rescue.shared}${target}". ` +
+    `"quorate cluster merge --dismiss${target}" gives them up.`;
   return finding("degraded", "unmerged-writes", title, { advice });
 }

@@ -201,10 +201,11 @@ async function leaveCluster(config: Config, leave: Leave, world: World): Promise
   const path = resolve(aside, names().find((name) => !before.includes(name)) ?? "");
   if (record !== null) unmerged.replace({ ...record, forRoot: { directory: path } });
   const directory = shellWord(path);
+  const target = config.authority === null ? ` --endpoints=${shellWord(config.advertiseClientUrls[0]!)}` : "";
   // Both clusters have started empty, at revision 1, and share nothing else.
   const text =
     `The data of the cluster that ran here is quarantined in ${directory}. It holds ${held}. To list them and apply them to the other ` +
-    `cluster, run here: quorate cluster merge ${directory} --after-revision 1`;
+    `cluster, run here: quorate cluster merge ${directory} --after-revision 1${target}`;
   world.log.warn("this member has left its cluster, and joins the one that claims its address", { advice: text });
   return { admitted, text };
 }
