@@ -20,7 +20,10 @@ const PAUSE_MS = 1_000;
 export interface PeerProbes {
   isListening(url: string): Promise<boolean>;
   members(url: string): Promise<{ readonly kind: "answered"; readonly clusterId: bigint } | Unreachable>;
-  /** Whether the other end closes an idle connection at once. A member waits for a request or a handshake, and so does one that hangs. */
+  /**
+   * Whether the other end closes an idle connection at once, without a byte. A member waits for a request or a handshake, and so does one
+   * that hangs. One that has no room for the connection sends an empty line.
+   */
   hangsUp(url: string): Promise<boolean>;
   /** Whether the machine there has lost its data, and waits to be admitted. */
   isWaitingToJoin(url: string): Promise<boolean>;

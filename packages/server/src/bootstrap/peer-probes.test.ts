@@ -2,8 +2,12 @@ import assert from "node:assert/strict";
 import { createServer, type Server } from "node:net";
 import { afterEach, test } from "node:test";
 import { Callers, findSurvivors } from "@quorate/lifecycle/disaster-recovery/survivors";
+import { parseUrl } from "@quorate/membership";
+import { silentLog } from "@quorate/world";
+import { Door } from "../http/door.ts";
+import { Listener } from "../http/listener.ts";
 import type { MembersOutcome } from "../peers/peer-client.ts";
-import { MachineTimers } from "../world/clock.ts";
+import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { peerProbesOf } from "./peer-probes.ts";
 
 const CLUSTER = 7n;
@@ -59,6 +63,23 @@ test("a proxy that accepts connections and closes them, because its backend is d
     const url = await silentPort();
     servers.at(-1)!.on("connection", (socket) => setTimeout(() => socket[close](), 20));
     assert.deepEqual(await found(url, { kind: "unreachable", message: "socket hang up" }), []);
+  }
+});
+
+test("a member whose peer port has no room is found, whether it rejects the probe or closes it for another connection", async (t) => {
+  for (const places of [0, 1]) {
+    const clock = new MachineClock();
+    const door = new Door({ endpoint: "peer", places, visitors: 0, clock, log: silentLog, advice: {}, patienceMs: 0 });
+    const listener = new Listener([parseUrl("http://127.0.0.1:0")], null, silentLog, { door });
+    await listener.listen();
+    listener.open({ raw: () => {}, isMember: () => false });
+    const crowd = setInterval(() => door.enter({ destroy: () => {} }), 20);
+    t.after(() => {
+      clearInterval(crowd);
+      listener.stop();
+    });
+    const url = `http://127.0.0.1:${listener.port}`;
+    assert.deepEqual(await found(url, { kind: "unreachable", message: "socket hang up" }), [{ url, revision: null }]);
   }
 });
 

@@ -43,7 +43,7 @@ function hangsUp(url: string, timers: Timers): Promise<boolean> {
     socket.on("error", () => {});
     socket.on("close", () => {
       timer.cancel();
-      resolve(true);
+      resolve(socket.bytesRead === 0);
     });
   });
 }

@@ -105,6 +105,8 @@ interface DoorOptions {
 
 /** What the door needs of a socket. */
 export interface Connection {
+  readonly bytesRead?: number;
+  write?(text: string): unknown;
   destroy(): unknown;
 }
 
@@ -188,6 +190,7 @@ export class Door {
       const dispensable = this.#dispensable();
       if (dispensable === undefined) {
         this.#countTurnedAway(this.#refusals);
+        this.#showLife(connection);
         return false;
       }
       this.#close(dispensable);
@@ -338,7 +341,16 @@ export class Door {
   #close(connection: Connection): void {
     this.#countTurnedAway(this.#closures);
     this.leave(connection);
+    this.#showLife(connection);
     connection.destroy();
+  }
+
+  /**
+   * A peer port that closes an idle connection without a byte counts as a proxy whose member is down (bootstrap/peer-probes.ts).
+   * An empty line is neither an HTTP response nor a TLS record, so other callers see only that the connection has closed.
+   */
+  #showLife(connection: Connection): void {
+    if (this.endpoint === "peer" && connection.bytesRead === 0) connection.write?.("\r\n");
   }
 
   #countTurnedAway(happening: Happening): void {

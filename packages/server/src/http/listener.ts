@@ -164,6 +164,7 @@ export class Listener {
   }
 
   #accept(socket: Socket): void {
+    socket.on("error", ignoreReset);
     if (this.#door?.enter(socket) === false) {
       socket.destroy();
       return;
@@ -173,7 +174,6 @@ export class Listener {
       this.#sockets.delete(socket);
       this.#door?.leave(socket);
     });
-    socket.on("error", ignoreReset);
     keepAlive(socket);
     if (this.#handlers !== null) {
       this.#serve(socket);
