@@ -28,7 +28,7 @@ class Machines implements DiscoveryNetwork {
   isDialed = false;
 
   async addresses(host: string): Promise<string[]> {
-    return host === "db" ? ["db-0", "db-1", "db-2"] : [];
+    return host === "db" ? ["db-0", "db-1", "db-2"] : host === "db-0" ? [host] : [];
   }
 
   async handshake({ host }: { host: string }, asker: bigint): Promise<PeerStatus> {
@@ -102,6 +102,13 @@ test("a rejected join token is followed by another attempt, and a pod beyond the
   machines.start([2], { pod: { set: "db", ordinal: 2 }, replicas: async () => 2 });
   assert.deepEqual(await machines.run(60_000), { "db-1": TOKEN });
   assert.deepEqual(rejections, []);
+});
+
+test("a machine that was interrupted while it rejoined asks the peers of its join token, which --join does not name", async () => {
+  const machines = new Machines();
+  machines.ports.set("db-0", () => ({ kind: "cluster", invitation: TOKEN }));
+  machines.start([1], { endpoints: [], count: 1, knowsCluster: true, storedToken: TOKEN });
+  assert.deepEqual(await machines.run(60_000), { "db-1": TOKEN });
 });
 
 test("a member believes its removal only from a voter of its own cluster that has a leader", async () => {

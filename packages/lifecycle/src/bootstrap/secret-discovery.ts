@@ -8,6 +8,7 @@
  * Invariant: a machine whose files show that a cluster exists bootstraps none.
  */
 import { askAll, BootstrapError, type Unreachable } from "@quorate/member";
+import { parseUrl } from "@quorate/membership";
 import { assert, Backoff, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/world";
 import { decodeJoinToken } from "../join/join-token.ts";
 import type { Pod } from "../stateful-set/pod.ts";
@@ -54,6 +55,8 @@ export interface SecretDiscoveryOptions {
   readonly pod: Pod | null;
   /** This machine's files show that a cluster exists. */
   readonly knowsCluster: boolean;
+  /** The join token of an unfinished join. Its peers are asked too, because after `cluster rejoin` --join may name none of them. Default: none. */
+  readonly storedToken?: string | null;
   /** Gets this machine's certificate with a join token. Rejects with BootstrapError if the cluster rejects that; discovery goes on then. */
   readonly redeem: (token: string) => Promise<void>;
   /** The replicas of the pod's StatefulSet; null if Kubernetes does not answer. Needs `pod`. Default: Kubernetes is not asked. */
@@ -82,12 +85,14 @@ export async function discoverBySecret(
   options: SecretDiscoveryOptions,
   world: SecretDiscoveryWorld,
 ): Promise<string | null> {
-  const { name, peerUrl, run, pod, knowsCluster } = options;
+  const { name, peerUrl, run, pod, knowsCluster, storedToken = null } = options;
+  const peers = knowsCluster && storedToken !== null ? decodeJoinToken(storedToken).peers : [];
+  const endpoints = [...options.endpoints, ...peers.map((peer) => parseUrl(`https://${peer}`))];
   const { network, listener, clock, timers, log } = world;
   const election = new BootstrapElection({ name, peerUrl, run }, knowsCluster);
   const decide = async (): Promise<Decision> => {
     const replicas = (await options.replicas?.()) ?? null;
-    const { statuses, doubts } = await handshakeAll(options.endpoints, network);
+    const { statuses, doubts } = await handshakeAll(endpoints, network);
     const { lastCall } = listener;
     if (lastCall !== null && clock.monotonicMs() - lastCall.atMs < REDIAL_MS) {
       doubts.push(`a member at ${lastCall.from} calls this machine as one of its cluster`);

@@ -12,7 +12,9 @@ import { StatefulSet } from "../kubernetes/stateful-set.ts";
 import { Handshakes } from "./handshake.ts";
 import { WaitingRoom } from "./waiting-room.ts";
 
-type Options = Pick<SecretDiscoveryOptions, "knowsCluster" | "redeem"> & { readonly gathering: GatheringConfig };
+type Options = Pick<SecretDiscoveryOptions, "knowsCluster" | "redeem" | "storedToken"> & {
+  readonly gathering: GatheringConfig;
+};
 
 /** Resolves with the join token that `redeem` has accepted, or with null if this machine is to bootstrap the cluster. Rejects with a ListenError. */
 export async function findCluster(

@@ -117,7 +117,7 @@ export class AuthorityDuties {
     } else if (plan.kind === "discover") {
       const { findCluster } = await import("../bootstrap/by-secret.ts");
       const options = { gathering: gathering!, knowsCluster: plan.knowsCluster, redeem: introduce };
-      if ((await findCluster(all, options, world)) === null) create();
+      if ((await findCluster(all, { ...options, storedToken: authority.invitation }, world)) === null) create();
     } else if (plan.kind === "bootstrapUnlessDialed") {
       const caller = await callerAt(listenPeerUrls[0]!, world.timers);
       if (caller !== null) {
