@@ -64,13 +64,18 @@ export async function rejoinCommand(args: readonly string[]): Promise<number> {
 async function rejoin(text: string | null, values: OptionValues): Promise<void> {
   const request = text === null ? { peerUrls: [] } : requestIn(text);
   // Only here: it loads much of the server, and completing a command in a shell loads this file.
-  const { readRoster } = await import("@quorate/server/recovery");
+  const { readRoster, switchOutcomeIn } = await import("@quorate/server/recovery");
   const directory = givenDirectory(values) ?? directoryWithData(process.cwd());
   const roster = directory === undefined ? null : readRoster(directory);
   if (directory === undefined || roster === null) {
     const place = directory === undefined ? "here" : `in ${directory}`;
     throw new Refusal(
       `no member was found ${place}: run this as the member's user, and name its directory with --data-dir`,
+    );
+  }
+  if (roster.members.length > 1 && switchOutcomeIn(directory)?.isDone === true) {
+    throw new Refusal(
+      `the member of ${directory} has rejoined already: "${ownCommand()} cluster status" on a voter's machine names what is left to do`,
     );
   }
   // Only the member's process knows whether it has a join secret, and it checks the request again.
