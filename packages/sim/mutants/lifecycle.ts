@@ -11,7 +11,7 @@ const MUTANTS: readonly Mutant[] = [
       "An old member ignores the rejection of its dial and asks instead, with a fixed timeout that a slow link exceeds.",
     losesData: true,
     edits: [
-      { file: LINEAGE, find: "if (news !== null) this.#heard(news, peerUrls);", put: "" },
+      { file: LINEAGE, find: "else this.#heard(news, id, peerUrls);", put: "else this.#ask(id, peerUrls);" },
       {
         file: LINEAGE,
         find: "Math.max(ANSWER_MS_MIN, member.options.heartbeatMs * member.options.electionTicks)",

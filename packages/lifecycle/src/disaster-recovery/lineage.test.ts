@@ -27,12 +27,14 @@ function inquiryWith(answer: Supersession | null) {
   } as unknown as Member;
   const asked: string[] = [];
   const told: Superseded[] = [];
-  const supersession = async (urls: readonly string[]) => {
+  const positions: string[] = [];
+  const supersession = async (urls: readonly string[], ...rest: [bigint, bigint, number, { position: string }]) => {
+    positions.push(rest[3].position);
     asked.push(urls[0]!);
     return answer === null ? ({ kind: "unreachable" } as const) : ({ kind: "answered", news: answer } as const);
   };
   const inquiry = new LineageInquiry({ member, client: { supersession }, replaced: (news) => told.push(news) });
-  return { inquiry, member, other, asked, told };
+  return { inquiry, member, other, asked, positions, told };
 }
 
 test("news that comes with a rejection fences the member at once, although no question gets through", () => {
@@ -56,4 +58,20 @@ test("a member whose log has gone on since the rescue does not take the id that 
     told.map(({ memberId }) => memberId),
     ["a", null],
   );
+});
+
+test("a member that a rescue fences reports the writes that it has taken while its question was under way", async () => {
+  const news = { ...NEWS, upTo: { term: 2, index: 5 } };
+  for (const isRejected of [false, true]) {
+    const { inquiry, member, other, positions } = inquiryWith(news);
+    inquiry.rejectedBy(other.id, null);
+    Object.assign(member.consensus, { lastEntry: { term: 2, index: 12 } });
+    if (isRejected) inquiry.rejectedBy(other.id, news);
+    await inquiry.askOthers();
+    await inquiry.reported();
+    assert.deepEqual(
+      positions.map((text) => text.split(",")[2]),
+      ["9", "12"],
+    );
+  }
 });

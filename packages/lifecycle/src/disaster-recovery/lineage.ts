@@ -97,7 +97,7 @@ interface LineageInquiryOptions {
       caller: { readonly peerUrls: readonly string[]; readonly position: string },
     ): Promise<{ readonly kind: "answered"; readonly news: Supersession } | { readonly kind: "unreachable" }>;
   };
-  /** May be called more than once. */
+  /** May be called more than once. The host cuts off the member's clients at once. */
   readonly replaced: (news: Superseded) => void;
 }
 
@@ -109,6 +109,8 @@ export class LineageInquiry {
   readonly #options: LineageInquiryOptions;
   /** The questions under way, by the member that they go to. */
   readonly #asking = new Map<bigint, Promise<void>>();
+  /** The reports of this member's final position, by the member that they go to. */
+  readonly #finalReports = new Map<bigint, Promise<unknown>>();
 
   constructor(options: LineageInquiryOptions) {
     this.#options = options;
@@ -118,9 +120,8 @@ export class LineageInquiry {
   rejectedBy(id: bigint, news: Supersession | null): void {
     const peerUrls = this.#options.member.state.membership.member(id)?.peerUrls;
     if (peerUrls === undefined) return;
-    // The question also brings the position up to date, which is as old as the dial of the rejected request.
-    this.#ask(id, peerUrls);
-    if (news !== null) this.#heard(news, peerUrls);
+    if (news === null) this.#ask(id, peerUrls);
+    else this.#heard(news, id, peerUrls);
   }
 
   /** Resolves when each member without a connection has answered or failed to. */
@@ -132,22 +133,33 @@ export class LineageInquiry {
     await Promise.all(this.#asking.values());
   }
 
+  /** Resolves when the cluster that has replaced this one has the member's final position, or has failed to answer. */
+  async reported(): Promise<void> {
+    await Promise.all(this.#finalReports.values());
+  }
+
   #ask(id: bigint, peerUrls: readonly string[]): void {
     if (this.#asking.has(id)) return;
-    const { member, client } = this.#options;
-    const limitMs = Math.max(ANSWER_MS_MIN, member.options.heartbeatMs * member.options.electionTicks);
-    const { membership } = member.state;
-    const caller = { peerUrls: membership.member(member.id)?.peerUrls ?? [], position: positionText(member) };
-    const asked = client.supersession(peerUrls, membership.clusterId, member.id, limitMs, caller);
-    const answered = asked.then((answer) => {
+    const answered = this.#request(peerUrls).then((answer) => {
       this.#asking.delete(id);
-      if (answer.kind === "answered") this.#heard(answer.news, peerUrls);
+      if (answer.kind === "answered") this.#heard(answer.news, id, peerUrls);
     });
     this.#asking.set(id, answered);
   }
 
-  #heard(news: Supersession, peerUrls: readonly string[]): void {
+  #request(peerUrls: readonly string[]): ReturnType<LineageInquiryOptions["client"]["supersession"]> {
+    const { member, client } = this.#options;
+    const limitMs = Math.max(ANSWER_MS_MIN, member.options.heartbeatMs * member.options.electionTicks);
+    const { membership } = member.state;
+    const caller = { peerUrls: membership.member(member.id)?.peerUrls ?? [], position: positionText(member) };
+    return client.supersession(peerUrls, membership.clusterId, member.id, limitMs, caller);
+  }
+
+  #heard(news: Supersession, id: bigint, peerUrls: readonly string[]): void {
     const { member, replaced } = this.#options;
+    // The member may have acknowledged writes since the request that the news answers. After a restore, nobody records them.
+    if (news.upTo !== undefined && !member.isStopping && !this.#finalReports.has(id))
+      this.#finalReports.set(id, this.#request(peerUrls));
     // The old cluster has gone on since the rescue was prepared. Following would bury those writes without anybody being told.
     const hasMore = news.upTo !== undefined && compareEnds(member.consensus.lastEntry, news.upTo) > 0;
     replaced({ ...news, memberId: hasMore ? null : news.memberId, kind: "superseded", peerUrl: peerUrls[0]! });

@@ -84,7 +84,7 @@ function memberIn(network: Map<string, IdentityMonitor>, cast: Cast) {
     interrupt: ({ kind }) => interruptions.push(kind),
   });
   network.set(url, monitor);
-  return { monitor, connected, records, interruptions };
+  return { member, monitor, connected, records, interruptions };
 }
 
 async function exchange(): Promise<void> {
@@ -125,6 +125,26 @@ test("after a forced start and a move, each member fences an old one and records
         hasOriginal ? [] : [[urlOf(2n), "force"]],
       );
     }
+  }
+});
+
+test("a member that takes writes until it yields is recorded with the last of them", async () => {
+  const recoveries = [
+    { clusterId: 0xdn, history: RESCUE, isRescued: true },
+    { clusterId: 0xcn, history: FORCE },
+  ];
+  for (const recovery of recoveries) {
+    const network = new Map<string, IdentityMonitor>();
+    const later = memberIn(network, { id: 9n, memberIds: [9n], ...recovery });
+    const old = memberIn(network, { id: 2n, clusterId: 0xcn, memberIds: [1n, 2n], history: bootstrapHistory(0xcn) });
+    void later.monitor.ask(urlOf(2n));
+    let index = 20;
+    while (old.interruptions.length === 0 && index < 100) {
+      Object.assign(old.member.consensus, { lastEntry: { term: 3, index: ++index } });
+      await settle();
+    }
+    await old.monitor.reported();
+    assert.equal(later.records.at(-1)?.lastEntry.index, index, recovery.history.by);
   }
 });
 

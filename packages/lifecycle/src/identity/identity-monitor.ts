@@ -6,6 +6,7 @@
  *  - a member yields only on an answer to its own question, never on a caller's word. It asks at a URL that a caller names only if the
  *    cluster's own CA vouches for both;
  *  - the history that goes on has recorded the other's writes before it answers, so no member yields with writes that nobody knows of.
+ *    The member reports its position once more when it yields, because it has acknowledged writes until then.
  */
 import { compareEnds, type UnmergedWrites } from "@quorate/health";
 import type { Member, MemberParts } from "@quorate/member";
@@ -54,6 +55,7 @@ export class IdentityMonitor {
   readonly #keeper: HistoryKeeper;
   /** The last comparison with each URL. */
   readonly #comparisons = new Map<string, { readonly done: Promise<void>; endedMs: number }>();
+  #finalReport: Promise<unknown> = Promise.resolve();
   #isReady = false;
   #isStranded = false;
   #formerRoundCount = 0;
@@ -116,6 +118,11 @@ export class IdentityMonitor {
   /** Resolves when the comparisons that are under way have ended. */
   async settled(): Promise<void> {
     await Promise.all([...this.#comparisons.values()].map(({ done }) => done));
+  }
+
+  /** Resolves when the history to which this member has yielded has its final position, or has failed to answer. */
+  async reported(): Promise<void> {
+    await this.#finalReport;
   }
 
   tick(): void {
@@ -301,14 +308,14 @@ export class IdentityMonitor {
     const isOutdated = !isRepeated && compareEnds(own.position.lastEntry, told.position.lastEntry) !== 0;
     if (other.replaces.includes(own.clusterId) && this.#isLeftOutBy(own, other)) {
       if (isOutdated) return this.#compare(url, true);
-      this.#options.interrupt({ kind: "historyReplaced", text: leftOutText(other.history!, url) });
+      this.#yield(url, leftOutText(other.history!, url));
     }
     if (!areRivals(own, other)) return true;
     if (own.use !== told.use || (isOutdated && yieldsTo(own, other))) return this.#compare(url, true);
     // The other may be unable to ask, if this member has moved.
     if (losesWrites(other, own)) this.#record(own, other, url);
     const { log } = this.#member.options;
-    if (yieldsTo(own, other)) this.#options.interrupt({ kind: "historyReplaced", text: yieldText(own, other, url) });
+    if (yieldsTo(own, other)) this.#yield(url, yieldText(own, other, url));
     else if (own.history?.fork?.removedIds.includes(other.memberId) !== true) {
       const fields = { "remote-peer-url": url, "history-id": own.history?.id, "remote-history-id": other.history?.id };
       log.warn(
@@ -317,6 +324,12 @@ export class IdentityMonitor {
       );
     }
     return true;
+  }
+
+  /** A merge of another member's copy ends each record that the copy covers, so this member's must include its last acknowledged write. */
+  #yield(url: string, text: string): void {
+    this.#finalReport = Promise.all([this.#finalReport, this.ask(url)]);
+    this.#options.interrupt({ kind: "historyReplaced", text });
   }
 }
 

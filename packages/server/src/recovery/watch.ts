@@ -59,6 +59,11 @@ export class RecoveryWatch {
     this.#inquiry.rejectedBy(by, supersessionIn(supersession));
   }
 
+  /** See {@link LineageInquiry.reported}. */
+  reported(): Promise<void> {
+    return this.#inquiry.reported();
+  }
+
   /** See {@link LineageInquiry.askOthers}. */
   askOthers(): Promise<void> {
     return this.#inquiry.askOthers();

@@ -76,7 +76,8 @@ export class RunningServer {
       client: opened.client,
       dataDirectory: opened.config.dataDirectory,
       log: opened.log.for("recovery"),
-      replaced: (interruption) => this.#interrupt(interruption),
+      replaced: (interruption) =>
+        interruption.kind === "superseded" ? this.#fenced(interruption) : this.#interrupt(interruption),
     });
     this.#ready = new Promise((resolve, reject) => {
       this.#becameReady = resolve;
@@ -326,6 +327,8 @@ export class RunningServer {
     listeners.stopClients();
     await Promise.all([
       this.#opened.backups?.stop(),
+      this.#opened.identityMonitor.reported(),
+      this.#watch.reported(),
       new Promise<void>((resolve) => rpc.drain(DRAIN_MS, resolve)),
       new Promise<void>((resolve) => member.prepareStop(HAND_OVER_MS, resolve)),
     ]);
