@@ -257,6 +257,7 @@ describe("identity", { skip: withoutNamespaces(), timeout: 480_000, concurrency:
     for (const each of [b, c]) await each.run("put shared 1");
     await Promise.all([b.kill(), c.kill()]);
     await a.run("cluster rescue --yes");
+    await a.run("put from-a 1");
     await a.kill();
     move(a, a2);
     await Promise.all([b, c].map((each) => each.serve().untilLogged(READY)));
