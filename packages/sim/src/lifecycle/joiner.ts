@@ -6,13 +6,14 @@ import { type Admission, readMarker, removeMarker, whenToRejoin } from "@quorate
 import { type PeerStatus, statusOfMember } from "@quorate/lifecycle/bootstrap/peer-status";
 import { discoverBySecret } from "@quorate/lifecycle/bootstrap/secret-discovery";
 import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
+import { JoinClient, type PostJoin } from "@quorate/lifecycle/join/join-client";
 import { hostOf, type JoinAnswer, type JoinServiceOptions } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken, encodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import { planEntry, promotersOf } from "@quorate/lifecycle/join/start-plan";
-import { BootstrapError, type LogIdentity } from "@quorate/member";
+import type { LogIdentity } from "@quorate/member";
 import type { Bootstrap } from "@quorate/member/testing";
 import { decodeMember, idText } from "@quorate/membership";
-import { silentLog } from "@quorate/world";
+import { silentLog, type Timers } from "@quorate/world";
 import { DATA, type HostEnvironment } from "../cluster/host.ts";
 import { joinServiceAt, NOT_STARTED, TOKEN_SECRET } from "../cluster/join-service.ts";
 import { peerUrlOf } from "../cluster/node.ts";
@@ -27,7 +28,6 @@ export interface JoiningMachine extends ServerMachine {
   readonly serving: MemberServer | null;
 }
 
-const AGAIN_MS = 500;
 const TOKEN_TTL_MS = 24 * 60 * 60_000;
 
 export class Joiner {
@@ -177,33 +177,32 @@ export class Joiner {
     return statusOfMember({ host: hostOf(running.member), authority, clock: node.process, isServing }, asker);
   }
 
-  /** Asks the members of the token in turn, or those that they name, until one has granted the request. */
-  async #ask<Step extends "place" | "vote">(
+  /** Silence never ends the wait, as if a service manager started the process again. */
+  #ask<Step extends "place" | "vote">(
     code: string,
     wants: Step,
-    choosePeers = (named: readonly string[]): readonly string[] => named,
+    choosePeers?: (named: readonly string[]) => readonly string[],
   ): Promise<Extract<JoinAnswer, { kind: Step }>> {
     const { url, name, node, world } = this.#machine;
     const { process } = node;
-    const answerAt = ({ serving, node: at, joiner }: JoiningMachine): Promise<JoinAnswer> | null =>
-      serving && joinServiceAt(at, world, joiner.#peerClient()).answer({ code, peerUrl: url, wants });
-    for (let referred: readonly string[] = []; ; ) {
-      for (const peer of new Set([...referred, ...choosePeers(decodeJoinToken(code).peers)])) {
-        const answer = await this.#request([`http://${peer}`], answerAt, 5);
-        if (answer === null) continue;
-        world.trace.line(name, () => `asks ${peer} for a ${wants}: ${"why" in answer ? answer.why : answer.kind}`);
-        if (answer.kind === wants) return answer as Extract<JoinAnswer, { kind: Step }>;
-        if (answer.kind === "refused") throw new BootstrapError(answer.why);
-        if (answer.kind === "elsewhere") referred = answer.peers;
-        break;
-      }
-      await new Promise<void>((resolve) =>
-        process.after(AGAIN_MS, () => {
+    const post: PostJoin = async (peer, request) => {
+      const answerAt = ({ serving, node: at, joiner }: JoiningMachine): Promise<JoinAnswer> | null =>
+        serving && joinServiceAt(at, world, joiner.#peerClient()).answer(request);
+      const answer = await this.#request([`http://${peer}`], answerAt, 5);
+      if (answer === null) throw new Error("no answer");
+      world.trace.line(name, () => `asks ${peer} for a ${wants}: ${"why" in answer ? answer.why : answer.kind}`);
+      return answer;
+    };
+    const timers: Timers = {
+      nextTurn: (run) => process.nextTurn(run),
+      after: (delayMs, fire) =>
+        process.after(delayMs, () => {
           world.time.wantMicrotasks();
-          resolve();
+          fire();
         }),
-      );
-    }
+    };
+    const client = new JoinClient(decodeJoinToken(code).peers, post, { clock: process, timers, log: silentLog });
+    return client.ask({ code, peerUrl: url, wants }, Number.POSITIVE_INFINITY, choosePeers);
   }
 
   /** How the join service here finds out what runs at a new member's address. */

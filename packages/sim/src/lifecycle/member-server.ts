@@ -7,14 +7,13 @@
  */
 import type { SelfReport } from "@quorate/health";
 import {
+  DivergedPeers,
   type Interruption,
   type LockAnswer,
   markerPath,
   RecoveryLock,
-  readMarker,
   stagedIn,
   withdraw,
-  writeMarker,
 } from "@quorate/lifecycle";
 import { Move } from "@quorate/lifecycle/address/move";
 import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/roster";
@@ -100,6 +99,7 @@ export class MemberServer implements Routing, Caller {
   readonly #identity: MemberIdentity;
   readonly #monitor: IdentityMonitor;
   readonly #splits: SplitDetector;
+  readonly #diverged: DivergedPeers;
   readonly #listedMembers: readonly Peer[];
   #isListed = false;
   #inquiry: LineageInquiry | null = null;
@@ -117,6 +117,7 @@ export class MemberServer implements Routing, Caller {
     const { directory, node, url } = machine;
     const world = node.machine.worldOf({ clock: this.process, timers: this.process });
     this.#listedMembers = membersAtLogEnd(parts, node.machine.settings.maxLearners);
+    this.#diverged = new DivergedPeers(DATA, () => this.member.state.membership, world);
     this.#identity = new MemberIdentity(parts, url, DATA, world);
     this.#monitor = new IdentityMonitor({
       identity: this.#identity,
@@ -234,7 +235,7 @@ export class MemberServer implements Routing, Caller {
   }
 
   followerAhead(memberId: NodeId): void {
-    this.#keepDiverged([...this.#diverged(), idText(memberId)]);
+    this.#diverged.add(memberId);
   }
 
   /** What every request gets whose sender's cluster this one has replaced; null for any other. */
@@ -251,11 +252,7 @@ export class MemberServer implements Routing, Caller {
 
   /** Returns whether the sender was removed. */
   hearDivergence({ clusterId, memberId }: Sender, isMerged: boolean): boolean {
-    if (clusterId !== this.clusterId) return false;
-    if (this.member.state.membership.isRemoved(BigInt(`0x${memberId}`))) return true;
-    const others = this.#diverged().filter((id) => id !== memberId);
-    this.#keepDiverged(isMerged ? others : [...others, memberId]);
-    return false;
+    return clusterId === this.clusterId && !this.#diverged.heard(BigInt(`0x${memberId}`), isMerged);
   }
 
   takeLock(clusterId: string, holder: string): LockAnswer {
@@ -268,7 +265,7 @@ export class MemberServer implements Routing, Caller {
     return peerRequestsOf(this.member, () => ({
       unmerged,
       foreignClusters: this.#splits.foreignClusters,
-      divergedPeers: this.#diverged(),
+      divergedPeers: this.#diverged.ids,
     })).selfReport();
   }
 
@@ -385,13 +382,5 @@ export class MemberServer implements Routing, Caller {
   #sender(): Sender {
     const { clusterId, memberId, member } = this;
     return { clusterId, memberId: idText(memberId), peerUrl: this.#machine.url, position: positionText(member) };
-  }
-
-  #diverged(): string[] {
-    return readMarker(DATA, "divergedPeers", this.#machine.node.disk)?.match(/\w+/g) ?? [];
-  }
-
-  #keepDiverged(ids: readonly string[]): void {
-    writeMarker(DATA, "divergedPeers", [...new Set(ids)].join("\n"), this.#machine.directory.files);
   }
 }
