@@ -90,6 +90,8 @@ function start(files: readonly string[], concurrency: number, first: readonly st
       // What is compiled starts in a third of the processor time.
       QUORATE_TEST_NODE: process.execPath,
       NODE_COMPILE_CACHE: join(process.cwd(), "node_modules/.cache/quorate"),
+      // The JIT warm-up is half of the CPU time of a member's start. The main selection runs with it.
+      QUORATE_WARM_UP: flags.rest || flags.all ? "0" : "1",
       ...process.env,
     },
   });

@@ -252,6 +252,8 @@ export class RunningServer {
   async #warmUp(): Promise<void> {
     const { config, log, world, rpc, member } = this.#opened;
     if (config.initialCluster.length < 2 || member.options.observes || !config.isSynced) return;
+    // Test suites that start many members save half of each start's CPU time with this.
+    if (process.env.QUORATE_WARM_UP === "0") return;
     const { clock, timers } = world;
     await sleep(timers, CONNECT_MS);
     const { warmUp } = await import("../warm-up/warm-up.ts");
