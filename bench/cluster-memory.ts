@@ -8,7 +8,7 @@
  * of the process's highest resident memory.
  */
 import { RangeRequest, RangeResponse, WatchRequest } from "@quorate/api/messages";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { sleep } from "./load/closed-loop.ts";
 import { compactRepeatedly } from "./load/compactions.ts";
 import { inTurns, roundsOr, rowsOf } from "./load/compare.ts";

@@ -5,7 +5,7 @@
  * Every server gets four updates for each pod, so that all have the same to compact before their disks are measured. Then the updates go
  * on for ten seconds, with a compaction every second, or when the one before is done.
  */
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { ClosedLoop, countedLoop, type LoadResult, type LoopOptions, sleep } from "./load/closed-loop.ts";
 import { compactRepeatedly, revisionOf } from "./load/compactions.ts";
 import { inTurns, rateOf, roundsOr, rowsOf } from "./load/compare.ts";

@@ -101,7 +101,7 @@ const WORKERS = {
 
 /**
  * The workers with all that they import, for a member whose installation is gone, and the hash by which a member finds the workers of
- * its own build (server/src/world/worker-scripts.ts).
+ * its own build (server/src/system/worker-scripts.ts).
  */
 async function buildWorkerArchive(s3) {
   const { outputFiles } = await build({

@@ -11,10 +11,10 @@ it("a package declares what it imports, and nothing else", () => {
   const files = {
     "packages/lease/package.json": JSON.stringify(manifest, null, 2),
     "packages/lease/src/a.ts":
-      'import { assert } from "@quorate/world";\nimport type { Reader } from "@quorate/api/wire";\n',
+      'import { assert } from "@quorate/platform";\nimport type { Reader } from "@quorate/api/wire";\n',
   };
   assert.deepEqual(found(dependencies, files), [
-    "packages/lease/src/a.ts:1: declare @quorate/world in packages/lease/package.json",
+    "packages/lease/src/a.ts:1: declare @quorate/platform in packages/lease/package.json",
     "packages/lease/package.json:4: remove @quorate/wal, which no file in packages/lease/ imports",
     "packages/lease/package.json:5: remove yaml, which no file in packages/lease/ imports",
   ]);

@@ -9,7 +9,7 @@ function advices(path: string, text: string): string[] {
 
 describe("the order of the server's directories", () => {
   it("lets a file import from its own directory, from lower ones and from other packages", () => {
-    const text = 'import "./a.ts";\nimport "../world/a.ts";\nimport "@quorate/raft";\nimport "node:fs";';
+    const text = 'import "./a.ts";\nimport "../system/a.ts";\nimport "@quorate/raft";\nimport "node:fs";';
     assert.deepEqual(advices("peers/b.ts", text), []);
     assert.deepEqual(advices("storage/format-1/b.ts", 'import "../a.ts";'), []);
   });
@@ -30,7 +30,7 @@ describe("the order of the server's directories", () => {
 
   it("wants a new directory in the order, and leaves tests and entry points alone", () => {
     assert.deepEqual(advices("utils/a.ts", ""), ["add the directory utils to the order in checks/layers.ts"]);
-    for (const path of ["world/a.test.ts", "world/testing/a.ts", "testing/a.ts", "index.ts"]) {
+    for (const path of ["system/a.test.ts", "system/testing/a.ts", "testing/a.ts", "index.ts"]) {
       assert.deepEqual(advices(path, 'import "../running/a.ts";'), []);
     }
   });

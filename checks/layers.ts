@@ -12,7 +12,7 @@ const ROOT = "packages/server/src";
 
 /** From the bottom up. */
 export const SERVER_LAYERS: readonly string[] = [
-  "world",
+  "system",
   "config",
   "log",
   "tracing",

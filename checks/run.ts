@@ -9,9 +9,9 @@ import { constants } from "./constants.ts";
 import { dependencies } from "./dependencies.ts";
 import { layers } from "./layers.ts";
 import { names } from "./names.ts";
+import { rooms } from "./package-imports.ts";
 import { references } from "./references.ts";
 import { Repository, type Rule } from "./repository.ts";
-import { rooms } from "./rooms.ts";
 
 const RULES: Readonly<Record<string, Rule>> = { references, names, constants, rooms, layers, dependencies };
 

@@ -9,10 +9,10 @@ import { freePort } from "@quorate/local-cluster/ports";
 import { Message, MessageType } from "../packages/raft/src/index.ts";
 import { LeaderClient } from "../packages/server/src/peers/leader-client.ts";
 import { PeerClient } from "../packages/server/src/peers/peer-client.ts";
+import { MachineTimers } from "../packages/server/src/system/clock.ts";
 import { noCredentials } from "../packages/server/src/testing/certificates.ts";
 import { CLUSTER_ID, ESTABLISHED, PeerNode } from "../packages/server/src/testing/peer-node.ts";
 import { askPort, type PortRequest, peerHeaders } from "../packages/server/src/testing/peer-port.ts";
-import { MachineTimers } from "../packages/server/src/world/clock.ts";
 import { ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 

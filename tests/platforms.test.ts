@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { connect } from "@quorate/client";
-import { NOT_ON_WINDOWS } from "@quorate/world";
+import { NOT_ON_WINDOWS } from "@quorate/platform";
 import { type CommandEnd, libraryModule, MAIN, NODE, RunningCommand, ServerProcess } from "./harness/processes.ts";
 
 const ROOT = join(import.meta.dirname, "..");

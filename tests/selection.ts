@@ -11,7 +11,7 @@ const WITH_REAL_PROCESSES = "tests/**/*.test.ts";
 const LONG_BESIDE_THE_CODE = [
   "examples/load-balancer/balancer.test.ts",
   "packages/cli/src/main.test.ts",
-  "packages/server/src/world/{directory-lock,log-kill}.test.ts",
+  "packages/server/src/system/{directory-lock,log-kill}.test.ts",
   "packages/sim/mutants/commands.test.ts",
 ];
 

@@ -20,8 +20,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { FENCE_NAME } from "@quorate/lifecycle";
+import { silentLog } from "@quorate/platform";
 import { exportEtcd, exportInPlace } from "@quorate/server/offline";
-import { silentLog } from "@quorate/world";
 import {
   freePorts,
   MAIN,

@@ -8,7 +8,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { readCopy } from "../packages/server/src/offline/copies.ts";
 import { machineWorld } from "../packages/server/src/offline/unfinished-member.ts";
 import { readObserverNote } from "../packages/server/src/opening/observer-note.ts";

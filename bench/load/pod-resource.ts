@@ -6,7 +6,7 @@
  * `node bench/load/pod-resource.ts` prints how large they are and how well they deflate.
  */
 import { deflateRawSync } from "node:zlib";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { Blanks, DIGITS, eachVersion, HEX, mix, NAME_CHARACTERS } from "./blanks.ts";
 import { type Form, Objects, type Resource } from "./objects.ts";
 

@@ -1,5 +1,5 @@
 /** Orders that have nothing to do with each other, and are the same in every run. */
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 
 /** The numbers below `count`, in the order that `seed` gives. */
 export function shuffled(count: number, seed: number): Uint32Array {

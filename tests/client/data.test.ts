@@ -22,7 +22,7 @@ import {
   touch,
   UnknownOutcomeError,
 } from "@quorate/client";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { PATIENCE_MS } from "../harness/processes.ts";
 import { ModelStore } from "./model.ts";
 import { endpointsOf, onBothStores } from "./stores.ts";

@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { settingsOfFields } from "../../packages/server/src/config/fields.ts";
 import { Authority } from "../../packages/server/src/pki/authority.ts";
-import { MachineClock } from "../../packages/server/src/world/clock.ts";
+import { MachineClock } from "../../packages/server/src/system/clock.ts";
 import { type Host, NamespacedNetwork } from "../harness/network.ts";
 import { libraryModule, MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";
 

@@ -9,7 +9,7 @@ import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
 import { WatchRequest, WatchResponse } from "@quorate/api/messages";
 import { connect, type Duration, put, type Store, StoreError } from "@quorate/client";
-import type { SeededRandom } from "@quorate/world/simulated";
+import type { SeededRandom } from "@quorate/platform/simulated";
 import type { Cluster, ClusterMember } from "../harness/cluster.ts";
 import { until } from "../harness/processes.ts";
 import { send } from "../harness/rpc.ts";

@@ -7,7 +7,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { type Cluster, type ClusterMember, withCluster } from "../harness/cluster.ts";
 import { NamespacedNetwork, withoutNamespaces } from "../harness/network.ts";
 import { sleep, until } from "../harness/processes.ts";

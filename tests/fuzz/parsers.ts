@@ -1,4 +1,4 @@
-/** What `npm run fuzz` tries: a name for each test file that has properties (world/src/testing/property.ts), and its path in packages/. */
+/** What `npm run fuzz` tries: a name for each test file that has properties (platform/src/testing/property.ts), and its path in packages/. */
 export const PARSERS: Readonly<Record<string, string>> = {
   // Bytes from clients and from other members.
   http2: "rpc/src/fuzz.test.ts",

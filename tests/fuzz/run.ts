@@ -8,7 +8,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import type { RoundReport } from "@quorate/world/testing";
+import type { RoundReport } from "@quorate/platform/testing";
 import { PARSERS } from "./parsers.ts";
 
 const USAGE = `Usage: npm run fuzz -- [NAME...] [--minutes N] [--seed N]

@@ -12,8 +12,8 @@ import {
   RangeRequest,
   RangeResponse,
 } from "@quorate/api/messages";
+import type { Clock, Timers } from "@quorate/platform";
 import { type CallOptions, type ClientCall, RpcClient, type RpcError, type RpcLimits } from "@quorate/rpc";
-import type { Clock, Timers } from "@quorate/world";
 
 export const machineClock: Clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 

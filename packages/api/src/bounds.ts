@@ -2,7 +2,7 @@
  * Bounds on how old the answer to a read may be: the metadata by which a call sets them and is told its age, and how their values
  * are written. They are Quorate's own, and etcd ignores them. Members, the gateway and commands all read the values here.
  */
-import { formatDuration, parseDurationMs } from "@quorate/world";
+import { formatDuration, parseDurationMs } from "@quorate/platform";
 
 /** The answer has every write that was confirmed to anybody this long before the request arrived. A Go duration, such as `2s`. */
 export const MAX_AGE = "quorate-max-age";

@@ -5,8 +5,9 @@
  * own. Clients of etcd match errors by their exact text, so texts are API: errors.test.ts holds them against etcd's. Some
  * codes look wrong and are kept on purpose, because that is what etcd sends; their lines say so.
  */
+
+import { Refusal } from "@quorate/platform";
 import { StatusCode } from "@quorate/protobuf";
-import { Refusal } from "@quorate/world";
 
 export { StatusCode };
 

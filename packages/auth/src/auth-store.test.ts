@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type ErrorKind, PermissionType } from "@quorate/api";
-import { endlessPace, finish, Pace } from "@quorate/world";
+import { endlessPace, finish, Pace } from "@quorate/platform";
 import { Access, AuthStore } from "./auth-store.ts";
 import type { Permission } from "./role.ts";
 import { FakeTables } from "./testing/fake-tables.ts";

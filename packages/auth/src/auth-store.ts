@@ -16,7 +16,7 @@
  */
 import { type ErrorKind, PermissionType } from "@quorate/api";
 import { User, type UserAddOptions } from "@quorate/api/messages";
-import { type Ascending, NO_BYTES, type Pace, type Paced } from "@quorate/world";
+import { type Ascending, NO_BYTES, type Pace, type Paced } from "@quorate/platform";
 import {
   type AuthTables,
   decodeEnabled,

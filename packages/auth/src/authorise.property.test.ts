@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PermissionType } from "@quorate/api";
-import { SortedTexts } from "@quorate/world";
+import { SortedTexts } from "@quorate/platform";
 import fc from "fast-check";
 import { Access, AuthStore } from "./auth-store.ts";
 import { FakeTables } from "./testing/fake-tables.ts";

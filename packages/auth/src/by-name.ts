@@ -1,5 +1,5 @@
 /** A map of users or roles by name, which lists them as etcd does, in the order of their names' bytes. */
-import { compareBytes, SortedTexts, SpreadMap } from "@quorate/world";
+import { compareBytes, SortedTexts, SpreadMap } from "@quorate/platform";
 
 /** Compares keys and names by their bytes, as etcd does. JavaScript compares strings differently. */
 export function isSameBytes(a: Uint8Array, b: Uint8Array): boolean {

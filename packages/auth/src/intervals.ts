@@ -8,7 +8,7 @@
  * They are built once per user and change. Every request is checked against them, which allocates nothing. A request's range
  * that contains no key is an exception: {@link GrantTree} decides about that, from the grants as they were given.
  */
-import { type Ascending, compareBytes } from "@quorate/world";
+import { type Ascending, compareBytes } from "@quorate/platform";
 
 /**
  * The range of a permission, as it is stored. An empty range end stands for the single key, one zero byte for every key from

@@ -7,8 +7,8 @@
 
 import { PermissionType } from "@quorate/api";
 import { Role as RoleMessage } from "@quorate/api/messages";
+import { compareBytes } from "@quorate/platform";
 import { Reader } from "@quorate/protobuf";
-import { compareBytes } from "@quorate/world";
 import { isSameBytes } from "./by-name.ts";
 import { Intervals } from "./intervals.ts";
 import { sortAfterGrant, takesItsPlace } from "./permission-order.ts";

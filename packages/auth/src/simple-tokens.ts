@@ -15,7 +15,7 @@
  *
  * A token may be used here before its log-in was applied. Its index shows that, and the call waits ({@link WaitingTokens}).
  */
-import { type Clock, type Random, Tally } from "@quorate/world";
+import { type Clock, type Random, Tally } from "@quorate/platform";
 import type { Identity, Login, Resolved, Tokens } from "./tokens.ts";
 
 const LETTERS = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";

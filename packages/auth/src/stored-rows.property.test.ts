@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PermissionType } from "@quorate/api";
 import { Role, User } from "@quorate/api/messages";
-import { endlessPace, finish } from "@quorate/world";
+import { endlessPace, finish } from "@quorate/platform";
 import fc from "fast-check";
 import { AuthStore } from "./auth-store.ts";
 import { encodeRevision } from "./auth-tables.ts";

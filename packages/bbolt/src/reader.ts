@@ -6,7 +6,7 @@
  * Only the meta pages have checksums, so callers must detect altered bytes inside a key or value by other means.
  */
 
-import { compareBytes, NO_BYTES } from "@quorate/world";
+import { compareBytes, NO_BYTES } from "@quorate/platform";
 import {
   BUCKET_FLAG,
   BUCKET_HEADER_BYTES,

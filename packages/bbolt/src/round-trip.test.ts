@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { BboltDamagedError } from "./page.ts";
 import { BboltReader } from "./reader.ts";

@@ -4,7 +4,7 @@
  */
 import { BboltDamagedError, META_END, type Meta, readMeta, readUint64, viewOf } from "./page.ts";
 
-/** The file to read; a DiskFile (packages/world) is one. */
+/** The file to read; a DiskFile (packages/platform) is one. */
 export interface BboltSource {
   sizeBytes(): number;
   /** Reads into `into[0, length)` from `position`; returns the bytes read, short only at the end of the file. */

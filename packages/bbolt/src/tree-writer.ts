@@ -7,7 +7,7 @@
  * Invariants: memory holds one page per level, or the keys of three children if those are longer; a branch has at least two
  * children; every page lies behind the pages it refers to.
  */
-import { assert, compareBytes } from "@quorate/world";
+import { assert, compareBytes } from "@quorate/platform";
 import {
   BUCKET_FLAG,
   BUCKET_HEADER_BYTES,
@@ -21,7 +21,7 @@ import {
   writeUint64,
 } from "./page.ts";
 
-/** The file to write; a DiskFile (packages/world) is one. */
+/** The file to write; a DiskFile (packages/platform) is one. */
 export interface BboltSink {
   /** Writes all of `from[start, end)` at `position`, which only grows until the last write of a file. Borrowed until return. */
   write(from: Uint8Array, start: number, end: number, position: number): void;

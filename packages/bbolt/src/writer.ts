@@ -7,7 +7,7 @@
  * Nothing is allocated per pair, memory does not depend on the size of the file, and the same pairs give the same bytes.
  * Every reader refuses an unfinished file, since it has no valid meta page.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { type Meta, viewOf, writeMeta } from "./page.ts";
 import { type BboltSink, PageOutput, TreeWriter } from "./tree-writer.ts";
 

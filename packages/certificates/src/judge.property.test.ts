@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-import { property } from "../../world/src/testing/index.ts";
+import { property } from "../../platform/src/testing/index.ts";
 import { Authorities, authoritiesIn } from "./authorities.ts";
 import { readCertificate } from "./certificate.ts";
 import { element, elementAt, elementsOf, MalformedDer, objectId, objectIdIn, Tag } from "./der.ts";

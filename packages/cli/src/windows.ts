@@ -1,5 +1,5 @@
 /** The commands that cannot work on Windows. main.ts loads this file only there. */
-import { NOT_ON_WINDOWS } from "@quorate/world";
+import { NOT_ON_WINDOWS } from "@quorate/platform";
 import { OFFER } from "./parts.ts";
 
 /** Commands of `quorate cluster` that start members, or write their data directories. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import type { Method } from "./cluster/methods.ts";
 import type { ClientCore } from "./core.ts";
 import { TimeoutError, UnknownOutcomeError } from "./errors.ts";

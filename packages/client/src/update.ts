@@ -3,7 +3,7 @@
  * of them succeeds.
  */
 
-import { Backoff, type Random } from "@quorate/world";
+import { Backoff, type Random } from "@quorate/platform";
 import type { ClientCore } from "./core.ts";
 import { NotFoundError, TimeoutError } from "./errors.ts";
 import type { Entry } from "./keys/entry.ts";

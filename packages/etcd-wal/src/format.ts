@@ -18,7 +18,7 @@
  * covers the type and the word, so the rules of a log ({@link LogBuilder} in read-log.ts) are checked as well.
  */
 import { posix } from "node:path";
-import type { Disk } from "@quorate/world";
+import type { Disk } from "@quorate/platform";
 
 /** Types of records. */
 export const RecordType = { Metadata: 1, Entry: 2, HardState: 3, Crc: 4, Snapshot: 5 } as const;

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
+import { SeededRandom } from "@quorate/platform/simulated";
+import { property } from "@quorate/platform/testing";
 import { encodeHardState, entrySizeBytes, writeEntry } from "@quorate/raft";
 import type { SimDisk } from "@quorate/wal/testing";
-import { SeededRandom } from "@quorate/world/simulated";
-import { property } from "@quorate/world/testing";
 import { EtcdLogDamagedError, EtcdLogMissingError, join, RecordType, segmentName } from "./format.ts";
 import { type EtcdLog, readEtcdLog } from "./read-log.ts";
 import { encodeIdentity, encodeMark } from "./records.ts";

@@ -11,9 +11,9 @@
  * etcd itself ends the log at any bad record that touches zeroes, even if valid records follow.
  */
 import { crc32c } from "@quorate/crc32c";
+import type { Disk } from "@quorate/platform";
 import { InexactInteger, MalformedMessage, Reader } from "@quorate/protobuf";
 import { EMPTY_HARD_STATE, type Entry, type HardState, type Index, type Term } from "@quorate/raft";
-import type { Disk } from "@quorate/world";
 import {
   EtcdLogDamagedError,
   EtcdLogMissingError,

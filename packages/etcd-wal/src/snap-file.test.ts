@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
+import { property } from "@quorate/platform/testing";
 import { index, type Snapshot, term } from "@quorate/raft";
-import { property } from "@quorate/world/testing";
 import { EtcdLogDamagedError } from "./format.ts";
 import { readSnapFile, writeSnapFile } from "./snap-file.ts";
 import { CONF_STATE, contentsOf, DIRECTORY, newDisk, putContents } from "./testing/logs.ts";

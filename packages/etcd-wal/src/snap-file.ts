@@ -7,9 +7,9 @@
  */
 
 import { crc32c } from "@quorate/crc32c";
+import { type Disk, NO_BYTES } from "@quorate/platform";
 import { InexactInteger, MalformedMessage, Reader, Writer } from "@quorate/protobuf";
 import { decodeSnapshot, encodeSnapshot, MalformedMessage as MalformedRaft, type Snapshot } from "@quorate/raft";
-import { type Disk, NO_BYTES } from "@quorate/world";
 import { EtcdLogDamagedError, join, snapFileName } from "./format.ts";
 
 /** The largest file that is read. Names and addresses of members take far less, but a damaged file may claim more. */

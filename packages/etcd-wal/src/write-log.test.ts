@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { join, segmentName, segmentsOf } from "./format.ts";
 import { readEtcdLog } from "./read-log.ts";
 import { decodeIdentityRecord } from "./records.ts";

@@ -4,6 +4,7 @@
  */
 
 import { crc32c } from "@quorate/crc32c";
+import { assert, type Disk, type DiskFile } from "@quorate/platform";
 import { writeVarint } from "@quorate/protobuf";
 import {
   type Entry,
@@ -14,7 +15,6 @@ import {
   type Term,
   writeEntry,
 } from "@quorate/raft";
-import { assert, type Disk, type DiskFile } from "@quorate/world";
 import { DEFAULT_SEGMENT_BYTES, join, RecordType, segmentName, WORD_BYTES } from "./format.ts";
 import { encodeIdentity, encodeMark, type LogIdentity, type SnapshotMark } from "./records.ts";
 

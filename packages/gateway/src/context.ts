@@ -1,7 +1,7 @@
 /** What the faces of this package are given by the member that they serve. */
 import type { Init, MessageType } from "@quorate/api/messages";
+import type { Clock, Random, Timers } from "@quorate/platform";
 import { type Method, ReadingTurns, type RpcHooks, type ServerCall } from "@quorate/rpc";
-import type { Clock, Random, Timers } from "@quorate/world";
 
 export interface GatewayContext {
   /** Every method by path, with the checks around it that calls over gRPC pass as well. */

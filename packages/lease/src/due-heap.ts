@@ -6,7 +6,7 @@
  * therefore takes just a few stores, and the entry moves at most once per TTL, however often the lease is renewed.
  */
 
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 
 export const NOT_IN_HEAP = -1;
 

@@ -1,5 +1,5 @@
 /** One lease and its keys. Only the lessor creates, changes and sees these objects. */
-import { type Ascending, SortedTexts } from "@quorate/world";
+import { type Ascending, SortedTexts } from "@quorate/platform";
 import { type DueEntry, NOT_IN_HEAP } from "./due-heap.ts";
 
 /**

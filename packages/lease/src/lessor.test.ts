@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import { LeaseExistsError, LeaseNotFoundError, LeaseTtlTooLargeError, Lessor, Renewal } from "./index.ts";
 import type { LessorOptions } from "./lessor.ts";
 

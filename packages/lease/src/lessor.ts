@@ -26,7 +26,7 @@
  * to at most one lease: the store, which knows the key's lease, detaches it before it attaches it to another.
  */
 
-import { type Ascending, assert, type Clock, SpreadMap } from "@quorate/world";
+import { type Ascending, assert, type Clock, SpreadMap } from "@quorate/platform";
 import { DueHeap } from "./due-heap.ts";
 import { Lease, LeaseEntry, type RevokeWaiter } from "./lease.ts";
 import {

@@ -2,8 +2,8 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { NOT_ON_WINDOWS } from "@quorate/platform";
 import { type Failure, MemberThread, settingsOfFields, withFieldNames } from "@quorate/server/embedding";
-import { NOT_ON_WINDOWS } from "@quorate/world";
 import type { MemberFlags } from "./member-flags.ts";
 
 export interface MemberOptions extends MemberFlags {

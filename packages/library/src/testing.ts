@@ -10,7 +10,7 @@
  */
 
 import { KeeperLink, type MemberAddress } from "@quorate/local-cluster/keeper-link";
-import { NOT_ON_WINDOWS } from "@quorate/world";
+import { NOT_ON_WINDOWS } from "@quorate/platform";
 
 const MEMBERS_DEFAULT = 3;
 const MEMBERS_MOST = 7;

@@ -1,7 +1,7 @@
 /** What a member needs to know: what its operator has decided, who its users are, and the world it runs in. */
 import type { ErrorKind } from "@quorate/api";
 import type { Tokens } from "@quorate/auth";
-import type { Clock, Log, Random, Timers } from "@quorate/world";
+import type { Clock, Log, Random, Timers } from "@quorate/platform";
 import type { PasswordHasher } from "./services/users/passwords.ts";
 import type { Traffic } from "./traffic/traffic.ts";
 

@@ -4,7 +4,7 @@
  * so that its tests need no more.
  */
 import type { HeaderEncoder } from "@quorate/api";
-import type { Slices } from "@quorate/world";
+import type { Slices } from "@quorate/platform";
 import type { LongReads } from "./answers/long-reads.ts";
 import type { RequestTurns } from "./answers/request-turns.ts";
 import type { MemberCounters } from "./counters/member-counters.ts";

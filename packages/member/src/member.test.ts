@@ -20,8 +20,8 @@ import {
   RangeResponse,
 } from "@quorate/api/messages";
 import { collect } from "@quorate/mvcc/testing";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { systemError } from "@quorate/wal/testing";
-import { SeededRandom } from "@quorate/world/simulated";
 import { createLog } from "./opening/open-member.ts";
 import type { FakeCall } from "./testing/fake-call.ts";
 import { MEMBER_DIRECTORY, SimulatedMember } from "./testing/simulated-member.ts";

@@ -23,8 +23,8 @@
 import { HeaderEncoder, RaftOp } from "@quorate/api";
 import { type Member as ClusterMember, idText, type Membership, tooOldComplaint } from "@quorate/membership";
 import { StorageDamagedError } from "@quorate/mvcc";
+import { assert, Intervals, Slices } from "@quorate/platform";
 import { type Entry, NO_NODE, type NodeId, Role } from "@quorate/raft";
-import { assert, Intervals, Slices } from "@quorate/world";
 import { LongReads } from "./answers/long-reads.ts";
 import { RequestTurns } from "./answers/request-turns.ts";
 import { MemberCounters } from "./counters/member-counters.ts";

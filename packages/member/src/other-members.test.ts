@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import type { Member as ClusterMember } from "@quorate/membership";
-import { silentLog } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
+import { silentLog } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { OtherMembers, Publisher } from "./other-members.ts";
 import type { Pending, ProposalHandler } from "./proposals/pending.ts";
 import type { Outcome } from "./state/outcome.ts";

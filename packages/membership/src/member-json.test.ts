@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { decodeMember, encodeMember, encodeV2Store, MalformedMember } from "./member-json.ts";
 import { Membership } from "./membership.ts";
 import { FakeTables } from "./testing/fake-tables.ts";

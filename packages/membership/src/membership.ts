@@ -13,7 +13,7 @@
  *  - no peer URL belongs to two members;
  *  - whether a change is refused depends only on this state, the change and `maxLearners`, so that all members decide alike.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import type { MembershipChange } from "./change.ts";
 import { subjectOf } from "./change.ts";
 import { decodeDowngrade, encodeDowngrade } from "./cluster-version.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { parseUrl, parseUrls } from "./urls.ts";
 
 property(

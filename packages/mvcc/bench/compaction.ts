@@ -7,7 +7,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { storageMachine } from "../../server/src/storage/storage-threads.ts";
 import { Backend, noLeases, RevisionStorage, Store } from "../src/index.ts";
 

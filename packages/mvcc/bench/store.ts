@@ -10,7 +10,7 @@
  * for the key, which a put does twice (its own, and the index's).
  */
 
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { Backend, MemoryStorage, noLeases, RecordSpan, Store } from "../src/index.ts";
 
 const KEY_COUNT = 100_000;

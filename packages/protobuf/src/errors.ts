@@ -2,7 +2,7 @@
  * The errors of reading and writing protobuf. Bytes come from sockets and files, so none of these is a failed assertion: the
  * caller refuses what it was given, or ends the process if the bytes are a committed log entry's.
  */
-import { Refusal } from "@quorate/world";
+import { Refusal } from "@quorate/platform";
 
 /** The bytes are not a protobuf message we can read. */
 export class MalformedMessage extends Error {

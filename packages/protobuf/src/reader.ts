@@ -22,7 +22,7 @@
  * bytes are the one canonical encoding of the message.
  */
 
-import { assert, NO_BYTES } from "@quorate/world";
+import { assert, NO_BYTES } from "@quorate/platform";
 import { InexactInteger, MalformedMessage, TooManyValues } from "./errors.ts";
 import { BOUND_MAX, int64FromHalves, uint64FromHalves } from "./varint.ts";
 

@@ -14,7 +14,7 @@
  * Fields are written in the order of the calls, zero or not: the encoders decide on the order and leave out zero values.
  */
 
-import { copyBytes } from "@quorate/world";
+import { copyBytes } from "@quorate/platform";
 import { MessageTooLarge } from "./errors.ts";
 import { VARINT_SIZE_MAX, varintSize, writeBound, writeVarint, writeVarintBig } from "./varint.ts";
 

@@ -6,7 +6,7 @@
  * Everything that happens is written to the output as it happens.
  */
 
-import type { Log, LogLevel } from "@quorate/world";
+import type { Log, LogLevel } from "@quorate/platform";
 import { confChangeOf } from "../src/codec.ts";
 import { describeMessage, describeReady } from "../src/describe.ts";
 import {

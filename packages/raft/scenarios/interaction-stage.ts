@@ -2,7 +2,7 @@
  * Plays interaction scenarios: each directive is one thing that happens to a group of nodes. A directive that prints
  * nothing prints `ok`; a refusal prints its message. Ids are those of the nodes, from 1.
  */
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 import { describeEntries, describeMessage, roleName } from "../src/describe.ts";
 import {
   EMPTY_CONF_STATE,

@@ -1,8 +1,8 @@
 /** covers: MB-02, MB-04 (etcd#11003), MB-13 */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NO_BYTES } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
+import { NO_BYTES } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { Changer, type Configuration, restoreConfiguration } from "./changer.ts";
 import { InvalidConfChange } from "./errors.ts";
 import { Inflights } from "./progress.ts";

@@ -1,7 +1,7 @@
 /** covers: RA-20 (malformed bytes are refused with a named error, never believed) */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import {
   decodeConfChange,

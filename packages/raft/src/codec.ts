@@ -14,6 +14,8 @@
  *   ConfChange 1 id 2 type 3 node_id 4 context
  *   ConfChangeV2 1 transition 2 changes {1 type 2 node_id} 3 context
  */
+
+import { assert, NO_BYTES } from "@quorate/platform";
 import {
   InexactInteger,
   MalformedMessage as MalformedWire,
@@ -24,7 +26,6 @@ import {
   writeVarint,
   writeVarintBig,
 } from "@quorate/protobuf";
-import { assert, NO_BYTES } from "@quorate/world";
 import { MalformedMessage } from "./errors.ts";
 import { Message, MessageType, messageTypeOf, NO_ENTRIES, type Snapshot, type SnapshotMetadata } from "./message.ts";
 import {

@@ -1,5 +1,5 @@
 /** The settings of a node, with the limits of each value and etcd's defaults. */
-import type { Log, Random } from "@quorate/world";
+import type { Log, Random } from "@quorate/platform";
 import { InvalidConfig } from "./errors.ts";
 import { isLocalThread } from "./message.ts";
 import type { ReadOnlyOption } from "./read-only.ts";

@@ -3,7 +3,7 @@
  * entries.
  */
 
-import { quoted } from "@quorate/world";
+import { quoted } from "@quorate/platform";
 import { ConfChangeType, type ConfChangeV2, type NodeId } from "./types.ts";
 
 /** An id as etcd prints it: hexadecimal, without padding. */

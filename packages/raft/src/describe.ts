@@ -3,7 +3,7 @@
  * path uses it.
  */
 
-import { quoted } from "@quorate/world";
+import { quoted } from "@quorate/platform";
 import { confChangeOf } from "./codec.ts";
 import { hex } from "./describe-parts.ts";
 import { MalformedMessage } from "./errors.ts";

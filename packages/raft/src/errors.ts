@@ -1,9 +1,9 @@
 /**
  * The errors that consensus throws for input it refuses. Each class has a literal `kind`, from which the server chooses the
- * status it answers a client with. A broken invariant is none of these but `BrokenInvariant` (packages/world), which ends
+ * status it answers a client with. A broken invariant is none of these but `BrokenInvariant` (packages/platform), which ends
  * the process.
  */
-import { BrokenInvariant } from "@quorate/world";
+import { BrokenInvariant } from "@quorate/platform";
 import type { Index, NodeId } from "./types.ts";
 
 /** The leader counts on entries that this node has confirmed, and its log does not have them. */

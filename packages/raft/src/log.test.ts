@@ -1,7 +1,7 @@
 /** covers: RA-13 (raft#31), RA-20, and the parts of RA-01 and RA-03 that are the log's */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { entrySizeBytes } from "./codec.ts";
 import { RaftLog } from "./log.ts";
 import { MemoryLogStorage } from "./storage.ts";

@@ -9,7 +9,7 @@
  * and their terms never decrease. The term of an index outside [firstIndex - 1, lastIndex] is unknown, not 0: if it were 0,
  * a MsgApp of term 0 would match a compacted entry, and could commit entries that the log does not have.
  */
-import { assert, type Log } from "@quorate/world";
+import { assert, type Log } from "@quorate/platform";
 import { entrySizeBytes } from "./codec.ts";
 import { EntriesForgotten } from "./errors.ts";
 import type { Snapshot } from "./message.ts";

@@ -13,7 +13,7 @@
  *
  * A message is immutable once it has left the node that made it.
  */
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 import type { ConfState, Entry, Index, NodeId, Term } from "./types.ts";
 
 /** raftpb.MessageType, with its numbers. */

@@ -1,7 +1,7 @@
 /** covers: RA-15 (raft#149), RA-17 (raft#54) */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { Inflights, Progress, ProgressState } from "./progress.ts";
 import type { Index } from "./types.ts";
 

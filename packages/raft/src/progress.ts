@@ -13,7 +13,7 @@
  *
  * Only a leader uses it; every change of role resets it.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import type { Index, NodeId } from "./types.ts";
 
 /**

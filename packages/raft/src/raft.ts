@@ -15,7 +15,7 @@
  * Invariants: term never decreases; the vote of a term is given once; at most one leader per term; a leader never
  * replaces entries of its own log; only entries of its own term are committed by counting.
  */
-import { assert, type Log, NO_BYTES, type Random } from "@quorate/world";
+import { assert, type Log, NO_BYTES, type Random } from "@quorate/platform";
 import { Changer, type Configuration, restoreConfiguration } from "./changer.ts";
 import { checkMessage } from "./check-message.ts";
 import { confChangeOf } from "./codec.ts";

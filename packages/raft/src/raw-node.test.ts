@@ -1,7 +1,7 @@
 /** covers: RA-02, RA-04 (etcd#12762), RA-06, RA-14, RA-16 (etcd#10199), RA-18, RA-19, RA-20 (etcd#13603), MB-01, MB-02, MB-03, MB-16 (raft#110) */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type LogLevel, NO_BYTES, silentLog } from "@quorate/world";
+import { type LogLevel, NO_BYTES, silentLog } from "@quorate/platform";
 import { confChangeOf, encodeConfChange } from "./codec.ts";
 import type { RaftConfig } from "./config.ts";
 import { LOCAL_APPEND_THREAD, Message, MessageType } from "./message.ts";

@@ -21,7 +21,7 @@
  * not call it to reject the change.
  */
 
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { checkMessage } from "./check-message.ts";
 import { encodeConfChange, encodeConfChangeV2 } from "./codec.ts";
 import type { RaftConfig } from "./config.ts";

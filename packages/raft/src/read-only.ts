@@ -12,7 +12,7 @@
  *   ────┼─────────────────────┼──▶ reads
  *       │ waiting for a quorum │
  */
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 import type { Message } from "./message.ts";
 import { type AckedIndexes, jointCommittedIndex } from "./tracker.ts";
 import type { ConfState, Index, NodeId } from "./types.ts";

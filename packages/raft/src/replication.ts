@@ -3,7 +3,7 @@
  * they need are compacted, and learns from their answers how far each has come. What the leader knows of a member is its
  * {@link Progress}. Raft decides when to send, and commits what a quorum has stored.
  */
-import { assert, type Log } from "@quorate/world";
+import { assert, type Log } from "@quorate/platform";
 import { isEmptySnapshot } from "./codec.ts";
 import { hex } from "./describe-parts.ts";
 import { payloadSizeBytes, type RaftLog } from "./log.ts";

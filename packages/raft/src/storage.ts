@@ -7,7 +7,7 @@
  *   ─────────────────┼──────────────────┼──▶ index
  *            firstIndex - 1         lastIndex        the term of firstIndex - 1 is known, its entry is not
  */
-import { assert, NO_BYTES } from "@quorate/world";
+import { assert, NO_BYTES } from "@quorate/platform";
 import { entrySizeBytes } from "./codec.ts";
 import { Compacted, SnapshotOutOfDate } from "./errors.ts";
 import type { Snapshot } from "./message.ts";

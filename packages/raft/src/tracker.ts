@@ -7,7 +7,7 @@
  * the voters; an outgoing half, learnersNext and autoLeave exist only in a joint configuration.
  */
 
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { Inflights, type Progress } from "./progress.ts";
 import { type ConfState, EMPTY_CONF_STATE, type Index, type NodeId } from "./types.ts";
 

@@ -3,8 +3,8 @@
  * Nothing may throw or hang, and nothing may be left when the socket is gone.
  */
 import assert from "node:assert/strict";
-import { ManualWorld } from "@quorate/world/simulated";
-import { type Chance, property } from "@quorate/world/testing";
+import { ManualWorld } from "@quorate/platform/simulated";
+import { type Chance, property } from "@quorate/platform/testing";
 import { literalBlock } from "./hpack/encoder.ts";
 import { clientPreface, FrameType } from "./http2/frames.ts";
 import { RpcServer } from "./server/server.ts";

@@ -1,7 +1,7 @@
 /** Client and server together, with a clock that the tests move: flow control, fairness, sources, retries, deadlines. */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import type { ClientCall, ClientStreamHandler } from "./client/call.ts";
 import type { RpcError } from "./grpc/status.ts";
 import { StatusCode } from "./grpc/status.ts";

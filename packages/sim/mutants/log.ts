@@ -156,7 +156,7 @@ export const LOG: readonly KnownFault[] = [
   },
   {
     id: "WA-15",
-    outside: "The flag changes only the real disk, server/src/world/disk.ts. tests/kill.test.ts covers it.",
+    outside: "The flag changes only the real disk, server/src/system/disk.ts. tests/kill.test.ts covers it.",
   },
   {
     id: "WA-17",

@@ -11,11 +11,11 @@
 import { Buffer } from "node:buffer";
 import fs from "node:fs";
 import os from "node:os";
+import { silentLog } from "@quorate/platform";
 import { Entry, EntryType, type HardState, index, term } from "@quorate/raft";
-import { silentLog } from "@quorate/world";
 // The real disk lives in the server, which no room may know; a benchmark may.
-import { type DurableWriteMethod, NodeDisk } from "../../server/src/world/disk.ts";
-import { MachineRandom } from "../../server/src/world/random.ts";
+import { type DurableWriteMethod, NodeDisk } from "../../server/src/system/disk.ts";
+import { MachineRandom } from "../../server/src/system/random.ts";
 import { Wal } from "../src/index.ts";
 
 const ENTRY_BYTES = 300;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { type Entry, type HardState, index, term } from "@quorate/raft";
-import { SeededRandom } from "@quorate/world/simulated";
 import type { SnapshotMark } from "./records.ts";
 import type { Replay } from "./replay.ts";
 import { SimDisk, systemError } from "./testing/index.ts";

@@ -3,7 +3,7 @@
  * leaves no log or a whole one. The file is renamed and not its directory, because that may be a mount point.
  */
 import { posix } from "node:path";
-import type { Disk, Log, Random } from "@quorate/world";
+import type { Disk, Log, Random } from "@quorate/platform";
 import { BatchWriter } from "./batch-writer.ts";
 import { diskError, WalExistsError, WalTooLargeError } from "./errors.ts";
 import {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { WalCorruptError, WalVersionError } from "./errors.ts";
 import { createWal, DIRECTORY, described, entry, hardState, newDisk, openWal, save } from "./testing/wal-fixture.ts";
 

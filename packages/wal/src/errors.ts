@@ -3,7 +3,7 @@
  * operator will look at it, or let this member get its data from its peers.
  */
 import { posix } from "node:path";
-import { isNoSpace, throwIfBroken } from "@quorate/world";
+import { isNoSpace, throwIfBroken } from "@quorate/platform";
 
 /** The files are damaged in a way that a crash does not explain. Nothing was changed on disk. */
 export class WalCorruptError extends Error {

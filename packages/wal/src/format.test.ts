@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { classify, DAMAGED, mix, PAYLOAD_BYTES, SECTOR_BYTES, sectorsFor, spread, UNWRITTEN } from "./format.ts";
 
 const SALT = 0x1234_5678;

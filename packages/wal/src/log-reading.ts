@@ -7,8 +7,8 @@
  * lost its first sector cannot be verified, and is left out too.
  */
 import { crc32 } from "node:zlib";
+import { type Corruption, type Disk, findFlippedBit, flipBit, flippedBitText, readOrZeroes } from "@quorate/platform";
 import { Entry, type EntryType, type HardState, type Index, type Term } from "@quorate/raft";
-import { type Corruption, type Disk, findFlippedBit, flipBit, flippedBitText, readOrZeroes } from "@quorate/world";
 import { WalVersionError } from "./errors.ts";
 import {
   BATCH_HEADER_BYTES,

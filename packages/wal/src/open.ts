@@ -6,8 +6,9 @@
  * a crash left incomplete. Every earlier segment must end exactly where its successor's head says, with the checksum it
  * says, so nothing can be missing in the middle.
  */
+
+import { type Disk, type DiskFile, isNoSpace, type Log } from "@quorate/platform";
 import type { HardState, Index } from "@quorate/raft";
-import { type Disk, type DiskFile, isNoSpace, type Log } from "@quorate/world";
 import { diskError, WalMissingError, WalSnapshotMissingError, WalTooLargeError } from "./errors.ts";
 import {
   BROKEN_SUFFIX,

@@ -6,9 +6,10 @@
  *   hardState term and commit never go back; commit never passes the last entry
  *   mark      never goes back, never passes commit; either lies within the log or replaces it
  */
+
+import { NO_BYTES } from "@quorate/platform";
 import type { EntryType, HardState, Index, Term } from "@quorate/raft";
 import { Entry } from "@quorate/raft";
-import { NO_BYTES } from "@quorate/world";
 import { type Head, MalformedRecord, type RecordVisitor, type SnapshotMark } from "./records.ts";
 
 /** What a log contains. The caller owns all of it. */

@@ -6,7 +6,7 @@
  * allocated. Bytes beyond the end of the file read as zeroes.
  */
 import { crc32 } from "node:zlib";
-import type { DiskFile } from "@quorate/world";
+import type { DiskFile } from "@quorate/platform";
 import { diskError, WalCorruptError, WalVersionError } from "./errors.ts";
 import {
   BATCH_HEADER_BYTES,

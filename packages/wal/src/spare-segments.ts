@@ -23,7 +23,7 @@
  *
  * If the disk is full, filling waits until the log has grown a little more. Any other error makes the log unusable.
  */
-import { assert, type Disk, type DiskFile, isNoSpace, type Log } from "@quorate/world";
+import { assert, type Disk, type DiskFile, isNoSpace, type Log } from "@quorate/platform";
 import { diskError, WalIoError, WalNoSpaceError } from "./errors.ts";
 import { PAGE_BYTES, segmentName } from "./format.ts";
 

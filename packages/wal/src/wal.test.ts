@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
+import { BrokenInvariant, type Log, silentLog } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { Entry, EntryType, index, term } from "@quorate/raft";
-import { BrokenInvariant, type Log, silentLog } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
 import { BatchWriter } from "./batch-writer.ts";
 import { ENTRY_BYTES_MAX, PAGE_BYTES } from "./format.ts";
 import type { SnapshotMark } from "./records.ts";

@@ -15,8 +15,9 @@
  *                   │  ▲
  *                   └──┘ next batch; in a new segment if this one is full
  */
+
+import { assert, type Disk, type DiskFile, type Log, type Random, throwIfBroken } from "@quorate/platform";
 import type { Entry, HardState, Index } from "@quorate/raft";
-import { assert, type Disk, type DiskFile, type Log, type Random, throwIfBroken } from "@quorate/world";
 import { BatchWriter } from "./batch-writer.ts";
 import { createLog, logExists } from "./create.ts";
 import { diskError, WalTooLargeError } from "./errors.ts";

@@ -9,8 +9,8 @@
 import { parseArgs } from "node:util";
 import { CompactionRequest, CompactionResponse } from "@quorate/api/messages";
 import { connect } from "@quorate/client";
-import type { Random } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
+import type { Random } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { Cluster, THIS_PROGRAM } from "../../harness/cluster.ts";
 import { NamespacedNetwork, withoutNamespaces } from "../../harness/network.ts";
 import { sleep } from "../../harness/processes.ts";

@@ -5,8 +5,8 @@
  * fields ascending, zero values left out. The store encodes a record once, and every later answer copies those bytes.
  */
 
+import { copyBytes, NO_BYTES } from "@quorate/platform";
 import { Reader, varintSize, varintSizeBig, writeVarint, writeVarintBig } from "@quorate/protobuf";
-import { copyBytes, NO_BYTES } from "@quorate/world";
 
 /** How many bytes {@link writeKeyValue} will write. */
 export function keyValueSize(

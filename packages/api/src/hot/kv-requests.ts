@@ -7,8 +7,9 @@
  *                         count_only=9, min_mod_revision=10, max_mod_revision=11, min_create_revision=12, max_create_revision=13
  *     DeleteRangeRequest  key=1, range_end=2, prev_kv=3
  */
+
+import { copyBytes, NO_BYTES } from "@quorate/platform";
 import { Reader, varintSize, varintSizeBig, writeVarint, writeVarintBig } from "@quorate/protobuf";
-import { copyBytes, NO_BYTES } from "@quorate/world";
 
 /** Hot: bench/codec.ts, decode PutRequest. */
 export class PutView {

@@ -1,7 +1,7 @@
 // covers: MV-08, GR-04
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { InternalRaftRequest } from "../messages/index.ts";
 import { mutated, someBytes, someNumber, someString } from "../testing/arbitrary.ts";

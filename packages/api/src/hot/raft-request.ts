@@ -13,6 +13,7 @@
  * one up, so it is passed as two numbers, `idHigh` (16 bits) and `idLow` (48 bits), and never becomes a bigint here.
  */
 
+import { assert, copyBytes, NO_BYTES } from "@quorate/platform";
 import {
   MalformedMessage,
   Reader,
@@ -21,7 +22,6 @@ import {
   writeVarint,
   writeVarintHalves,
 } from "@quorate/protobuf";
-import { assert, copyBytes, NO_BYTES } from "@quorate/world";
 
 /** Field numbers of InternalRaftRequest's operations. */
 export const RaftOp = {

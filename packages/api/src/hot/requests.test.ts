@@ -1,8 +1,8 @@
 // covers: MV-08, GR-04
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { property } from "@quorate/platform/testing";
 import { BOUND_MAX, MalformedMessage, Writer } from "@quorate/protobuf";
-import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import {
   CompareUnion,

@@ -15,8 +15,9 @@
  *
  * LeaseKeepAlive is here as well: every client with a lease sends it again and again.
  */
+
+import { assert } from "@quorate/platform";
 import { Reader, varintSize, varintSizeBig, type Writer, writeVarint, writeVarintBig } from "@quorate/protobuf";
-import { assert } from "@quorate/world";
 
 const PUT_PREV_KV = 0x12;
 const RANGE_KVS = 0x12;

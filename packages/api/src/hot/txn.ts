@@ -9,8 +9,8 @@
  * As in every protobuf decoder, the last member of a union wins, and a message that is given twice is merged.
  */
 
+import { NO_BYTES } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
-import { NO_BYTES } from "@quorate/world";
 
 /** A decoded txn, and whether its bytes may go into the log as they are (see PutView.isCanonical). */
 export interface DecodedTxn {

@@ -9,8 +9,8 @@
  * Fields must be ascending, as the services write them.
  */
 
+import { NO_BYTES } from "@quorate/platform";
 import { Reader, VARINT_SIZE_MAX, WireType } from "@quorate/protobuf";
-import { NO_BYTES } from "@quorate/world";
 import type { MessageType } from "../messages/message-type.ts";
 import { type JsonField, type JsonType, jsonTypeOf } from "./json-type.ts";
 import { JsonWriter } from "./json-writer.ts";

@@ -12,8 +12,8 @@
  * column counted from the beginning of the value.
  */
 import { isUtf8 } from "node:buffer";
+import { NO_BYTES } from "@quorate/platform";
 import { VARINT_SIZE_MAX, varintSize, Writer, writeVarint } from "@quorate/protobuf";
-import { NO_BYTES } from "@quorate/world";
 import type { MessageType } from "../messages/message-type.ts";
 import {
   JsonScanner,

@@ -1,7 +1,7 @@
 /**
  * What the JSON codecs need to know about a message, derived from its table of fields once, when it is first asked for.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { type Field, type MessageType, messageOf } from "../messages/message-type.ts";
 
 export class JsonField {

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as reference from "@bufbuild/protobuf";
+import { property } from "@quorate/platform/testing";
 import { BOUND_MAX, InexactInteger } from "@quorate/protobuf";
-import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import {
   AlarmRequest,

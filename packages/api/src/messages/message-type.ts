@@ -17,8 +17,8 @@
  * field's number, the second its name in the .proto file if that differs from the property.
  */
 import { isUtf8 } from "node:buffer";
+import { assert, copyBytes, NO_BYTES } from "@quorate/platform";
 import { MalformedMessage, Reader, Writer } from "@quorate/protobuf";
-import { assert, copyBytes, NO_BYTES } from "@quorate/world";
 import { REQUEST_VALUES_MAX } from "../validate.ts";
 
 type ScalarKind = "bytes" | "string" | "bool" | "int64" | "uint64" | "bound" | "id" | "uid" | "uint32" | "enum";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DescField, DescMessage } from "@bufbuild/protobuf";
+import { property } from "@quorate/platform/testing";
 import { BOUND_MAX, InexactInteger, MalformedMessage } from "@quorate/protobuf";
-import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import { mutated, someMessage } from "../testing/arbitrary.ts";
 import {

@@ -16,7 +16,7 @@ import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, request, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { throwIfBroken } from "@quorate/world";
+import { throwIfBroken } from "@quorate/platform";
 import type { MemberPlan } from "./plan.ts";
 
 /** What became of a member that was to be started or stopped. */

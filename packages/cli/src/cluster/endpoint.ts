@@ -6,9 +6,9 @@ import { connect } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { AuthenticateRequest, AuthenticateResponse, type Init, type MessageType } from "@quorate/api/messages";
 import { CLIENT_PORT_CLOSED } from "@quorate/health";
+import type { Clock, Timers } from "@quorate/platform";
 import { type Metadata, RpcClient } from "@quorate/rpc";
 import type { ClientTls } from "@quorate/server/client-tls";
-import type { Clock, Timers } from "@quorate/world";
 
 export interface Address {
   readonly host: string;

@@ -3,8 +3,8 @@
  * member on this one.
  */
 import { backupFlags, backupSettingsOf } from "@quorate/health";
+import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
 import { invite, inviteObservers } from "@quorate/server/authority";
-import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/world";
 import { durationOf } from "../operating/times.ts";
 import { directoryHere, endpointHere, HERE_OPTIONS, membersHere } from "./member-here.ts";
 import { ownCommand } from "./own-command.ts";

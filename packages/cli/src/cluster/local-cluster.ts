@@ -17,7 +17,7 @@
 import { isServing, type Listed, membersAt } from "@quorate/local-cluster/answers";
 import { PLACE_FLAGS } from "@quorate/local-cluster/flags";
 import { type MemberEnd, MemberProcess, STOP_LIMIT_MS } from "@quorate/local-cluster/member-process";
-import { Backoff, throwIfBroken } from "@quorate/world";
+import { Backoff, throwIfBroken } from "@quorate/platform";
 import { ignoresHangup } from "../head.ts";
 import { type Controlled, ControlServer, type Outcome } from "./control.ts";
 import { MemberLines } from "./member-lines.ts";

@@ -14,8 +14,8 @@ import {
   mergeStepOf,
   withVersion,
 } from "@quorate/lifecycle/disaster-recovery/merge-plan";
+import { NO_BYTES } from "@quorate/platform";
 import { type SnapshotOutline, visitSnapshotRecords } from "@quorate/server/offline";
-import { NO_BYTES } from "@quorate/world";
 import { foldedByKey, SortedRows } from "../operating/history/sorted-rows.ts";
 
 type Side = "copy" | "cluster";

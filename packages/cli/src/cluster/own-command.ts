@@ -4,7 +4,7 @@
  */
 import { existsSync, realpathSync } from "node:fs";
 import { delimiter, dirname, join, relative, resolve } from "node:path";
-import { shellWord } from "@quorate/world";
+import { shellWord } from "@quorate/platform";
 import { type OptionValues, textOf } from "./usage.ts";
 
 export { shellWord };

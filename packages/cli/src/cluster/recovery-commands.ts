@@ -1,4 +1,4 @@
-import { lacksSpace } from "@quorate/world";
+import { lacksSpace } from "@quorate/platform";
 import { asRefusal, CONSENT_OPTIONS, Refusal } from "./consent.ts";
 import { type Here, openHere } from "./recovery-here.ts";
 import { rescue } from "./rescue.ts";

@@ -1,9 +1,9 @@
 /** Finds the member in whose data directory `quorate cluster rescue` and `restore` work, and reads its files. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { lacksSpace, throwIfBroken } from "@quorate/platform";
 import { directoryWithData } from "@quorate/server/authority";
 import type { Copy, Roster, Site } from "@quorate/server/recovery";
-import { lacksSpace, throwIfBroken } from "@quorate/world";
 import { givenDirectory } from "./access.ts";
 import { Refusal, say } from "./consent.ts";
 import { type ControlClient, controlOf } from "./control.ts";

@@ -1,6 +1,7 @@
 /** Says for people what is corrupt in a data directory, and what its salvage lacks. Keys and names are quoted, so they stay text. */
+
+import { type Corruption, quoted } from "@quorate/platform";
 import type { Loss, SalvagedCopy } from "@quorate/server/recovery";
-import { type Corruption, quoted } from "@quorate/world";
 import { forScreen } from "../ctl/terminal.ts";
 
 /** Corruptions, and ranges of revisions: a dying disk has thousands. `quorate utl verify` lists all. */

@@ -1,8 +1,8 @@
 /** The part of `quorate cluster rescue` that salvages corrupt data directories, with the help of each other, of intact copies and of backups. */
 import { preferredTo } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
+import { isLostBytesError, lacksSpace } from "@quorate/platform";
 import { byTime, notedPlace, openPlace } from "@quorate/server/backups";
 import { type Copy, type CorruptDirectory, isRunningIn, readRoster, type SalvagedCopy } from "@quorate/server/recovery";
-import { isLostBytesError, lacksSpace } from "@quorate/world";
 import { findBackup } from "./backup-source.ts";
 import { Refusal, say } from "./consent.ts";
 import { type Here, throwUnlessAboutCopy } from "./recovery-here.ts";

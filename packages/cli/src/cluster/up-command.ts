@@ -2,9 +2,9 @@
 
 import { flagAmong, PLACE_FLAGS } from "@quorate/local-cluster/flags";
 import { freePort, portProblem } from "@quorate/local-cluster/ports";
+import { type LogFields, silentLog } from "@quorate/platform";
 import { limitDebugger } from "@quorate/server/exposure";
 import { newDirectoryProblem } from "@quorate/server/unexpanded";
-import { type LogFields, silentLog } from "@quorate/world";
 import { controlOf } from "./control.ts";
 import { LocalCluster } from "./local-cluster.ts";
 import { DIRECTORY_DEFAULT, directoryFlag, directoryOf, ownCommand, shownDirectory } from "./own-command.ts";

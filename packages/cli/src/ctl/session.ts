@@ -8,7 +8,7 @@ import type { Store } from "@quorate/client";
 import type { ClientFileSource } from "@quorate/client/client-file";
 import type { CallLimits, Cluster, IssuedToken, Method, User } from "@quorate/client/cluster";
 import { storeOn } from "@quorate/client/on-cluster";
-import { parseDurationMs } from "@quorate/world";
+import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT, type Output } from "../commands/command-tree.ts";
 import { type Flag, type FlagValues, readFlags } from "../commands/flags.ts";
 import { messageResult, Printer, type Result } from "../commands/printer.ts";

@@ -4,7 +4,7 @@ import { hostname } from "node:os";
 import { type Store, StoreError, TimeoutError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { type Lock, type LockOptions, lock, oncePer } from "@quorate/client/recipes";
-import { parseDurationMs } from "@quorate/world";
+import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT, runCommand } from "../commands/command-tree.ts";
 import { flag } from "../commands/flags.ts";
 import { answersShell } from "../completion/offers.ts";

@@ -1,6 +1,6 @@
 /** `quorate gateway`, with the flags of `etcd gateway`. */
 import { readEndpoints } from "@quorate/client/cluster";
-import { parseDurationMs } from "@quorate/world";
+import { parseDurationMs } from "@quorate/platform";
 import {
   type Command,
   CommandError,

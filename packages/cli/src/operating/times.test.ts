@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { after, beforeEach, test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { CommandError } from "../commands/command-tree.ts";
 import { pastSpanOf, pastTimeOf, timeText, unambiguousTimeText } from "./times.ts";

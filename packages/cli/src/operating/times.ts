@@ -1,5 +1,5 @@
 /** Times as people type them for --since and --until, and as they are shown. Both are in the time zone of this process. */
-import { MONTHS_OR_MINUTES, mayMeanMonths, SPAN_UNIT_MS } from "@quorate/world";
+import { MONTHS_OR_MINUTES, mayMeanMonths, SPAN_UNIT_MS } from "@quorate/platform";
 import { badArguments } from "../ctl/command.ts";
 import { calendarSpanOf, type TimeSpan } from "./calendar.ts";
 import { occurrencesOf, readingAt } from "./local-time.ts";

@@ -1,6 +1,7 @@
 /** `quorate utl verify` and `dump`: look into the files of a stopped member, and change nothing. */
+
+import { quoted } from "@quorate/platform";
 import { type DumpRow, InspectedDirectory } from "@quorate/server/offline";
-import { quoted } from "@quorate/world";
 import { corruptionText, lossLines, revisionsText } from "../cluster/salvage-report.ts";
 import { type Command, CommandError, EXIT } from "../commands/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../commands/flags.ts";

@@ -4,8 +4,8 @@
  */
 import { AGE, type Bound, ERRORS, MAX_AGE, MIN_REVISION } from "@quorate/api";
 import { type Init, RangeRequest, type RangeResponse } from "@quorate/api/messages";
+import type { Timer } from "@quorate/platform";
 import { type Metadata, RpcError, StatusCode } from "@quorate/rpc";
-import type { Timer } from "@quorate/world";
 import { kindOf } from "./answer-error.ts";
 import type { Member } from "./member.ts";
 import { range } from "./methods.ts";

@@ -3,7 +3,7 @@
  * from the cluster. An address that was learned may mean something else here than where the member runs, so whoever answers there
  * gets no calls unless it is that member, by its ids, and knows the {@link Mark} of this client.
  */
-import type { Clock, Random } from "@quorate/world";
+import type { Clock, Random } from "@quorate/platform";
 import type { Credentials } from "./credentials.ts";
 import { type Endpoint, isOfThisMachine } from "./endpoints.ts";
 import type { Member } from "./member.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { InvalidEndpoint, readEndpoints } from "./endpoints.ts";
 
 function urls(addresses: string | readonly string[]): string[] {

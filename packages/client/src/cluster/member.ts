@@ -4,8 +4,8 @@
  */
 import { Duplex } from "node:stream";
 import type { Init, ResponseHeader } from "@quorate/api/messages";
+import { NO_BYTES, type Timer } from "@quorate/platform";
 import { type CallOptions, type ClientCall, type Metadata, RpcClient, RpcError, StatusCode } from "@quorate/rpc";
-import { NO_BYTES, type Timer } from "@quorate/world";
 import { connectionProblem, kindOf, readAnswer, verdictOn } from "./answer-error.ts";
 import type { Endpoint } from "./endpoints.ts";
 import { authStatus, type Method, status } from "./methods.ts";

@@ -11,8 +11,9 @@
  *      └────────────────────────────────────┼────────────────┘ left, not needed                  │
  *                                           └────────────────────────────────────────────────────┘ left
  */
+
+import { Backoff, type Timer } from "@quorate/platform";
 import type { Metadata, RpcError } from "@quorate/rpc";
-import { Backoff, type Timer } from "@quorate/world";
 import { ClosedError, type StoreError, UnavailableError } from "../errors.ts";
 import { answerError, isAloneOnly, isBehind } from "./answer-error.ts";
 import type { Seen } from "./bounds.ts";

@@ -2,7 +2,7 @@
 
 import type * as messages from "@quorate/api/messages";
 import { MESSAGE_TYPES, type MessageType } from "@quorate/api/messages";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 
 export interface Method<Request extends object, Response extends object> {
   /** As in the :path of an HTTP/2 request. */

@@ -8,8 +8,9 @@
  * A member that had to be left is measured again like all others, so the client comes back. If that happens again and again, the
  * first pause grows.
  */
+
+import { Backoff, NO_BYTES, type Timer } from "@quorate/platform";
 import { StatusCode } from "@quorate/rpc";
-import { Backoff, NO_BYTES, type Timer } from "@quorate/world";
 import type { Endpoint } from "./endpoints.ts";
 import { HEALTH, Member } from "./member.ts";
 import type { ClientWorld } from "./world.ts";

@@ -3,7 +3,7 @@
  * so neither a dead host nor a slow one holds up the others. An address that fails is tried again, after pauses that grow, for as
  * long as somebody needs a member. The first member that is ready wins, and the other attempts are dropped.
  */
-import type { Timer } from "@quorate/world";
+import type { Timer } from "@quorate/platform";
 import { ConnectionProblem } from "./answer-error.ts";
 import type { Endpoint } from "./endpoints.ts";
 import { Member } from "./member.ts";

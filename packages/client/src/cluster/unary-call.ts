@@ -4,8 +4,8 @@
  */
 import type { Bound } from "@quorate/api";
 import type { RangeResponse, ResponseHeader } from "@quorate/api/messages";
+import type { Timer } from "@quorate/platform";
 import { type ClientCall, type Metadata, RpcError, StatusCode } from "@quorate/rpc";
-import type { Timer } from "@quorate/world";
 import { ClosedError, type StoreError } from "../errors.ts";
 import { answerError, isAloneOnly, isBehind, kindOf, readAnswer, refusalToRead, verdictOn } from "./answer-error.ts";
 import type { BoundedRead } from "./bounds.ts";

@@ -1,5 +1,5 @@
 /** Waiting: for a signal, for an event that may come too late, or for the next attempt. */
-import { Backoff, type Random, type Timer, type Timers } from "@quorate/world";
+import { Backoff, type Random, type Timer, type Timers } from "@quorate/platform";
 import { TimeoutError } from "../errors.ts";
 
 /**

@@ -1,6 +1,6 @@
 /** What this package uses of the machine. machine/machine.ts has the real one; tests and the simulator pass their own. */
 import type { Duplex } from "node:stream";
-import type { Clock, Random, Timers } from "@quorate/world";
+import type { Clock, Random, Timers } from "@quorate/platform";
 import type { Endpoint } from "./endpoints.ts";
 
 export interface ClientWorld {

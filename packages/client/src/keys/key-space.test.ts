@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { StoreError } from "../errors.ts";
 import { type ByteRange, type KeySelection, KeySpace } from "./key-space.ts";
 

@@ -3,7 +3,7 @@
  * else: to etcd, a negative revision is now.
  */
 import type { Bound } from "@quorate/api";
-import { parseDurationMs } from "@quorate/world";
+import { parseDurationMs } from "@quorate/platform";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { CallLimits } from "../cluster/unary-call.ts";
 import { pause } from "../cluster/waits.ts";

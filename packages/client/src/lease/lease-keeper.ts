@@ -3,7 +3,7 @@
  * one begins on whichever member serves then.
  */
 import { LeaseKeepAliveResponse } from "@quorate/api/messages";
-import { Backoff, type Timer } from "@quorate/world";
+import { Backoff, type Timer } from "@quorate/platform";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream } from "../cluster/cluster-stream.ts";
 import { leaseKeepAlive } from "../cluster/methods.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LeaseKeepAliveResponse } from "@quorate/api/messages";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import type { StreamHandler } from "../cluster/cluster-stream.ts";
 import type { ClientCore } from "../core.ts";
 import { LeaseLostError, StoreError } from "../errors.ts";

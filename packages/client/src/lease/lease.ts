@@ -9,7 +9,7 @@
  * The client counts the time from before it asked, the store from after that. So the client never takes a lease for alive that the
  * store has ended for lack of renewal.
  */
-import type { Timer } from "@quorate/world";
+import type { Timer } from "@quorate/platform";
 import { leaseGrant, leaseRevoke } from "../cluster/methods.ts";
 import { repeatable } from "../cluster/unary-call.ts";
 import type { ClientCore } from "../core.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type KeyValue, type RangeRequest, RangeStreamResponse } from "@quorate/api/messages";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { StreamHandler } from "../cluster/cluster-stream.ts";
 import { CompactedError, StoreError, TimeoutError, UnavailableError } from "../errors.ts";

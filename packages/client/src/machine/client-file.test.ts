@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { basicConstraints, buildCertificate } from "@quorate/certificates/testing";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { connect } from "../connect.ts";
 import { type ClientFile, ClientFileSource, decodeClientFile, encodeClientFile, pemsOf } from "./client-file.ts";
 

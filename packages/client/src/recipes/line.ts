@@ -11,7 +11,7 @@
  */
 import { CompareResult, CompareTarget, SortOrder, SortTarget } from "@quorate/api";
 import type { Compare, Init, KeyValue, RangeRequest, TxnRequest, TxnResponse } from "@quorate/api/messages";
-import { Backoff, NO_BYTES } from "@quorate/world";
+import { Backoff, NO_BYTES } from "@quorate/platform";
 import { txn } from "../cluster/methods.ts";
 import { repeatable } from "../cluster/unary-call.ts";
 import { type Abortable, listen, stopListening } from "../cluster/waits.ts";

@@ -7,7 +7,7 @@
  * since a member may be behind without knowing.
  */
 import type { Event as EventMessage } from "@quorate/api/messages";
-import type { Timer } from "@quorate/world";
+import type { Timer } from "@quorate/platform";
 import { range } from "../cluster/methods.ts";
 import type { CallLimits } from "../cluster/unary-call.ts";
 import { type Abortable, listen, stopListening, Wait } from "../cluster/waits.ts";

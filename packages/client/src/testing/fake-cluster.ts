@@ -20,7 +20,7 @@ import {
   type WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import { type ManualWorld, SeededRandom } from "@quorate/world/simulated";
+import { type ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { StreamHandler } from "../cluster/cluster-stream.ts";
 import { CompactedError, type StoreError, UnavailableError } from "../errors.ts";

@@ -5,10 +5,10 @@
 
 import type { Duplex } from "node:stream";
 import { ERRORS, type ErrorKind } from "@quorate/api";
+import type { Timer, Timers } from "@quorate/platform";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import { type Method as RpcMethod, RpcServer, type ServerCall } from "@quorate/rpc";
 import { FakeSocket } from "@quorate/rpc/testing";
-import type { Timer, Timers } from "@quorate/world";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import type { Endpoint } from "../cluster/endpoints.ts";
 import * as methods from "../cluster/methods.ts";
 import type { ClientWorld } from "../cluster/world.ts";

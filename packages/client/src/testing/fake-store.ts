@@ -1,6 +1,6 @@
 /** Stores without members, for tests of what reads, watches and waits. */
 import type { Init, KeyValue, TxnRequest, TxnResponse } from "@quorate/api/messages";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import type { Method } from "../cluster/methods.ts";
 import type { ClientCore } from "../core.ts";
 import { UnknownOutcomeError } from "../errors.ts";

@@ -7,7 +7,7 @@
  */
 import { type Bound, keyAfter } from "@quorate/api";
 import type { Event, KeyValue, ResponseHeader } from "@quorate/api/messages";
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 import { answerError } from "../cluster/answer-error.ts";
 import { futureRevision, UNBOUNDED } from "../cluster/bounds.ts";
 import { range } from "../cluster/methods.ts";

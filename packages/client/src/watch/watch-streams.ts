@@ -10,7 +10,7 @@ import {
   type WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import type { Timer } from "@quorate/world";
+import type { Timer } from "@quorate/platform";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { ClusterStream, StreamHandler } from "../cluster/cluster-stream.ts";
 import { status, watch } from "../cluster/methods.ts";

@@ -1,5 +1,7 @@
 /** Helpers for the tests of etcd's log: logs on a simulated disk, and their contents as text. */
 import { Buffer } from "node:buffer";
+import type { Random } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 import {
   type ConfState,
   Entry,
@@ -12,8 +14,6 @@ import {
   writeEntry,
 } from "@quorate/raft";
 import { SimDisk } from "@quorate/wal/testing";
-import type { Random } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
 import { join, RecordType, segmentName } from "../format.ts";
 import type { EtcdLog } from "../read-log.ts";
 import { encodeIdentity, encodeMark, type LogIdentity, type SnapshotMark } from "../records.ts";

@@ -7,8 +7,8 @@ import {
   RangeResponse,
   WatchResponse,
 } from "@quorate/api/messages";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import type { CallOwner, Method, RpcHooks, ServerCall } from "@quorate/rpc";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import type { GatewayContext, Services } from "../context.ts";
 import { FakeExchange, type FakeRequest } from "../testing/fake-exchange.ts";
 import { JsonApi } from "./json-api.ts";

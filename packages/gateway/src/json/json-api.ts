@@ -1,6 +1,7 @@
 /** etcd's JSON API: POST /v3/kv/put and the others, each of which calls a method of a service. */
+
+import { assert } from "@quorate/platform";
 import { type HttpExchange, type HttpRequest, StatusCode } from "@quorate/rpc";
-import { assert } from "@quorate/world";
 import type { GatewayContext } from "../context.ts";
 import { asksForWebSocket, SocketExchange } from "../websocket/socket-exchange.ts";
 import { JsonCall, refuse } from "./json-call.ts";

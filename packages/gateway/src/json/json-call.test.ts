@@ -1,6 +1,6 @@
 import { RangeResponse, WatchResponse } from "@quorate/api/messages";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import { serverCallSuite } from "../../../rpc/src/testing/server-call-suite.ts";
 import type { Services } from "../context.ts";
 import { FakeExchange } from "../testing/fake-exchange.ts";

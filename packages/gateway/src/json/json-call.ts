@@ -10,6 +10,7 @@
  */
 import { BEHIND, ERRORS } from "@quorate/api";
 import { MalformedJson } from "@quorate/api/messages";
+import type { Timer } from "@quorate/platform";
 import {
   type BodySource,
   type CallOwner,
@@ -25,7 +26,6 @@ import {
   type ServerPeer,
   StatusCode,
 } from "@quorate/rpc";
-import type { Timer } from "@quorate/world";
 import type { ArrivingBody } from "../bodies.ts";
 import { httpStatusOf } from "../context.ts";
 import { MessageStream, type RequestOwner, SingleMessage } from "./request-body.ts";

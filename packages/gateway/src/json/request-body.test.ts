@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { MessageSplitter } from "./request-body.ts";
 
 function split(...pieces: string[]): string[] {

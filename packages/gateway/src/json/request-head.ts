@@ -4,8 +4,8 @@
  */
 import { MAX_AGE, METHODS_BY_PATH, type MethodKind, MIN_REVISION } from "@quorate/api";
 import { MESSAGE_TYPES, type MessageType, OWN_MESSAGE_TYPES } from "@quorate/api/messages";
+import { assert } from "@quorate/platform";
 import type { HttpRequest } from "@quorate/rpc";
-import { assert } from "@quorate/world";
 
 /** Finds the method for a path of the JSON API. */
 export interface Route {

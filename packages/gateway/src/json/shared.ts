@@ -1,7 +1,7 @@
 /** What all calls of the JSON API of one member share. */
 
+import type { Timers } from "@quorate/platform";
 import type { ReadingTurns } from "@quorate/rpc";
-import type { Timers } from "@quorate/world";
 import { BodyRoom } from "../bodies.ts";
 import { type GatewayContext, turnsOf } from "../context.ts";
 

@@ -8,8 +8,8 @@
  */
 import { keyAfter, prefixEnd } from "@quorate/api";
 import { KeyValue, RangeRequest, RangeStreamResponse } from "@quorate/api/messages";
+import type { Timers } from "@quorate/platform";
 import type { ExchangeOwner, HeaderFields, HttpExchange } from "@quorate/rpc";
-import type { Timers } from "@quorate/world";
 import type { CallFailure, CallOrigin, RunningCall, Services, StreamReader } from "../context.ts";
 import { alikeQuery, BOUND_PARAMETERS } from "./bounds.ts";
 import {

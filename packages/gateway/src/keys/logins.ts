@@ -23,7 +23,7 @@ import {
   TxnRequest,
   TxnResponse,
 } from "@quorate/api/messages";
-import type { Random } from "@quorate/world";
+import type { Random } from "@quorate/platform";
 import type { CallFailure, CallOrigin, RunningCall, Services, StreamReader, UnaryMethod } from "../context.ts";
 import { type Credentials, credentialsOf } from "./key-request.ts";
 

@@ -3,8 +3,8 @@
  * asks for JSON gets an object, everybody else a line of text.
  */
 import { BEHIND, ERRORS, type ErrorKind } from "@quorate/api";
+import { Refusal, type Timer, type Timers } from "@quorate/platform";
 import type { HeaderFields, HttpExchange, HttpRequest } from "@quorate/rpc";
-import { Refusal, type Timer, type Timers } from "@quorate/world";
 import { type CallFailure, httpStatusOf } from "../context.ts";
 import { type KeyRequest, watchedSpan } from "./key-request.ts";
 

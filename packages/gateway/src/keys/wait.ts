@@ -7,8 +7,8 @@
  *     nothing until the timeout     204
  */
 import { EventType } from "@quorate/api";
+import type { Timer, Timers } from "@quorate/platform";
 import type { ExchangeOwner, HttpExchange } from "@quorate/rpc";
-import type { Timer, Timers } from "@quorate/world";
 import type { CallFailure } from "../context.ts";
 import { BOUND_PARAMETERS } from "./bounds.ts";
 import { type Change, Changes, type ChangesReader } from "./changes.ts";

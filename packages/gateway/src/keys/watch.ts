@@ -16,8 +16,8 @@
  * only the last has an id: after any other, the rest would be lost.
  */
 
+import type { Timer } from "@quorate/platform";
 import type { ExchangeOwner, HttpExchange } from "@quorate/rpc";
-import type { Timer } from "@quorate/world";
 import type { CallFailure } from "../context.ts";
 import { BOUND_PARAMETERS } from "./bounds.ts";
 import { type Change, Changes, type ChangesReader } from "./changes.ts";

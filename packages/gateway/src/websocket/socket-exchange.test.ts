@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type Duplex, duplexPair } from "node:stream";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { FakeExchange } from "../testing/fake-exchange.ts";
 import { frameOf, Opcode } from "./frame-reader.ts";
 import { CLOSING_MS, SocketExchange, UNUSED_MS } from "./socket-exchange.ts";

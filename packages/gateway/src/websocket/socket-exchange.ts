@@ -13,8 +13,8 @@
 
 import { createHash } from "node:crypto";
 import type { Duplex } from "node:stream";
+import type { Timer, Timers } from "@quorate/platform";
 import type { BodyReader, ExchangeOwner, HeaderFields, HttpExchange, HttpRequest, ServerPeer } from "@quorate/rpc";
-import type { Timer, Timers } from "@quorate/world";
 import { CloseCode, FrameReader, type FrameSink, frameOf, Opcode } from "./frame-reader.ts";
 
 /** Frames that are read in one turn, so that a client with many small ones does not hold the others up. */

@@ -6,7 +6,7 @@
  *  - the directory of a running member is never chosen;
  *  - no cluster is founded beside a stopped member that was started with --address or --join.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import type { Admission } from "../supervisor/state-machine.ts";
 
 /** Another `*.etcd` of the working directory that holds a member. */

@@ -14,8 +14,8 @@
  */
 import { type Member, Reconfiguration } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
+import { assert, Backoff, sleep } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
-import { assert, Backoff, sleep } from "@quorate/world";
 import { duplicateOf, type IdentityMonitor } from "../identity/identity-monitor.ts";
 import type { MoveFinding, MoveRequest, Seat } from "../identity/inquiry.ts";
 import type { MemberIdentity, MoveStage } from "../identity/member-identity.ts";

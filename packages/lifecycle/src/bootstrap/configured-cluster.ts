@@ -3,8 +3,8 @@
 import { isIP } from "node:net";
 import { askAll, BootstrapError } from "@quorate/member";
 import { idText, type Member, parseUrl } from "@quorate/membership";
-import type { Clock, Log, Timers } from "@quorate/world";
-import { sleep } from "@quorate/world";
+import type { Clock, Log, Timers } from "@quorate/platform";
+import { sleep } from "@quorate/platform";
 import { replaceAdvice } from "./advice.ts";
 import type { DiscoveryWorld, MemberList, NameService } from "./discovery-world.ts";
 import { type BootstrapConfig, type ClusterMember, formatClusterMap, hasDuplicateUrl } from "./initial-cluster.ts";

@@ -19,7 +19,7 @@
  */
 import { type Bootstrap, BootstrapError, type LogIdentity } from "@quorate/member";
 import { clusterIdOf, type Member, memberIdOf } from "@quorate/membership";
-import { assert, sleep } from "@quorate/world";
+import { assert, sleep } from "@quorate/platform";
 import {
   type ClusterConfig,
   checkDuplicates,

@@ -3,7 +3,7 @@
  */
 
 import type { Member } from "@quorate/membership";
-import type { Clock, Log, Timers } from "@quorate/world";
+import type { Clock, Log, Timers } from "@quorate/platform";
 import type { DiscoveryConfig } from "./initial-cluster.ts";
 
 export interface DiscoveryWorld {

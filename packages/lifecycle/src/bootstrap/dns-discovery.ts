@@ -6,7 +6,7 @@
  */
 
 import { parseUrl, type ServiceUrl } from "@quorate/membership";
-import type { Log } from "@quorate/world";
+import type { Log } from "@quorate/platform";
 import { preferred } from "./configured-cluster.ts";
 import type { NameService } from "./discovery-world.ts";
 

@@ -11,7 +11,7 @@
  *  - a machine that has once heard of a cluster neither votes nor bootstraps, and tells the others.
  * So two winners have no machine in common, however their views of DNS differ. No single machine can assert that; election.test.ts does.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { decodeJoinToken, peerOf } from "../join/join-token.ts";
 import type { EmptyStatus, PeerStatus } from "./peer-status.ts";
 

@@ -2,7 +2,7 @@
  * What machines with the same --join-secret tell each other in the discovery handshake. A status travels as JSON, also to and from
  * other releases, so the names of its fields are fixed.
  */
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import type { JoinHost } from "../join/join-service.ts";
 
 export type PeerStatus = ClusterStatus | EmptyStatus;

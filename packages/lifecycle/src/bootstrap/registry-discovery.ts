@@ -12,8 +12,8 @@
 
 import { DiscoveryError } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import type { Log, Timers } from "@quorate/world";
-import { Backoff, HIDDEN, sleep } from "@quorate/world";
+import type { Log, Timers } from "@quorate/platform";
+import { Backoff, HIDDEN, sleep } from "@quorate/platform";
 import type { Registry, RegistryRow } from "./discovery-world.ts";
 import { type ClusterMember, parseClusterMap } from "./initial-cluster.ts";
 

@@ -5,7 +5,7 @@
 
 import { askAll, type Bootstrap, BootstrapError } from "@quorate/member";
 import { idText, type Member, mayJoin, parseVersion, VERSIONS } from "@quorate/membership";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { addAdvice } from "./advice.ts";
 import {
   type ClusterConfig,

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { BootstrapError } from "@quorate/member";
-import { silentLog } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
+import { silentLog } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { encodeJoinToken } from "../join/join-token.ts";
 import { type AnsweringMember, type PeerStatus, statusOfMember } from "./peer-status.ts";
 import {

@@ -9,7 +9,7 @@
  */
 import { askAll, BootstrapError, type Unreachable } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
-import { assert, Backoff, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/world";
+import { assert, Backoff, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/platform";
 import { decodeJoinToken } from "../join/join-token.ts";
 import type { Pod } from "../stateful-set/pod.ts";
 import { BootstrapElection, type Decision, joinOrWait, type Round } from "./election.ts";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { posix } from "node:path";
 import { test } from "node:test";
+import { silentLog } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
-import { silentLog } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
 import { beginConversion, commitConversion, FENCE_NAME, finishConversion } from "./conversion.ts";
 import type { Files } from "./files.ts";
 import { inspect } from "./inspect.ts";

@@ -23,7 +23,7 @@
  */
 import { posix } from "node:path";
 import { databasesIn } from "@quorate/member";
-import { assert, type Disk } from "@quorate/world";
+import { assert, type Disk } from "@quorate/platform";
 import { asideName, type Files, holdsWal, movableNames, namesIn, unusedName } from "./files.ts";
 import type { MemberPaths } from "./layout.ts";
 

@@ -1,7 +1,7 @@
 /** What staging.ts, swap.ts and conversion.ts need of a machine's files, and the steps that they share. */
 import { posix } from "node:path";
 import type { World } from "@quorate/member";
-import type { Disk, Log } from "@quorate/world";
+import type { Disk, Log } from "@quorate/platform";
 import { timeText } from "../time-text.ts";
 import type { MemberPaths } from "./layout.ts";
 

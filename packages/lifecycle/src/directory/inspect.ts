@@ -1,7 +1,7 @@
 /** Reads what a data directory holds as one value, by which the state machine decides what a start does. Nothing is changed. */
 import { databasesIn, isMendingUnfinished } from "@quorate/member";
+import { type Disk, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import { type Disk, throwIfBroken } from "@quorate/world";
 import { hasEtcdSnapshot, hasEtcdWal, isConversionUnfinished } from "./conversion.ts";
 import { type Marker, type MemberPaths, markerPath, observerFilePath } from "./layout.ts";
 import { readMarker } from "./markers.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { silentLog } from "@quorate/platform";
 import { SimDisk } from "@quorate/wal/testing";
-import { silentLog } from "@quorate/world";
 import { readMarker, removeMarker, writeMarker } from "./markers.ts";
 
 function dataDirectory(): SimDisk {

@@ -1,6 +1,6 @@
 /** Writes, reads and removes the marker files of layout.ts, on a real disk or a simulated one. */
 import type { World } from "@quorate/member";
-import { type Disk, throwIfBroken } from "@quorate/world";
+import { type Disk, throwIfBroken } from "@quorate/platform";
 import { type Marker, markerPath } from "./layout.ts";
 
 type MarkerWorld = Pick<World, "disk" | "log">;

@@ -8,7 +8,7 @@
  */
 import { posix } from "node:path";
 import { createLog, ForcedMark, type LogIdentity, type World } from "@quorate/member";
-import { assert, type Disk, silentLog } from "@quorate/world";
+import { assert, type Disk, silentLog } from "@quorate/platform";
 import { asideName, copyWal, type Files, keptAside } from "./files.ts";
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
 import { beginSwap, finishSwap, isSwapUnfinished, needsSwap } from "./swap.ts";

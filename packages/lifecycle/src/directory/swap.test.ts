@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { posix } from "node:path";
 import { test } from "node:test";
+import { silentLog } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
-import { silentLog } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
 import type { Files } from "./files.ts";
 import type { MemberPaths } from "./layout.ts";
 import { adopt, quarantine, stagedIn } from "./staging.ts";

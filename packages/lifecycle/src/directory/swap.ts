@@ -18,7 +18,7 @@
  *  - nothing new is moved in before all that is old is durably in aside/.
  * The steps assert the order. Durability cannot be asserted, so swap.test.ts crashes at every step.
  */
-import { assert, type Disk } from "@quorate/world";
+import { assert, type Disk } from "@quorate/platform";
 import {
   copyWal,
   type Files,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/membership";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
 import { DivergedPeers } from "./diverged-peers.ts";
 

@@ -8,7 +8,7 @@
  * cluster begins above the counter only if a known revision has passed it, since a later restore from files could not know that lead.
  */
 import { ROUNDED_FROM_REVISION } from "@quorate/health";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 
 /** More than a cluster writes between two backups. */
 const MARGIN = 1_000_000_000;

@@ -16,7 +16,7 @@
  *  - no flag deletes a key that the copy is not known to have deleted, or that a lease keeps alive in the cluster.
  */
 import type { RescueRevisions } from "@quorate/health";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 
 /** Where the histories of the copy and the cluster have diverged. */
 export interface Fork extends Pick<RescueRevisions, "shared" | "rescued" | "first"> {

@@ -7,7 +7,7 @@
  * released: its member restarts in the new cluster, or the lock expires. In the new cluster the lock stays held until the other members
  * have arrived, for the same time at most.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 
 /** Longer than a running member may take to adopt a staged directory. */
 export const RECOVERY_LOCK_MS = 30_000;

@@ -6,7 +6,7 @@
 import { compareEnds, type SelfReport } from "@quorate/health";
 import type { Loss } from "@quorate/member/salvage";
 import type { Member } from "@quorate/membership";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import type { CopyContents } from "./wal-replay.ts";
 
 export interface Candidate extends Pick<CopyContents, "roster" | "memberIds" | "foundedAs" | "lastEntry" | "revision"> {

@@ -13,9 +13,9 @@ import {
 } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
 import { Backend, type Storage, type StorageMachine, type Table, type TableChange } from "@quorate/mvcc";
+import { type Log, NO_BYTES, silentLog } from "@quorate/platform";
 import { EMPTY_CONF_STATE, index, type Term, term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
-import { type Log, NO_BYTES, silentLog } from "@quorate/world";
 import { type History, restoredHistoryId } from "../identity/history.ts";
 import { newIdentity, writeFirstIdentity } from "../identity/member-identity.ts";
 import { closeDatabase, commitRows, databaseFromSnapshot } from "./database-steps.ts";

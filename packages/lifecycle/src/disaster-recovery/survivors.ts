@@ -9,7 +9,7 @@
 import type { SelfReport } from "@quorate/health";
 import { askAll, type Survivor, type Unreachable } from "@quorate/member";
 import { type Member, type Membership, parseUrls } from "@quorate/membership";
-import { assert, sleep, type Timers } from "@quorate/world";
+import { assert, sleep, type Timers } from "@quorate/platform";
 import { headerOf, idOf, type ReceivedHeaders } from "../identity/compatibility.ts";
 
 /** After a power failure machines start within some seconds of each other. */

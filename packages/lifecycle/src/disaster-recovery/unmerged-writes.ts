@@ -8,7 +8,7 @@
 import { compareEnds, type LogEnd, type RescuePoint, type RescueRevisions, type UnmergedWrites } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import type { Fork, HistoryView } from "../identity/history.ts";
 import { authVersionOf } from "./auth-differences.ts";
 

@@ -7,8 +7,8 @@
  */
 import type { BackupSettings, LogEnd } from "@quorate/health";
 import { type AppliedState, Member, type MemberOptions, type MemberParts, type PeerNetwork } from "@quorate/member";
+import { assert } from "@quorate/platform";
 import { EMPTY_HARD_STATE } from "@quorate/raft";
-import { assert } from "@quorate/world";
 import { type Roster, rosterOf } from "../directory/roster.ts";
 import { authVersionOf } from "./auth-differences.ts";
 import { storedBackupSettings } from "./backup-settings.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { idOf, incompatibilityOf, requestHeaders, servesStreams } from "./compatibility.ts";
 
 const local = {

@@ -4,7 +4,7 @@
  * version; here that is an incompatible one.
  */
 import { idText } from "@quorate/membership";
-import type { Log } from "@quorate/world";
+import type { Log } from "@quorate/platform";
 import { IDENTITY_HEADER } from "./claim.ts";
 
 /** By their names in lower case. */

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/member";
-import { silentLog } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
+import { silentLog } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { bootstrapHistory, type History } from "./history.ts";
 import { HistoryKeeper } from "./history-keeper.ts";
 import type { Profile } from "./inquiry.ts";

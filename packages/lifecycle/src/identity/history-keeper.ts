@@ -9,7 +9,7 @@
  */
 import type { Member } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { Backoff } from "@quorate/world";
+import { Backoff } from "@quorate/platform";
 import { authVersionOf } from "../disaster-recovery/auth-differences.ts";
 import { bootstrapHistory, type History, type Use } from "./history.ts";
 import type { InquiryOutcome, Profile } from "./inquiry.ts";

@@ -16,7 +16,7 @@
  */
 import type { LogEnd } from "@quorate/health";
 import { idText } from "@quorate/membership";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 
 /** IDs are hexadecimal. */
 export interface History {

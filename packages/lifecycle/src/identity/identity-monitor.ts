@@ -11,7 +11,7 @@
 import { compareEnds, type UnmergedWrites } from "@quorate/health";
 import type { Member, MemberParts } from "@quorate/member";
 import { idText, type Member as ListedMember } from "@quorate/membership";
-import { assert, Backoff } from "@quorate/world";
+import { assert, Backoff } from "@quorate/platform";
 import { MoveWitness } from "../address/witness.ts";
 import { lineageOf } from "../disaster-recovery/lineage.ts";
 import { hasRescuedMore, positionOf, unmergedOfRival, withCaller } from "../disaster-recovery/unmerged-writes.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Forcing } from "@quorate/member";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { decodeClaim, encodeClaim, isOutdated } from "./claim.ts";
 import { answerIn, type Profile, questionIn } from "./inquiry.ts";
 import { decodeIdentity, encodeIdentity, recordForcedStart } from "./member-identity.ts";

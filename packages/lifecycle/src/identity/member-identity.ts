@@ -10,7 +10,7 @@
 import { crc32c } from "@quorate/crc32c";
 import type { Forcing, MemberParts, World } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { assert, type Disk, throwIfBroken } from "@quorate/world";
+import { assert, type Disk, throwIfBroken } from "@quorate/platform";
 import { MARKER_FILES, markerPath } from "../directory/layout.ts";
 import { readMarker, writeMarker } from "../directory/markers.ts";
 import { authVersionOf } from "../disaster-recovery/auth-differences.ts";

@@ -14,7 +14,7 @@
  * Invariant: this member has connections with at most one process of each other member.
  */
 import { idText } from "@quorate/membership";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { type Claim, decodeClaim, type Incarnation, isOutdated } from "./claim.ts";
 import type { MemberIdentity } from "./member-identity.ts";
 

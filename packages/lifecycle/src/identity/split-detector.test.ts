@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/membership";
-import { silentLog } from "@quorate/world";
-import { property } from "@quorate/world/testing";
+import { silentLog } from "@quorate/platform";
+import { property } from "@quorate/platform/testing";
 import {
   CALLERS_MAX,
   type CallerSummary,

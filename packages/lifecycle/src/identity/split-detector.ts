@@ -13,7 +13,7 @@
 import { type ForeignCluster, splitText } from "@quorate/health";
 import type { MemberView } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
-import { assert, type Clock, type Log } from "@quorate/world";
+import { assert, type Clock, type Log } from "@quorate/platform";
 import { type Lineage, lineageOf } from "../disaster-recovery/lineage.ts";
 
 /** What one cluster tells another about itself. etcd and earlier releases tell less, or nothing. */

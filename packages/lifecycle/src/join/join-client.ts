@@ -5,7 +5,7 @@
  * Invariant: a learner that waits for its vote never gives up because members are silent. It is a member, and has data.
  */
 import { BootstrapError } from "@quorate/member";
-import { assert, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/world";
+import { assert, type Clock, type Log, sleep, type Timers, throwIfBroken } from "@quorate/platform";
 import { UNREACHABLE_NEWCOMER } from "../bootstrap/advice.ts";
 import { timeText } from "../time-text.ts";
 import type { JoinAnswer, JoinRequest, ObserverRequest } from "./join-service.ts";

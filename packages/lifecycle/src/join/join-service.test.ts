@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import type { Member } from "@quorate/membership";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import type { MembersOutcome } from "../../../server/src/peers/peer-client.ts";
 import { Authority } from "../../../server/src/pki/authority.ts";
 import { type JoinHost, type JoinRequest, JoinService } from "./join-service.ts";

@@ -18,7 +18,7 @@ import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { Change } from "@quorate/health";
 import { Reconfiguration, type Reshaped, type Member as RunningMember, reshape } from "@quorate/member";
 import { encodeMember, idText, type Member, parseUrl } from "@quorate/membership";
-import { assert, type Clock, type Log, throwIfBroken } from "@quorate/world";
+import { assert, type Clock, type Log, throwIfBroken } from "@quorate/platform";
 import { BY_INVITATION, UNREACHABLE_NEWCOMER } from "../bootstrap/advice.ts";
 import {
   clockProblem,

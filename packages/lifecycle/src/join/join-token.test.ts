@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { BadJoinToken, decodeJoinToken, encodeJoinToken, isGenuine, type JoinToken } from "./join-token.ts";
 
 const SECRET = randomBytes(32);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { test } from "node:test";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import type { ObserverRequest } from "./join-service.ts";
 import { encodeJoinToken, FOR_OBSERVERS } from "./join-token.ts";
 import { admitObserver, type ObserverAdmission } from "./observer-admission.ts";

@@ -8,7 +8,7 @@
  * Replaying such a request gains nothing: the new certificate is for the observer's key, which only the observer has.
  */
 import { createPublicKey, type KeyObject } from "node:crypto";
-import { type Clock, type Log, throwIfBroken } from "@quorate/world";
+import { type Clock, type Log, throwIfBroken } from "@quorate/platform";
 import type { Validity } from "../pki/renewal.ts";
 import type { ObserverAnswer, ObserverRequest } from "./join-service.ts";
 import { clockProblem, decodeJoinToken, endedText, isGenuine, NOT_GENUINE } from "./join-token.ts";

@@ -12,7 +12,7 @@
  */
 import type { LogIdentity } from "@quorate/member";
 import type { Member } from "@quorate/membership";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import type { CaFiles } from "../pki/recovered-ca.ts";
 import { codeIn, decodeJoinToken, peerOf } from "./join-token.ts";
 

@@ -11,7 +11,7 @@
 
 import { askAll, type Bootstrap, BootstrapError } from "@quorate/member";
 import { idText, type Member, parseVersion, VERSIONS } from "@quorate/membership";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import type { DiscoveryWorld, MemberList } from "../bootstrap/discovery-world.ts";
 import { checkVersions } from "../bootstrap/running-cluster.ts";
 import { isOwnLearner, type ObserverAddress } from "./learner.ts";

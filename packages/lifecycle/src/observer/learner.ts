@@ -8,7 +8,7 @@
 
 import { type Bootstrap, BootstrapError } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
-import { assert, type Log, throwIfBroken } from "@quorate/world";
+import { assert, type Log, throwIfBroken } from "@quorate/platform";
 import { learnerAdvice } from "../bootstrap/advice.ts";
 import type { MemberList } from "../bootstrap/discovery-world.ts";
 

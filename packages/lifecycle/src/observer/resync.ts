@@ -10,7 +10,7 @@
  *  - corrupt files never displace intact ones.
  */
 import { askAll } from "@quorate/member";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import type { ResyncCause } from "../supervisor/actions.ts";
 import { timeText } from "../time-text.ts";
 

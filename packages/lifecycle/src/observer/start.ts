@@ -3,7 +3,7 @@
  *
  * Invariant: a voter's directory never becomes an observer's. An observer's files are disposable, and a voter's are not.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 
 export interface ObserverCertificateFacts {
   /** Whose valid certificate the directory has; null if it has none. */

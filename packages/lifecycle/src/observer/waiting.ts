@@ -1,6 +1,6 @@
 /** An observer that is started before its cluster waits for it, for as long as that takes, and says for what. */
-import type { Clock, Log, Timers } from "@quorate/world";
-import { Backoff, sleep } from "@quorate/world";
+import type { Clock, Log, Timers } from "@quorate/platform";
+import { Backoff, sleep } from "@quorate/platform";
 
 export interface Waiting {
   readonly clock: Clock;

@@ -7,7 +7,7 @@
  *  - a renewal never moves the expiry to an earlier time, so a clock that is behind replaces no valid certificate by an expired one.
  */
 
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 
 /** The start of every certificate's validity: the beginning of 1970, so that it does not depend on the issuing machine's clock. */
 export const ALWAYS_MS = 0;

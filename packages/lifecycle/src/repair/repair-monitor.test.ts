@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/member";
+import { silentLog } from "@quorate/platform";
 import { SimDisk } from "@quorate/wal/testing";
-import { silentLog } from "@quorate/world";
 import { writeMarker } from "../directory/markers.ts";
 import { RepairMonitor, recallCorruption } from "./repair-monitor.ts";
 

@@ -4,7 +4,7 @@
  */
 import { askAll, type DatabaseOffer, type Member, mayStopToMend } from "@quorate/member";
 import type { Member as Peer } from "@quorate/membership";
-import type { Disk } from "@quorate/world";
+import type { Disk } from "@quorate/platform";
 import { readMarker } from "../directory/markers.ts";
 
 export interface RepairMonitorOptions {

@@ -16,7 +16,7 @@
 
 import { askAll, type Member, type World } from "@quorate/member";
 import { type Member as ClusterMember, idText } from "@quorate/membership";
-import { assert, sleep } from "@quorate/world";
+import { assert, sleep } from "@quorate/platform";
 import { type Pod, podOf, type StatefulSetView } from "./pod.ts";
 import { isQuorumWithout, isWaitingUseless, stays, type VoterState } from "./stop-decision.ts";
 

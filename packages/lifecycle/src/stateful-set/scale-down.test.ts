@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { silentLog } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
+import { silentLog } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { ScaleDown } from "./scale-down.ts";
 
 const STAYING = { id: 1n, name: "db-0", peerUrls: ["http://db-0:2380"], clientUrls: [], isLearner: false };

@@ -13,8 +13,8 @@
 
 import { type Member, reshape } from "@quorate/member";
 import { type Member as ClusterMember, idText, parseUrl } from "@quorate/membership";
-import type { Clock, Intervals, Log, Timers } from "@quorate/world";
-import { assert, sleep } from "@quorate/world";
+import type { Clock, Intervals, Log, Timers } from "@quorate/platform";
+import { assert, sleep } from "@quorate/platform";
 import { podOf, type StatefulSetView } from "./pod.ts";
 
 interface ScaleDownWorld {

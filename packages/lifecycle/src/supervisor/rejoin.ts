@@ -1,5 +1,5 @@
 /** Decides whether a member whose files are of no use may issue a join token for itself, should wait for that, or needs an operator. */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 
 export interface PeerView {
   readonly id: bigint;

@@ -27,7 +27,7 @@
  *  - a data directory is deleted only by the process that has created it, and only if it has no WAL.
  */
 import { BootstrapError, isDatabaseDamage } from "@quorate/member";
-import { assert, Backoff } from "@quorate/world";
+import { assert, Backoff } from "@quorate/platform";
 import type { Inspection } from "../directory/inspect.ts";
 import { timeText } from "../time-text.ts";
 import type { Action, Event, Exit, Interruption, RejoinCause, Superseded } from "./actions.ts";

@@ -1,5 +1,5 @@
 /** Runs the state machine for one process: it has a host carry out each action, and reports the outcome back. */
-import { assert, type Disk, throwIfBroken } from "@quorate/world";
+import { assert, type Disk, throwIfBroken } from "@quorate/platform";
 import { inspect } from "../directory/inspect.ts";
 import type { MemberPaths } from "../directory/layout.ts";
 import type { Action, Exit, Outcome } from "./actions.ts";

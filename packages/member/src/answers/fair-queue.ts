@@ -12,7 +12,7 @@
  * otherwise an attacker could fill a user's queue with false log-ins and lock that user out. Without, it is the newest, on which
  * least work was done.
  */
-import { crowdOf, type Random } from "@quorate/world";
+import { crowdOf, type Random } from "@quorate/platform";
 
 export interface FairQueueOptions<Item> {
   /** The most items in all. Default: no limit. */

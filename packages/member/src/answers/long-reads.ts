@@ -9,8 +9,9 @@
  * There are limits for the number of reads and for the memory of all answers under way. When one is reached, the newest read of
  * whoever has the most is refused, and the others continue.
  */
+
+import { crowdOf, Slices, type Timers } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
-import { crowdOf, Slices, type Timers } from "@quorate/world";
 import { clientOf, userOf } from "../front/caller.ts";
 import { FairQueue } from "./fair-queue.ts";
 

@@ -6,9 +6,9 @@
  * gRPC and protobuf put lengths first. That works because the size of all records is known before the first is copied.
  */
 import { type RecordList, StorageDamagedError, type Store } from "@quorate/mvcc";
+import type { Timer } from "@quorate/platform";
 import { MESSAGE_SIZE_MAX, varintSize, Writer, writeVarint } from "@quorate/protobuf";
 import type { BodySource, ServerCall } from "@quorate/rpc";
-import type { Timer } from "@quorate/world";
 import type { MemberView } from "../member-view.ts";
 import { failTooLarge, respondWith } from "./answer.ts";
 import type { LongRead } from "./long-reads.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ManualWorld } from "@quorate/platform/simulated";
 import type { ServerPeer } from "@quorate/rpc";
-import { ManualWorld } from "@quorate/world/simulated";
 import { FakeCall } from "../testing/fake-call.ts";
 import { RequestTurns } from "./request-turns.ts";
 

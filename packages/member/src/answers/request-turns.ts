@@ -11,8 +11,9 @@
  * A call that ends while it waits costs no more time: clients that give up early send the reset right behind the request.
  * Looking up a single key needs no turn. A long read needs one for its first slice only; ./long-reads.ts runs the others.
  */
+
+import { type Clock, Slices, type Timers } from "@quorate/platform";
 import type { CallOwner, ServerCall, ServerPeer } from "@quorate/rpc";
-import { type Clock, Slices, type Timers } from "@quorate/world";
 import { failWith } from "./answer.ts";
 
 /** A request that waits, with a copy of its bytes. While it waits, {@link RequestTurns} is the owner of its call. */

@@ -5,7 +5,7 @@ import { AlarmAction, AlarmType, RaftOp } from "@quorate/api";
 import { AlarmRequest } from "@quorate/api/messages";
 import { idText } from "@quorate/membership";
 import type { KvHash } from "@quorate/mvcc";
-import { Intervals, type Log } from "@quorate/world";
+import { Intervals, type Log } from "@quorate/platform";
 import type { MemberView } from "../member-view.ts";
 import type { HashKv } from "../peers/peer-requests.ts";
 import {

@@ -19,7 +19,7 @@ import {
   TxnRequest,
 } from "@quorate/api/messages";
 import { collect } from "@quorate/mvcc/testing";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import type { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import type { MachineSettings } from "../testing/simulated-machine.ts";

@@ -1,7 +1,7 @@
 /**
  * Counters, gauges and histograms: numbers that the counting code changes, and server/src/metrics/exposition.ts reads at a scrape.
  */
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 
 export class Counter {
   value = 0;

@@ -2,7 +2,7 @@
 
 import { RaftOp } from "@quorate/api";
 import type { Store } from "@quorate/mvcc";
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import {
   exponentialBounds,
   HASH_BOUNDS,

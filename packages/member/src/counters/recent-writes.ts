@@ -1,6 +1,6 @@
 /** The times of the last writes to a disk. A histogram has all since the start, and cannot say whether the disk is slow now. */
 import type { WriteTimes } from "@quorate/health";
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 
 const LAST_COUNT = 5;
 const STALL_MS = 1000;

@@ -14,10 +14,10 @@
  * Order and error texts are etcd's. On a leader the first three cost one comparison and one count.
  */
 import { METHODS_BY_PATH, RangeView } from "@quorate/api";
+import { NO_BYTES } from "@quorate/platform";
 import { MalformedMessage } from "@quorate/protobuf";
 import { NO_NODE } from "@quorate/raft";
 import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
-import { NO_BYTES } from "@quorate/world";
 import { failWith } from "../answers/answer.ts";
 import type { Counter } from "../counters/instruments.ts";
 import type { MemberView } from "../member-view.ts";

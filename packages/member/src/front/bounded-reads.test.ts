@@ -11,7 +11,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import { parseDurationMs } from "@quorate/world";
+import { parseDurationMs } from "@quorate/platform";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { Users } from "../testing/users.ts";

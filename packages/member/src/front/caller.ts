@@ -4,8 +4,8 @@
  */
 import { ADDRESS_BYTES_MAX } from "@quorate/api";
 import type { Identity } from "@quorate/auth";
+import { plainAddress } from "@quorate/platform";
 import type { ServerCall, ServerPeer } from "@quorate/rpc";
-import { plainAddress } from "@quorate/world";
 
 /** A user's identity; "nobody" for an anonymous caller; "stranger" for one whose token is invalid or has expired. */
 export type Caller = Identity | "nobody" | "stranger";

@@ -14,8 +14,8 @@
  * read, and when, plays no part. Waiting is counted in ticks, so a member that stood still gets the time to ask before it refuses.
  */
 import { ageText, BEHIND, type Bound, StatusCode } from "@quorate/api";
+import { formatDuration } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
-import { formatDuration } from "@quorate/world";
 import { failWith } from "../answers/answer.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";

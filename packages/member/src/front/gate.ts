@@ -16,8 +16,8 @@
  */
 import { AlarmAction, type ErrorKind, METHODS_BY_PATH, type PermissionClass } from "@quorate/api";
 import { AlarmRequest } from "@quorate/api/messages";
+import { assert } from "@quorate/platform";
 import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
-import { assert } from "@quorate/world";
 import { failThrown, failWith } from "../answers/answer.ts";
 import type { MemberView } from "../member-view.ts";
 import { callerOf, isStranger } from "./caller.ts";

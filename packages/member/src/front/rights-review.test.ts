@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Pace } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
+import type { Pace } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { type Reviewed, RightsReview } from "./rights-review.ts";
 
 /** A stream with so many ranges to judge. */

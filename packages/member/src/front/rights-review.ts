@@ -8,7 +8,7 @@
  * Everything is held within the entry that changes the rights, so nothing of a later entry is shown to those who have lost theirs.
  * What is open is reviewed in turn, also when rights change all the time: each change goes on where the last review has come to.
  */
-import { Pace, Slices, type Timers } from "@quorate/world";
+import { Pace, Slices, type Timers } from "@quorate/platform";
 
 /** Something that stays open and shows data for as long as its caller may see them. */
 export interface Reviewed {

@@ -7,8 +7,8 @@
  *                                        └─▶ the call ends or is refused: the messages are dropped, and its owner is told
  */
 import type { ErrorKind } from "@quorate/api";
+import { Tally } from "@quorate/platform";
 import type { CallOwner, ServerCall } from "@quorate/rpc";
-import { Tally } from "@quorate/world";
 import { failWith } from "../answers/answer.ts";
 
 /** Room for eight of the largest requests. */

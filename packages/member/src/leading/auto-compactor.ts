@@ -11,7 +11,7 @@
 
 import { type ErrorKind, RaftOp } from "@quorate/api";
 import { CompactionRequest } from "@quorate/api/messages";
-import type { Timer } from "@quorate/world";
+import type { Timer } from "@quorate/platform";
 import type { EtcdCompaction, MemberOptions } from "../member-options.ts";
 import type { ProposalHandler } from "../proposals/pending.ts";
 

@@ -14,7 +14,7 @@ import {
   TxnRequest,
 } from "@quorate/api/messages";
 import { Membership } from "@quorate/membership";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import { VersionMonitor } from "./leader-duties.ts";
 

@@ -17,8 +17,8 @@ import {
   isDowngradeDone,
   type Membership,
 } from "@quorate/membership";
+import type { Log } from "@quorate/platform";
 import { Role } from "@quorate/raft";
-import type { Log } from "@quorate/world";
 import type { LongReads } from "../answers/long-reads.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { ProposalHandler } from "../proposals/pending.ts";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemberRemoveRequest } from "@quorate/api/messages";
+import { silentLog } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { NO_NODE, type NodeId, Role } from "@quorate/raft";
-import { silentLog } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
 import { put } from "../snapshots/testing/follower-behind.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { Leadership, Succession } from "./leadership.ts";

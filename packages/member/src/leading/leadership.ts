@@ -4,8 +4,8 @@
  */
 
 import { idText } from "@quorate/membership";
+import type { Random } from "@quorate/platform";
 import { NO_NODE, type NodeId, Role } from "@quorate/raft";
-import type { Random } from "@quorate/world";
 import type { MemberOptions } from "../member-options.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import type { Consensus } from "../turn/consensus.ts";

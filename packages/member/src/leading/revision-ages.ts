@@ -10,7 +10,7 @@
  * against the slowest clock that was seen since: this member's at any note, or that of whoever took a write.
  */
 import type { Stamps } from "@quorate/mvcc";
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 
 interface Note {
   /** Monotonic. */

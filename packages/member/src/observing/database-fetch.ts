@@ -9,8 +9,8 @@
  * has failed, and gives up in favour of a rejoin. An observer runs, knows the members' positions from its streams, and never gives up.
  */
 import { idText } from "@quorate/membership";
+import { Backoff, NO_BYTES } from "@quorate/platform";
 import { Message, MessageType, NO_NODE, term } from "@quorate/raft";
-import { Backoff, NO_BYTES } from "@quorate/world";
 import type { MemberOptions } from "../member-options.ts";
 import type { Consensus } from "../turn/consensus.ts";
 import type { PeerNetworkOwner } from "../turn/peer-network.ts";

@@ -1,7 +1,7 @@
 /** An observer's line to one member: it dials again when the line has ended, and remembers what the member said last. */
 
 import type { MemberStanding } from "@quorate/api/messages";
-import { Backoff } from "@quorate/world";
+import { Backoff } from "@quorate/platform";
 import type { MemberOptions } from "../member-options.ts";
 import { FrameKind, isMalformed, type Line, SILENT_ELECTIONS_MAX, type UpstreamLink } from "./line.ts";
 

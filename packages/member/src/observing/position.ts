@@ -5,8 +5,8 @@
  */
 import type { LogPosition } from "@quorate/api/messages";
 import type { Store } from "@quorate/mvcc";
+import { NO_BYTES } from "@quorate/platform";
 import { type EntryId, index, type LogStorage, nextIndex } from "@quorate/raft";
-import { NO_BYTES } from "@quorate/world";
 import type { StateMachine } from "../state/state-machine.ts";
 
 export interface History {

@@ -22,6 +22,7 @@ import {
   ObserverReadIndex,
 } from "@quorate/api/messages";
 import { idText, VERSIONS } from "@quorate/membership";
+import { NO_BYTES } from "@quorate/platform";
 import {
   decodeMessage,
   Entry,
@@ -35,7 +36,6 @@ import {
   type NodeId,
   term,
 } from "@quorate/raft";
-import { NO_BYTES } from "@quorate/world";
 import type { MemberOptions } from "../member-options.ts";
 import type { Consensus } from "../turn/consensus.ts";
 import type { PeerNetwork } from "../turn/peer-network.ts";

@@ -16,7 +16,7 @@ import {
   type Storage,
   StorageDamagedError,
 } from "@quorate/mvcc";
-import { assert, type Disk, type Log } from "@quorate/world";
+import { assert, type Disk, type Log } from "@quorate/platform";
 import type { Databases } from "../state/databases.ts";
 
 export interface DatabaseSetOptions extends Omit<RevisionStorageOptions, "onDamage"> {

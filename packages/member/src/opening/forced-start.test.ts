@@ -9,8 +9,8 @@ import {
   RangeRequest,
   RangeResponse,
 } from "@quorate/api/messages";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { decodeConfChange, term } from "@quorate/raft";
-import { ManualWorld } from "@quorate/world/simulated";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import type { SimulatedMachine } from "../testing/simulated-machine.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";

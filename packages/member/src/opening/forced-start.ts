@@ -20,6 +20,7 @@ import {
   type Membership,
   type MembershipChange,
 } from "@quorate/membership";
+import { type Disk, type Log, throwIfBroken } from "@quorate/platform";
 import {
   decodeConfChange,
   EMPTY_HARD_STATE,
@@ -32,7 +33,6 @@ import {
   term,
 } from "@quorate/raft";
 import type { Replay, Wal } from "@quorate/wal";
-import { type Disk, type Log, throwIfBroken } from "@quorate/world";
 import type { AppliedState } from "../state/applied-state.ts";
 import { BootstrapError } from "./bootstrap.ts";
 

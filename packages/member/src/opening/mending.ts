@@ -18,7 +18,7 @@
 
 import { damageIn } from "@quorate/health";
 import type { Storage } from "@quorate/mvcc";
-import { type Disk, sleep, throwIfBroken } from "@quorate/world";
+import { type Disk, sleep, throwIfBroken } from "@quorate/platform";
 import { askAll } from "../peers/ask-all.ts";
 import type { Failed, Unreachable } from "../peers/peer-requests.ts";
 import { type DatabaseSet, databasesIn, removeTree } from "./database-set.ts";

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PutRequest, PutResponse } from "@quorate/api/messages";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import {
   EntriesForgotten,
   Entry,
@@ -12,7 +13,6 @@ import {
   type NodeId,
   term,
 } from "@quorate/raft";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import { MEMBER_DIRECTORY, SimulatedMachine } from "../testing/simulated-machine.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 import type { PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";

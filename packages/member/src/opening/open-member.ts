@@ -15,9 +15,9 @@
  */
 import { type Member as ClusterMember, idText, tooOldComplaint, VERSIONS } from "@quorate/membership";
 import { Backend, type Storage } from "@quorate/mvcc";
+import type { Clock, Disk, Log, Random, Timers } from "@quorate/platform";
 import { type Entry, type HardState, index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
 import { type Replay, Wal, WalSnapshotMissingError } from "@quorate/wal";
-import type { Clock, Disk, Log, Random, Timers } from "@quorate/world";
 import type { MemberSettings, RecordMemory } from "../member-options.ts";
 import { AppliedState } from "../state/applied-state.ts";
 import type { Databases } from "../state/databases.ts";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { BrokenInvariant, silentLog } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
+import { property } from "@quorate/platform/testing";
 import { SimDisk } from "@quorate/wal/testing";
-import { BrokenInvariant, silentLog } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
-import { property } from "@quorate/world/testing";
 import { OwnerFile } from "./owner-file.ts";
 
 const DIRECTORY = "/member";

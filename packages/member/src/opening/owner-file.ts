@@ -8,7 +8,7 @@
  * Directories of earlier releases have no such file. They get it when they are opened.
  */
 import { idText } from "@quorate/membership";
-import { type Disk, type Log, throwIfBroken } from "@quorate/world";
+import { type Disk, type Log, throwIfBroken } from "@quorate/platform";
 
 const ID_TEXT = /^[0-9a-f]{16}\n$/;
 const FILE_BYTES = 17;

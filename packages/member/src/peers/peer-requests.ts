@@ -9,8 +9,8 @@
 import type { SelfReport } from "@quorate/health";
 import type { Member } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
+import type { Timer } from "@quorate/platform";
 import { NO_NODE, type NodeId } from "@quorate/raft";
-import type { Timer } from "@quorate/world";
 import type { MemberView } from "../member-view.ts";
 import type { Feeds } from "../observing/feeds.ts";
 import type { OutgoingSnapshot } from "../turn/peer-network.ts";

@@ -2,7 +2,7 @@
  * Lets callers wait until everything that was committed when they came is applied here, for a second at most. Only then may
  * a member say that something (a lease, a learner) does not exist: what creates it may be committed and not yet applied.
  */
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import type { Consensus } from "../turn/consensus.ts";
 
 /** null: everything committed when the wait began is applied. */

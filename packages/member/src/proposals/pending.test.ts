@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { rememberCaller } from "../front/caller.ts";
 import { Outcome } from "../state/outcome.ts";
 import { FakeCall } from "../testing/fake-call.ts";

@@ -1,7 +1,7 @@
 /** The proposals whose callers wait for the outcome, and how many may wait. */
 import type { ErrorKind } from "@quorate/api";
+import { assert, NO_BYTES, Tally } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
-import { assert, NO_BYTES, Tally } from "@quorate/world";
 import { clientOf } from "../front/caller.ts";
 import type { Outcome } from "../state/outcome.ts";
 import type { Proposal } from "../turn/consensus.ts";

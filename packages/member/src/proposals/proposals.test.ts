@@ -13,8 +13,8 @@ import {
   RangeRequest,
   RangeResponse,
 } from "@quorate/api/messages";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { MessageType } from "@quorate/raft";
-import { ManualWorld } from "@quorate/world/simulated";
 import { MemberCounters } from "../counters/member-counters.ts";
 import { Outcome } from "../state/outcome.ts";
 import { FakeCall } from "../testing/fake-call.ts";

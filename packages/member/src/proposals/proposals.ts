@@ -20,9 +20,9 @@
 import { type ErrorKind, encodeRaftRequest, RaftOp, raftRequestSize, STAMP_BYTES_MAX } from "@quorate/api";
 import { type Identity, ROOT } from "@quorate/auth";
 import { encodeChange, type MembershipChange } from "@quorate/membership";
+import { NO_BYTES } from "@quorate/platform";
 import type { ConfChange } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
-import { NO_BYTES } from "@quorate/world";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import { addressOf, callerOf } from "../front/caller.ts";
 import type { MemberOptions } from "../member-options.ts";

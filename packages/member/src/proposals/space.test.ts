@@ -18,8 +18,8 @@ import {
   StatusRequest,
   StatusResponse,
 } from "@quorate/api/messages";
+import { silentLog } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
-import { silentLog } from "@quorate/world";
 import type { Outcome } from "../state/outcome.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { NO_BYTES } from "@quorate/platform";
 import { Entry, EntryType, type HardState, type Index, type Term } from "@quorate/raft";
 import type { LogReading } from "@quorate/wal/log-reading";
-import { NO_BYTES } from "@quorate/world";
 import { areOfDifferentClusters, withDonatedEntries } from "./donated-entries.ts";
 
 /** `terms`: the term of each entry from index 1 on, or "-" for one that is lost. */

@@ -1,7 +1,7 @@
 /** Makes a salvaged state safe to serve when rows of its tables may be lost: nobody gains access, and no key outlives its lease for ever. */
 import { type AuthStore, ROOT } from "@quorate/auth";
 import { RecordSpan, RecordView } from "@quorate/mvcc";
-import { assert, NO_BYTES } from "@quorate/world";
+import { assert, NO_BYTES } from "@quorate/platform";
 import type { AppliedState } from "../state/applied-state.ts";
 import { keyText } from "./entry-effects.ts";
 

@@ -1,7 +1,7 @@
 /** Reads and verifies all files of a stopped member, and changes nothing: its database, its WAL and the checkpoint of its key index. */
 import { DatabaseFiles, readIndexCheckpoint } from "@quorate/mvcc/salvage";
+import { type Corruption, type Disk, silentLog } from "@quorate/platform";
 import { type LogReading, readLog } from "@quorate/wal/log-reading";
-import { type Corruption, type Disk, silentLog } from "@quorate/world";
 import { databasesIn } from "../opening/database-set.ts";
 import { decodeIdentity, refuseOthersLog } from "../opening/open-member.ts";
 import { OwnerFile } from "../opening/owner-file.ts";

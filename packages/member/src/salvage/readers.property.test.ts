@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { StorageVersionError } from "@quorate/mvcc";
+import { SeededRandom } from "@quorate/platform/simulated";
+import { property } from "@quorate/platform/testing";
 import { WalVersionError } from "@quorate/wal";
-import { SeededRandom } from "@quorate/world/simulated";
-import { property } from "@quorate/world/testing";
 import type { MemberFiles } from "./member-files.ts";
 import { SalvageScene } from "./testing/salvage-scene.ts";
 

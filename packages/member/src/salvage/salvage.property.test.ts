@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
 import { CompactionRequest } from "@quorate/api/messages";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { MEMBER_DIRECTORY } from "../testing/simulated-member.ts";
 import type { Loss } from "./salvage.ts";
 import { type Contents, SalvageScene } from "./testing/salvage-scene.ts";

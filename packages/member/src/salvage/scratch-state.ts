@@ -2,8 +2,8 @@
 import type { ErrorKind } from "@quorate/api";
 import { inOneThread, RevisionStorage } from "@quorate/mvcc";
 import { DatabaseFiles, type DatabaseState, type StoredRecord, type Tables, writeRecords } from "@quorate/mvcc/salvage";
+import { assert, type Clock, type Disk, Pace, silentLog } from "@quorate/platform";
 import type { Entry } from "@quorate/raft";
-import { assert, type Clock, type Disk, Pace, silentLog } from "@quorate/world";
 import { MemberCounters } from "../counters/member-counters.ts";
 import { AppliedState } from "../state/applied-state.ts";
 import { Applier } from "../state/applier.ts";

@@ -14,7 +14,7 @@
 
 import { RequestRefusal } from "@quorate/api";
 import type { DatabaseCut, SnapshotTask } from "@quorate/mvcc";
-import { assert, type Clock, throwIfBroken } from "@quorate/world";
+import { assert, type Clock, throwIfBroken } from "@quorate/platform";
 import type { MemberOptions } from "../member-options.ts";
 import type { AppliedState } from "../state/applied-state.ts";
 import type { Databases, OutgoingFile } from "../state/databases.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DatabaseCut } from "@quorate/mvcc";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { EMPTY_CONF_STATE, index, Message, MessageType, term } from "@quorate/raft";
-import { ManualWorld } from "@quorate/world/simulated";
 import { Histogram } from "../counters/instruments.ts";
 import type { OutgoingSnapshot } from "../turn/peer-network.ts";
 import { OutgoingSnapshots } from "./outgoing-snapshots.ts";

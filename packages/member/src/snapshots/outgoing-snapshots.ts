@@ -13,8 +13,8 @@
  */
 import { encodeV2Store } from "@quorate/membership";
 import type { DatabaseCut, SnapshotForm } from "@quorate/mvcc";
+import { Backoff, type Clock, type Timer, type Timers } from "@quorate/platform";
 import { type ConfState, EMPTY_CONF_STATE, index, Message, MessageType, NO_NODE, type Term } from "@quorate/raft";
-import { Backoff, type Clock, type Timer, type Timers } from "@quorate/world";
 import type { Histogram } from "../counters/instruments.ts";
 import { parseConfState } from "../state/applied-state.ts";
 import type { Databases } from "../state/databases.ts";

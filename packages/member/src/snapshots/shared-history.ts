@@ -1,6 +1,6 @@
 /** Checks that a leader's snapshot continues this member's history of keys, before it replaces that history. */
 import { type RecordVisitor, StorageDamagedError } from "@quorate/mvcc";
-import { compareBytes } from "@quorate/world";
+import { compareBytes } from "@quorate/platform";
 import type { AppliedState } from "../state/applied-state.ts";
 
 type History = Pick<AppliedState, "backend" | "store">;

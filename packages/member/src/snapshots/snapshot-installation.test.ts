@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { RaftOp } from "@quorate/api";
 import { PutRequest } from "@quorate/api/messages";
+import { BrokenInvariant } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import {
   EMPTY_CONF_STATE,
   Entry,
@@ -13,8 +15,6 @@ import {
   type SnapshotMetadata,
   term,
 } from "@quorate/raft";
-import { BrokenInvariant } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { behind, install, put, type Received } from "./testing/follower-behind.ts";
 

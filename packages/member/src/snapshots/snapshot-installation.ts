@@ -21,6 +21,7 @@
  */
 
 import { ascending, type Membership } from "@quorate/membership";
+import { assert, throwIfBroken } from "@quorate/platform";
 import {
   type HardState,
   HistoryDiverged,
@@ -29,7 +30,6 @@ import {
   type Snapshot,
   type SnapshotMetadata,
 } from "@quorate/raft";
-import { assert, throwIfBroken } from "@quorate/world";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { AppliedState, type AppliedStateOptions, confStateJson } from "../state/applied-state.ts";

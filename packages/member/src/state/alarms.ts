@@ -11,8 +11,8 @@
  */
 import { AlarmAction, AlarmType } from "@quorate/api";
 import { AlarmRequest, type Init } from "@quorate/api/messages";
+import { NO_BYTES } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
-import { NO_BYTES } from "@quorate/world";
 
 export interface AlarmMember {
   readonly memberId: bigint;

@@ -16,8 +16,8 @@ import {
   type StoreOpening,
   type Table,
 } from "@quorate/mvcc";
+import type { Log } from "@quorate/platform";
 import { type ConfState, EMPTY_CONF_STATE } from "@quorate/raft";
-import type { Log } from "@quorate/world";
 import type { MemberOptions } from "../member-options.ts";
 import { Alarms } from "./alarms.ts";
 

@@ -46,8 +46,8 @@ import {
   type TxnInput,
   txnCost,
 } from "@quorate/mvcc";
+import { assert, type Pace, type Paced } from "@quorate/platform";
 import { type ConfChange, type ConfState, decodeConfChange, type Entry, EntryType, NO_NODE } from "@quorate/raft";
-import { assert, type Pace, type Paced } from "@quorate/world";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import { originOfRequest } from "./alarms.ts";
 import { type AppliedState, CONF_STATE_KEY, confStateJson } from "./applied-state.ts";

@@ -30,7 +30,7 @@ import {
   type MessageType,
 } from "@quorate/api/messages";
 import type { AuthStore, Identity, Login } from "@quorate/auth";
-import { NO_BYTES, type Pace, type Paced } from "@quorate/world";
+import { NO_BYTES, type Pace, type Paced } from "@quorate/platform";
 import type { Outcome } from "./outcome.ts";
 
 export interface AuthApplierOwner {

@@ -7,7 +7,7 @@
  * and a share of the keys would be enough.
  */
 import { StorageDamagedError, type Store } from "@quorate/mvcc";
-import type { Log, Timers } from "@quorate/world";
+import type { Log, Timers } from "@quorate/platform";
 import type { CompactionTimes } from "../counters/member-counters.ts";
 
 export interface CompactionOptions {

@@ -1,6 +1,6 @@
 /** Reads a database that was found corrupt once more, in slices, to see whether a compaction has dropped all that was corrupt. */
 import { type RecordVisitor, type Storage, StorageDamagedError } from "@quorate/mvcc";
-import type { Timers } from "@quorate/world";
+import type { Timers } from "@quorate/platform";
 
 /** Bytes of records that one turn reads: about a millisecond's work. */
 const SLICE_BYTES = 512 * 1024;

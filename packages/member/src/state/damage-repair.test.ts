@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as messages from "@quorate/api/messages";
 import { StorageDamagedError } from "@quorate/mvcc";
-import { silentLog } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
+import { silentLog } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { SalvageScene } from "../salvage/testing/salvage-scene.ts";
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `key/${String(i).padStart(2, "0")}`);

@@ -10,7 +10,7 @@
  * In each case the owner is told, and gets a whole database from another member if it can (opening/mending.ts).
  */
 import { StorageDamagedError, type Store, type WatchSource } from "@quorate/mvcc";
-import type { Log } from "@quorate/world";
+import type { Log } from "@quorate/platform";
 
 /** The member cannot go on with this database. Its log is whole. */
 export class MemberHalted extends Error {

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { Backend, MemoryStorage, Store } from "@quorate/mvcc";
+import { BrokenInvariant, silentLog } from "@quorate/platform";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { property } from "@quorate/platform/testing";
 import { SimDisk, systemError } from "@quorate/wal/testing";
-import { BrokenInvariant, silentLog } from "@quorate/world";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
-import { property } from "@quorate/world/testing";
 import { IndexFile, type IndexFileWriter } from "./index-file.ts";
 
 const PATH = "/d/index";

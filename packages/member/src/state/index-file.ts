@@ -6,7 +6,7 @@
  *   index.tmp ── written in slices ──▶ complete ── database flushed past it ──▶ index
  */
 import type { CheckpointReader, Store } from "@quorate/mvcc";
-import { type Disk, type DiskFile, type Log, NO_BYTES, type Timers, throwIfBroken } from "@quorate/world";
+import { type Disk, type DiskFile, type Log, NO_BYTES, type Timers, throwIfBroken } from "@quorate/platform";
 
 export interface IndexFileOptions {
   readonly disk: Disk;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { PermissionType } from "@quorate/api";
 import { Access, AuthStore } from "@quorate/auth";
 import { Lessor } from "@quorate/lease";
-import type { Ascending } from "@quorate/world";
+import type { Ascending } from "@quorate/platform";
 import { refusalOfLease, refusalOfPut } from "./key-permissions.ts";
 
 const LEASE = 7n;

@@ -22,7 +22,7 @@ import {
   RangeResponse,
   TxnRequest,
 } from "@quorate/api/messages";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import type { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
 

@@ -1,7 +1,7 @@
 /** Makes the stamp of a revision from the header of the entry that made it. Like everything applied, it depends on the entry alone. */
 import { RaftOp, type RaftRequestView } from "@quorate/api";
 import type { StampedRequest, Stamps } from "@quorate/mvcc";
-import { compareBytes, NO_BYTES } from "@quorate/world";
+import { compareBytes, NO_BYTES } from "@quorate/platform";
 
 /** Longer names of users are cut. */
 const TEXT_BYTES_MAX = 128;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { Backend, MemoryStorage, type Store } from "@quorate/mvcc";
+import { silentLog } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { EMPTY_CONF_STATE, type HardState } from "@quorate/raft";
-import { silentLog } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
 import { configOf } from "../../../server/src/config/config.ts";
 import { CompactionTimes } from "../counters/member-counters.ts";
 import { CompactionDriver } from "./compaction-driver.ts";

@@ -17,6 +17,7 @@
  */
 
 import { type Backend, StorageFullError } from "@quorate/mvcc";
+import type { Timer } from "@quorate/platform";
 import {
   type ConfState,
   type HardState,
@@ -26,7 +27,6 @@ import {
   type Term,
 } from "@quorate/raft";
 import type { SnapshotMark, Wal } from "@quorate/wal";
-import type { Timer } from "@quorate/world";
 import type { MemberOptions } from "../member-options.ts";
 import type { LogWriter } from "../turn/log-writer.ts";
 import { confStateJson } from "./applied-state.ts";

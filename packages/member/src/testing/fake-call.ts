@@ -3,8 +3,8 @@
  * contract of ServerCall (rpc/src/server/method.ts), with the same limits as a connection.
  */
 import { PassThrough } from "node:stream";
+import { assert } from "@quorate/platform";
 import { type BodySource, type CallOwner, Inbox, type ServerCall, type ServerPeer } from "@quorate/rpc";
-import { assert } from "@quorate/world";
 
 /** `send` returns false from this queue length on, as on a connection with default limits. */
 const HIGH_WATER_BYTES = 256 * 1024;

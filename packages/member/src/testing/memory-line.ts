@@ -1,5 +1,5 @@
 /** The two ends of a line between an observer and a member (observing/line.ts), for tests and the simulator. */
-import type { Timers } from "@quorate/world";
+import type { Timers } from "@quorate/platform";
 import type { Line, LineOwner } from "../observing/line.ts";
 
 /** Calls `arrive` later, after those that it was given before, or from some moment on never. `sizeBytes` have to travel. */

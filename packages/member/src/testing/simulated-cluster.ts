@@ -7,9 +7,9 @@
 
 import type { Init, MessageType } from "@quorate/api/messages";
 import { memberIdOf } from "@quorate/membership";
+import { assert, silentLog } from "@quorate/platform";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import { type Message, NO_NODE } from "@quorate/raft";
-import { assert, silentLog } from "@quorate/world";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import { CorruptionMonitor } from "../corruption/corruption-monitor.ts";
 import type { AskHash } from "../corruption/hashes.ts";
 import type { Outward } from "../member.ts";

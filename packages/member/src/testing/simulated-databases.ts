@@ -10,8 +10,8 @@ import {
   type WriterSetup,
   type WriterThread,
 } from "@quorate/mvcc";
+import { assert, silentLog } from "@quorate/platform";
 import type { SimDisk } from "@quorate/wal/testing";
-import { assert, silentLog } from "@quorate/world";
 import { DatabaseSet, databasesIn, removeSnapshotFiles } from "../opening/database-set.ts";
 import type { Databases, OutgoingFile } from "../state/databases.ts";
 

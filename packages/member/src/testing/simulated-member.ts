@@ -7,8 +7,8 @@
  * `settle` runs everything that needs no time to pass; the other methods run parts of it.
  */
 import type { Init, MessageType } from "@quorate/api/messages";
-import { assert } from "@quorate/world";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
+import { assert } from "@quorate/platform";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import type { MemberOptions } from "../member-options.ts";
 import type { World } from "../opening/open-member.ts";
 import { type MachineSettings, type MachineSizes, SimulatedMachine } from "./simulated-machine.ts";

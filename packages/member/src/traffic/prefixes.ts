@@ -7,7 +7,7 @@
  *     app/greeting                   app/                 all keys          (empty)
  */
 import { OTHERS } from "@quorate/api/messages";
-import { NO_BYTES, quoted } from "@quorate/world";
+import { NO_BYTES, quoted } from "@quorate/platform";
 import { Sample } from "./sample.ts";
 
 const SLASH = 0x2f;

@@ -16,8 +16,8 @@
 import { METHODS_BY_PATH, type MethodRow } from "@quorate/api";
 import type { TopResponse, Usage } from "@quorate/api/messages";
 import type { GreedyClient } from "@quorate/health";
+import { type Clock, NO_BYTES } from "@quorate/platform";
 import { type ObservedCall, type ServerCall, StatusCode } from "@quorate/rpc";
-import { type Clock, NO_BYTES } from "@quorate/world";
 import { addressOf, userOf } from "../front/caller.ts";
 import { GREED_MS, greedyClientsIn } from "./greed.ts";
 import { NO_PREFIX, Prefix, Prefixes, printable } from "./prefixes.ts";

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
+import { type Log, silentLog } from "@quorate/platform";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import {
   ConfChangeType,
   type ConfState,
@@ -17,8 +19,6 @@ import {
   type Snapshot,
   term,
 } from "@quorate/raft";
-import { type Log, silentLog } from "@quorate/world";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import { MemberCounters } from "../counters/member-counters.ts";
 import { Consensus, type ConsensusOwner, type Proposal } from "./consensus.ts";
 import type { DurableLog } from "./log-writer.ts";

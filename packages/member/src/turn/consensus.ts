@@ -27,6 +27,8 @@
  *
  * Everything here is synchronous but the log's answers. What the entries mean is not known here.
  */
+
+import { assert, type Clock, type Log, type Timers } from "@quorate/platform";
 import {
   type ConfChange,
   type ConfState,
@@ -54,7 +56,6 @@ import {
   type Term,
   UnknownPeer,
 } from "@quorate/raft";
-import { assert, type Clock, type Log, type Timers } from "@quorate/world";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import { DivergenceCheck } from "./divergence.ts";
 import { type DurableLog, entryBytesOf, LogAppends, type LogAppendsOwner } from "./log-writer.ts";

@@ -7,6 +7,8 @@
  *                    └─ paused ─┬─ it still leads after three election timeouts ──▶ diverged
  *                               └─ it does not ─▶ the member goes on, and never votes for that one
  */
+
+import { type Clock, compareBytes } from "@quorate/platform";
 import {
   type Entry,
   EntryType,
@@ -16,7 +18,6 @@ import {
   type NodeId,
   type RawNode,
 } from "@quorate/raft";
-import { type Clock, compareBytes } from "@quorate/world";
 
 /** In election timeouts. A leader without a quorum steps down within two. */
 const LEADER_PROVEN_AFTER = 3;

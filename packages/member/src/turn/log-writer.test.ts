@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { assert as claim } from "@quorate/platform";
 import { type HardState, index, term } from "@quorate/raft";
 import type { SnapshotMark } from "@quorate/wal";
-import { assert as claim } from "@quorate/world";
 import { type LogFile, LogWriter } from "./log-writer.ts";
 
 /** A log that writes down what it is asked and ends each write when told. */

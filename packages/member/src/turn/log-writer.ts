@@ -4,6 +4,8 @@
  *   raft ─▶ LogAppends: the next batch gathers ── one save at a time ──▶ LogWriter ─▶ Wal
  *                                               WriteBehind ── marks ──▶
  */
+
+import { assert, BrokenInvariant, type Clock, type Log } from "@quorate/platform";
 import {
   type Entry,
   type HardState,
@@ -14,7 +16,6 @@ import {
   type Snapshot,
 } from "@quorate/raft";
 import type { SnapshotMark, Wal } from "@quorate/wal";
-import { assert, BrokenInvariant, type Clock, type Log } from "@quorate/world";
 
 /** The log on disk, as it is needed here. */
 export interface DurableLog {

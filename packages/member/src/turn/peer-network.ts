@@ -12,9 +12,9 @@
  *  - queues are bounded, so that a slow or dead member costs the others nothing.
  */
 import type { SnapshotForm } from "@quorate/mvcc";
+import type { Clock, Timers } from "@quorate/platform";
 import { type Message, MessageType, type NodeId } from "@quorate/raft";
 import { ENTRY_BYTES_MAX } from "@quorate/wal";
-import type { Clock, Timers } from "@quorate/world";
 
 /** The most data that a proposed entry may have: its message, which adds a little, must not be longer than any message may be. */
 export const ENTRY_BYTES: number = ENTRY_BYTES_MAX - 64 * 1024;

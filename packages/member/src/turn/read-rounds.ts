@@ -11,7 +11,7 @@
  *  - every try has an id that is never used again, so that a late answer is not taken for one to a newer round;
  *  - a change of leader fails the round before any answer is looked at.
  */
-import type { Clock, Log, Timers } from "@quorate/world";
+import type { Clock, Log, Timers } from "@quorate/platform";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { RequestIds } from "./request-ids.ts";
 

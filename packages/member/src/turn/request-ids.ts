@@ -7,7 +7,7 @@
  * larger. Therefore only 39 bits of the time go into its start (etcd takes 40): half of the 48 bits are free above any
  * start, a million ids a second for four years.
  */
-import { assert, type Random } from "@quorate/world";
+import { assert, type Random } from "@quorate/platform";
 
 const COUNTER_LIMIT = 2 ** 48;
 const START_MS_LIMIT = 2 ** 39;

@@ -3,6 +3,8 @@
  * MemoryLogStorage in two things: raft starts with the configuration that the database has, and the snapshot offered to a
  * follower is whatever the database holds durably.
  */
+
+import { assert, NO_BYTES } from "@quorate/platform";
 import {
   type ConfState,
   EMPTY_HARD_STATE,
@@ -13,7 +15,6 @@ import {
   type SnapshotMetadata,
 } from "@quorate/raft";
 import type { Replay } from "@quorate/wal";
-import { assert, NO_BYTES } from "@quorate/world";
 
 export class StoredLog extends MemoryLogStorage {
   readonly #confState: ConfState;

@@ -4,7 +4,7 @@
  *
  * No failure here is more than a line in the log: the member only has less of a reserve.
  */
-import { type Disk, type DiskFile, isNoSpace, type Log, throwIfBroken } from "@quorate/world";
+import { type Disk, type DiskFile, isNoSpace, type Log, throwIfBroken } from "@quorate/platform";
 
 const SLICE_BYTES = 256 * 1024;
 const PIECE_SHARE = 1 / 4;

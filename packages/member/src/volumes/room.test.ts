@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/world";
+import { UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/platform";
 import { type Holdings, reportsOf } from "./room.ts";
 
 const MIB = 1024 * 1024;

@@ -10,7 +10,7 @@
  * either of them grows or shrinks, and the alarm does not flap.
  */
 import type { VolumeReport } from "@quorate/health";
-import type { VolumeSpace } from "@quorate/world";
+import type { VolumeSpace } from "@quorate/platform";
 
 /** What a member has on its volumes at one moment, in bytes. */
 export interface Holdings {

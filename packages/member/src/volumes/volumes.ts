@@ -13,9 +13,9 @@
  */
 import type { VolumeReport } from "@quorate/health";
 import type { StorageFullError } from "@quorate/mvcc";
+import { type Clock, type Disk, isNoSpace, type Log, throwIfBroken, type VolumeSpace } from "@quorate/platform";
 import { index } from "@quorate/raft";
 import type { Wal } from "@quorate/wal";
-import { type Clock, type Disk, isNoSpace, type Log, throwIfBroken, type VolumeSpace } from "@quorate/world";
 import type { StateMachine } from "../state/state-machine.ts";
 import { ReserveFile } from "./reserve-file.ts";
 import { entryBytesIn, type Holdings, reportsOf, rewriteBytesOf, unitBytesOf, WAL_SEGMENTS } from "./room.ts";

@@ -16,7 +16,7 @@
  *    another sync could succeed without them. Reading and applying go on until the member ends. A flush that found the volume
  *    full has not failed in this sense: its batch is sealed again, and is part of the next one.
  */
-import { assert, copyBytes } from "@quorate/world";
+import { assert, copyBytes } from "@quorate/platform";
 import { DropList } from "./drop-list.ts";
 import { RecordLog } from "./record-log.ts";
 import { Stamps } from "./stamps.ts";

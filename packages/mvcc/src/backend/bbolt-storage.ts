@@ -4,7 +4,7 @@
  * and its records to have revisions for keys.
  */
 import { BboltDamagedError, BboltReader, type BboltSource } from "@quorate/bbolt";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { HISTORY_KEY_BYTES, isHistoryKey, type Revision, readHistoryKey, writeHistoryKey } from "./history-key.ts";
 import {
   type RecordSpan,

@@ -5,7 +5,7 @@
  *
  * A commit reads its batch when it completes, as late as allowed, so that tests notice memory that is reused too early.
  */
-import { assert, BrokenInvariant } from "@quorate/world";
+import { assert, BrokenInvariant } from "@quorate/platform";
 import { FRAME_HEADER_BYTES, FrameView } from "./record-frame.ts";
 import type { SnapshotTarget } from "./snapshot-file.ts";
 import {

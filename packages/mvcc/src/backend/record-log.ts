@@ -17,7 +17,7 @@
  *  - a position is never used twice, so a stale one is recognised by being before `first`;
  *  - only chunks that lie wholly before `flushed` are evicted, oldest first, and their memory is reused for new ones.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { FRAME_HEADER_BYTES, FrameView, frameBytes, SUB_MAX } from "./record-frame.ts";
 import type { RecordRegion, RecordSpan, RecordVisitor } from "./storage.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { MemoryImage } from "./memory-storage.ts";
 import { readDatabase } from "./snapshot-file.ts";
 import { SnapshotDamagedError } from "./storage.ts";

@@ -22,8 +22,8 @@ import {
   BboltWriter,
   KEY_BYTES_MAX,
 } from "@quorate/bbolt";
+import { NO_BYTES } from "@quorate/platform";
 import { MalformedMessage } from "@quorate/protobuf";
-import { NO_BYTES } from "@quorate/world";
 import { RecordCorruptError, RecordView } from "../store/key-value.ts";
 import { HISTORY_KEY_BYTES, isHistoryKey, type Revision, readHistoryKey, writeHistoryKey } from "./history-key.ts";
 import { isNamed, isStandIn, nameInRecord, rowKeyOfName } from "./name-key.ts";

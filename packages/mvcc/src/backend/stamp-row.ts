@@ -9,8 +9,9 @@
  * Authors are numbered in the order in which they appear in the row, and the first stamp of each has its two texts, with their
  * lengths. A time is 0 if it is unknown, and otherwise 1 + the zigzag form of its distance from the last known one, in ms.
  */
+
+import { assert } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
-import { assert } from "@quorate/world";
 
 /** The kinds of request that make a revision. A kind is stored as its place in this list, which has room for eight. */
 export const STAMPED_REQUESTS = ["put", "delete", "txn", "lease-revoke", "lease-expiry"] as const;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { STAMPED_REQUESTS, type Stamp } from "./stamp-row.ts";
 import { Stamps } from "./stamps.ts";
 

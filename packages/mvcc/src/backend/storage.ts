@@ -11,7 +11,7 @@
  *    {@link StorageFullError}, with which no sync has failed and nothing has changed;
  *  - a read returns the bytes that were committed, or throws {@link StorageDamagedError}.
  */
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 
 /** The small tables, by etcd's names for its buckets (the records are etcd's bucket "key"). */
 export const TABLES = [

@@ -21,7 +21,7 @@
  * All methods are synchronous; buffers passed in are borrowed until return, and keys are copied. Nodes and slots passed
  * in must be in the index.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { CheckpointReader, CheckpointSave } from "./checkpoint.ts";
 import { KeySlab } from "./key-slab.ts";
 import { KeyTree } from "./key-tree.ts";

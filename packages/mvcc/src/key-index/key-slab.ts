@@ -15,7 +15,7 @@
  * Invariants: blocks never move, and block boundaries within a chunk never change while any of its blocks is in use. So
  * a walk over (chunk, block) pairs that is interrupted and resumed still meets every block that was in use throughout.
  */
-import { assert, copyBytes, NO_BYTES } from "@quorate/world";
+import { assert, copyBytes, NO_BYTES } from "@quorate/platform";
 import { KEY_BYTES_MAX, KeyIndexLimitError, NONE } from "./limits.ts";
 
 const CHUNK_BYTES = 64 * 1024;

@@ -23,7 +23,7 @@
  *
  * Benchmark: packages/mvcc/bench/key-index.ts. Test: key-tree.test.ts, key-index.test.ts (both against a sorted array).
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { headOf, type KeySlab } from "./key-slab.ts";
 import { NONE } from "./limits.ts";
 

@@ -20,7 +20,7 @@
  * The ids of leases are cached beside the nodes, so that a range with keys_only reads no records. That costs 8 bytes for each
  * node of a chunk in which some node has a lease. Checkpoints do not have the ids.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { RECORD_OVERHEAD_BYTES } from "../backend/storage.ts";
 import { KeyIndexLimitError, NONE, REVISION_MAX, VERSION_MAX } from "./limits.ts";
 

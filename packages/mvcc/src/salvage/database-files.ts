@@ -10,7 +10,7 @@
  *  - each record that lives in the database and is not given lies in one of {@link DatabaseFiles.holes}. If the manifest has lost its
  *    end, nothing tells whether the newest records are there.
  */
-import { type Corruption, type Disk, NO_BYTES } from "@quorate/world";
+import { type Corruption, type Disk, NO_BYTES } from "@quorate/platform";
 import { comparePositions, type RecordPosition, type RecordRange, StorageVersionError } from "../backend/storage.ts";
 import { Catalog } from "../storage/catalog.ts";
 import { DICTIONARY_BYTES_MAX } from "../storage/compression.ts";

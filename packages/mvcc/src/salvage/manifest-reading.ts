@@ -3,8 +3,9 @@
  * commits behind an unreadable one can be found. They cannot be applied to a catalog, because each edit builds on the one before; but
  * their rows of the tables and their checksums of dictionaries stand by themselves.
  */
+
+import { type Corruption, type Disk, flippedBitText, readOrZeroes } from "@quorate/platform";
 import { Reader } from "@quorate/protobuf";
-import { type Corruption, type Disk, flippedBitText, readOrZeroes } from "@quorate/world";
 import { CHECKSUM_BYTES, correctFlippedBit, isIntact } from "../storage/block.ts";
 import { END_BYTES, HEAD_BYTES, LENGTH_BYTES, MANIFEST, withFile } from "../storage/manifest.ts";
 

@@ -13,7 +13,7 @@
  *  - each record of the result was once the key's value;
  *  - a key that differs from what it was in the database is in `losses`, or one of `unnamed` says that it may.
  */
-import { type Corruption, type Disk, NO_BYTES, readOrZeroes } from "@quorate/world";
+import { type Corruption, type Disk, NO_BYTES, readOrZeroes } from "@quorate/platform";
 import {
   comparePositions,
   isInRange,

@@ -1,5 +1,5 @@
 /** Records as a salvage handles them: in ascending streams that can be joined, compared, and written into a new database. */
-import type { Disk } from "@quorate/world";
+import type { Disk } from "@quorate/platform";
 import { readDatabase } from "../backend/snapshot-file.ts";
 import { comparePositions, type RecordPosition, TABLES } from "../backend/storage.ts";
 import { fillFrom } from "../storage/database-builder.ts";

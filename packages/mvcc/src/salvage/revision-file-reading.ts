@@ -11,7 +11,7 @@ import {
   flipBit,
   flippedBitText,
   readOrZeroes,
-} from "@quorate/world";
+} from "@quorate/platform";
 import { BLOCK_RECORDS_MAX, BlockCursor, CHECKSUM_BYTES, correctFlippedBit, isIntact } from "../storage/block.ts";
 import { DICTIONARY_BYTES_MAX, Expander } from "../storage/compression.ts";
 import { RecordCorruptError, RecordView } from "../store/key-value.ts";

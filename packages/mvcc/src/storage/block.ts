@@ -9,8 +9,8 @@
  * disk has put in the wrong place does not pass either.
  */
 import { crc32 } from "node:zlib";
+import { findFlippedBit, flipBit, NO_BYTES } from "@quorate/platform";
 import type { Writer } from "@quorate/protobuf";
-import { findFlippedBit, flipBit, NO_BYTES } from "@quorate/world";
 import type { Compressor } from "./compression.ts";
 
 /** Part of the format: a catalog with a larger block is refused. */

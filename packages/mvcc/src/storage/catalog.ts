@@ -7,8 +7,9 @@
  *     edit   next file id │ number of removed files │ their ids │ number of changed files │ for each: id, change (revision-file.ts) │
  *            section of the tables (tables.ts), with its length
  */
+
+import { NO_BYTES } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
-import { NO_BYTES } from "@quorate/world";
 import { RevisionFile } from "./revision-file.ts";
 import { Tables, writeWithLength } from "./tables.ts";
 

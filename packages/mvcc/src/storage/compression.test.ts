@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { Rng, recordBytes } from "../backend/testing/records.ts";
 import { Compressor, DICTIONARY_BYTES_MAX, Expander } from "./compression.ts";
 

@@ -14,8 +14,9 @@
  *
  * Hot: packages/mvcc/bench/compression.ts.
  */
+
+import { copyBytes } from "@quorate/platform";
 import { writeVarint } from "@quorate/protobuf";
-import { copyBytes } from "@quorate/world";
 
 export const DICTIONARY_BYTES_MAX: number = 128 * 1024;
 

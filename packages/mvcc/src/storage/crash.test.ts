@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { SeededRandom } from "@quorate/platform/simulated";
+import { property } from "@quorate/platform/testing";
 import { type SimDiskCall, systemError } from "@quorate/wal/testing";
-import { SeededRandom } from "@quorate/world/simulated";
-import { property } from "@quorate/world/testing";
 import { type Storage, type StorageBatch, StorageFailedError } from "../backend/storage.ts";
 import { collect } from "../backend/testing/records.ts";
 import { record, writeSnapshot } from "../backend/testing/snapshot-suite.ts";

@@ -1,5 +1,5 @@
 /** Fills a new database record by record: from a snapshot in bbolt's form, or from a database of an earlier format. */
-import type { Disk } from "@quorate/world";
+import type { Disk } from "@quorate/platform";
 import type { SnapshotTarget } from "../backend/snapshot-file.ts";
 import { TABLES } from "../backend/storage.ts";
 import type { Fill } from "./directory.ts";

@@ -7,7 +7,7 @@
  *     manifest.new   a manifest that is being written. Without a manifest beside it, it marks a database that is being built or
  *                    removed. Revision files with neither are a database that has lost its manifest
  */
-import type { Disk } from "@quorate/world";
+import type { Disk } from "@quorate/platform";
 import { StorageDamagedError, StorageVersionError } from "../backend/storage.ts";
 import { Catalog } from "./catalog.ts";
 import {

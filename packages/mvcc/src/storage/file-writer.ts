@@ -1,7 +1,7 @@
 /** Appends records to revision files. Nothing of it counts before the manifest says so. */
 import { crc32 } from "node:zlib";
+import { type Disk, type DiskFile, NO_BYTES } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
-import { type Disk, type DiskFile, NO_BYTES } from "@quorate/world";
 import { appendChecksum, isFull, writeContents } from "./block.ts";
 import type { Catalog } from "./catalog.ts";
 import { Compressor } from "./compression.ts";

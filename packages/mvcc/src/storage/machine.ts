@@ -2,7 +2,7 @@
  * What a storage needs of its machine, and what it tells its threads. The server runs writer and tasks in threads
  * (server/src/storage); the simulator runs the same code in its only one (one-thread.ts). Everything here can be sent as a message.
  */
-import { type Clock, type Disk, isNoSpace, throwIfBroken } from "@quorate/world";
+import { type Clock, type Disk, isNoSpace, throwIfBroken } from "@quorate/platform";
 import {
   type DatabaseCut,
   type RevisionRange,

@@ -13,8 +13,9 @@
  * old or new, so an end that does not pass has rotted. Every edit counts as confirmed then: taking one for torn would drop the commits
  * behind it, and remove their files.
  */
+
+import { type Disk, type DiskFile, isNoSpace } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
-import { type Disk, type DiskFile, isNoSpace } from "@quorate/world";
 import { StorageDamagedError } from "../backend/storage.ts";
 import { appendChecksum, isIntact } from "./block.ts";
 import { Catalog } from "./catalog.ts";

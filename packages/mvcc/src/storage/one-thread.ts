@@ -1,5 +1,5 @@
 /** The machine of a storage whose writer and tasks run in the caller's thread, when the caller says: for the simulator and for tests. */
-import type { Disk } from "@quorate/world";
+import type { Disk } from "@quorate/platform";
 import type { StorageMachine } from "./machine.ts";
 import { StorageWriter } from "./storage-writer.ts";
 import { runTask } from "./tasks.ts";

@@ -6,8 +6,9 @@
  * Both sides check each block and dictionary, so rot neither leaves a member nor enters one. Blocks in which nothing lives travel as
  * zeros.
  */
+
+import { type Disk, type DiskFile, throwIfBroken } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
-import { type Disk, type DiskFile, throwIfBroken } from "@quorate/world";
 import type { ProgressCheck } from "../backend/snapshot-file.ts";
 import { SnapshotDamagedError, StorageDamagedError } from "../backend/storage.ts";
 import { appendChecksum, isIntact } from "./block.ts";

@@ -1,5 +1,5 @@
 /** Reads blocks for one who goes through a file in order: the longer that goes on, the more at once. Nothing is checked here. */
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 import type { RevisionFile } from "./revision-file.ts";
 
 const AHEAD_BYTES_MAX = 256 * 1024;

@@ -8,7 +8,7 @@
  * Hot: bench/cold-reads.ts.
  */
 import { crc32 } from "node:zlib";
-import { type Clock, type Disk, type DiskFile, NO_BYTES } from "@quorate/world";
+import { type Clock, type Disk, type DiskFile, NO_BYTES } from "@quorate/platform";
 import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
 import { BlockCursor, isIntact } from "./block.ts";
 import type { Catalog } from "./catalog.ts";

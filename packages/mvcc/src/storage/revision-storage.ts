@@ -16,7 +16,7 @@
  *  - snapshots and defragmentations run one after the other, in the order in which they were asked for;
  *  - when a request fails, every later commit fails. Reads and snapshots go on. A commit without space is rejected, and fails nothing.
  */
-import { assert, type Log, silentLog } from "@quorate/world";
+import { assert, type Log, silentLog } from "@quorate/platform";
 import {
   type DatabaseCut,
   DefragmentError,

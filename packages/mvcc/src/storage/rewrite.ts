@@ -4,7 +4,7 @@
  * Files are rewritten while more than a seventh of the database is dropped, the emptiest first. Where keys are updated again and
  * again, as in Kubernetes, a compaction leaves old files all but empty, so little is copied.
  */
-import type { Disk } from "@quorate/world";
+import type { Disk } from "@quorate/platform";
 import type { RecordVisitor } from "../backend/storage.ts";
 import type { Catalog } from "./catalog.ts";
 import { FileWriter } from "./file-writer.ts";

@@ -1,7 +1,7 @@
 /** Damage of any shape in the manifest, the revision files and the packed files. rot.test.ts has what follows when it is found. */
 import assert from "node:assert/strict";
+import { property } from "@quorate/platform/testing";
 import { InexactInteger, MalformedMessage } from "@quorate/protobuf";
-import { property } from "@quorate/world/testing";
 import { SnapshotDamagedError, type Storage, StorageDamagedError } from "../backend/storage.ts";
 import { collect } from "../backend/testing/records.ts";
 import { record, writeSnapshot } from "../backend/testing/snapshot-suite.ts";

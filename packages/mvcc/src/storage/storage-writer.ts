@@ -17,7 +17,7 @@
  *  - a full volume is no such error if it shows in a write, and not in a sync. The writer then removes what the request has written and
  *    reads its catalog from the manifest again, as after a crash, so a later commit writes every byte of its batch.
  */
-import type { DiskFile } from "@quorate/world";
+import type { DiskFile } from "@quorate/platform";
 import { DropList } from "../backend/drop-list.ts";
 import { FRAME_HEADER_BYTES, FrameView } from "../backend/record-frame.ts";
 import { isInRange, type StorageBatch, StorageDamagedError, type UnreadableDrop } from "../backend/storage.ts";

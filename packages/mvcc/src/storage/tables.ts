@@ -8,8 +8,9 @@
  * A manifest's first section has each table whole and in the order of its keys. Tables go by name, and one that this release
  * does not know is kept as it is: a later release can add some without another format.
  */
+
+import { compareBytes, NO_BYTES } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
-import { compareBytes, NO_BYTES } from "@quorate/world";
 import type { TableChange } from "../backend/storage.ts";
 
 type RowVisitor = (key: Uint8Array, value: Uint8Array) => void;

@@ -5,7 +5,7 @@
  * A snapshot has the state of the manifest at a given length. Commits only append, and the storage does not tidy meanwhile, so that
  * state stays as it is. Both tasks give up while there is still room on the disk, and leave nothing behind when they fail.
  */
-import type { DiskFile } from "@quorate/world";
+import type { DiskFile } from "@quorate/platform";
 import {
   cutOf,
   type ProgressCheck,

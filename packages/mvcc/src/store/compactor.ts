@@ -22,7 +22,7 @@
  * A step changes nothing that a reader may ask for. Steps belong to no entry: each seals its work by telling the
  * backend the applied index again, so they must come between entries.
  */
-import { assert, quoted } from "@quorate/world";
+import { assert, quoted } from "@quorate/platform";
 import { HISTORY_KEY_BYTES, type Revision, readHistoryKey, writeHistoryKey } from "../backend/history-key.ts";
 import type { StampSweep } from "../backend/stamps.ts";
 import { type RecordVisitor, type Storage, StorageDamagedError } from "../backend/storage.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Pace } from "@quorate/world";
+import { Pace } from "@quorate/platform";
 import { Rng } from "../backend/testing/records.ts";
 import type { RangeInput } from "./requests.ts";
 import { decodeAll, deleteRange, op, put, range, TestStore, txn } from "./testing/harness.ts";

@@ -13,8 +13,8 @@
  */
 
 import { KeyValueView, writeKeyValue } from "@quorate/api";
+import { copyBytes, throwIfBroken } from "@quorate/platform";
 import { MalformedMessage, varintSize, writeVarint, writeVarintBig } from "@quorate/protobuf";
-import { copyBytes, throwIfBroken } from "@quorate/world";
 
 /** A put's record is the API's canonical KeyValue. */
 export { keyValueSize as recordSize, writeKeyValue as writeRecord } from "@quorate/api";

@@ -3,7 +3,7 @@
  * compactions have changed the index meanwhile: it remembers the bytes of the first key that it has not seen.
  */
 
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 import type { KeyIndex, SlotVisitor } from "../key-index/key-index.ts";
 import { NONE } from "../key-index/limits.ts";
 import type { ChainWalk } from "../key-index/past-nodes.ts";

@@ -12,8 +12,8 @@
  *     keys only            nodes, slots             {key, create, mod, version, lease} written from the index
  */
 
+import { NO_BYTES } from "@quorate/platform";
 import { varintSize } from "@quorate/protobuf";
-import { NO_BYTES } from "@quorate/world";
 import type { NodeList } from "../key-index/revision-nodes.ts";
 import { recordSize, writeRecord } from "./key-value.ts";
 import type { StoreState } from "./state.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Log, silentLog } from "@quorate/world";
+import { type Log, silentLog } from "@quorate/platform";
 import { Backend } from "../backend/backend.ts";
 import { MemoryStorage } from "../backend/memory-storage.ts";
 import { Store } from "./store.ts";

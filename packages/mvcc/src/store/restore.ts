@@ -10,7 +10,7 @@
  */
 
 import { crc32c } from "@quorate/crc32c";
-import { assert, throwIfBroken } from "@quorate/world";
+import { assert, throwIfBroken } from "@quorate/platform";
 import { RecordSpan, type RecordVisitor, type Storage } from "../backend/storage.ts";
 import type { CheckpointSave } from "../key-index/checkpoint.ts";
 import { KeyIndex } from "../key-index/key-index.ts";

@@ -7,7 +7,7 @@
  *             └───────────────────────────────────────────────────────────────┘
  */
 import { SortOrder, SortTarget } from "@quorate/api";
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 import { headOf } from "../key-index/key-slab.ts";
 import { readingCost } from "./compare.ts";
 import type { RecordView } from "./key-value.ts";

@@ -5,7 +5,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { ServerProcess } from "../../../../tests/harness/processes.ts";
 import { pathOf, SNAPSHOT_TOOL, without } from "../../../../tests/harness/programs.ts";
 import { storageMachine } from "../../../server/src/storage/storage-threads.ts";

@@ -8,7 +8,7 @@
  *
  * Only the write transaction raises `revision` and only the compactor raises `compactRevision`; all others read them.
  */
-import { assert, copyBytes, type Log } from "@quorate/world";
+import { assert, copyBytes, type Log } from "@quorate/platform";
 import type { Backend } from "../backend/backend.ts";
 import { RecordSpan } from "../backend/storage.ts";
 import type { KeyIndex } from "../key-index/key-index.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { Backend } from "../backend/backend.ts";
 import { SimulatedStorages } from "../storage/testing/simulated-storages.ts";
 import { Store } from "./store.ts";

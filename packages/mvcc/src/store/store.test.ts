@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { SortTarget } from "@quorate/api";
-import { Pace, type Paced } from "@quorate/world";
-import { property } from "@quorate/world/testing";
+import { Pace, type Paced } from "@quorate/platform";
+import { property } from "@quorate/platform/testing";
 import { RecordSpan } from "../backend/storage.ts";
 import type { RangeResult } from "./range.ts";
 import type { CompareInput, DeleteRangeInput, OpInput, PutInput, RangeInput, TxnInput } from "./requests.ts";

@@ -21,7 +21,7 @@
  *  - compactRevision ≤ any revision that can be read ≤ revision.
  */
 
-import { assert, endlessPace, finish, type Log, type Pace, type Paced } from "@quorate/world";
+import { assert, endlessPace, finish, type Log, type Pace, type Paced } from "@quorate/platform";
 import type { Backend } from "../backend/backend.ts";
 import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
 import { KeyIndexCheckpointError } from "../key-index/checkpoint.ts";

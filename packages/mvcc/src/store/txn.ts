@@ -13,7 +13,7 @@
  */
 
 import { CompareTarget } from "@quorate/api";
-import { assert, endlessPace, finish, type Pace, type Paced } from "@quorate/world";
+import { assert, endlessPace, finish, type Pace, type Paced } from "@quorate/platform";
 import { NONE } from "../key-index/limits.ts";
 import { NodeList } from "../key-index/revision-nodes.ts";
 import { CompareScan } from "./compare.ts";

@@ -12,7 +12,7 @@
  *
  * Hot: bench/store.ts. One object per store, reused; a put allocates nothing unless a lease is involved.
  */
-import { assert, type Pace, type Paced } from "@quorate/world";
+import { assert, type Pace, type Paced } from "@quorate/platform";
 import { StorageDamagedError } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
 import { NodeList } from "../key-index/revision-nodes.ts";

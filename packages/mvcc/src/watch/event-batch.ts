@@ -3,7 +3,7 @@
  * (shared-events.ts), so that ten thousand watchers cost one encoding and ten thousand calls.
  */
 
-import { copyBytes, NO_BYTES } from "@quorate/world";
+import { copyBytes, NO_BYTES } from "@quorate/platform";
 import {
   BLOCK_BYTES,
   FRESH_BYTES_PER_WORK,

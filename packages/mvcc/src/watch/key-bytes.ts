@@ -3,7 +3,7 @@
  * a map.
  */
 
-import { assert, compareBytes } from "@quorate/world";
+import { assert, compareBytes } from "@quorate/platform";
 
 const KEY_TAG = 0x0a;
 

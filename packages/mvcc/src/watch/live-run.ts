@@ -14,7 +14,7 @@
  * A compaction does not wait for the run and takes nothing from it: history after `settled` stays readable here until
  * it has been delivered.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { RecordSpan, type RecordVisitor } from "../backend/storage.ts";
 import { withEvent } from "./event-batch.ts";
 import { BYTES_PER_WORK, GROUP_WORK, type Work } from "./limits.ts";

@@ -3,7 +3,7 @@
  * chain of its stream) and compacted (in no chain). A move costs the same however many watchers there are. Deliveries
  * are made here, because a refused one changes the state of the stream.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import type { Work } from "./limits.ts";
 import { STREAM_WORK } from "./limits.ts";
 import type { SharedEvents } from "./shared-events.ts";

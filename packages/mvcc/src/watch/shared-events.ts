@@ -11,8 +11,9 @@
  *
  * Invariant: the bytes never change once a sink has been given them.
  */
+
+import { copyBytes, NO_BYTES } from "@quorate/platform";
 import { Reader, varintSize, writeVarint } from "@quorate/protobuf";
-import { copyBytes, NO_BYTES } from "@quorate/world";
 import { RecordSpan } from "../backend/storage.ts";
 import { KeyView } from "./key-bytes.ts";
 import { BLOCK_BYTES } from "./limits.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { BrokenInvariant } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
-import { BrokenInvariant } from "@quorate/world";
 import { GROUPS_AT_ONCE } from "./limits.ts";
 import { writeEventsHead } from "./response.ts";
 import { NaiveStore } from "./testing/naive-store.ts";

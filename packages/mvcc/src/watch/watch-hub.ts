@@ -19,7 +19,7 @@
  * Callers: the store (`committed`, `compacting`), the watch service, and the member's loop, all on one thread.
  * `restored` is called when the installation of a snapshot has replaced the store.
  */
-import { assert, Refusal } from "@quorate/world";
+import { assert, Refusal } from "@quorate/platform";
 import { compareKey } from "./key-bytes.ts";
 import {
   FORGET_RANGE_WORK,

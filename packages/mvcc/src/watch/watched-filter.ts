@@ -11,7 +11,7 @@
  *
  * Hot: bench/observers.ts, idle-watchers.
  */
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 
 /** With 100,000 keys and ranges, a tenth of the counters is in use. The system provides their memory only as it is written. */
 const COUNTER_BITS = 20;

@@ -2,7 +2,7 @@
  * Finds the watch groups that a changed key matches: by a map for single keys and a tree for ranges. Either costs
  * nothing while it is empty.
  */
-import { SpreadMap } from "@quorate/world";
+import { SpreadMap } from "@quorate/platform";
 import { KeyView, keyText } from "./key-bytes.ts";
 import { FOUND_WORK, FRESH_BYTES_PER_WORK, GROUPS_AT_ONCE, type Work } from "./limits.ts";
 import { RangeTree } from "./range-tree.ts";

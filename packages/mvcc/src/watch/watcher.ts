@@ -18,7 +18,7 @@
  * never moves back. It moves forward only by a delivery, or past changes that the watcher does not match: otherwise a
  * slow watcher would lose events without an error.
  */
-import { SpreadMap } from "@quorate/world";
+import { SpreadMap } from "@quorate/platform";
 import type { FoundEvents } from "./event-batch.ts";
 import type { SharedEvents } from "./shared-events.ts";
 

@@ -3,8 +3,8 @@
  * crash and lose what was not synced; members come, go, are promoted and demoted; leaders hand over. One seed decides
  * everything. The history throws as soon as a promise is broken; `settle` shows that the group recovers.
  */
-import { NO_BYTES } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
+import { NO_BYTES } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { decodeMessage, encodeMessage } from "../codec.ts";
 import { LocalMessageFromPeer, ProposalDropped, UnknownPeer } from "../errors.ts";
 import { type Message, MessageType } from "../message.ts";

@@ -3,8 +3,8 @@
  * everything applied. It follows the rules of raw-node.ts, and does everything as late as they allow: writes and entries to
  * apply wait in queues until the schedule comes to them.
  */
-import { NO_BYTES, silentLog } from "@quorate/world";
-import type { SeededRandom } from "@quorate/world/simulated";
+import { NO_BYTES, silentLog } from "@quorate/platform";
+import type { SeededRandom } from "@quorate/platform/simulated";
 import { confChangeOf } from "../codec.ts";
 import type { RaftConfig } from "../config.ts";
 import { InvalidConfChange, UnknownPeer } from "../errors.ts";

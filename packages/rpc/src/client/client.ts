@@ -7,7 +7,7 @@
  * client.unary("/pkg.Service/Echo", message, {}, (error, response) => { ... });
  */
 import type { Duplex } from "node:stream";
-import type { Clock, Timers } from "@quorate/world";
+import type { Clock, Timers } from "@quorate/platform";
 import { Deadlines } from "../grpc/deadlines.ts";
 import type { Metadata } from "../grpc/headers.ts";
 import { RpcError, StatusCode, unseen } from "../grpc/status.ts";

@@ -7,7 +7,7 @@
  */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { literalBlock } from "../hpack/encoder.ts";
 import type { HttpHandler } from "../http/exchange.ts";
 import { clientPreface, ErrorCode, FrameFlag, FrameType } from "../http2/frames.ts";

@@ -12,7 +12,7 @@
  * Invariants: a call is in at most one list; a call never expires before its deadline, and at most a slot plus the
  * timer's delay after it.
  */
-import type { Clock, Timer, Timers } from "@quorate/world";
+import type { Clock, Timer, Timers } from "@quorate/platform";
 
 /** The fields of a call that this file uses. `deadlineSlot` is -1 while the call is in no list. */
 export interface Timed {

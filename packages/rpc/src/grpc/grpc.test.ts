@@ -1,7 +1,7 @@
 /** The small pieces of gRPC: timeouts, status messages, metadata, content types. */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import {
   decodeBinaryValue,

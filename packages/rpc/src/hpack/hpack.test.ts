@@ -1,7 +1,7 @@
 /** HPACK with the examples of RFC 7541 (appendix C), encoder against decoder, and with broken input. */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { HpackDecoder, HpackError } from "./decoder.ts";
 import { type EncodableField, HpackEncoder, literalBlock, writeInteger } from "./encoder.ts";

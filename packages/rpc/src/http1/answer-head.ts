@@ -1,6 +1,6 @@
 /** The heads of answers that are not gRPC: the status line and the headers, whose values and date are the same over HTTP/2. */
 
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import type { HeaderFields } from "../http/exchange.ts";
 
 const REASONS: Readonly<Record<number, string>> = {

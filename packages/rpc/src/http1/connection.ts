@@ -19,7 +19,7 @@
  * own. A socket that is closed with unread bytes makes the system throw away the answer.
  */
 import type { Duplex } from "node:stream";
-import { type Clock, NO_BYTES } from "@quorate/world";
+import { type Clock, NO_BYTES } from "@quorate/platform";
 import type { HttpHandler } from "../http/exchange.ts";
 import type { KeptConnection, MemoryBudget } from "../http2/connection-set.ts";
 import { LONG_CHUNK_BYTES, type Reader, type ReadingTurns } from "../http2/connection-set.ts";

@@ -1,6 +1,6 @@
 /** A request over HTTP/1.1 and its answer. connection.ts reads the request, and this class writes the answer into the outbox. */
 import type { Duplex } from "node:stream";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import {
   type BodyReader,
   type ExchangeOwner,

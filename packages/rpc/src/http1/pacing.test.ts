@@ -4,7 +4,7 @@ import { connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import type { HttpExchange } from "../http/exchange.ts";
 import { RpcServer } from "../server/server.ts";
 import { FakeSocket } from "../testing/joined.ts";

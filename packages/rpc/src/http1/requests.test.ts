@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Chance, property } from "@quorate/world/testing";
+import { type Chance, property } from "@quorate/platform/testing";
 import { TextScene } from "../testing/wire-peer.ts";
 
 const HOST = "Host: a\r\n";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { DEFAULT_LIMITS } from "../limits.ts";
 import { BudgetShare, ConnectionSet, type KeptConnection, MemoryBudget } from "./connection-set.ts";
 

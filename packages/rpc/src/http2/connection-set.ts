@@ -1,5 +1,5 @@
 /** What the connections of one server or client share: their timers, the memory for what waits, and the time to read. */
-import type { Clock, Timer, Timers } from "@quorate/world";
+import type { Clock, Timer, Timers } from "@quorate/platform";
 import type { RpcLimits } from "../limits.ts";
 import { SpareSlabs } from "./output.ts";
 

@@ -7,7 +7,7 @@
  *   │ payload length (24)   │ type  │ flags │ R │ stream identifier (31)     │ payload ...
  *   └───────────────────────┴───────┴───────┴───────────────────────────────┘
  */
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 import type { Output } from "./output.ts";
 
 export const FrameType = {

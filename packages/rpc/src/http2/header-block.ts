@@ -5,7 +5,7 @@
  * that is larger than any header list may be is not even kept: it is skipped, and the field gets a placeholder for it. The
  * dynamic table then stays the same as the peer's, so that only the request must be refused and not the connection ended.
  */
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 import { type FieldSink, type HpackDecoder, HpackError } from "../hpack/decoder.ts";
 import type { RpcLimits } from "../limits.ts";
 

@@ -3,7 +3,7 @@
  * could not send at once.
  */
 import type { Duplex } from "node:stream";
-import { copyBytes, NO_BYTES } from "@quorate/world";
+import { copyBytes, NO_BYTES } from "@quorate/platform";
 
 /**
  * The bytes that a connection has yet to write to its socket. Frames are built in place in a slab, and a flush hands

@@ -6,7 +6,7 @@
  *
  * The peer's windows are strictly obeyed, and nothing is divided by a number that the peer chose.
  */
-import { assert, copyBytes } from "@quorate/world";
+import { assert, copyBytes } from "@quorate/platform";
 import type { BudgetShare } from "./connection-set.ts";
 import { FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameFlag, FrameType, writeFrameHeader } from "./frames.ts";
 import type { Output } from "./output.ts";

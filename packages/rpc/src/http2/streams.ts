@@ -1,6 +1,6 @@
 /** The streams of an HTTP/2 connection: what is known of each, the table of those that are open, and a memory of those that were. */
 
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import type { SendQueue } from "./output.ts";
 
 /** Why a stream ended before its time: it was reset, or the connection was lost. */

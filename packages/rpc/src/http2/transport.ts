@@ -17,7 +17,7 @@
  * the peer is gone.
  */
 import type { Duplex } from "node:stream";
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import type { RpcLimits } from "../limits.ts";
 import { BudgetShare, LONG_CHUNK_BYTES, type MemoryBudget, type ReadingTurns } from "./connection-set.ts";
 import {

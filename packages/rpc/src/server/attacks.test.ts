@@ -8,7 +8,7 @@ import test, { describe } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { gzipSync } from "node:zlib";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { literalBlock } from "../hpack/encoder.ts";
 import { ErrorCode, FrameFlag, FrameType } from "../http2/frames.ts";
 import { DEFAULT_LIMITS, type RpcLimits } from "../limits.ts";

@@ -1,4 +1,4 @@
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { joined } from "../testing/joined.ts";
 import { serverCallSuite } from "../testing/server-call-suite.ts";
 import type { Method, ServerCall } from "./method.ts";

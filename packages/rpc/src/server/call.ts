@@ -7,7 +7,7 @@
  *   deadline passes ────────▶ fail ─▶ owner.cancelled
  *   reset, connection lost ─▶ gone ─▶ owner.cancelled
  */
-import { assert, copyBytes } from "@quorate/world";
+import { assert, copyBytes } from "@quorate/platform";
 import type { Timed } from "../grpc/deadlines.ts";
 import { GrpcStream, MESSAGE_PREFIX_BYTES } from "../grpc/grpc-stream.ts";
 import { decodeBinaryValue, firstValue } from "../grpc/headers.ts";

@@ -1,7 +1,7 @@
 /** Tests that hooks are told enough to trace every call. */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { joined } from "../testing/joined.ts";
 import { Holding, testMethods } from "../testing/services.ts";
 import type { ObservedCall, RpcHooks } from "./method.ts";

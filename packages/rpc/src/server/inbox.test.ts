@@ -1,7 +1,7 @@
 /** Paused streams on a connection: what the handler gets, and how much the client can send meanwhile. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { DEFAULT_LIMITS } from "../limits.ts";
 import { joined } from "../testing/joined.ts";
 import type { Call } from "./call.ts";

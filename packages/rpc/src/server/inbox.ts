@@ -11,7 +11,7 @@
  *  - the handler gets nothing while the inbox is paused, and nothing after `close`;
  *  - the buffer holds only what was already on its way when the transport stopped reading: over HTTP/2, one stream window.
  */
-import { assert, NO_BYTES } from "@quorate/world";
+import { assert, NO_BYTES } from "@quorate/platform";
 import type { Method, ServerCall, StreamHandler } from "./method.ts";
 
 /** The transport from which an inbox gets its messages. */

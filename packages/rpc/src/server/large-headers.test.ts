@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { HpackEncoder, literalBlock } from "../hpack/encoder.ts";
 import type { HttpHandler } from "../http/exchange.ts";
 import { FRAME_BYTES_MAX, FrameFlag, FrameType } from "../http2/frames.ts";

@@ -1,8 +1,8 @@
 /** gRPC's framing of messages, which is independent of HTTP/2's frames: a flag for compression, a length, and the bytes. */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import { ManualWorld } from "@quorate/world/simulated";
-import { type Chance, property } from "@quorate/world/testing";
+import { ManualWorld } from "@quorate/platform/simulated";
+import { type Chance, property } from "@quorate/platform/testing";
 import { FrameFlag, FrameType } from "../http2/frames.ts";
 import { testMethods } from "../testing/services.ts";
 import { frame, message, requestFields, WirePeer } from "../testing/wire-peer.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { connect as connectH2 } from "node:http2";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import type { HttpRequest } from "../http/exchange.ts";
 import { FrameFlag, FrameType } from "../http2/frames.ts";
 import { realClock, realTimers } from "../testing/services.ts";

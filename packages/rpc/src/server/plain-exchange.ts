@@ -8,7 +8,7 @@
  * fast as the client's window allows. If the answer is complete before the request, what is left of the request is dropped:
  * many clients lose an answer that comes with a reset.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { literalBlock } from "../hpack/encoder.ts";
 import {
   type BodyReader,

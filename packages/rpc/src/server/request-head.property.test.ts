@@ -4,8 +4,8 @@
  * after requests that were refused.
  */
 import assert from "node:assert/strict";
-import { ManualWorld } from "@quorate/world/simulated";
-import { property } from "@quorate/world/testing";
+import { ManualWorld } from "@quorate/platform/simulated";
+import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { HpackEncoder } from "../hpack/encoder.ts";
 import { FRAME_BYTES_MAX, FrameFlag, FrameType } from "../http2/frames.ts";

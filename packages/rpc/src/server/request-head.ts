@@ -7,7 +7,7 @@
  * between calls and never change.
  */
 
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { decodeBinaryValue, isGrpcContentType, parseTimeout, quoted } from "../grpc/headers.ts";
 import { StatusCode } from "../grpc/status.ts";
 import { type FieldSink, type HpackDecoder, SeenBlocks } from "../hpack/decoder.ts";

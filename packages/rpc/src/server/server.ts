@@ -13,7 +13,7 @@
  * net.createServer((socket) => server.accept(socket)).listen(2379);
  */
 import type { Duplex } from "node:stream";
-import { type Clock, type Log, silentLog, type Timer, type Timers } from "@quorate/world";
+import { type Clock, type Log, silentLog, type Timer, type Timers } from "@quorate/platform";
 import { Deadlines } from "../grpc/deadlines.ts";
 import type { HttpHandler } from "../http/exchange.ts";
 import { AnswerHeads, HttpDate } from "../http1/answer-head.ts";

@@ -2,7 +2,7 @@
 
 import { EventEmitter } from "node:events";
 import type { Duplex } from "node:stream";
-import type { Clock, Timers } from "@quorate/world";
+import type { Clock, Timers } from "@quorate/platform";
 import { RpcClient } from "../client/client.ts";
 import type { RpcLimits } from "../limits.ts";
 import type { Method, RpcHooks } from "../server/method.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 import type { BodySource } from "../http2/output.ts";
 import type { CallOwner, ServerCall } from "../server/method.ts";
 

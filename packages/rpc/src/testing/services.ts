@@ -1,6 +1,6 @@
 /** What tests and benchmarks of this package share: small methods, hooks that count calls, and the machine's own time. */
 
-import type { Clock, Timers } from "@quorate/world";
+import type { Clock, Timers } from "@quorate/platform";
 import { StatusCode } from "../grpc/status.ts";
 import type { CallOwner, Method, ObservedCall, RpcHooks, ServerCall, StreamHandler } from "../server/method.ts";
 

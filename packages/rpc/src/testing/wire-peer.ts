@@ -1,5 +1,5 @@
 /** Clients that a test plays byte by byte: over HTTP/2 in frames, and over HTTP/1.1 in text. */
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { HpackDecoder } from "../hpack/decoder.ts";
 import { literalBlock } from "../hpack/encoder.ts";
 import type { BodyReader, ExchangeOwner, HttpExchange, HttpHandler } from "../http/exchange.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NoTokens, SimpleTokens } from "@quorate/auth";
-import { silentLog } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
+import { silentLog } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { parseAuthToken, refusalToIssue } from "../config/auth-token.ts";
 import { tokensOf } from "./configured-tokens.ts";
 

@@ -1,6 +1,6 @@
 /** Makes the kind of auth tokens that --auth-token asks for, once, when a member starts. */
 import { NoTokens, SimpleTokens, type Tokens } from "@quorate/auth";
-import type { Clock, Log, Random } from "@quorate/world";
+import type { Clock, Log, Random } from "@quorate/platform";
 import type { AuthTokenConfig } from "../config/auth-token.ts";
 
 export interface TokensWorld {

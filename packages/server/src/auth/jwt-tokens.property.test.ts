@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after } from "node:test";
 import type { Identity } from "@quorate/auth";
-import { silentLog } from "@quorate/world";
-import { property } from "@quorate/world/testing";
+import { silentLog } from "@quorate/platform";
+import { property } from "@quorate/platform/testing";
 import { type JwtConfig, parseAuthToken } from "../config/auth-token.ts";
 import { JwtTokens } from "./jwt-tokens.ts";
 

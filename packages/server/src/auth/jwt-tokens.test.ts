@@ -13,7 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import type { Identity } from "@quorate/auth";
-import { type LogFields, silentLog } from "@quorate/world";
+import { type LogFields, silentLog } from "@quorate/platform";
 import { type JwtConfig, parseAuthToken, SIGN_METHODS, type SignMethod } from "../config/auth-token.ts";
 import { JwtTokens } from "./jwt-tokens.ts";
 

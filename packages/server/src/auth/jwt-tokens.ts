@@ -23,7 +23,7 @@ import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } fr
 import { readFileSync } from "node:fs";
 import type { Identity, Login, Resolved, Tokens } from "@quorate/auth";
 import { FairQueue } from "@quorate/member";
-import type { Clock, Log } from "@quorate/world";
+import type { Clock, Log } from "@quorate/platform";
 import type { JwtConfig, SignMethod } from "../config/auth-token.ts";
 import { textOf } from "../config/config-file.ts";
 

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { getPriority, platform } from "node:os";
 import { test } from "node:test";
-import { type LogFields, silentLog } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
+import { type LogFields, silentLog } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import type { PasswordCall } from "../../../member/src/services/users/passwords.ts";
-import { MachineTimers } from "../world/clock.ts";
-import { MachineRandom } from "../world/random.ts";
+import { MachineTimers } from "../system/clock.ts";
+import { MachineRandom } from "../system/random.ts";
 import {
   type PasswordRequest,
   Passwords,

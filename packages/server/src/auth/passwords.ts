@@ -34,9 +34,9 @@ import {
   SEEN_BYTES,
   seenByBcrypt,
 } from "@quorate/member";
-import { assert, type Log, type Random, type Timer, type Timers } from "@quorate/world";
-import { codeRangeLimit } from "../world/address-space.ts";
-import { workerScript } from "../world/worker-scripts.ts";
+import { assert, type Log, type Random, type Timer, type Timers } from "@quorate/platform";
+import { codeRangeLimit } from "../system/address-space.ts";
+import { workerScript } from "../system/worker-scripts.ts";
 
 interface PasswordsOptions {
   /** bcrypt's cost for new hashes, 4 to 31. */

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import { parseKeep } from "../config/backups.ts";
 import { attemptBackup, type Made } from "./attempt.ts";

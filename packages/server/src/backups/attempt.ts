@@ -9,7 +9,7 @@
 import { mkdir, mkdtemp, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { BackupSeries } from "@quorate/health";
-import { type Log, throwIfBroken } from "@quorate/world";
+import { type Log, throwIfBroken } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
 import type { BackupConfig } from "../config/backups.ts";
 import type { Capture } from "./capture.ts";

@@ -3,7 +3,7 @@
 import { createHash, getFips } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
-import { Backoff } from "@quorate/world";
+import { Backoff } from "@quorate/platform";
 import { BucketCredentials } from "./bucket-credentials.ts";
 import { StalledError } from "./bucket-errors.ts";
 import { BucketRequests, type Timeouts } from "./bucket-requests.ts";

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { FakeS3 } from "../testing/fake-s3.ts";
 import { cleanValue, settingsOf } from "./bucket-settings.ts";
 import { openPlace } from "./index.ts";

@@ -16,7 +16,7 @@ import { rename, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import type { BackupSeries } from "@quorate/health";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
 import { syncDirectory } from "./folder.ts";
 import { merged, type Policy, recordsIn, seriesToContinue } from "./series.ts";

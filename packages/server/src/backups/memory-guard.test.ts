@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import type { Timers } from "@quorate/world";
+import type { Timers } from "@quorate/platform";
 import { killCountAt, MemoryGuard, pauseMsAfterKills, withKillMark } from "./memory-guard.ts";
 
 const MIB = 1024 * 1024;

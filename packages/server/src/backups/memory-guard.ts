@@ -8,8 +8,8 @@
  */
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
-import { Backoff, type Timer, type Timers, throwIfBroken } from "@quorate/world";
-import type { FreeMemory } from "../world/free-memory.ts";
+import { Backoff, type Timer, type Timers, throwIfBroken } from "@quorate/platform";
+import type { FreeMemory } from "../system/free-memory.ts";
 
 const MIB = 1024 * 1024;
 /** A worker that only lists or removes. */

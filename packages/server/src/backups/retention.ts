@@ -5,7 +5,7 @@
  * So neither a month without backups nor a clock that jumps ahead empties a place.
  */
 
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import { type Backup, byTime } from "../config/backup-names.ts";
 import type { Keep } from "../config/backups.ts";
 

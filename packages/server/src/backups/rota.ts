@@ -6,7 +6,7 @@
  */
 
 import type { BackupsReport } from "@quorate/health";
-import { Backoff } from "@quorate/world";
+import { Backoff } from "@quorate/platform";
 
 /** A member that answers and has --backup-to. */
 export interface Candidate {

@@ -17,7 +17,7 @@
  */
 
 import type { BackupSeries, KeptBackups } from "@quorate/health";
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
 import type { Keep } from "../config/backups.ts";
 import { expiredOf, type Viewpoint } from "./retention.ts";

@@ -4,7 +4,7 @@ import { createReadStream } from "node:fs";
 import { appendFile, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { CompactedError } from "@quorate/mvcc";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { restoreSnapshot } from "../offline/restore-snapshot.ts";
 import { keysHashOf } from "../offline/snapshot-source.ts";
 import { checkRoom } from "./folder.ts";

@@ -3,7 +3,7 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import type { Timers } from "@quorate/world";
+import type { Timers } from "@quorate/platform";
 import { FakeS3 } from "../testing/fake-s3.ts";
 import { BackupWorkers, type Order } from "./worker-process.ts";
 

@@ -5,10 +5,10 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import type { BackupSeries } from "@quorate/health";
-import { formatDuration, type Timer, type Timers } from "@quorate/world";
+import { formatDuration, type Timer, type Timers } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
-import { nodeProgram } from "../world/node-program.ts";
-import { workerScript } from "../world/worker-scripts.ts";
+import { nodeProgram } from "../system/node-program.ts";
+import { workerScript } from "../system/worker-scripts.ts";
 import type { ExpectedHash, Verdict } from "./trial.ts";
 
 /** What the worker can be asked. `place` is the text of one; markers.ts and the methods of Place say the rest. */

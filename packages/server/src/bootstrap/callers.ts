@@ -5,7 +5,7 @@
 import { createServer } from "node:net";
 import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import type { ServiceUrl } from "@quorate/membership";
-import { plainAddress, type Timers } from "@quorate/world";
+import { plainAddress, type Timers } from "@quorate/platform";
 
 /** A call to a machine that was switched off is repeated within this time. */
 const LISTEN_MS = 2000;

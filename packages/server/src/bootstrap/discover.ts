@@ -5,7 +5,7 @@ import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-worl
 import type { Bootstrap, LogIdentity, World } from "@quorate/member";
 import type { Config } from "../config/config.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
-import { machineNames } from "../world/dns.ts";
+import { machineNames } from "../system/dns.ts";
 import { openRegistry } from "./etcd-registry.ts";
 
 /** Finds out, while the log has no entries, who the others are; and which member this is, unless the log is there and says so. */

@@ -14,8 +14,8 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import type { Registry } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { Clock, Timers } from "@quorate/platform";
 import { type Method, RpcServer, type ServerCall } from "@quorate/rpc";
-import type { Clock, Timers } from "@quorate/world";
 import { freePort } from "../../../local-cluster/src/ports.ts";
 import { BootstrapError } from "../../../member/src/opening/bootstrap.ts";
 import { configOf } from "../config/config.ts";

@@ -19,8 +19,8 @@ import {
 import type { Registry, RegistryRow, RegistryView, RegistryWatch } from "@quorate/lifecycle/bootstrap/discovery-world";
 import type { DiscoveryConfig } from "@quorate/lifecycle/bootstrap/initial-cluster";
 import { BootstrapError } from "@quorate/member";
+import type { Clock, Timers } from "@quorate/platform";
 import { type ClientCall, type Metadata, RpcClient, RpcError, StatusCode } from "@quorate/rpc";
-import type { Clock, Timers } from "@quorate/world";
 import { ClientTls, type ServerAddress } from "../tls/client-tls.ts";
 
 export interface RegistryWorld {

@@ -5,7 +5,7 @@ import type { AddressInfo, Server } from "node:net";
 import { type TestContext, test } from "node:test";
 import { connect, createServer as createTlsServer } from "node:tls";
 import type { Place } from "../config/gathering.ts";
-import { MachineTimers } from "../world/clock.ts";
+import { MachineTimers } from "../system/clock.ts";
 import { Handshakes } from "./handshake.ts";
 import { passingCertificate } from "./waiting-room.ts";
 

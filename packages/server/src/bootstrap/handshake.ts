@@ -15,13 +15,13 @@ import type { PeerStatus } from "@quorate/lifecycle/bootstrap/peer-status";
 import type { DiscoveryNetwork, Endpoint } from "@quorate/lifecycle/bootstrap/secret-discovery";
 import { headerOf, idOf } from "@quorate/lifecycle/identity/compatibility";
 import { idText } from "@quorate/membership";
-import type { Timers } from "@quorate/world";
+import type { Timers } from "@quorate/platform";
 import { Dialer } from "../peers/dialer.ts";
 import { HttpClient } from "../peers/http-client.ts";
 import { SMALL_BODY_BYTES } from "../peers/limits.ts";
 import { anonymousRouter, type PeerCall } from "../peers/router.ts";
 import { ROUTES } from "../peers/routes.ts";
-import { machineNames } from "../world/dns.ts";
+import { machineNames } from "../system/dns.ts";
 
 const PROOF_HEADER = "x-quorate-proof";
 const ANSWER_MS = 3000;

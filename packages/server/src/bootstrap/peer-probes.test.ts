@@ -3,11 +3,11 @@ import { createServer, type Server } from "node:net";
 import { afterEach, test } from "node:test";
 import { Callers, findSurvivors } from "@quorate/lifecycle/disaster-recovery/survivors";
 import { parseUrl } from "@quorate/membership";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { Door } from "../http/door.ts";
 import { Listener } from "../http/listener.ts";
 import type { MembersOutcome } from "../peers/peer-client.ts";
-import { MachineClock, MachineTimers } from "../world/clock.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { peerProbesOf } from "./peer-probes.ts";
 
 const CLUSTER = 7n;

@@ -6,12 +6,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { configOf } from "../config/config.ts";
 import { PeerClient } from "../peers/peer-client.ts";
 import { Authority } from "../pki/authority.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { Credentials } from "../tls/credentials.ts";
-import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { WaitingRoom } from "./waiting-room.ts";
 
 test("a machine that waits notices a member that calls it, though the member hangs up on its certificate", async (t) => {

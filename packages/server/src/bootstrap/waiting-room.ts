@@ -10,7 +10,7 @@ import type { TLSSocket } from "node:tls";
 import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import { isTls, type ServiceUrl } from "@quorate/membership";
-import { type Clock, plainAddress } from "@quorate/world";
+import { type Clock, plainAddress } from "@quorate/platform";
 import type { Addresses } from "../config/addresses.ts";
 import { WAITING_NAME } from "../config/own-address.ts";
 import { ListenError } from "../http/listener.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { freePort } from "../../../local-cluster/src/ports.ts";
 import { parseUrls } from "../../../membership/src/urls.ts";
 import { Listener } from "../http/listener.ts";

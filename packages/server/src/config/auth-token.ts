@@ -2,7 +2,7 @@
  * Parses --auth-token: `simple`, an empty text, or `jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=10m`. The key files
  * are read later, when the member starts (../auth/jwt-tokens.ts).
  */
-import { parseDurationMs } from "@quorate/world";
+import { parseDurationMs } from "@quorate/platform";
 
 /** The JWS algorithms that `sign-method` can name. `none` is refused, as by etcd. */
 export const SIGN_METHODS = [

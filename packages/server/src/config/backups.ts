@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import type { BackupSettings } from "@quorate/health";
-import { parseDurationMs, SPAN_UNIT_MS } from "@quorate/world";
+import { parseDurationMs, SPAN_UNIT_MS } from "@quorate/platform";
 import { readDestination } from "./destination-text.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
 

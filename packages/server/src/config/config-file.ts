@@ -4,7 +4,7 @@
  * (a number for a name, a text for a list) is taken.
  */
 import { readFileSync } from "node:fs";
-import { type Log, parseDurationMs } from "@quorate/world";
+import { type Log, parseDurationMs } from "@quorate/platform";
 import { FLAGS, type Flag, SETTING_BY_NAME } from "./flags.ts";
 import { ConfigError, type Settings, valueProblem } from "./settings.ts";
 import type { FileDocument, FileMap, FileScalar, FileValue, Remark } from "./yaml.ts";

@@ -1,6 +1,6 @@
 /** Whatever an operator writes, in a file, a flag or a variable, becomes a configuration or a complaint of ours. */
 import assert from "node:assert/strict";
-import { type Chance, property } from "@quorate/world/testing";
+import { type Chance, property } from "@quorate/platform/testing";
 import { type Config, configOf } from "./config.ts";
 import { settingsOf, textOf } from "./config-file.ts";
 import { environmentName, FLAGS, type Flag, type FlagKind } from "./flags.ts";

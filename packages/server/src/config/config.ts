@@ -8,7 +8,7 @@ import type { BootstrapConfig, ClusterMember } from "@quorate/lifecycle/bootstra
 import type { Pod } from "@quorate/lifecycle/stateful-set/pod";
 import type { AutoCompaction, MemberOptions, MemberSettings, OpeningSettings, World } from "@quorate/member";
 import { isTls, VERSIONS } from "@quorate/membership";
-import { parseDurationMs } from "@quorate/world";
+import { parseDurationMs } from "@quorate/platform";
 import { type Addresses, addressesOf, localAddressIn, pageHostsOf, reusePortProblem } from "./addresses.ts";
 import { type AuthTokenConfig, parseAuthToken, refusalToIssue } from "./auth-token.ts";
 import { type BackupConfig, backupNotices, backupsOf } from "./backups.ts";

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { parsePlace } from "./backup-names.ts";
 import { readDestination, readSource } from "./destination-text.ts";
 

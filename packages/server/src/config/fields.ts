@@ -2,7 +2,7 @@
  * The flags as fields of an object, for programs that run a member in their own process: `--listen-client-urls` is
  * `listenClientUrls`, a list of strings. Checks such an object and turns it into the common form of all settings.
  */
-import { parseDurationMs } from "@quorate/world";
+import { parseDurationMs } from "@quorate/platform";
 import { type Flag, type FlagKind, SETTING_BY_NAME } from "./flags.ts";
 import { shownValue } from "./secrets.ts";
 import { ConfigError, type Settings, valueProblem } from "./settings.ts";

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { ZapLog } from "../log/zap-log.ts";
-import { MachineClock } from "../world/clock.ts";
+import { MachineClock } from "../system/clock.ts";
 import { type Config, configOf } from "./config.ts";
 import { configFrom, findSettings, parseArguments, parseEnvironment } from "./read-config.ts";
 

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { ZapLog } from "../log/zap-log.ts";
-import { MachineClock } from "../world/clock.ts";
+import { MachineClock } from "../system/clock.ts";
 import { FLAGS } from "./flags.ts";
 import { printedConfig } from "./printed-config.ts";
 import { configFrom, type FoundSettings, findSettings, parseArguments } from "./read-config.ts";

@@ -11,7 +11,7 @@
  * file cannot have, and those with a secret, which is hidden.
  */
 
-import { formatDuration, parseDurationMs } from "@quorate/world";
+import { formatDuration, parseDurationMs } from "@quorate/platform";
 import type { Config } from "./config.ts";
 import { environmentName, type Flag, SETTING_BY_NAME } from "./flags.ts";
 import type { FoundSettings } from "./read-config.ts";

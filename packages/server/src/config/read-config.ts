@@ -1,6 +1,6 @@
 /** Finds the settings of a start: in a configuration file alone, or on the command line and in ETCD_* variables. */
-import type { Log, LogFields } from "@quorate/world";
-import { HIDDEN } from "@quorate/world";
+import type { Log, LogFields } from "@quorate/platform";
+import { HIDDEN } from "@quorate/platform";
 import { defaultHost } from "./addresses.ts";
 import { type Config, configOf } from "./config.ts";
 import { readConfigFile } from "./config-file.ts";

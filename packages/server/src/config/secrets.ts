@@ -1,5 +1,5 @@
 /** Hides passwords and discovery tokens where the configuration is shown: in the log and by --print-config. */
-import { HIDDEN, withoutUrlPasswords } from "@quorate/world";
+import { HIDDEN, withoutUrlPasswords } from "@quorate/platform";
 import { environmentName } from "./flags.ts";
 
 /** Flags whose whole value is secret. Whoever knows a discovery token or an invitation can join the cluster. */

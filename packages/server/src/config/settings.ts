@@ -3,7 +3,7 @@
  * the errors that refuse them. The rules are those of Go's flag package.
  */
 import { parseUrls, type ServiceUrl, urlListProblem } from "@quorate/membership";
-import { parseDurationMs } from "@quorate/world";
+import { parseDurationMs } from "@quorate/platform";
 import { parseFeatureGates } from "./feature-gates.ts";
 import { type Flag, SETTING_BY_NAME } from "./flags.ts";
 

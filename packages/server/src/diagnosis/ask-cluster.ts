@@ -3,7 +3,7 @@ import { AlarmType } from "@quorate/api";
 import type { ClusterReport, ReportedMember, SelfReport } from "@quorate/health";
 import { askAll, type MemberView } from "@quorate/member";
 import { idText, type Member } from "@quorate/membership";
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import type { ReportOutcome } from "../peers/peer-client.ts";
 
 export interface ClusterReportSources {

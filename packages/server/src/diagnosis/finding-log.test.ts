@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ReportedMember } from "@quorate/health";
-import { type LogFields, silentLog } from "@quorate/world";
+import { type LogFields, silentLog } from "@quorate/platform";
 import { cluster, member, silent } from "../../../health/src/testing/reports.ts";
 import { FindingLog } from "./finding-log.ts";
 

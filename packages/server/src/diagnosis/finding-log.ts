@@ -9,7 +9,7 @@
  * looks only at its own report: it cannot tell members that are down from its own broken network, and hundreds would ask.
  */
 import { aboutItself, type ClusterReport, diagnose, type Finding, type SelfReport } from "@quorate/health";
-import { type Clock, type Log, type LogFields, type Timer, type Timers, throwIfBroken } from "@quorate/world";
+import { type Clock, type Log, type LogFields, type Timer, type Timers, throwIfBroken } from "@quorate/platform";
 
 const FIRST_MS = 15_000;
 const EVERY_MS = 30_000;

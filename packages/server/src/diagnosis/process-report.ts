@@ -3,9 +3,9 @@ import type { Link } from "@quorate/health";
 import type { ProcessReport } from "@quorate/member";
 import type { Config } from "../config/config.ts";
 import type { Door } from "../http/door.ts";
+import { descriptorLimit, descriptorsUsed, memoryLimit } from "../system/process-figures.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
 import { expiriesOf } from "../tls/expiries.ts";
-import { descriptorLimit, descriptorsUsed, memoryLimit } from "../world/process-figures.ts";
 
 export interface ProcessSources {
   readonly config: Pick<Config, "advertisePeerUrls" | "authority" | "isPeerUrlGiven" | "isSynced">;

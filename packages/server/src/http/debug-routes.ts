@@ -9,7 +9,7 @@ import type { ProgressState, Role, Status } from "@quorate/raft";
 import type { Config } from "../config/config.ts";
 import { shownArguments } from "../config/secrets.ts";
 import { Profiles } from "../profiling/profiles.ts";
-import { descriptorLimit, memoryUse } from "../world/process-figures.ts";
+import { descriptorLimit, memoryUse } from "../system/process-figures.ts";
 import type { HttpResponse } from "./responses.ts";
 
 export interface DebugSources {

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { type LogFields, silentLog } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import type { ConnectionUse } from "@quorate/rpc";
-import { type LogFields, silentLog } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
-import { moreDatabaseFiles } from "../world/process-figures.ts";
+import { moreDatabaseFiles } from "../system/process-figures.ts";
 import { Door, makeDoors, placesWithin } from "./door.ts";
 
 class Connection {

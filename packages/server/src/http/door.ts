@@ -13,9 +13,9 @@
  * does below 102, where too few connections would be left for a cluster.
  */
 
+import type { Clock, Log, LogFields } from "@quorate/platform";
 import type { ConnectionUse } from "@quorate/rpc";
-import type { Clock, Log, LogFields } from "@quorate/world";
-import { moreDatabaseFiles } from "../world/process-figures.ts";
+import { moreDatabaseFiles } from "../system/process-figures.ts";
 
 type Endpoint = "client" | "peer" | "metrics";
 

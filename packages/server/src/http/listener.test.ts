@@ -9,15 +9,15 @@ import { Duplex } from "node:stream";
 import { after, test } from "node:test";
 import { connect as connectTls } from "node:tls";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
+import { silentLog } from "@quorate/platform";
 import { type ConnectionUse, type HttpExchange, type HttpHandler, RpcServer } from "@quorate/rpc";
-import { silentLog } from "@quorate/world";
 import { freePort } from "../../../local-cluster/src/ports.ts";
 import type { ServiceUrl } from "../../../membership/src/urls.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { tlsConfigFrom } from "../testing/certificates.ts";
 import { TlsAcceptor } from "../tls/acceptor.ts";
 import { Credentials } from "../tls/credentials.ts";
 import { makeSelfSigned } from "../tls/self-signed.ts";
-import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { Door } from "./door.ts";
 import { type ClientHandlers, Listener } from "./listener.ts";
 

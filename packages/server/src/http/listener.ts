@@ -15,11 +15,11 @@ import { rmSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { isTls, type ServiceUrl } from "@quorate/membership";
+import { type Log, plainAddress } from "@quorate/platform";
 import type { AcceptedHttp1, ConnectionUse } from "@quorate/rpc";
-import { type Log, plainAddress } from "@quorate/world";
+import { keepAlive } from "../system/sockets.ts";
 import type { TlsAcceptor } from "../tls/acceptor.ts";
 import { speaksOnlyHttp2 } from "../tls/client-hello.ts";
-import { keepAlive } from "../world/sockets.ts";
 import type { Door } from "./door.ts";
 import { type MemberHandlers, MemberRequests } from "./member-requests.ts";
 

@@ -14,7 +14,7 @@ import {
 } from "@quorate/lifecycle/join/join-service";
 import { admitObserver } from "@quorate/lifecycle/join/observer-admission";
 import { parseUrl } from "@quorate/membership";
-import type { Timers } from "@quorate/world";
+import type { Timers } from "@quorate/platform";
 import type { Handshakes } from "../bootstrap/handshake.ts";
 import { MemberRequests } from "../http/member-requests.ts";
 import { json } from "../http/responses.ts";

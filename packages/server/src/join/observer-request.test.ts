@@ -7,9 +7,9 @@ import { after, test } from "node:test";
 import type { ObserverRequest } from "@quorate/lifecycle/join/join-service";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { admitObserver } from "@quorate/lifecycle/join/observer-admission";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { Authority, isFor, isObservers } from "../pki/authority.ts";
-import { MachineTimers } from "../world/clock.ts";
+import { MachineTimers } from "../system/clock.ts";
 import { ObserverCertificate } from "./observer-certificate.ts";
 import { observerRequestOf, signatureOf, verifyRenewal } from "./observer-request.ts";
 

@@ -5,7 +5,7 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import type { StatefulSetView } from "@quorate/lifecycle/stateful-set/pod";
-import type { Log, Timers } from "@quorate/world";
+import type { Log, Timers } from "@quorate/platform";
 import { readSmallBody } from "../peers/dialer.ts";
 
 const ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount";

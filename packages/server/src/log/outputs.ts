@@ -1,7 +1,7 @@
 /** Opens the outputs that --log-outputs names. */
 import { openSync, statSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import type { LogConfig } from "../config/logging.ts";
 import { ConfigError } from "../config/settings.ts";
 import { RotatingFile } from "./rotating-file.ts";
@@ -85,7 +85,7 @@ export async function openJournal(socketPath: string, otherwise: (line: string) 
     const reason = code === "ENOENT" ? "no such file or directory" : message;
     throw new ConfigError(`can't find journal (dial unixgram ${socketPath}: connect: ${reason})`, { cause: error });
   }
-  const { sendDatagram } = await import("../world/libc.ts").catch((cause: unknown) => {
+  const { sendDatagram } = await import("../system/libc.ts").catch((cause: unknown) => {
     const reason = "which is not installed here, or not made for this machine";
     throw new ConfigError(`log output systemd/journal needs the package koffi, ${reason}`, { cause });
   });

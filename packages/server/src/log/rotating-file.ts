@@ -17,7 +17,7 @@ import {
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import type { LogRotation } from "../config/logging.ts";
 
 /** The rights of a new log file. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import { ZapLog } from "./zap-log.ts";
 
 function logTo(lines: string[], format: "json" | "console" = "json", clock: Partial<Clock> = {}): ZapLog {

@@ -14,7 +14,7 @@ import {
   type LogFields,
   type LogLevel,
   withoutUrlPasswords,
-} from "@quorate/world";
+} from "@quorate/platform";
 
 export type ZapLevel = LogLevel | "panic" | "fatal";
 

@@ -4,9 +4,9 @@
  */
 import { METHODS, StatusCode } from "@quorate/api";
 import { type Counter, Histogram, LATENCY_BOUNDS, type Traffic } from "@quorate/member";
+import { type Clock, formatDuration, type Log } from "@quorate/platform";
 import type { ObservedCall, RpcHooks } from "@quorate/rpc";
-import { type Clock, formatDuration, type Log } from "@quorate/world";
-import { remoteOf } from "../world/sockets.ts";
+import { remoteOf } from "../system/sockets.ts";
 import type { MetricsRegistry } from "./exposition.ts";
 
 interface CallMetricsOptions {

@@ -12,8 +12,8 @@
 import type { Counter, Gauge } from "@quorate/member";
 import { exponentialBounds, type Histogram, LATENCY_BOUNDS, SNAPSHOT_BOUNDS } from "@quorate/member";
 import { idText } from "@quorate/membership";
+import { plainAddress } from "@quorate/platform";
 import type { NodeId } from "@quorate/raft";
-import { plainAddress } from "@quorate/world";
 import type { MetricsRegistry } from "./exposition.ts";
 
 /** Snapshots to, or from, one member. */

@@ -3,7 +3,7 @@
  */
 
 import { availableParallelism } from "node:os";
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import type { Door } from "../http/door.ts";
 import {
   descriptorLimit,
@@ -14,7 +14,7 @@ import {
   threadCount,
   virtualMemoryBytes,
   virtualMemoryLimitBytes,
-} from "../world/process-figures.ts";
+} from "../system/process-figures.ts";
 import type { MetricsRegistry, Summary } from "./exposition.ts";
 
 export function watchProcess(registry: MetricsRegistry, clock: Clock): void {

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PutRequest } from "@quorate/api/messages";
+import { silentLog } from "@quorate/platform";
 import { type ObservedCall, type RpcServer, StatusCode } from "@quorate/rpc";
-import { silentLog } from "@quorate/world";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
 import { featuresOf, parseFeatureGates } from "../config/feature-gates.ts";
 import { ETCD_METRICS, WITHOUT_MEANING } from "../testing/etcd-metrics.ts";

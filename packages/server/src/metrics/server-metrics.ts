@@ -9,9 +9,9 @@
  */
 import { type Counter, type Gauge, type MemberView, Traffic } from "@quorate/member";
 import { idText, VERSIONS } from "@quorate/membership";
+import type { Clock, Log } from "@quorate/platform";
 import type { NodeId } from "@quorate/raft";
 import type { RpcHooks, RpcServer } from "@quorate/rpc";
-import type { Clock, Log } from "@quorate/world";
 import type { Feature } from "../config/feature-gates.ts";
 import type { Door } from "../http/door.ts";
 import { type BackupsView, watchBackups } from "./backup-metrics.ts";

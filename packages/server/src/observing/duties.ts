@@ -25,9 +25,9 @@ import {
   type World,
 } from "@quorate/member";
 import { idText, parseUrl } from "@quorate/membership";
+import { type Intervals, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
-import { type Intervals, throwIfBroken } from "@quorate/world";
 import { discoveryWorldOf } from "../bootstrap/discover.ts";
 import { isLoopback } from "../config/addresses.ts";
 import type { Config } from "../config/config.ts";
@@ -43,7 +43,7 @@ import {
 } from "../opening/observer-note.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { randomId } from "../pki/authority.ts";
-import { machineNames } from "../world/dns.ts";
+import { machineNames } from "../system/dns.ts";
 import { beginAnew } from "./fresh-start.ts";
 import { membersApiOf } from "./members-api.ts";
 import { givenSeeds, seedsInDns } from "./seeds.ts";

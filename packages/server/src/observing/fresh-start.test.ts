@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import type { ResyncCause } from "@quorate/lifecycle";
 import { createLog, OwnerFile } from "@quorate/member";
-import { silentLog } from "@quorate/world";
-import { MachineClock, MachineTimers } from "../world/clock.ts";
-import { NodeDisk } from "../world/disk.ts";
-import { MachineRandom } from "../world/random.ts";
+import { silentLog } from "@quorate/platform";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { MachineRandom } from "../system/random.ts";
 import { beginAnew } from "./fresh-start.ts";
 
 /** Each life ends for its cause, with a database that has its text. Resolves with the texts that are aside in the end, oldest first. */

@@ -5,8 +5,8 @@ import type { Resync } from "@quorate/lifecycle";
 import { hasWalElsewhere, type MemberPaths } from "@quorate/lifecycle";
 import { displacedBy, resyncPauseMs } from "@quorate/lifecycle/observer/resync";
 import { DataDirectoryError, databasesIn, OwnerFile, type World } from "@quorate/member";
+import { sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import { sleep } from "@quorate/world";
 import { holdDatabase } from "../opening/database-directories.ts";
 import { asideDirectoryOf, setAside } from "../opening/directories.ts";
 

@@ -13,8 +13,8 @@ import {
 import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
 import type { MembersApi } from "@quorate/lifecycle/observer/learner";
 import { isTls, parseUrl } from "@quorate/membership";
+import { type Clock, type Timers, throwIfBroken } from "@quorate/platform";
 import { RpcClient } from "@quorate/rpc";
-import { type Clock, type Timers, throwIfBroken } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import { ClientTls } from "../tls/client-tls.ts";
 

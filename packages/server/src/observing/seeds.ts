@@ -5,7 +5,7 @@ import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-world";
 import { discoverByDns } from "@quorate/lifecycle/bootstrap/dns-discovery";
 import { parseClusterMap } from "@quorate/lifecycle/bootstrap/initial-cluster";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 
 export type SeedConfig = Pick<

@@ -5,7 +5,7 @@
 import { getHeapStatistics } from "node:v8";
 import { Worker } from "node:worker_threads";
 import type { MemberPaths } from "@quorate/lifecycle";
-import type { Log, LogFields } from "@quorate/world";
+import type { Log, LogFields } from "@quorate/platform";
 
 export interface ConversionOrder extends MemberPaths {
   /** "finish": complete or undo an interrupted conversion. */

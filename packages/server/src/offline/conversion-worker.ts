@@ -1,7 +1,7 @@
 /** The thread that converts etcd's data directory at a start. Started by conversion-thread.ts. */
 import { parentPort, workerData } from "node:worker_threads";
 import { finishConversion } from "@quorate/lifecycle";
-import { type Log, type LogFields, throwIfBroken } from "@quorate/world";
+import { type Log, type LogFields, throwIfBroken } from "@quorate/platform";
 import { filesOf } from "../opening/directories.ts";
 import type { ConversionOrder, ConversionReport } from "./conversion-thread.ts";
 import { importLocked } from "./in-place.ts";

@@ -12,8 +12,8 @@ import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error
 import { applyWholeLog, type CopyContents, knownOf } from "@quorate/lifecycle/disaster-recovery/wal-replay";
 import { AppliedState, type World } from "@quorate/member";
 import { BboltStorage } from "@quorate/mvcc";
+import { sleep, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import { sleep, throwIfBroken } from "@quorate/world";
 import { backupOf } from "../config/backup-names.ts";
 import { type Config, memberOptionsOf } from "../config/config.ts";
 import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";

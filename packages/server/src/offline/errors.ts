@@ -2,10 +2,10 @@
 
 import { isCorruption, type MemberPaths } from "@quorate/lifecycle";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
-import type { Log } from "@quorate/world";
+import type { Log } from "@quorate/platform";
 import { ZapLog } from "../log/zap-log.ts";
 import { formatAdvice, salvageAdvice } from "../opening/salvage-advice.ts";
-import { MachineClock } from "../world/clock.ts";
+import { MachineClock } from "../system/clock.ts";
 
 /** An etcd is running on the directory. */
 export class EtcdRunningError extends RefusedError {}

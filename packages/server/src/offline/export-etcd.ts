@@ -16,9 +16,9 @@ import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error
 import type { StoredLog, World } from "@quorate/member";
 import { encodeV2Store } from "@quorate/membership";
 import type { DatabaseCut } from "@quorate/mvcc";
+import { assert, type Disk, type Log } from "@quorate/platform";
 import { type Entry, type Index, index, nextIndex, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
-import { assert, type Disk, type Log } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { foreignFormatOf } from "./foreign-formats.ts";
 
 const DATABASE = `${"\0".repeat(8)}\x04${"\0".repeat(7)}\xed\xda\x0c\xed\x02\0\0\0`.padEnd(1024, "\0");

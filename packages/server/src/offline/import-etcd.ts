@@ -22,11 +22,11 @@ import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error
 import { AppliedState, CONF_STATE_KEY, confStateJson, createLog, type World } from "@quorate/member";
 import { ascending, idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
+import { type Disk, type Log, silentLog } from "@quorate/platform";
 import { type ConfState, type Entry, type HardState, type Index, index, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
-import { type Disk, type Log, silentLog } from "@quorate/world";
 import { storageMachine } from "../storage/storage-threads.ts";
-import { lockedFiles } from "../world/lock-table.ts";
+import { lockedFiles } from "../system/lock-table.ts";
 import { EtcdRunningError, withSystemErrors } from "./errors.ts";
 import { lastUnknownIndex, withoutLegacy } from "./etcd-entries.ts";
 import { retryWhileBusy } from "./stopped-member.ts";

@@ -22,11 +22,11 @@ import {
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import type { World } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { Intervals, type Log, lacksSpace, silentLog } from "@quorate/world";
+import { Intervals, type Log, lacksSpace, silentLog } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { etcdLeftover } from "../opening/data-directory.ts";
 import { filesOf } from "../opening/directories.ts";
-import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
+import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
 import { convertInThread } from "./conversion-thread.ts";
 import { EtcdRunningError, withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import { closeFiles, openForExport, writeEtcdMember } from "./export-etcd.ts";

@@ -4,7 +4,7 @@
  */
 
 export { VERSIONS } from "@quorate/membership";
-export { parseDurationMs } from "@quorate/world";
+export { parseDurationMs } from "@quorate/platform";
 export { consoleLog, FileError } from "./errors.ts";
 export { exportEtcd } from "./export-etcd.ts";
 export { type ExchangeSummary, importEtcd } from "./import-etcd.ts";

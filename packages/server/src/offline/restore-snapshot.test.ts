@@ -15,7 +15,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { PutRequest, SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import type { MemberParts } from "../../../member/src/opening/open-member.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
 import { openDataDirectory } from "../opening/data-directory.ts";

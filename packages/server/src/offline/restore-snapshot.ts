@@ -24,12 +24,12 @@ import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error
 import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-member";
 import type { Bootstrap, World } from "@quorate/member";
 import { idText, parseUrls } from "@quorate/membership";
-import type { Log } from "@quorate/world";
+import type { Log } from "@quorate/platform";
 import { storageMachine } from "../storage/storage-threads.ts";
-import { MachineClock, MachineTimers } from "../world/clock.ts";
-import { NodeDisk } from "../world/disk.ts";
-import { machineNames } from "../world/dns.ts";
-import { MachineRandom } from "../world/random.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { machineNames } from "../system/dns.ts";
+import { MachineRandom } from "../system/random.ts";
 import { withFile } from "./errors.ts";
 import { gunzipTo, isGzipped } from "./gzipped-snapshot.ts";
 import { SnapshotSource } from "./snapshot-source.ts";

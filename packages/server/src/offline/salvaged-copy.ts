@@ -13,7 +13,7 @@ import {
   salvage,
 } from "@quorate/member/salvage";
 import { idText } from "@quorate/membership";
-import type { Corruption } from "@quorate/world";
+import type { Corruption } from "@quorate/platform";
 import { genSaltSync, hashSync } from "bcryptjs";
 import { readRoster } from "../opening/roster.ts";
 import { storageDisk } from "../storage/storage-disk.ts";

@@ -19,7 +19,7 @@ import {
   Store,
   statusOfSnapshot,
 } from "@quorate/mvcc";
-import { type Log, silentLog } from "@quorate/world";
+import { type Log, silentLog } from "@quorate/platform";
 import { DigestError, IntegrityError, withFile } from "./errors.ts";
 import { foreignFormatOf, HEAD_BYTES } from "./foreign-formats.ts";
 import { gunzipInto, isGzipped } from "./gzipped-snapshot.ts";

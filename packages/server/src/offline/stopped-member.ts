@@ -8,13 +8,13 @@ import { closeDatabase, commitRows } from "@quorate/lifecycle/disaster-recovery/
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { compareVersions, parseVersion, VERSIONS, type Version } from "@quorate/membership";
 import type { Storage } from "@quorate/mvcc";
+import type { Log } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import type { Log } from "@quorate/world";
 import { etcdObstacle } from "../opening/data-directory.ts";
 import { DatabaseDirectories } from "../opening/database-directories.ts";
 import { salvageAdvice } from "../opening/salvage-advice.ts";
-import { DirectoryLock, DirectoryLockError } from "../world/directory-lock.ts";
-import { NodeDisk } from "../world/disk.ts";
+import { DirectoryLock, DirectoryLockError } from "../system/directory-lock.ts";
+import { NodeDisk } from "../system/disk.ts";
 import { withSalvageAdvice } from "./errors.ts";
 
 interface StoppedMemberOptions {

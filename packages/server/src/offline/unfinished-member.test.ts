@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, wr
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, beforeEach, test } from "node:test";
-import { NodeDisk } from "../world/disk.ts";
+import { NodeDisk } from "../system/disk.ts";
 import { UnfinishedMember, unfinishedMember } from "./unfinished-member.ts";
 
 const root = mkdtempSync(join(tmpdir(), "unfinished-member-"));

@@ -16,14 +16,14 @@ import { existsSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync, s
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import type { World } from "@quorate/member";
-import { type Disk, type Log, silentLog } from "@quorate/world";
+import { type Disk, type Log, silentLog } from "@quorate/platform";
 import { type Config, configOf } from "../config/config.ts";
 import { newDirectoryProblem } from "../config/unexpanded.ts";
 import { makeDurably } from "../opening/data-directory.ts";
-import { MachineClock, MachineTimers } from "../world/clock.ts";
-import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
-import { NodeDisk } from "../world/disk.ts";
-import { MachineRandom } from "../world/random.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { MachineRandom } from "../system/random.ts";
 
 const NAME = ".unfinished";
 /** The note's name. It holds the path of the renamed log, and the inode number of its directory. */

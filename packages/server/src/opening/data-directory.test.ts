@@ -22,14 +22,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { BboltWriter } from "@quorate/bbolt";
-import { type DiskFile, type Log, silentLog } from "@quorate/world";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
+import { type DiskFile, type Log, silentLog } from "@quorate/platform";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import { without } from "../../../../tests/harness/programs.ts";
 import type { Bootstrap } from "../../../member/src/opening/bootstrap.ts";
 import { createLog, type World } from "../../../member/src/opening/open-member.ts";
 import { identityOf } from "../../../member/src/testing/simulated-machine.ts";
 import { type Config, configOf } from "../config/config.ts";
-import { NodeDisk } from "../world/disk.ts";
+import { NodeDisk } from "../system/disk.ts";
 import { type OpenedMember, openDataDirectory } from "./data-directory.ts";
 
 const root = mkdtempSync(join(tmpdir(), "data-directory-"));

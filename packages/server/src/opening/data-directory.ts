@@ -45,12 +45,12 @@ import {
   openMember,
   type World,
 } from "@quorate/member";
+import type { Disk, DiskFile, Log } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import type { Disk, DiskFile, Log } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
-import { DirectoryLock } from "../world/directory-lock.ts";
-import { lockedFiles } from "../world/lock-table.ts";
+import { DirectoryLock } from "../system/directory-lock.ts";
+import { lockedFiles } from "../system/lock-table.ts";
 import { DatabaseDirectories, holdDatabase } from "./database-directories.ts";
 import { rescueCommandFor } from "./salvage-advice.ts";
 

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { Backend, RevisionStorage, type Storage } from "@quorate/mvcc";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DatabaseDirectories } from "./database-directories.ts";
 

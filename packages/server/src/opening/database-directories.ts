@@ -5,7 +5,7 @@
 import { close, mkdirSync, openSync, read, readdirSync, rmSync } from "node:fs";
 import { DatabaseSet, type Databases, databasesIn, type OutgoingFile, removeSnapshotFiles } from "@quorate/member";
 import type { Storage, StorageMachine } from "@quorate/mvcc";
-import { assert, type Log } from "@quorate/world";
+import { assert, type Log } from "@quorate/platform";
 import { needsConversion } from "../storage/format-1/files.ts";
 import { storageDisk } from "../storage/storage-disk.ts";
 import { storageMachine } from "../storage/storage-threads.ts";

@@ -4,9 +4,9 @@ import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { machineWorld } from "../offline/unfinished-member.ts";
-import { DirectoryLock } from "../world/directory-lock.ts";
+import { DirectoryLock } from "../system/directory-lock.ts";
 import { adoptStaged, stagedIn, withdraw } from "./directories.ts";
 
 const root = fs.mkdtempSync(join(tmpdir(), "directories-"));

@@ -3,11 +3,11 @@ import { closeSync, copyFileSync, existsSync, fsyncSync, openSync, readdirSync, 
 import type { Marker, MemberPaths, StagedKind } from "@quorate/lifecycle";
 import * as lifecycle from "@quorate/lifecycle";
 import type { LogIdentity, World } from "@quorate/member";
-import type { Log } from "@quorate/world";
-import { DirectoryLock, isLockName } from "../world/directory-lock.ts";
-import { NodeDisk } from "../world/disk.ts";
-import { mountKindOf } from "../world/mounts.ts";
-import { volumeSpace } from "../world/volume-space.ts";
+import type { Log } from "@quorate/platform";
+import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { mountKindOf } from "../system/mounts.ts";
+import { volumeSpace } from "../system/volume-space.ts";
 import { makeDurably } from "./data-directory.ts";
 
 type FileWorld = Pick<World, "clock" | "disk" | "log">;

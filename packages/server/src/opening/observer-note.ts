@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { observerFilePath } from "@quorate/lifecycle";
-import { writePrivateFile } from "../world/private-file.ts";
+import { writePrivateFile } from "../system/private-file.ts";
 
 export interface ObserverNote {
   /** The cluster to follow, hexadecimal; "" if that is not known. */

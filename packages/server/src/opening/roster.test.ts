@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { encodeRoster, type Roster } from "@quorate/lifecycle/directory/roster";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { readRoster, writeRoster } from "./roster.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "quorate-roster-"));

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { decodeRoster, encodeRoster, type Roster } from "@quorate/lifecycle/directory/roster";
-import { writePrivateFile } from "../world/private-file.ts";
+import { writePrivateFile } from "../system/private-file.ts";
 
 /**
  * Durably, because a member whose WAL is corrupt after a power failure rejoins by it. A start that finds the same roster writes nothing.

@@ -1,8 +1,8 @@
 /** The command that gets the data out of a corrupt data directory, for every message that has to name it. */
 
 import { hasWalElsewhere, type MemberPaths, stagedIn } from "@quorate/lifecycle";
-import { shellWord } from "@quorate/world";
-import { NodeDisk } from "../world/disk.ts";
+import { shellWord } from "@quorate/platform";
+import { NodeDisk } from "../system/disk.ts";
 
 /** As it is typed in a shell. */
 export function rescueCommandFor(place: MemberPaths): string {

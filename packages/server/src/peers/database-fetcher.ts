@@ -2,8 +2,8 @@
 import type { IncomingMessage, OutgoingHttpHeaders } from "node:http";
 import { headerOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import { parseUrls, type ServiceUrl } from "@quorate/membership";
+import { throwIfBroken } from "@quorate/platform";
 import { decodeSnapshot, type SnapshotMetadata } from "@quorate/raft";
-import { throwIfBroken } from "@quorate/world";
 import { IncomingBody } from "./file-transfer.ts";
 import { type Ask, answerOf, type HttpClient, textOf } from "./http-client.ts";
 import { CHECKPOINT_BYTES, CHECKPOINT_SILENCE_MS, SNAPSHOT_ANSWER_MS } from "./limits.ts";

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
+import { MachineTimers } from "../system/clock.ts";
 import { noCredentials } from "../testing/certificates.ts";
-import { MachineTimers } from "../world/clock.ts";
 import { PeerClient } from "./peer-client.ts";
 
 test("other members are called from the address that is asked for", async (context) => {

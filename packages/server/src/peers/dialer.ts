@@ -9,10 +9,10 @@ import type { Agent, ClientRequest, IncomingMessage, OutgoingHttpHeaders, Reques
 import { connect, type OnReadOpts, type Socket } from "node:net";
 import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
-import type { Timer, Timers } from "@quorate/world";
+import type { Timer, Timers } from "@quorate/platform";
+import { KEEP_ALIVE_MS, keepAlive } from "../system/sockets.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { dialAnonymously, dialMember, type ServerCheck } from "../tls/dial.ts";
-import { KEEP_ALIVE_MS, keepAlive } from "../world/sockets.ts";
 import { AnswerSocket } from "./answer-socket.ts";
 import { DIAL_EXTRA_MS, IDLE_CONNECTION_MS, SMALL_BODY_BYTES, TLS_HANDSHAKE_MS } from "./limits.ts";
 import type { FollowedRequests } from "./peer-hooks.ts";

@@ -12,7 +12,7 @@ import type { FileHandle } from "node:fs/promises";
 import type { IncomingMessage, OutgoingMessage } from "node:http";
 import type { Readable } from "node:stream";
 import { crc32 } from "node:zlib";
-import type { Timer, Timers } from "@quorate/world";
+import type { Timer, Timers } from "@quorate/platform";
 import { SNAPSHOT_PIECE_BYTES, SNAPSHOT_PIECE_CHUNKS } from "./limits.ts";
 
 export const CHECKSUM_TRAILER = "X-Quorate-Crc32";

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { property } from "@quorate/platform/testing";
 import {
   Entry,
   EntryType,
@@ -10,7 +11,6 @@ import {
   MessageType,
   type Term,
 } from "@quorate/raft";
-import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import {
   AppendDecoder,

@@ -7,7 +7,7 @@ import type { Agent, IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders }
 import type { TLSSocket } from "node:tls";
 import type { Unreachable } from "@quorate/member";
 import { parseUrls, type ServiceUrl } from "@quorate/membership";
-import { type Timers, throwIfBroken } from "@quorate/world";
+import { type Timers, throwIfBroken } from "@quorate/platform";
 import { type Dialer, readSmallBody } from "./dialer.ts";
 import { RENEWAL_CONNECTIONS } from "./lease-renewals.ts";
 

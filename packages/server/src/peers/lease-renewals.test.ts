@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import type { KeepAliveOutcome } from "@quorate/member";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { LeaseRenewals } from "./lease-renewals.ts";
 
 const LIMIT_MS = 7000;

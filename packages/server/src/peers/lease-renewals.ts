@@ -7,8 +7,8 @@
  *                        ▲───────────────────────────────────────── not among the answers: first in the queue again
  */
 import { type KeepAliveOutcome, RENEWALS_AT_ONCE_MAX } from "@quorate/member";
+import type { Timer, Timers } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
-import type { Timer, Timers } from "@quorate/world";
 
 /** Requests that are under way to the leader at once, each on a connection that is kept. */
 export const RENEWAL_CONNECTIONS = 16;

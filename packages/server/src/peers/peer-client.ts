@@ -22,7 +22,7 @@ import {
   type Unreachable,
 } from "@quorate/member";
 import { decodeMembers, idText, type Member } from "@quorate/membership";
-import type { Timers } from "@quorate/world";
+import type { Timers } from "@quorate/platform";
 import type { Credentials } from "../tls/credentials.ts";
 import { databaseHeaders } from "./database-fetcher.ts";
 import { BEHIND } from "./database-transfer.ts";

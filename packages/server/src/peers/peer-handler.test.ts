@@ -10,14 +10,14 @@ import {
   LeaseKeepAliveResponse,
 } from "@quorate/api/messages";
 import type { SelfReport } from "@quorate/health";
+import { BrokenInvariant } from "@quorate/platform";
 import { encodeMessage, type Index, Message, MessageType, type Term } from "@quorate/raft";
-import { BrokenInvariant } from "@quorate/world";
 import { freePort } from "../../../local-cluster/src/ports.ts";
 import type { PeerRequests } from "../../../member/src/peers/peer-requests.ts";
+import { MachineTimers } from "../system/clock.ts";
 import { noCredentials } from "../testing/certificates.ts";
 import { CLUSTER_ID, PeerNode } from "../testing/peer-node.ts";
 import { askPort, type PortRequest, peerHeaders } from "../testing/peer-port.ts";
-import { MachineTimers } from "../world/clock.ts";
 import { encodeFrame } from "./frames.ts";
 import { LeaderClient } from "./leader-client.ts";
 import { PeerClient } from "./peer-client.ts";

@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { createServer, request as requestOver } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import { type Log, silentLog } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
+import { type Log, silentLog } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { FollowedRequests, type PeerHooks, type PeerRequest } from "./peer-hooks.ts";
 
 /** What was heard, in words. Each request's slot carries its number from its beginning to its end. */

@@ -7,9 +7,9 @@
  */
 import type { ClientRequest, IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import type { Clock, Log } from "@quorate/world";
-import { formatDuration } from "@quorate/world";
-import { remoteOf } from "../world/sockets.ts";
+import type { Clock, Log } from "@quorate/platform";
+import { formatDuration } from "@quorate/platform";
+import { remoteOf } from "../system/sockets.ts";
 
 export interface PeerRequest {
   readonly direction: "incoming" | "outgoing";

@@ -3,14 +3,14 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { type Log, silentLog } from "@quorate/platform";
 import { Message, MessageType, type Term } from "@quorate/raft";
-import { type Log, silentLog } from "@quorate/world";
 import { without } from "../../../../tests/harness/programs.ts";
 import { freePort } from "../../../local-cluster/src/ports.ts";
+import { MachineTimers } from "../system/clock.ts";
 import { CertificateMaker, noCredentials, tlsConfigFrom } from "../testing/certificates.ts";
 import { PeerNode } from "../testing/peer-node.ts";
 import { Credentials } from "../tls/credentials.ts";
-import { MachineTimers } from "../world/clock.ts";
 import { PeerClient } from "./peer-client.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "peer-tls-"));

@@ -12,8 +12,8 @@
 import type { ClientRequest } from "node:http";
 import type { Link } from "@quorate/health";
 import { idText, type ServiceUrl } from "@quorate/membership";
+import type { Timer } from "@quorate/platform";
 import { type Message, MessageType, messageTypeName, type NodeId } from "@quorate/raft";
-import type { Timer } from "@quorate/world";
 import { readSmallBody } from "./dialer.ts";
 import { AppendEncoder, type EncodedEntries, MessageEncoder } from "./frames.ts";
 import { CLOCK_DRIFT_MS, PROBE_INTERVAL_MS, PROBE_WARN_MS } from "./limits.ts";

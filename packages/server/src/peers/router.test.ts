@@ -5,10 +5,10 @@ import { readFileSync } from "node:fs";
 import { createServer, type OutgoingHttpHeaders, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { text } from "../http/responses.ts";
+import { MachineTimers } from "../system/clock.ts";
 import { askPort, peerHeaders } from "../testing/peer-port.ts";
-import { MachineTimers } from "../world/clock.ts";
 import { anonymousRouter, type PeerCall, type PeerPort, peerRouter, type RouteHandlers } from "./router.ts";
 import { type Credential, ROUTES, type Route } from "./routes.ts";
 

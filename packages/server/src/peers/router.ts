@@ -9,7 +9,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from "node:http
 import { headerOf, incompatibilityOf, type LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import { PEER_TEXTS } from "@quorate/member";
 import { idText } from "@quorate/membership";
-import { assert, type Log, type Timers } from "@quorate/world";
+import { assert, type Log, type Timers } from "@quorate/platform";
 import { type HttpResponse, text } from "../http/responses.ts";
 import { allows, type Credential, type Match, ROUTES, type RouteName, routeNameOf } from "./routes.ts";
 

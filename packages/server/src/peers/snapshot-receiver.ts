@@ -12,8 +12,8 @@
  */
 import type { IncomingMessage } from "node:http";
 import { idText } from "@quorate/membership";
+import { throwIfBroken } from "@quorate/platform";
 import { MalformedMessage, type Message, MessageType, messageSizeBytes, messageTypeName, NO_NODE } from "@quorate/raft";
-import { throwIfBroken } from "@quorate/world";
 import { type HttpResponse, text } from "../http/responses.ts";
 import { UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
 import { BrokenBody, IncomingBody } from "./file-transfer.ts";

@@ -15,8 +15,8 @@ import { headerOf, requestHeaders, SUPERSEDED_HEADER, servesStreams } from "@quo
 import type { Counter } from "@quorate/member";
 import type { ServiceUrl } from "@quorate/membership";
 import { idText } from "@quorate/membership";
+import type { Timer } from "@quorate/platform";
 import { MalformedMessage, type NodeId } from "@quorate/raft";
-import type { Timer } from "@quorate/world";
 import type { AnswerSocket } from "./answer-socket.ts";
 import { readSmallBody } from "./dialer.ts";
 import { AppendDecoder, type FrameDecoder, isLinkHeartbeat, MalformedFrame, MessageDecoder } from "./frames.ts";

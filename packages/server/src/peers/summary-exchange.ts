@@ -7,7 +7,7 @@ import {
   summaryIn,
 } from "@quorate/lifecycle/identity/split-detector";
 import { idText, parseUrl } from "@quorate/membership";
-import { type Timers, throwIfBroken } from "@quorate/world";
+import { type Timers, throwIfBroken } from "@quorate/platform";
 import { MEMBER_NAME } from "../config/own-address.ts";
 import { json } from "../http/responses.ts";
 import type { ServerCheck } from "../tls/dial.ts";

@@ -18,6 +18,8 @@ import type { LocalIdentity } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner, PeerRequests } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
+import type { Clock, Log, Timers } from "@quorate/platform";
+import { Intervals } from "@quorate/platform";
 import {
   FollowerAhead,
   isLocalType,
@@ -31,8 +33,6 @@ import {
   ProposalDropped,
   UnknownPeer,
 } from "@quorate/raft";
-import type { Clock, Log, Timers } from "@quorate/world";
-import { Intervals } from "@quorate/world";
 import { type PeerMetrics, UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { Dialer, urlsOf } from "./dialer.ts";

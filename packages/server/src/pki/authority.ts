@@ -35,11 +35,11 @@ import {
   renewalReason,
   type Validity,
 } from "@quorate/lifecycle/pki/renewal";
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import { MEMBER_NAME, OBSERVER_NAME } from "../config/own-address.ts";
+import { writePrivateFile } from "../system/private-file.ts";
 import { issue, KeyUsage, type Name, Purpose } from "../tls/issue.ts";
 import { commonNameOf } from "../tls/remote-check.ts";
-import { writePrivateFile } from "../world/private-file.ts";
 
 const ORGANIZATION = "quorate";
 const OWN_CA_NAME = /^O=quorate\nCN=quorate [0-9a-f]{8}$/;

@@ -3,13 +3,13 @@ import { createPrivateKey, type X509Certificate } from "node:crypto";
 import { connect } from "node:net";
 import { Authorities, certificatesIn, judge, pemText } from "@quorate/certificates";
 import { glanceAt } from "@quorate/certificates/machine";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { configOf } from "../config/config.ts";
 import { PeerClient } from "../peers/peer-client.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
 import type { ServerAddress } from "../tls/client-tls.ts";
 import { Credentials } from "../tls/credentials.ts";
 import { causeOf } from "../tls/files.ts";
-import { MachineClock, MachineTimers } from "../world/clock.ts";
 import { ownCertificates } from "./on-this-machine.ts";
 
 export { readRoster } from "../opening/roster.ts";

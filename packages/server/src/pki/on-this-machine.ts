@@ -8,8 +8,8 @@ import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { markerPath } from "@quorate/lifecycle/directory/layout";
 import { hasObserverNote } from "../opening/observer-note.ts";
-import { MachineClock } from "../world/clock.ts";
-import { lockedFiles } from "../world/lock-table.ts";
+import { MachineClock } from "../system/clock.ts";
+import { lockedFiles } from "../system/lock-table.ts";
 import { Authority, isByOwnAuthority, isOwnAuthority } from "./authority.ts";
 
 export { isOfEarlierRelease } from "@quorate/lifecycle/pki/renewal";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { Reader, WireType } from "@quorate/protobuf";
-import { ManualWorld } from "@quorate/world/simulated";
 import { cpuProfile, type Frame, heapProfile, type Profile, Profiles, pprofFile } from "./profiles.ts";
 
 test("one profile of time is made at a time, and memory's whenever somebody asks", () => {

@@ -7,8 +7,8 @@
  */
 import type { HeapProfiler, Profiler, Runtime, Session } from "node:inspector";
 import { gzipSync } from "node:zlib";
+import type { Clock, Timers } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
-import type { Clock, Timers } from "@quorate/world";
 
 export class Profiles {
   readonly #timers: Timers;

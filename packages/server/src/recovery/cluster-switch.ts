@@ -24,7 +24,7 @@ import {
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { askAll, BootstrapError, type World } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
-import { shellWord, silentLog, throwIfBroken } from "@quorate/world";
+import { shellWord, silentLog, throwIfBroken } from "@quorate/platform";
 import { Handshakes } from "../bootstrap/handshake.ts";
 import { type Config, electionMsOf } from "../config/config.ts";
 import { Newcomer } from "../join/newcomer.ts";
@@ -40,7 +40,7 @@ import {
 } from "../opening/directories.ts";
 import { readRoster } from "../opening/roster.ts";
 import { Authority } from "../pki/authority.ts";
-import { writePrivateFile } from "../world/private-file.ts";
+import { writePrivateFile } from "../system/private-file.ts";
 import { clientOf } from "./comeback.ts";
 import { isRoot, ownerFor } from "./owner.ts";
 import { UnmergedFile } from "./unmerged-file.ts";

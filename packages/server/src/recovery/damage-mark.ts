@@ -1,11 +1,11 @@
 /** A member remembers across restarts that its database is damaged (lifecycle/src/directory/layout.ts has the marker). */
 import { recallCorruption } from "@quorate/lifecycle";
 import type { Member } from "@quorate/member";
-import type { Log } from "@quorate/world";
+import type { Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { writeMarker } from "../opening/directories.ts";
 import { rescueCommandFor } from "../opening/salvage-advice.ts";
-import { NodeDisk } from "../world/disk.ts";
+import { NodeDisk } from "../system/disk.ts";
 
 export function noteDamage(text: string, config: Config, log: Log): void {
   writeMarker(config.dataDirectory, "corrupt", text, log);

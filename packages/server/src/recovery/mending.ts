@@ -2,14 +2,14 @@
 import { donorsOf, waitsForDonors } from "@quorate/lifecycle/repair/donors";
 import { type Giver, LogOfMember, Mending, type World } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
-import { throwIfBroken } from "@quorate/world";
+import { throwIfBroken } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { DatabaseDirectories } from "../opening/database-directories.ts";
 import { stagedIn } from "../opening/directories.ts";
 import { readRoster } from "../opening/roster.ts";
 import { fetchDatabase } from "../peers/database-fetcher.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
-import { DirectoryLock } from "../world/directory-lock.ts";
+import { DirectoryLock } from "../system/directory-lock.ts";
 import { clientOf } from "./comeback.ts";
 
 /**

@@ -3,7 +3,7 @@ import { RecoveryLock } from "@quorate/lifecycle";
 import { isForming } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { headerOf } from "@quorate/lifecycle/identity/compatibility";
 import type { MemberView } from "@quorate/member";
-import type { Clock } from "@quorate/world";
+import type { Clock } from "@quorate/platform";
 import { json, text } from "../http/responses.ts";
 import { urlsOf } from "../peers/dialer.ts";
 import type { PeerCall } from "../peers/router.ts";

@@ -24,8 +24,8 @@ import { type CaSource, caSourceFor } from "@quorate/lifecycle/pki/recovered-ca"
 import { askAll, type Bootstrap, type World } from "@quorate/member";
 import type { MemberFiles } from "@quorate/member/salvage";
 import { type Member, parseUrl } from "@quorate/membership";
+import { silentLog, sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
-import { silentLog, sleep } from "@quorate/world";
 import { notedSettings } from "../backups/note.ts";
 import { callerAt } from "../bootstrap/callers.ts";
 import { peerProbesOf } from "../bootstrap/peer-probes.ts";
@@ -53,9 +53,9 @@ import type { PeerClient } from "../peers/peer-client.ts";
 import { Authority, randomId } from "../pki/authority.ts";
 import { ownCertificates } from "../pki/on-this-machine.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
-import { DirectoryLock } from "../world/directory-lock.ts";
-import { NodeDisk } from "../world/disk.ts";
-import { writePrivateFile } from "../world/private-file.ts";
+import { DirectoryLock } from "../system/directory-lock.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { writePrivateFile } from "../system/private-file.ts";
 import { clientOf } from "./comeback.ts";
 import { handedTo, isRoot, type Owner, ownerFor, ownerProblem, removeEmptyParents } from "./owner.ts";
 

@@ -14,8 +14,8 @@ import {
   withOpen,
 } from "@quorate/lifecycle/disaster-recovery/unmerged-ledger";
 import { type OldCaller, withCaller } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
-import type { Log } from "@quorate/world";
-import { writePrivateFile } from "../world/private-file.ts";
+import type { Log } from "@quorate/platform";
+import { writePrivateFile } from "../system/private-file.ts";
 
 const FILES = { open: "unmerged.json", dismissed: "dismissed.json" } as const;
 

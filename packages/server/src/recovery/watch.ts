@@ -11,7 +11,7 @@ import { LineageInquiry } from "@quorate/lifecycle/disaster-recovery/lineage";
 import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import type { Member } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
-import { type Intervals, type Log, throwIfBroken } from "@quorate/world";
+import { type Intervals, type Log, throwIfBroken } from "@quorate/platform";
 import { stagedIn, withdraw } from "../opening/directories.ts";
 import { writeRoster } from "../opening/roster.ts";
 import { type PeerClient, supersessionIn } from "../peers/peer-client.ts";

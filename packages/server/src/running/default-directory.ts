@@ -5,14 +5,14 @@ import { networkInterfaces } from "node:os";
 import { chooseDirectory, type Sibling } from "@quorate/lifecycle";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { parseUrl } from "@quorate/membership";
-import { throwIfBroken } from "@quorate/world";
+import { throwIfBroken } from "@quorate/platform";
 import { isLoopback } from "../config/addresses.ts";
 import type { Config } from "../config/config.ts";
 import { configFrom, type FoundSettings } from "../config/read-config.ts";
 import { ConfigError } from "../config/settings.ts";
 import { hasObserverNote } from "../opening/observer-note.ts";
 import { readRoster } from "../opening/roster.ts";
-import { DirectoryLock } from "../world/directory-lock.ts";
+import { DirectoryLock } from "../system/directory-lock.ts";
 
 /**
  * Returns `config` with the data directory to use, and with a notice if the working directory has other members. Changes no file. Rejects

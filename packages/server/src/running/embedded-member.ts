@@ -14,7 +14,7 @@ import { type Config, configOf } from "../config/config.ts";
 import { refusing, type Settings } from "../config/settings.ts";
 import { openOutputs } from "../log/outputs.ts";
 import { ZapLog } from "../log/zap-log.ts";
-import { MachineClock } from "../world/clock.ts";
+import { MachineClock } from "../system/clock.ts";
 import { endOnUncaught, withAdvice } from "./last-resort.ts";
 import { type Failure, failureOf, type MemberOrder, type MemberReport } from "./member-thread.ts";
 import type { SupervisedServer } from "./supervised-server.ts";

@@ -6,7 +6,7 @@ test("a broken invariant ends the thread, also from a promise, after it was told
   const program = `
     const { parentPort } = require("node:worker_threads");
     (async () => {
-      const { assert } = await import(${JSON.stringify(import.meta.resolve("@quorate/world"))});
+      const { assert } = await import(${JSON.stringify(import.meta.resolve("@quorate/platform"))});
       const { endOnUncaught } = await import(${JSON.stringify(import.meta.resolve("./last-resort.ts"))});
       const log = { log: (level, message) => parentPort.postMessage([level, message]) };
       endOnUncaught(log, (error) => parentPort.postMessage(["told", error.message]));

@@ -1,5 +1,5 @@
 /** Ends a member at the first error that nothing has caught: a member that doubts its own state must not answer. */
-import { BrokenInvariant } from "@quorate/world";
+import { BrokenInvariant } from "@quorate/platform";
 import type { ZapLog } from "../log/zap-log.ts";
 
 /**

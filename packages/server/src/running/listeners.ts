@@ -7,8 +7,8 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { isTls, parseUrl, type ServiceUrl } from "@quorate/membership";
+import type { Clock, Log, Timers } from "@quorate/platform";
 import type { AcceptedSocket, ConnectionUse, HttpHandler, RpcServer } from "@quorate/rpc";
-import type { Clock, Log, Timers } from "@quorate/world";
 import type { Config } from "../config/config.ts";
 import type { Door, Doors } from "../http/door.ts";
 import type { Endpoints } from "../http/endpoints.ts";

@@ -31,8 +31,8 @@ import {
   type World,
 } from "@quorate/member";
 import { idText, type Member as ListedMember, type Membership, VERSIONS } from "@quorate/membership";
+import { assert, type Log } from "@quorate/platform";
 import type { RpcServer } from "@quorate/rpc";
-import { assert, type Log } from "@quorate/world";
 import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
 import type { BackupDuty } from "../backups/duty.ts";
@@ -59,10 +59,10 @@ import { answerDiverged } from "../recovery/diverged-route.ts";
 import { supersededResponse } from "../recovery/lineage-requests.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
 import { UnmergedFile } from "../recovery/unmerged-file.ts";
+import type { DirectoryLock } from "../system/directory-lock.ts";
+import { NodeDisk } from "../system/disk.ts";
 import { logTls } from "../tls/credentials.ts";
 import type { Tracing } from "../tracing/tracing.ts";
-import type { DirectoryLock } from "../world/directory-lock.ts";
-import { NodeDisk } from "../world/disk.ts";
 import type { ServerHooks } from "./hooks.ts";
 import { Listeners, type TrafficHandlers, trafficHandlers, withBoundPorts } from "./listeners.ts";
 import { servicesOf } from "./services.ts";

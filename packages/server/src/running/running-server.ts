@@ -12,12 +12,12 @@ import type { Move } from "@quorate/lifecycle/address/move";
 import { CHECK_EVERY_MS } from "@quorate/lifecycle/identity/split-detector";
 import { checkBeforeServing } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
-import { Intervals, sleep } from "@quorate/world";
+import { Intervals, sleep } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 
 import type { ZapLog } from "../log/zap-log.ts";
 import { RecoveryWatch } from "../recovery/watch.ts";
-import { watchDescriptors } from "../world/process-figures.ts";
+import { watchDescriptors } from "../system/process-figures.ts";
 import { nowServing, type ServerHooks } from "./hooks.ts";
 import { type Opened, openServer } from "./open-server.ts";
 import { logReady } from "./start-log.ts";

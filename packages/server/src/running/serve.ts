@@ -8,7 +8,7 @@
  */
 
 import { returnAdvice } from "@quorate/lifecycle/bootstrap/advice";
-import { BrokenInvariant } from "@quorate/world";
+import { BrokenInvariant } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { flagList, USAGE, versionText } from "../config/help.ts";
 import { configFrom, findSettings, parseArguments } from "../config/read-config.ts";
@@ -16,12 +16,12 @@ import { shownArguments } from "../config/secrets.ts";
 import { ConfigError, HelpRequested, isTrue, type Settings, UsageError } from "../config/settings.ts";
 import { openOutputs } from "../log/outputs.ts";
 import { ZapLog } from "../log/zap-log.ts";
-import { MachineClock, MachineTimers } from "../world/clock.ts";
-import { limitExposure } from "../world/exposure.ts";
-import { workAlone } from "../world/main-thread.ts";
-import { collectForServing, releaseMemory } from "../world/memory.ts";
-import { ServiceManager } from "../world/service-manager.ts";
-import { removeUnpackedScripts } from "../world/worker-scripts.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { limitExposure } from "../system/exposure.ts";
+import { workAlone } from "../system/main-thread.ts";
+import { collectForServing, releaseMemory } from "../system/memory.ts";
+import { ServiceManager } from "../system/service-manager.ts";
+import { removeUnpackedScripts } from "../system/worker-scripts.ts";
 import type { ServerHooks } from "./hooks.ts";
 import { endOnUncaught, withAdvice } from "./last-resort.ts";
 import type { ServerExit, ServerOwner, SupervisedServer } from "./supervised-server.ts";

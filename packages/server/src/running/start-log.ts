@@ -1,6 +1,6 @@
 /** The lines with which a start begins and ends. Tools wait for them, so they have etcd's words. */
 import { isTls, VERSIONS } from "@quorate/membership";
-import type { Log } from "@quorate/world";
+import type { Log } from "@quorate/platform";
 import { type Config, electionMsOf } from "../config/config.ts";
 
 /** Logs the versions and the settings that matter most, under etcd's names. */

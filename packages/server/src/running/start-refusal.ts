@@ -5,12 +5,12 @@
 import { networkInterfaces } from "node:os";
 import { UNREACHABLE_NEWCOMER } from "@quorate/lifecycle/bootstrap/advice";
 import type { ServiceUrl } from "@quorate/membership";
-import { lacksSpace } from "@quorate/world";
+import { lacksSpace } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import { ListenError } from "../http/listener.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { formatAdvice } from "../opening/salvage-advice.ts";
-import { holderOf } from "../world/port-holder.ts";
+import { holderOf } from "../system/port-holder.ts";
 
 export function logRefusal(error: unknown, config: Config, log: ZapLog): void {
   if ((error as { kind?: string }).kind === "Discovery") {

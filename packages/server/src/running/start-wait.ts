@@ -5,9 +5,9 @@
 
 import type { Consensus, PeerNetwork, UpstreamLine } from "@quorate/member";
 import { type Member as ClusterMember, idText, type Membership } from "@quorate/membership";
+import type { Log, Timers } from "@quorate/platform";
+import { Intervals } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
-import type { Log, Timers } from "@quorate/world";
-import { Intervals } from "@quorate/world";
 
 /** The first look, and the time between two. A faster start says nothing. */
 const LOOK_MS = 3000;

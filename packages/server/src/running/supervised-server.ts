@@ -5,13 +5,13 @@
 import { rmSync } from "node:fs";
 import { type Action, type Admission, type Exit, type Host, type Outcome, Supervisor } from "@quorate/lifecycle";
 import { BootstrapError, MemberHalted, type World } from "@quorate/member";
-import { assert, type Disk } from "@quorate/world";
+import { assert, type Disk } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { adoptStaged, buildFollower, stage, writeMarker } from "../opening/directories.ts";
-import { MachineClock, MachineTimers } from "../world/clock.ts";
-import { NodeDisk } from "../world/disk.ts";
-import { MachineRandom } from "../world/random.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { MachineRandom } from "../system/random.ts";
 import { ClosedWait } from "./closed-wait.ts";
 import type { ServerHooks } from "./hooks.ts";
 import { RunningServer } from "./running-server.ts";

@@ -1,18 +1,18 @@
 /** What a member's process has before it has a member: the machine, the doors of its ports, its certificates, and answers to probes. */
 import type { World } from "@quorate/member";
-import type { Log } from "@quorate/world";
+import type { Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { TlsConfig } from "../config/tls.ts";
 import { type Doors, makeDoors } from "../http/door.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { makePrivate } from "../opening/data-directory.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
+import type { DirectoryLock } from "../system/directory-lock.ts";
+import { NodeDisk, openingWith } from "../system/disk.ts";
+import { descriptorLimit } from "../system/process-figures.ts";
+import { MachineRandom } from "../system/random.ts";
 import { Credentials, type PortCredentials } from "../tls/credentials.ts";
 import { ensureSelfSigned } from "../tls/self-signed.ts";
-import { MachineClock, MachineTimers } from "../world/clock.ts";
-import type { DirectoryLock } from "../world/directory-lock.ts";
-import { NodeDisk, openingWith } from "../world/disk.ts";
-import { descriptorLimit } from "../world/process-figures.ts";
-import { MachineRandom } from "../world/random.ts";
 import { Listeners } from "./listeners.ts";
 
 /**

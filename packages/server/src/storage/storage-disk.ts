@@ -2,8 +2,8 @@
 import { constants, fchmodSync, fchownSync, openSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import type { StorageDisk } from "@quorate/mvcc/storage-thread";
-import { NodeDisk, type OpenFile } from "../world/disk.ts";
-import { volumeSpace } from "../world/volume-space.ts";
+import { NodeDisk, type OpenFile } from "../system/disk.ts";
+import { volumeSpace } from "../system/volume-space.ts";
 
 /** With `isSynced` false nothing is forced to the disk: it survives the end of the process, but not that of the machine. */
 export function storageDisk(isSynced: boolean, openFile: OpenFile = openSync): StorageDisk {

@@ -15,11 +15,11 @@ import {
   type WriterSetup,
   type WriterThread,
 } from "@quorate/mvcc";
-import { type Disk, throwIfBroken } from "@quorate/world";
-import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../world/address-space.ts";
-import { MachineClock } from "../world/clock.ts";
-import { descriptorLimit, moreDatabaseFiles } from "../world/process-figures.ts";
-import { workerScript } from "../world/worker-scripts.ts";
+import { type Disk, throwIfBroken } from "@quorate/platform";
+import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../system/address-space.ts";
+import { MachineClock } from "../system/clock.ts";
+import { descriptorLimit, moreDatabaseFiles } from "../system/process-figures.ts";
+import { workerScript } from "../system/worker-scripts.ts";
 import { Fetches } from "./fetches.ts";
 import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData } from "./storage-worker.ts";

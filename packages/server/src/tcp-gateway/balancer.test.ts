@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { Balancer, type GatewayEndpoint } from "./balancer.ts";
 
 function picks(balancer: Balancer, count: number, tried: readonly GatewayEndpoint[] = []): string {

@@ -2,7 +2,7 @@
  * Chooses the endpoint for each connection through the gateway, by the rules of SRV records (RFC 2782): the lowest priority that has an
  * active endpoint, and within it by weight, or round-robin where no endpoint has one.
  */
-import type { Random } from "@quorate/world";
+import type { Random } from "@quorate/platform";
 
 export interface GatewayEndpoint {
   /** A name or an IP address, without brackets. */

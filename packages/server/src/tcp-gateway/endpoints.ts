@@ -1,7 +1,7 @@
 /** Finds the gateway's endpoints in DNS, and checks before the start that they lead somewhere else than to the gateway. */
 import { once } from "node:events";
 import type { NameService } from "@quorate/lifecycle/bootstrap/discovery-world";
-import { type Log, plainAddress, type Timers } from "@quorate/world";
+import { type Log, plainAddress, type Timers } from "@quorate/platform";
 import type { ClientTls } from "../tls/client-tls.ts";
 import { addressText, type GatewayEndpoint } from "./balancer.ts";
 

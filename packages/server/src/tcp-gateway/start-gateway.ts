@@ -4,11 +4,11 @@
  */
 import { networkInterfaces } from "node:os";
 import { ZapLog } from "../log/zap-log.ts";
-import { MachineClock, MachineTimers } from "../world/clock.ts";
-import { machineNames } from "../world/dns.ts";
-import { descriptorLimit } from "../world/process-figures.ts";
-import { MachineRandom } from "../world/random.ts";
-import { ServiceManager } from "../world/service-manager.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { machineNames } from "../system/dns.ts";
+import { descriptorLimit } from "../system/process-figures.ts";
+import { MachineRandom } from "../system/random.ts";
+import { ServiceManager } from "../system/service-manager.ts";
 import { addressText, type GatewayEndpoint } from "./balancer.ts";
 import { checkEndpoints, discoverEndpoints, GatewayError } from "./endpoints.ts";
 import { TcpProxy } from "./tcp-proxy.ts";

@@ -5,8 +5,8 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { buffer, text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { silentLog } from "@quorate/world";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
+import { silentLog } from "@quorate/platform";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import { DIAL_TIMEOUT_MS, HALF_CLOSED_IDLE_MS, TcpProxy } from "./tcp-proxy.ts";
 
 const HOST = "127.0.0.1";

@@ -8,8 +8,8 @@
  */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
-import { formatDuration, Intervals, type Log, type Random, type Timers } from "@quorate/world";
-import { keepAlive } from "../world/sockets.ts";
+import { formatDuration, Intervals, type Log, type Random, type Timers } from "@quorate/platform";
+import { keepAlive } from "../system/sockets.ts";
 import { addressText, Balancer, type GatewayEndpoint } from "./balancer.ts";
 
 export interface TcpProxyOptions {

@@ -5,12 +5,12 @@
 import { execFileSync } from "node:child_process";
 import { copyFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { configOf } from "../config/config.ts";
 import { parseArguments } from "../config/read-config.ts";
 import type { TlsConfig } from "../config/tls.ts";
+import { MachineClock } from "../system/clock.ts";
 import { Credentials } from "../tls/credentials.ts";
-import { MachineClock } from "../world/clock.ts";
 
 export interface CertificateOptions {
   /** Default 1. */

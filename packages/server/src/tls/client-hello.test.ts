@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { Duplex } from "node:stream";
 import { test } from "node:test";
 import { connect } from "node:tls";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { speaksOnlyHttp2 } from "./client-hello.ts";
 
 /** The first bytes of a client that offers `protocols`. */

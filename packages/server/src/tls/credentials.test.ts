@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, beforeEach, describe, test } from "node:test";
 import { readCertificate } from "@quorate/certificates";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { without } from "../../../../tests/harness/programs.ts";
 import { CertificateMaker, tlsConfigFrom } from "../testing/certificates.ts";
 import { Credentials } from "./credentials.ts";

@@ -24,7 +24,7 @@ import type { SecureContext, SecureContextOptions } from "node:tls";
 import type { Authorities } from "@quorate/certificates";
 import { SECURITY_LEVEL, SystemTrust } from "@quorate/certificates/machine";
 import { isTls, type ServiceUrl } from "@quorate/membership";
-import type { Clock, Log } from "@quorate/world";
+import type { Clock, Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { KeyPairFiles, TlsConfig, TlsPort } from "../config/tls.ts";
 import { type KeyPair, readPair, readRevoked, readTrusted, type Trusted } from "./files.ts";

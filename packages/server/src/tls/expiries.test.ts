@@ -3,14 +3,14 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import {
   type BuiltCertificate,
   basicConstraints,
   buildCertificate,
 } from "../../../certificates/src/testing/certificate-builder.ts";
+import { MachineClock } from "../system/clock.ts";
 import { noCredentials, tlsConfigFrom } from "../testing/certificates.ts";
-import { MachineClock } from "../world/clock.ts";
 import { Credentials } from "./credentials.ts";
 import { expiriesOf } from "./expiries.ts";
 

@@ -20,7 +20,7 @@ import {
   type VerifyOptions,
 } from "@quorate/certificates";
 import { type Element, elementAt, elementsOf, MalformedDer, objectId, Tag } from "@quorate/certificates/der";
-import { plainAddress } from "@quorate/world";
+import { plainAddress } from "@quorate/platform";
 import type { TlsConfig } from "../config/tls.ts";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
 

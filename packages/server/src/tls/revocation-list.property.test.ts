@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { element, objectId, Tag } from "@quorate/certificates/der";
-import { property } from "@quorate/world/testing";
+import { property } from "@quorate/platform/testing";
 import { MalformedRevocationList, revokedSerials } from "./files.ts";
 
 /** A list in DER. Its signature is not read, so it has an empty one. */

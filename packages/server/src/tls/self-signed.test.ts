@@ -7,11 +7,11 @@ import { dirname, join } from "node:path";
 import { after, test } from "node:test";
 import { buildCertificate } from "@quorate/certificates/testing";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { without } from "../../../../tests/harness/programs.ts";
 import { makePrivate } from "../opening/data-directory.ts";
+import { NodeDisk } from "../system/disk.ts";
 import { tlsConfigFrom } from "../testing/certificates.ts";
-import { NodeDisk } from "../world/disk.ts";
 import { Credentials } from "./credentials.ts";
 import { ensureSelfSigned, makeSelfSigned } from "./self-signed.ts";
 

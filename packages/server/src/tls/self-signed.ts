@@ -8,9 +8,9 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
-import type { Clock, Log } from "@quorate/world";
+import type { Clock, Log } from "@quorate/platform";
 import type { TlsConfig } from "../config/tls.ts";
-import { writePrivateFile } from "../world/private-file.ts";
+import { writePrivateFile } from "../system/private-file.ts";
 import { issue, KeyUsage, type Name, Purpose } from "./issue.ts";
 
 interface AutoTlsWorld {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { Metadata } from "@grpc/grpc-js";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { StatusCode } from "@quorate/rpc";
-import { ManualWorld } from "@quorate/world/simulated";
 import { Collector } from "../../../../tests/harness/collector.ts";
 import { SpanExporter } from "./span-exporter.ts";
 

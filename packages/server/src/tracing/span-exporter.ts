@@ -4,9 +4,9 @@
  * is dropped too, at once or after a while of trying, and the later ones are sent.
  */
 import { connect } from "node:net";
+import type { Clock, Log, Timer, Timers } from "@quorate/platform";
 import { MalformedMessage, Reader, Writer } from "@quorate/protobuf";
 import { RpcClient, type RpcError, StatusCode } from "@quorate/rpc";
-import type { Clock, Log, Timer, Timers } from "@quorate/world";
 import type { TracingConfig } from "../config/tracing.ts";
 import type { Attributes, Scope, Span } from "./span.ts";
 

@@ -2,8 +2,8 @@
 
 import type { Socket } from "node:net";
 import { LeaseGrantResponse, WatchRequest } from "@quorate/api/messages";
+import { type Clock, plainAddress, type Random } from "@quorate/platform";
 import { type ObservedCall, type RpcHooks, StatusCode } from "@quorate/rpc";
-import { type Clock, plainAddress, type Random } from "@quorate/world";
 import type { TracingConfig } from "../config/tracing.ts";
 import { operationOf, readable, watchAttributes } from "./operations.ts";
 import { type Attributes, Span, SpanKind, type TraceContext, traceContextOf } from "./span.ts";

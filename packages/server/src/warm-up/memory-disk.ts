@@ -3,7 +3,7 @@
  * next turn, as a real disk would.
  */
 import { Buffer } from "node:buffer";
-import { type Disk, type DiskFile, type Timers, UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/world";
+import { type Disk, type DiskFile, type Timers, UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/platform";
 
 export class MemoryDisk implements Disk {
   readonly #files = new Map<string, Content>();

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
-import { type Log, silentLog } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
+import { type Log, silentLog } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { warmUp } from "./warm-up.ts";
 
 const WAIT_MS = 150;

@@ -27,9 +27,9 @@ import {
   type World,
 } from "@quorate/member";
 import { MemoryStorage } from "@quorate/mvcc";
+import { assert, type Clock, type Log, type Random, silentLog, type Timers } from "@quorate/platform";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import { RpcServer } from "@quorate/rpc";
-import { assert, type Clock, type Log, type Random, silentLog, type Timers } from "@quorate/world";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import { configOf, memberOptionsOf } from "../config/config.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
 import { MemoryClient } from "./memory-client.ts";

@@ -10,8 +10,8 @@
 import { ReportRequest, ReportResponse } from "@quorate/api/messages";
 import { type CallOrigin, httpStatusOf, type Services } from "@quorate/gateway";
 import { type ClusterReport, reportText } from "@quorate/health";
+import type { Clock } from "@quorate/platform";
 import type { HttpExchange } from "@quorate/rpc";
-import type { Clock } from "@quorate/world";
 import { type ClusterReportSources, sharedReports } from "../diagnosis/ask-cluster.ts";
 
 const REPORT = { path: "/quorate.Diagnosis/Report", request: ReportRequest, response: ReportResponse } as const;

@@ -6,8 +6,8 @@
 import { createHash } from "node:crypto";
 import { extname, join } from "node:path";
 import type { Services } from "@quorate/gateway";
+import type { Clock, Timer, Timers } from "@quorate/platform";
 import type { HeaderFields, HttpExchange } from "@quorate/rpc";
-import type { Clock, Timer, Timers } from "@quorate/world";
 import type { ClusterReportSources } from "../diagnosis/ask-cluster.ts";
 import { acceptsGzip } from "../http/responses.ts";
 import { ClusterReports } from "./cluster-report.ts";

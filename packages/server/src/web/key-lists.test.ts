@@ -13,7 +13,7 @@ import {
 } from "@quorate/api/messages";
 import { type JsonList, KeyUrls, type Services } from "@quorate/gateway";
 import { FakeExchange } from "@quorate/gateway/testing";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { LocalMethods } from "../../../member/src/services/locks/local-methods.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";

@@ -18,8 +18,8 @@ import {
 } from "@quorate/api/messages";
 import { KeyUrls } from "@quorate/gateway";
 import { FakeExchange, type FakeRequest } from "@quorate/gateway/testing";
+import { property } from "@quorate/platform/testing";
 import { MessageType } from "@quorate/raft";
-import { property } from "@quorate/world/testing";
 import fc from "fast-check";
 import { LocalMethods } from "../../../member/src/services/locks/local-methods.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FakeExchange, type FakeRequest } from "@quorate/gateway/testing";
-import type { Log } from "@quorate/world";
+import type { Log } from "@quorate/platform";
 import type { Endpoints } from "../http/endpoints.ts";
 import { Access, Origins, PageNames } from "../http/web-pages.ts";
 import { type Faces, Web } from "./web.ts";

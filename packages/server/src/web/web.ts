@@ -6,8 +6,9 @@
  *   /ui/…            the console           ┘ also / for browsers, which say that they take HTML
  *   everything else  the endpoints: /health, /metrics, /version, /debug/
  */
+
+import type { Log } from "@quorate/platform";
 import type { HttpExchange, HttpRequest } from "@quorate/rpc";
-import type { Log } from "@quorate/world";
 import type { Endpoints } from "../http/endpoints.ts";
 import type { Access, Origins, PageNames } from "../http/web-pages.ts";
 

@@ -8,6 +8,7 @@
 import { incompatibilityOf, type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
 import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "@quorate/member/testing";
 import { VERSIONS } from "@quorate/membership";
+import { silentLog } from "@quorate/platform";
 import {
   FollowerAhead,
   LocalMessageFromPeer,
@@ -18,7 +19,6 @@ import {
   ProposalDropped,
   UnknownPeer,
 } from "@quorate/raft";
-import { silentLog } from "@quorate/world";
 import { peerUrlOf, type SimNode } from "./node.ts";
 import type { SimProcess } from "./process.ts";
 

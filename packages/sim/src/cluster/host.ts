@@ -32,7 +32,7 @@ import {
 import { type ReadmissionHost, readmit } from "@quorate/lifecycle/repair/readmission";
 import { damageText } from "@quorate/member";
 import { MEMBER_DIRECTORY } from "@quorate/member/testing";
-import { type Disk, silentLog, sleep, throwIfBroken } from "@quorate/world";
+import { type Disk, silentLog, sleep, throwIfBroken } from "@quorate/platform";
 import { filesOn, makeDurably, writeFile } from "../recovery/files.ts";
 import { type NodeHost, type Repairs, type SimNode, type SimNodeOwner, SNAPSHOT_DIRECTORY } from "./node.ts";
 import type { SimProcess } from "./process.ts";

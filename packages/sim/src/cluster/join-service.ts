@@ -1,6 +1,6 @@
 /** The product's join service at a simulated member. Certificates play no part: every member has the secret that proves a join token. */
 import { hostOf, JoinService, type JoinServiceOptions } from "@quorate/lifecycle/join/join-service";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import type { World } from "../world/world.ts";
 import type { SimNode } from "./node.ts";
 

@@ -5,7 +5,7 @@
  *
  *   running ──suspend──▶ suspended ──resume──▶ running        any ──end──▶ ended
  */
-import { BrokenInvariant, type Clock, type Random, type Timer, type Timers } from "@quorate/world";
+import { BrokenInvariant, type Clock, type Random, type Timer, type Timers } from "@quorate/platform";
 import type { MachinePace } from "../world/scenario.ts";
 import type { SimEvent, SimTime, Suspendable } from "../world/time.ts";
 

@@ -13,7 +13,7 @@ import { planEntry, promotersOf } from "@quorate/lifecycle/join/start-plan";
 import type { LogIdentity } from "@quorate/member";
 import type { Bootstrap } from "@quorate/member/testing";
 import { decodeMember, idText } from "@quorate/membership";
-import { silentLog, type Timers } from "@quorate/world";
+import { silentLog, type Timers } from "@quorate/platform";
 import { DATA, type HostEnvironment } from "../cluster/host.ts";
 import { joinServiceAt, NOT_STARTED, TOKEN_SECRET } from "../cluster/join-service.ts";
 import { peerUrlOf } from "../cluster/node.ts";

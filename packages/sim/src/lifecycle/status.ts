@@ -3,7 +3,7 @@ import { diagnose, type Finding, type ReportedMember } from "@quorate/health";
 import type { CopyContents } from "@quorate/lifecycle/disaster-recovery/wal-replay";
 import type { Member } from "@quorate/member/testing";
 import { idText } from "@quorate/membership";
-import { throwIfBroken } from "@quorate/world";
+import { throwIfBroken } from "@quorate/platform";
 import { keysOf, openSnapshot } from "../recovery/snapshot-file.ts";
 import { Workbench } from "../recovery/workbench.ts";
 import type { Deployment } from "./deployment.ts";

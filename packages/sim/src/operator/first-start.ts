@@ -7,7 +7,7 @@ import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/dis
 import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-world";
 import { BootstrapError, type LogIdentity } from "@quorate/member";
 import type { Bootstrap, PeerRequests } from "@quorate/member/testing";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import type { Cluster } from "../cluster/cluster.ts";
 import { peerUrlOf, type SimNode } from "../cluster/node.ts";
 import type { Listed } from "../oracles/member-history.ts";

@@ -7,7 +7,7 @@
  */
 import { AlarmRequest } from "@quorate/api/messages";
 import { type AskHash, CorruptionMonitor, type HashAnswer } from "@quorate/member";
-import { type Log, silentLog } from "@quorate/world";
+import { type Log, silentLog } from "@quorate/platform";
 import type { Actor } from "../actor.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { SimNode } from "../cluster/node.ts";

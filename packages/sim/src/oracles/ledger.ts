@@ -4,7 +4,7 @@
  *
  * Keys and values are strings with one character for each byte (latin1), so that they compare as the bytes do.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 import type { SimNode } from "../cluster/node.ts";
 
 /** A key as one put has left it. */

@@ -1,7 +1,7 @@
 /** What an operator or a tool does with whole files and directories, on simulated disks. */
 import type { Files } from "@quorate/lifecycle";
+import { silentLog } from "@quorate/platform";
 import type { SimDisk } from "@quorate/wal/testing";
-import { silentLog } from "@quorate/world";
 
 /** Copies durably, into a directory that exists. */
 export function copyDirectory(from: SimDisk, fromPath: string, to: SimDisk, toPath: string): void {

@@ -2,7 +2,7 @@
 import { KeyValue } from "@quorate/api/messages";
 import { AppliedState } from "@quorate/member";
 import { BboltStorage, type Storage, type Store } from "@quorate/mvcc";
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { ALL_KEYS, eventOf } from "../oracles/equal-state.ts";
 import {
   describeEvents,

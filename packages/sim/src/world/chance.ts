@@ -2,8 +2,8 @@
  * All randomness of a world. Each generator has a name and draws from the seed and that name alone, so what one part of the
  * simulation draws does not change what another does. That lets a failing world lose steps and still fail.
  */
-import type { Random } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
+import type { Random } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 
 export class Dice implements Random {
   #random: SeededRandom;

@@ -2,7 +2,7 @@
  * The simulation's clock and its queue of events. They happen by their time, at equal times in the order they were set, and
  * only they move time on.
  */
-import { assert } from "@quorate/world";
+import { assert } from "@quorate/platform";
 
 export interface SimEvent {
   readonly atMs: number;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
-import type { Disk } from "@quorate/world";
+import type { Disk } from "@quorate/platform";
 
 export interface DiskUnderTest {
   readonly disk: Disk;

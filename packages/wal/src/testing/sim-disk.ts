@@ -18,7 +18,7 @@
  * `defer`, when it calls `runPending`.
  */
 import { posix } from "node:path";
-import { type Disk, type DiskFile, type Random, UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/world";
+import { type Disk, type DiskFile, type Random, UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/platform";
 import { SparseBytes } from "./sparse-bytes.ts";
 
 export const SECTOR_BYTES = 512;

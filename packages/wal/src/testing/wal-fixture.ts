@@ -1,8 +1,8 @@
 /** Helpers for the tests of the log: entries, a small log on a simulated disk, and saves that run to their end. */
 import { Buffer } from "node:buffer";
+import { silentLog } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { Entry, EntryType, type HardState, type Index, index, type Term, term } from "@quorate/raft";
-import { silentLog } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
 import type { Replay } from "../replay.ts";
 import { type OpenOptions, Wal } from "../wal.ts";
 import { SimDisk } from "./sim-disk.ts";

@@ -3,7 +3,7 @@ import { AlarmAction, AlarmType } from "@quorate/api";
 import { HashKVResponse, StatusResponse } from "@quorate/api/messages";
 import { AccessError, StoreError, UnavailableError } from "@quorate/client";
 import { InvalidEndpoint, methods } from "@quorate/client/cluster";
-import { formatDuration } from "@quorate/world";
+import { formatDuration } from "@quorate/platform";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { type Flag, flag } from "../../commands/flags.ts";
 import { messageJson, quoted, valueJson, Written } from "../../commands/go.ts";

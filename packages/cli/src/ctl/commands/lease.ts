@@ -3,7 +3,7 @@
 import { LeaseKeepAliveResponse, LeaseRevokeResponse, ResponseHeader } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
-import { parseDurationMs } from "@quorate/world";
+import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { flag } from "../../commands/flags.ts";
 import { parseInt64, quoted, saturated, valueJson } from "../../commands/go.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { type Admission, CountedAdmission, PacedAdmission } from "./load.ts";
 
 /** A client that is answered at once. Returns how many requests it has sent. */

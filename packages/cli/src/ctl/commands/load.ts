@@ -5,7 +5,7 @@
 import { prefixEnd } from "@quorate/api";
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
-import type { Clock, Timers } from "@quorate/world";
+import type { Clock, Timers } from "@quorate/platform";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { quoted } from "../../commands/go.ts";
 import { textOf } from "../command.ts";

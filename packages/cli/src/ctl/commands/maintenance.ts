@@ -3,7 +3,7 @@ import { AlarmAction, AlarmType, DowngradeAction } from "@quorate/api";
 import { AlarmResponse, DowngradeResponse, MoveLeaderResponse } from "@quorate/api/messages";
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
-import { formatDuration } from "@quorate/world";
+import { formatDuration } from "@quorate/platform";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { parseUint64 } from "../../commands/go.ts";
 import { messageResult } from "../../commands/printer.ts";

@@ -3,7 +3,7 @@ import type { LeaseTimeToLiveResponse } from "@quorate/api/messages";
 import { CompactedError, StoreError, UnavailableError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { storeOn } from "@quorate/client/on-cluster";
-import { parseDurationMs } from "@quorate/world";
+import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { flag } from "../../commands/flags.ts";
 import { badArguments, type CtlCommand } from "../command.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/world/simulated";
+import { ManualWorld } from "@quorate/platform/simulated";
 import { ProgressBar, progressPicture } from "./progress-bar.ts";
 
 test("the bar is as wide as the terminal, and its arrow ends with the work", () => {

@@ -5,7 +5,7 @@
  *
  * In a terminal each picture replaces the one before. Elsewhere they follow one another, as etcdctl's do.
  */
-import type { Clock, Timer, Timers } from "@quorate/world";
+import type { Clock, Timer, Timers } from "@quorate/platform";
 
 export interface Screen {
   /** The width of the terminal; 0 if it does not say, null if there is none. */

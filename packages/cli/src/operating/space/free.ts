@@ -9,7 +9,7 @@ import { AlarmAction, AlarmType, CompareResult, CompareTarget, prefixEnd } from 
 import { CompactedError, NoSpaceError, StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { damageIn } from "@quorate/health";
-import { NO_BYTES, parseDurationMs } from "@quorate/world";
+import { NO_BYTES, parseDurationMs } from "@quorate/platform";
 import { isAgreed, pause, stepsText } from "../../cluster/consent.ts";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { sizeText } from "../../commands/printer.ts";

@@ -3,8 +3,8 @@ import { type Member, ReportRequest, ReportResponse, TopRequest, TopResponse } f
 import { StoreError } from "@quorate/client";
 import { kindOf, type Method, methods } from "@quorate/client/cluster";
 import { type ClusterReport, observersOf, type SelfReport, shortened } from "@quorate/health";
+import { quoted } from "@quorate/platform";
 import { RpcError } from "@quorate/rpc";
-import { quoted } from "@quorate/world";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import type { Connection, Session } from "../../ctl/session.ts";
 import { inFlags } from "../../ctl/transport.ts";

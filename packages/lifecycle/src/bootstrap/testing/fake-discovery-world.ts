@@ -4,8 +4,8 @@
  */
 import { setImmediate } from "node:timers/promises";
 import type { Member } from "@quorate/membership";
-import { type Log, type LogFields, silentLog } from "@quorate/world";
-import { ManualWorld } from "@quorate/world/simulated";
+import { type Log, type LogFields, silentLog } from "@quorate/platform";
+import { ManualWorld } from "@quorate/platform/simulated";
 import type {
   DiscoveryWorld,
   NameService,

@@ -1,8 +1,8 @@
 /** Member 1 of cluster c on a simulated disk, for tests. */
 import type { MemberParts } from "@quorate/member";
+import { silentLog } from "@quorate/platform";
+import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
-import { silentLog } from "@quorate/world";
-import { ManualWorld, SeededRandom } from "@quorate/world/simulated";
 import { type IdentityWorld, MemberIdentity } from "../member-identity.ts";
 
 export const OWN_URL = "https://10.0.0.1:2380";

@@ -1,11 +1,11 @@
 /** A lone member on a simulated disk whose files a test corrupts and salvages, with a record of what the member held. */
 import * as messages from "@quorate/api/messages";
 import { BboltStorage, RecordSpan, RecordView, StorageVersionError } from "@quorate/mvcc";
+import { NO_BYTES, silentLog } from "@quorate/platform";
+import type { SeededRandom } from "@quorate/platform/simulated";
 import { WalVersionError } from "@quorate/wal";
 import { readLog } from "@quorate/wal/log-reading";
 import type { SimDisk } from "@quorate/wal/testing";
-import { NO_BYTES, silentLog } from "@quorate/world";
-import type { SeededRandom } from "@quorate/world/simulated";
 import { removeTree } from "../../opening/database-set.ts";
 import { AppliedState } from "../../state/applied-state.ts";
 import { FakeCall } from "../../testing/fake-call.ts";

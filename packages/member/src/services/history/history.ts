@@ -9,8 +9,8 @@ import {
   VersionsRequest,
   VersionsResponse,
 } from "@quorate/api/messages";
+import { NO_BYTES } from "@quorate/platform";
 import { type Method, type ServerCall, StatusCode } from "@quorate/rpc";
-import { NO_BYTES } from "@quorate/world";
 import { failWith } from "../../answers/answer.ts";
 import { callerOf } from "../../front/caller.ts";
 import { afterRead, answer, headerOf, inTurn, unary } from "../../front/unary.ts";

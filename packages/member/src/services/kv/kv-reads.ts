@@ -23,8 +23,8 @@ import {
 } from "@quorate/api";
 import { RangeResponse, VERSIONS_MAX } from "@quorate/api/messages";
 import { isSerializableTxn, type RangeScan, RecordSpan, type Store } from "@quorate/mvcc";
+import { NO_BYTES } from "@quorate/platform";
 import type { CallOwner, Method, ServerCall } from "@quorate/rpc";
-import { NO_BYTES } from "@quorate/world";
 import { answerWriter, failStreamThrown, failThrown, failWith, respondWith } from "../../answers/answer.ts";
 import { scanLater } from "../../answers/long-answer.ts";
 import { SLICE_KEYS } from "../../answers/long-reads.ts";

@@ -30,9 +30,9 @@ import {
 import { CompactionRequest } from "@quorate/api/messages";
 import { Access } from "@quorate/auth";
 import { checkTxn, isReadOnlyTxn, txnCost } from "@quorate/mvcc";
+import { NO_BYTES } from "@quorate/platform";
 import { TooManyValues } from "@quorate/protobuf";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { NO_BYTES } from "@quorate/world";
 import { answerWriter, failThrown, failWith, respondWith } from "../../answers/answer.ts";
 import { callerOf } from "../../front/caller.ts";
 import type { MemberView } from "../../member-view.ts";

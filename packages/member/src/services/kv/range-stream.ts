@@ -17,8 +17,8 @@ import {
   writeRangeTail,
 } from "@quorate/api";
 import type { RangeResult, RangeScan, RecordList } from "@quorate/mvcc";
+import type { Pace } from "@quorate/platform";
 import type { CallOwner, ServerCall } from "@quorate/rpc";
-import type { Pace } from "@quorate/world";
 import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/answer.ts";
 import { type LongRead, SLICE_KEYS } from "../../answers/long-reads.ts";
 import { copyingCost, ReadPin, TURN_RECORDS, writeSomeRecords } from "../../answers/parted-answer.ts";

@@ -19,7 +19,7 @@ import {
   TxnRequest,
   TxnResponse,
 } from "@quorate/api/messages";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { FakeCall } from "../../testing/fake-call.ts";
 import { SimulatedMember } from "../../testing/simulated-member.ts";
 

@@ -11,9 +11,9 @@ import { type ErrorKind, LeaseKeepAliveView, RaftOp, writeLeaseKeepAliveResponse
 import { LeaseCheckpointRequest } from "@quorate/api/messages";
 import { Access } from "@quorate/auth";
 import { type Lessor, Renewal, type RevokeWaiter } from "@quorate/lease";
+import { assert } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 import type { CallOwner, ServerCall, StreamHandler } from "@quorate/rpc";
-import { assert } from "@quorate/world";
 import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/answer.ts";
 import { callerOf, isStranger } from "../../front/caller.ts";
 import type { MemberView } from "../../member-view.ts";

@@ -14,8 +14,8 @@ import {
   TxnResponse,
   WatchResponse,
 } from "@quorate/api/messages";
+import { ManualWorld } from "@quorate/platform/simulated";
 import type { BodySource, Method, RpcHooks, ServerCall } from "@quorate/rpc";
-import { ManualWorld } from "@quorate/world/simulated";
 import { serverCallSuite } from "../../../../rpc/src/testing/server-call-suite.ts";
 import { FakeCall } from "../../testing/fake-call.ts";
 import { electionMethods } from "./election.ts";

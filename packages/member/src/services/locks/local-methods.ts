@@ -10,6 +10,7 @@
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { Init, MessageType } from "@quorate/api/messages";
 import { damageIn } from "@quorate/health";
+import { assert, type Clock, type Timers } from "@quorate/platform";
 import {
   type BodySource,
   type CallOwner,
@@ -22,7 +23,6 @@ import {
   type ServerPeer,
   StatusCode,
 } from "@quorate/rpc";
-import { assert, type Clock, type Timers } from "@quorate/world";
 import { REQUIRE_RIGHTS } from "../../front/callers.ts";
 
 /** A unary method, by its path, with the types of its messages. */

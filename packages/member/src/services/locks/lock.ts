@@ -12,8 +12,8 @@ import {
   UnlockRequest,
   UnlockResponse,
 } from "@quorate/api/messages";
+import { NO_BYTES } from "@quorate/platform";
 import type { Method } from "@quorate/rpc";
-import { NO_BYTES } from "@quorate/world";
 import { answer, unary } from "../../front/unary.ts";
 import { failOuter, type LocalMethod, type LocalMethods } from "./local-methods.ts";
 import { QueueWait } from "./queue-wait.ts";

@@ -5,8 +5,8 @@
 
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import { CompactedError, FutureRevisionError } from "@quorate/mvcc";
+import { NO_BYTES } from "@quorate/platform";
 import { EMPTY_CONF_STATE, index, Message, MessageType, NO_NODE, term } from "@quorate/raft";
-import { NO_BYTES } from "@quorate/world";
 import { hashKv } from "../../corruption/hashes.ts";
 import { Callers } from "../../front/callers.ts";
 import type { MemberView } from "../../member-view.ts";

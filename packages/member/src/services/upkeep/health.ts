@@ -5,8 +5,8 @@
  */
 import { ServingStatus } from "@quorate/api";
 import { HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse } from "@quorate/api/messages";
+import type { Log } from "@quorate/platform";
 import type { Method, ServerCall } from "@quorate/rpc";
-import type { Log } from "@quorate/world";
 import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/answer.ts";
 import { answer, unary } from "../../front/unary.ts";
 

@@ -6,7 +6,7 @@ import { PutRequest, SnapshotRequest, SnapshotResponse } from "@quorate/api/mess
 import { BboltReader } from "@quorate/bbolt";
 import type { Storage } from "@quorate/mvcc";
 import { collect } from "@quorate/mvcc/testing";
-import { BrokenInvariant } from "@quorate/world";
+import { BrokenInvariant } from "@quorate/platform";
 import {
   CLIENT_SNAPSHOT_FILES_MAX,
   CLIENT_SNAPSHOT_FILES_USUAL,

@@ -37,8 +37,8 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import { type Identity, type Resolved, SimpleTokens } from "@quorate/auth";
-import { type LogFields, silentLog } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
+import { type LogFields, silentLog } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 import type { MemberOptions } from "../../member-options.ts";
 import { FakeCall } from "../../testing/fake-call.ts";
 import { plainPasswords } from "../../testing/simulated-machine.ts";

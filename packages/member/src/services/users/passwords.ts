@@ -5,7 +5,7 @@
 import { createHmac } from "node:crypto";
 import type { ErrorKind } from "@quorate/api";
 import { type AuthStore, ROOT } from "@quorate/auth";
-import { NO_BYTES } from "@quorate/world";
+import { NO_BYTES } from "@quorate/platform";
 
 /**
  * What hashes and checks passwords for a member, in threads of its own (server/src/auth/passwords.ts). Tests use plain ones.

@@ -6,7 +6,7 @@
  *   each interval ─▶ each watcher that asked for it ─▶ no events since the last interval? up to date? ─▶ notified
  */
 import type { Watcher, WatchStream } from "@quorate/mvcc";
-import type { Timer } from "@quorate/world";
+import type { Timer } from "@quorate/platform";
 import type { MemberView } from "../../member-view.ts";
 
 // What a watch stream notes about each of its watchers, as bits of `Watcher.notes`.

@@ -13,7 +13,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { type FakeStream, SimulatedMember } from "../../testing/simulated-member.ts";
 
 const NO_PUT = 1;

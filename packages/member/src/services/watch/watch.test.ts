@@ -18,7 +18,7 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import { type SharedEvents, TooManyWatchersError, type Watcher, type WatchSink } from "@quorate/mvcc";
-import { SeededRandom } from "@quorate/world/simulated";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { type FakeStream, SimulatedMember } from "../../testing/simulated-member.ts";
 
 const WATCH = "/etcdserverpb.Watch/Watch";

@@ -36,9 +36,9 @@ import {
   writeControl,
   writeEventsHead,
 } from "@quorate/mvcc";
+import { NO_BYTES, type Pace } from "@quorate/platform";
 import { MESSAGE_SIZE_MAX } from "@quorate/protobuf";
 import type { CallOwner, Method, ServerCall, StreamHandler } from "@quorate/rpc";
-import { NO_BYTES, type Pace } from "@quorate/world";
 import { answerWriter, failDamaged, failStreamThrown, failTooLarge, failWith, sendWith } from "../../answers/answer.ts";
 import { requiresRights, StandingCaller } from "../../front/callers.ts";
 import type { Reviewed } from "../../front/rights-review.ts";

@@ -1,7 +1,8 @@
 /** Storages on a simulated disk, with files so small that a few records fill one. */
+
+import { silentLog } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
-import { silentLog } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
 import type { StorageDamagedError } from "../../backend/storage.ts";
 import { readingOf } from "../../backend/testing/snapshot-suite.ts";
 import { inOneThread } from "../one-thread.ts";

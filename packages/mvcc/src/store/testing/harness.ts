@@ -3,7 +3,7 @@
  * be looked at, short ways to write requests, and records as plain objects.
  */
 
-import { silentLog } from "@quorate/world";
+import { silentLog } from "@quorate/platform";
 import { Backend } from "../../backend/backend.ts";
 import { MemoryImage, MemoryStorage } from "../../backend/memory-storage.ts";
 import { RecordSpan } from "../../backend/storage.ts";

@@ -31,7 +31,7 @@ import {
   withFile,
   writeFormat,
 } from "@quorate/mvcc/storage-thread";
-import type { Disk } from "@quorate/world";
+import type { Disk } from "@quorate/platform";
 import { FORMAT_1, isOfFormat1, OLD_DATABASE } from "./files.ts";
 import { LmdbFile } from "./lmdb-file.ts";
 

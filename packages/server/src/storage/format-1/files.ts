@@ -1,6 +1,6 @@
 /** Tells whether a database directory is of format 1. Every start asks this; the rest of this folder is loaded only if one is. */
 import { FORMAT, formatOf } from "@quorate/mvcc/storage-thread";
-import type { Disk } from "@quorate/world";
+import type { Disk } from "@quorate/platform";
 
 export const FORMAT_1 = "quorate-storage 1";
 export const OLD_DATABASE = "db";

@@ -3,7 +3,7 @@
  * systemd's watchdog and Kubernetes' probes.
  */
 import { type Problem, StorageDamagedError } from "@quorate/mvcc";
-import type { Log } from "@quorate/world";
+import type { Log } from "@quorate/platform";
 import { startThread } from "../storage-threads.ts";
 import type { ConversionMessage, ConversionProgress } from "./conversion.ts";
 

@@ -18,7 +18,7 @@
  * many it has. Damage inside a value passes.
  */
 import { StorageDamagedError } from "@quorate/mvcc/storage-thread";
-import { compareBytes, type DiskFile } from "@quorate/world";
+import { compareBytes, type DiskFile } from "@quorate/platform";
 
 const MAGIC = 0xbeefc0de;
 const VERSION = 2;

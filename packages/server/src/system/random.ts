@@ -4,7 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 import { randomFillSync } from "node:crypto";
-import type { Random } from "@quorate/world";
+import type { Random } from "@quorate/platform";
 
 const BLOCK_BYTES = 4096;
 const BOUND_MAX = 4_294_967_296;

@@ -5,7 +5,7 @@
  */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { plainAddress } from "@quorate/world";
+import { plainAddress } from "@quorate/platform";
 
 export const KEEP_ALIVE_MS = 30_000;
 const PROBE_INTERVAL_MS = 15_000;

@@ -4,9 +4,9 @@ import fs from "node:fs";
 import os from "node:os";
 import path from "node:path";
 import { test } from "node:test";
+import { silentLog } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
 import { Wal } from "@quorate/wal";
-import { silentLog } from "@quorate/world";
-import { SeededRandom } from "@quorate/world/simulated";
 import { NodeDisk } from "./disk.ts";
 import { dataOf, SEGMENT_BYTES } from "./testing/log-appender.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { constants, tmpdir } from "node:os";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { isNoSpace, UNLIMITED_VOLUME } from "@quorate/world";
+import { isNoSpace, UNLIMITED_VOLUME } from "@quorate/platform";
 import { withQuotaCode } from "./disk.ts";
 import { fragmentBytesOf, spaceOfCounts, unitOf, volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
 

@@ -1,5 +1,5 @@
 /** Runs work again and again. Each interval begins when the work of the last one has returned, so that runs never pile up. */
-import type { Timer, Timers } from "./outside.ts";
+import type { Timer, Timers } from "./io-interfaces.ts";
 
 export class Intervals {
   readonly #timers: Timers;

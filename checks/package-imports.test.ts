@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { rooms } from "./rooms.ts";
+import { rooms } from "./package-imports.ts";
 import { found } from "./testing.ts";
 
 function advices(path: string, text: string): string[] {
@@ -9,7 +9,7 @@ function advices(path: string, text: string): string[] {
 
 describe("the table of rooms", () => {
   it("lets a room import only what its row names", () => {
-    const text = 'import type {\n  Log,\n} from "@quorate/world";\nexport * from "@quorate/server/offline";\n';
+    const text = 'import type {\n  Log,\n} from "@quorate/platform";\nexport * from "@quorate/server/offline";\n';
     const path = "packages/raft/src/a.ts";
     assert.deepEqual(advices(path, text), [`${path}:4: raft must not import @quorate/server/offline`]);
   });
@@ -45,15 +45,15 @@ describe("the table of rooms", () => {
   });
 
   it("wants other rooms imported by name, as the table knows them", () => {
-    const path = "packages/world/src/a.ts";
+    const path = "packages/platform/src/a.ts";
     assert.deepEqual(advices(path, 'import { Timers } from "./clock.ts";\nimport "../src/clock.ts";'), []);
     assert.deepEqual(advices(path, 'import manifest from "../../../package.json" with { type: "json" };'), []);
     assert.deepEqual(advices(path, 'import { Lessor } from "../../lease/src/lessor.ts";'), [
-      `${path}:1: world must not import ../../lease/src/lessor.ts`,
+      `${path}:1: platform must not import ../../lease/src/lessor.ts`,
     ]);
   });
 
   it("allows nothing to a room without a row", () => {
-    assert.equal(advices("packages/console/src/a.ts", 'import "@quorate/world";').length, 1);
+    assert.equal(advices("packages/console/src/a.ts", 'import "@quorate/platform";').length, 1);
   });
 });

@@ -7,7 +7,7 @@
  *
  * systemd takes messages from the member's own process only (NotifyAccess=main), so no other program can send them.
  */
-import { Intervals, type Log, silentLog, type Timers } from "@quorate/world";
+import { Intervals, type Log, silentLog, type Timers } from "@quorate/platform";
 
 type Send = (address: string, text: string) => void;
 

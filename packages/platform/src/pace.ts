@@ -8,7 +8,7 @@
  * A pace is counted in keys, not in time, so that the same work pauses at the same places on every run, which the simulator
  * needs. Work subtracts what it has done and yields only between two steps, so a pace may fall a little below zero.
  */
-import type { Timers } from "./outside.ts";
+import type { Timers } from "./io-interfaces.ts";
 
 export class Pace {
   /** Keys that may still be touched before the next pause. Set by the driver before each `next`, above zero. */

@@ -31,10 +31,10 @@ export type {
   Timer,
   Timers,
   VolumeSpace,
-} from "./outside.ts";
-export { HIDDEN, silentLog, sleep, UNLIMITED_VOLUME, withoutUrlPasswords } from "./outside.ts";
+} from "./io-interfaces.ts";
+export { HIDDEN, silentLog, sleep, UNLIMITED_VOLUME, withoutUrlPasswords } from "./io-interfaces.ts";
 export { endlessPace, finish, Pace, type Paced, Slices } from "./pace.ts";
-export { NOT_ON_WINDOWS } from "./platform.ts";
 export { shellWord } from "./shell-word.ts";
 export { type Ascending, SortedTexts } from "./sorted-texts.ts";
 export { SpreadMap } from "./spread-map.ts";
+export { NOT_ON_WINDOWS } from "./supported-platforms.ts";

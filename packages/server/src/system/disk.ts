@@ -6,7 +6,7 @@
  */
 import fs, { openSync } from "node:fs";
 import { constants } from "node:os";
-import { type Disk, type DiskFile, NO_BYTES, type VolumeSpace } from "@quorate/world";
+import { type Disk, type DiskFile, NO_BYTES, type VolumeSpace } from "@quorate/platform";
 import { volumeSpace, volumeSpaceInBackground } from "./volume-space.ts";
 
 /**

@@ -7,7 +7,7 @@
  *   reports ......... would hold the environment with passwords; they are made without it, or not at all
  */
 import { readFileSync, writeFileSync } from "node:fs";
-import type { Log } from "@quorate/world";
+import type { Log } from "@quorate/platform";
 
 /** Says which memory a core dump holds, see core(5): by default nearly all; here only the headers of ELF files. */
 const COREDUMP_FILTER = "/proc/self/coredump_filter";

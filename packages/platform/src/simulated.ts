@@ -2,7 +2,7 @@
  * Time that its owner moves, and random numbers that a seed repeats: the world of tests, of the simulator, and of the members that a
  * start runs in memory to get their code compiled.
  */
-import type { Clock, Random, Timer, Timers } from "./outside.ts";
+import type { Clock, Random, Timer, Timers } from "./io-interfaces.ts";
 
 interface SetTimer extends Timer {
   readonly atMs: number;

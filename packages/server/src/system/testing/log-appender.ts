@@ -6,9 +6,9 @@
  */
 import { Buffer } from "node:buffer";
 import fs from "node:fs";
+import { silentLog } from "@quorate/platform";
 import { Entry, EntryType, index, term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
-import { silentLog } from "@quorate/world";
 import { NodeDisk } from "../disk.ts";
 import { MachineRandom } from "../random.ts";
 

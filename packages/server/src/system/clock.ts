@@ -1,7 +1,7 @@
 /** The machine's clocks and timers. The process makes them once and hands them to every part that needs the time. */
 // The global of this name is a getter, which costs as much as reading the clock.
 import { performance } from "node:perf_hooks";
-import type { Clock, Timer, Timers } from "@quorate/world";
+import type { Clock, Timer, Timers } from "@quorate/platform";
 
 /** setTimeout takes at most this many milliseconds, 24.8 days, and fires at once when given more. */
 const DELAY_MS_MAX = 2_147_483_647;

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
-import type { Intervals, Log } from "@quorate/world";
+import type { Intervals, Log } from "@quorate/platform";
 
 const OWN = "/proc/self/fd";
 

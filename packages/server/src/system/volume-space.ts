@@ -1,7 +1,7 @@
 /** Measures the free space of a file system. Everything in the server that asks for free space asks here. */
 import { type StatsFs, stat, statfs, statfsSync, statSync } from "node:fs";
 import { createRequire } from "node:module";
-import { UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/world";
+import { UNLIMITED_VOLUME, type VolumeSpace } from "@quorate/platform";
 
 /** `frsize` is there only in versions of Node with libuv 1.52 or later. */
 export type Counts = Pick<StatsFs, "bavail" | "bfree" | "blocks" | "bsize" | "ffree" | "files" | "type"> & {

@@ -2,7 +2,7 @@
  * What the readers of corrupt files share (wal/src/log-reading.ts, mvcc/src/salvage): how they describe what they find, and the two
  * ways in which they get past it. A running member uses none of this: it rejects whatever fails its checksum.
  */
-import type { DiskFile } from "./outside.ts";
+import type { DiskFile } from "./io-interfaces.ts";
 
 /** A part of a file that is not as it was written. */
 export interface Corruption {
