@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import type { Method } from "./cluster/methods.ts";
 import type { ClientCore } from "./core.ts";
 import { TimeoutError, UnknownOutcomeError } from "./errors.ts";
@@ -10,7 +10,7 @@ import { KeySpace } from "./keys/key-space.ts";
 import { ContendedStore } from "./testing/fake-store.ts";
 
 /** A key in a store that answers each transaction as the test says. */
-function keyWith(world: ManualWorld, transact: () => object): Key<string> {
+function keyWith(world: ManualPlatform, transact: () => object): Key<string> {
   const revision = 5;
   const kv = {
     key: Buffer.from("a"),
@@ -31,7 +31,7 @@ function keyWith(world: ManualWorld, transact: () => object): Key<string> {
 
 test("an update whose outcome is unknown says so, and is not made again", async () => {
   let writes = 0;
-  const key = keyWith(new ManualWorld(), () => {
+  const key = keyWith(new ManualPlatform(), () => {
     writes++;
     throw new UnknownOutcomeError("lost", { code: "UNAVAILABLE" });
   });
@@ -43,7 +43,7 @@ test("an update whose outcome is unknown says so, and is not made again", async 
 });
 
 test("an update that always loses pauses now and then, until its time is up", async () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   let losses = 0;
   const key = keyWith(world, () => {
     losses++;

@@ -1,5 +1,5 @@
 /** How a client is made, and what becomes of the options. */
-import { type ClientWorld, Cluster, readEndpoints } from "@quorate/client/cluster";
+import { type ClientPlatform, Cluster, readEndpoints } from "@quorate/client/cluster";
 import type { TlsOptions } from "@quorate/client/machine";
 import type { CallOptionsFactory } from "./call-context.ts";
 
@@ -51,7 +51,7 @@ const WAIT_MS = 5_000;
 
 /** The cluster for a client with these options. Throws for hosts that are no addresses. */
 export function clusterFor(
-  world: ClientWorld,
+  world: ClientPlatform,
   { hosts = HOST, credentials, auth, dialTimeout = WAIT_MS }: IOptions,
 ): Cluster {
   return new Cluster(world, {

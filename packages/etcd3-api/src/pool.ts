@@ -3,7 +3,7 @@ import { EventEmitter } from "node:events";
 import {
   type Abortable,
   type CallLimits,
-  type ClientWorld,
+  type ClientPlatform,
   type Cluster,
   type ClusterStream,
   listen,
@@ -25,7 +25,7 @@ type AnyMethod = methods.Method<object, object>;
 const METHODS: Readonly<Record<string, AnyMethod>> = methods as unknown as Record<string, AnyMethod>;
 
 export class Pool implements ICallable {
-  readonly world: ClientWorld;
+  readonly world: ClientPlatform;
   readonly core: ClientCore;
   /** Calls, watches and leases keep the process alive. */
   readonly occupation: Occupation;
@@ -33,7 +33,7 @@ export class Pool implements ICallable {
   readonly #options: IOptions;
   #mock: Partial<ICallable> | null = null;
 
-  constructor(world: ClientWorld, occupation: Occupation, options: IOptions) {
+  constructor(world: ClientPlatform, occupation: Occupation, options: IOptions) {
     this.world = world;
     this.occupation = occupation;
     this.#options = options;
@@ -112,7 +112,7 @@ class MessageStream<T, R> extends EventEmitter implements IDuplexStream<T, R> {
   #isOver = false;
 
   constructor(
-    home: { readonly world: ClientWorld; readonly occupation: Occupation },
+    home: { readonly world: ClientPlatform; readonly occupation: Occupation },
     method: Method<object, object>,
     signal: AbortSignal | undefined,
     open: (handler: StreamHandler) => ClusterStream<object>,
@@ -165,7 +165,7 @@ class MessageStream<T, R> extends EventEmitter implements IDuplexStream<T, R> {
  * Emits an event. What a listener throws, or an error that nobody listens for, becomes an uncaught exception of the program; the
  * stream that brought the news goes on.
  */
-export function tell(world: ClientWorld, emitter: EventEmitter, event: string, ...args: readonly unknown[]): void {
+export function tell(world: ClientPlatform, emitter: EventEmitter, event: string, ...args: readonly unknown[]): void {
   try {
     emitter.emit(event, ...args);
   } catch (error) {

@@ -43,7 +43,7 @@ export {
   membersAtLogEnd,
   type OpeningSettings,
   openMember,
-  type World,
+  type Platform,
 } from "./opening/open-member.ts";
 export { OwnerFile } from "./opening/owner-file.ts";
 export { askAll } from "./peers/ask-all.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { OtherMembers, Publisher } from "./other-members.ts";
 import type { Pending, ProposalHandler } from "./proposals/pending.ts";
 import type { Outcome } from "./state/outcome.ts";
@@ -62,7 +62,7 @@ test("one of several others is not believed that this member was removed, most o
     learnerIds: readonly bigint[],
     removers: readonly bigint[],
   ): boolean => {
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     const members = [...voterIds, ...learnerIds].map((id) => ({ ...SELF, id, isLearner: learnerIds.includes(id) }));
     let isRemoved = false;
     let network: PeerNetworkOwner;
@@ -96,7 +96,7 @@ test("one of several others is not believed that this member was removed, most o
 
 test("a removed learner ends without the last voter's word, unless it was promoted or may have been", () => {
   const endsAfter = (history: (others: OtherMembers, become: (role: string) => void) => void): boolean => {
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     let role = "learner";
     let hasEnded = false;
     const membership = {

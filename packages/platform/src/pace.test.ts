@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { endlessPace, finish, type Pace, type Paced, Slices } from "./pace.ts";
-import { ManualWorld } from "./simulated.ts";
+import { ManualPlatform } from "./simulated.ts";
 
 /** Does one step each time its pace allows, and uses the whole pace up. */
 function* greedy(pace: Pace, pieces: number): Paced<number> {
@@ -22,7 +22,7 @@ test("work that is done at once comes to its end though it has used its pace up"
 });
 
 test("work is done a slice in each turn while there is more, however often it is begun, and not after a stop", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   let left = 0;
   const slices = new Slices(world, () => --left > 0);
   const turnsFor = (pieces: number): number => {

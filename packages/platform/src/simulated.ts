@@ -14,7 +14,7 @@ interface SetTimer extends Timer {
  * A clock, timers and turns of the event loop that move only when their owner says so. Timers fire in order of their time, at
  * equal times in the order they were set.
  */
-export class ManualWorld implements Clock, Timers {
+export class ManualPlatform implements Clock, Timers {
   nowMs = 1000;
   /** Milliseconds since the epoch when `nowMs` is 0. */
   readonly #epochMs = 1_700_000_000_000;

@@ -3,7 +3,7 @@
  * Nothing may throw or hang, and nothing may be left when the socket is gone.
  */
 import assert from "node:assert/strict";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { type Chance, property } from "@quorate/platform/testing";
 import { literalBlock } from "./hpack/encoder.ts";
 import { clientPreface, FrameType } from "./http2/frames.ts";
@@ -54,7 +54,7 @@ function someFrame(chance: Chance, nextId: number): Buffer {
 property("random frames", (round) => {
   // covers: H2-06, H2-20
   for (const chance of round.cases(3000)) {
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     const hooks = new CountingObserver();
     const holding = new Holding();
     const server = new RpcServer({
@@ -115,7 +115,7 @@ property("good conversations with bytes changed, cut short or doubled, in any ch
       const at = chance.below(bytes.length);
       bytes = Buffer.concat([bytes.subarray(0, at), bytes.subarray(Math.max(0, at - chance.below(30)))]);
     }
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     const hooks = new CountingObserver();
     const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, hooks });
     const peer = new WirePeer(server, world, false);
@@ -135,7 +135,7 @@ property("good conversations with bytes changed, cut short or doubled, in any ch
 
 property("a client whose server's bytes are changed ends every call exactly once", (round) => {
   for (const chance of round.cases(1500)) {
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     const pair = joined(world, testMethods(), {
       cut(bytes) {
         if (chance.below(12) === 0) bytes[chance.below(bytes.length)] = chance.below(256);

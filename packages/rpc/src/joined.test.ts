@@ -1,7 +1,7 @@
 /** Client and server together, with a clock that the tests move: flow control, fairness, sources, retries, deadlines. */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import type { ClientCall, ClientStreamHandler } from "./client/call.ts";
 import type { RpcError } from "./grpc/status.ts";
 import { StatusCode } from "./grpc/status.ts";
@@ -37,7 +37,7 @@ function atRest(pair: Joined): void {
 
 for (const isSynchronous of [false, true]) {
   test(`large messages on many streams at once all arrive (${isSynchronous ? "nested" : "turn by turn"})`, () => {
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     const hooks = new CountingObserver();
     // Each side has room for one large message at a time; all of them must arrive nevertheless.
     const pair = joined(world, testMethods(), {
@@ -67,7 +67,7 @@ test("whatever the chunks, the answers are the same", () => {
     return Math.floor((seed / 2 ** 32) * below);
   };
   for (let round = 0; round < 30; round++) {
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     const largest = 1 + random(round % 3 === 0 ? 20 : 5000);
     const pair = joined(world, testMethods(), {
       cut(bytes) {
@@ -119,7 +119,7 @@ class Producer implements BodySource {
 const shared = Buffer.alloc(20_000);
 
 test("a body is produced at the pace of the client's window, and released", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const producers: Producer[] = [];
   const method: Method = {
     kind: "unary",
@@ -159,7 +159,7 @@ test("a body is produced at the pace of the client's window, and released", () =
 });
 
 test("a body that cannot be finished is cut off: to its client the server is unavailable, and other calls go on", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   let held: ServerCall | null = null;
   let isCut = false;
   const producer = new Producer(200_000);
@@ -192,7 +192,7 @@ test("a body that cannot be finished is cut off: to its client the server is una
 });
 
 test("a call that has changed something is cut off without an invitation to repeat it", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   let callCount = 0;
   const method: Method = {
     kind: "unary",
@@ -210,7 +210,7 @@ test("a call that has changed something is cut off without an invitation to repe
 });
 
 test("a body that pauses goes on where it was, and arrives whole", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const producer = new Producer(200_000);
   producer.pauseAt = 70_000;
   let held: ServerCall | null = null;
@@ -237,7 +237,7 @@ test("a body that pauses goes on where it was, and arrives whole", () => {
 
 test("a small message waits behind one frame of each large answer, not behind the answers", () => {
   // covers: WT-15 (etcd#15402)
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const holding = new Holding();
   const server = new RpcServer({
     methods: testMethods(holding),
@@ -273,7 +273,7 @@ test("a small message waits behind one frame of each large answer, not behind th
 });
 
 test("a turn moves only so much of a large answer, then it is the others' turn", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, limits: { turnBytes: 100_000 } });
   const written: string[] = [];
   const peers = ["a", "b"].map((name) => {
@@ -298,7 +298,7 @@ test("a turn moves only so much of a large answer, then it is the others' turn",
 });
 
 test("a stream that waits because the connection's window was tiny goes on when it grows", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const server = new RpcServer({
     methods: testMethods(),
     clock: world,
@@ -317,7 +317,7 @@ test("a stream that waits because the connection's window was tiny goes on when 
 });
 
 test("windows may become negative and recover", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
   const peer = new WirePeer(server, world);
   peer.send(settings([4, 20_000]));
@@ -336,7 +336,7 @@ test("windows may become negative and recover", () => {
 });
 
 test("a shared tail is not copied, and arrives after each private head", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const calls: ServerCall[] = [];
   const watch: Method = {
     kind: "stream",
@@ -379,7 +379,7 @@ test("a shared tail is not copied, and arrives after each private head", () => {
 });
 
 test("deadlines pass on both sides, and the server answers what the client no longer waits for", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const holding = new Holding();
   const hooks = new CountingObserver();
   const pair = joined(world, testMethods(holding), { hooks });
@@ -417,7 +417,7 @@ test("deadlines pass on both sides, and the server answers what the client no lo
 });
 
 test("calls above the server's limit of streams wait for their turn", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const holding = new Holding();
   const pair = joined(world, testMethods(holding), { server: { maxConcurrentStreams: 3 } });
   // The client does not know the cap before the server's SETTINGS, so it greets first.
@@ -438,7 +438,7 @@ test("calls above the server's limit of streams wait for their turn", () => {
 });
 
 test("a call that ends before there was a stream for it was certainly not seen, and one that had a stream may have been", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const pair = joined(world, testMethods(new Holding()), { server: { maxConcurrentStreams: 1 } });
   ask(pair, "/t.Test/Echo", Buffer.alloc(1));
   world.pass(1);
@@ -456,7 +456,7 @@ test("a call that ends before there was a stream for it was certainly not seen, 
 });
 
 test("calls that are refused because the client did not know the limit are repeated once", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const holding = new Holding();
   const pair = joined(world, testMethods(holding), { server: { maxConcurrentStreams: 3 } });
   const asked = Array.from({ length: 8 }, () => ask(pair, "/t.Test/Echo", Buffer.from("abc")));
@@ -466,7 +466,7 @@ test("calls that are refused because the client did not know the limit are repea
 });
 
 test("a drained server finishes what runs, and the client goes to the next one", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const holding = new Holding();
   const pair = joined(world, testMethods(holding));
   const running = ask(pair, "/t.Test/Hold", Buffer.alloc(1));
@@ -486,7 +486,7 @@ test("a drained server finishes what runs, and the client goes to the next one",
 });
 
 test("cancelling reaches the server, and ends the call at once", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const holding = new Holding();
   const pair = joined(world, testMethods(holding));
   const asked = ask(pair, "/t.Test/Hold", Buffer.alloc(1));
@@ -510,7 +510,7 @@ test("cancelling reaches the server, and ends the call at once", () => {
 });
 
 test("a sender that is told to wait is told when to go on", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const pair = joined(world, testMethods(), { client: { streamHighWaterBytes: 30_000 } });
   let heard = 0;
   let drains = 0;
@@ -540,7 +540,7 @@ test("a sender that is told to wait is told when to go on", () => {
 });
 
 test("a paused call gets what fits its window and no more, until it is resumed; others go on", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const windowBytes = 100_000;
   const pair = joined(world, testMethods(), { client: { streamWindowBytes: windowBytes } });
   let heardBytes = 0;
@@ -573,7 +573,7 @@ test("a paused call gets what fits its window and no more, until it is resumed; 
 });
 
 test("a client pings only while it has calls, never twice in 5 s, and notices within 10 s that its server is frozen", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const pair = joined(world, testMethods(), { client: { keepaliveIntervalMs: 5_500, keepaliveTimeoutMs: 2_500 } });
   ask(pair, "/t.Test/Echo", Buffer.from("a"));
   world.pass(1);
@@ -598,7 +598,7 @@ test("a client pings only while it has calls, never twice in 5 s, and notices wi
 });
 
 test("everything written in a turn leaves in one write", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const holding = new Holding();
   const server = new RpcServer({ methods: testMethods(holding), clock: world, timers: world });
   const peer = new WirePeer(server, world);
@@ -621,7 +621,7 @@ test("everything written in a turn leaves in one write", () => {
 
 test("bytes handed to the socket are never written again", () => {
   // A socket may keep a buffer; the slab must not be reused under it.
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
   const peer = new WirePeer(server, world);
   peer.send(settings([4, 0x7fff_ffff]), frame(FrameType.WindowUpdate, 0, 0, uint32(100 * MIB)));

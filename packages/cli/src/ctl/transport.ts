@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { ClientFileSource, UnusableClientFile } from "@quorate/client/client-file";
 import {
-  type ClientWorld,
+  type ClientPlatform,
   Cluster,
   type Endpoint,
   InvalidEndpoint,
@@ -107,7 +107,7 @@ function worldOf(
   prefix: FlagPrefix,
   clientFile: ClientFileSource | null,
   program: string,
-): ClientWorld {
+): ClientPlatform {
   for (const name of ["cert", "key", "cacert"]) {
     if (prefix === "" && values.isSet(name) && values.text(name) === "") {
       throw new CommandError(EXIT.badArguments, `empty string is passed to --${name} option`);

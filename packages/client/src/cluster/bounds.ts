@@ -9,7 +9,7 @@ import { type Metadata, RpcError, StatusCode } from "@quorate/rpc";
 import { kindOf } from "./answer-error.ts";
 import type { Member } from "./member.ts";
 import { range } from "./methods.ts";
-import type { ClientWorld } from "./world.ts";
+import type { ClientPlatform } from "./world.ts";
 
 export const UNBOUNDED: Bound = { maxAgeMs: Number.POSITIVE_INFINITY, minRevision: 0 };
 
@@ -120,7 +120,7 @@ const STREAM_AGE_MS_MAX = 24 * 3_600_000;
  * calls `behind` if one takes the other three.
  */
 export class AgeChecks {
-  readonly #world: ClientWorld;
+  readonly #world: ClientPlatform;
   readonly #member: Member;
   readonly #age: StreamAge;
   readonly #metadata: () => Metadata;
@@ -128,7 +128,7 @@ export class AgeChecks {
   #timer: Timer | null = null;
   #isStopped = false;
 
-  constructor(world: ClientWorld, member: Member, age: StreamAge, metadata: () => Metadata, behind: () => void) {
+  constructor(world: ClientPlatform, member: Member, age: StreamAge, metadata: () => Metadata, behind: () => void) {
     this.#world = world;
     this.#member = member;
     this.#age = age;

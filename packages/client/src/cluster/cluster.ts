@@ -8,7 +8,7 @@ import { Credentials, type IssuedToken, type User } from "./credentials.ts";
 import { Members, type MembersOptions } from "./members.ts";
 import { type Method, range } from "./methods.ts";
 import { type CallLimits, UnaryCall } from "./unary-call.ts";
-import type { ClientWorld } from "./world.ts";
+import type { ClientPlatform } from "./world.ts";
 
 export interface ClusterOptions extends MembersOptions {
   readonly user: User | IssuedToken | null;
@@ -17,14 +17,14 @@ export interface ClusterOptions extends MembersOptions {
 }
 
 export class Cluster {
-  readonly world: ClientWorld;
+  readonly world: ClientPlatform;
   readonly #members: Members;
   readonly #credentials: Credentials;
   /** How long a call may take that does not say. */
   readonly timeoutMs: number;
   #closing: AbortController | null = null;
 
-  constructor(world: ClientWorld, options: ClusterOptions) {
+  constructor(world: ClientPlatform, options: ClusterOptions) {
     this.world = world;
     this.#credentials = new Credentials(world, options.user);
     this.#members = new Members(world, this.#credentials, options);

@@ -7,7 +7,7 @@ import { type Metadata, type RpcError, StatusCode } from "@quorate/rpc";
 import { kindOf, verdictOn } from "./answer-error.ts";
 import { GREETING_MS, HAS_LEADER, type Member } from "./member.ts";
 import { authenticate, type Method } from "./methods.ts";
-import type { ClientWorld } from "./world.ts";
+import type { ClientPlatform } from "./world.ts";
 
 export interface User {
   readonly name: string;
@@ -24,11 +24,11 @@ export class Credentials {
   withLeader: Metadata = HAS_LEADER;
   /** What calls send that a member without a leader may answer. */
   withoutLeader: Metadata = [];
-  readonly #world: ClientWorld;
+  readonly #world: ClientPlatform;
   readonly #user: User | IssuedToken | null;
   #isStale = true;
 
-  constructor(world: ClientWorld, user: User | IssuedToken | null) {
+  constructor(world: ClientPlatform, user: User | IssuedToken | null) {
     this.#world = world;
     this.#user = user;
   }

@@ -8,7 +8,7 @@ import type { Credentials } from "./credentials.ts";
 import { type Endpoint, isOfThisMachine } from "./endpoints.ts";
 import type { Member } from "./member.ts";
 import { leaseGrant, leaseKeepAlive, leaseTimeToLive } from "./methods.ts";
-import type { ClientWorld } from "./world.ts";
+import type { ClientPlatform } from "./world.ts";
 
 /** The member that has answered at an address. Its ids are 0n for etcd before 3.5. */
 export interface Identity {
@@ -139,7 +139,7 @@ export class Mark {
   #grantedMs = 0;
   #renewedMs = Number.NEGATIVE_INFINITY;
 
-  constructor({ clock, random }: ClientWorld, credentials: Credentials) {
+  constructor({ clock, random }: ClientPlatform, credentials: Credentials) {
     this.#clock = clock;
     this.#random = random;
     this.#credentials = credentials;

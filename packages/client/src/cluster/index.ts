@@ -9,4 +9,4 @@ export type { Method } from "./methods.ts";
 export * as methods from "./methods.ts";
 export type { CallLimits } from "./unary-call.ts";
 export { type Abortable, listen, pause, stopListening } from "./waits.ts";
-export type { ClientWorld } from "./world.ts";
+export type { ClientPlatform } from "./world.ts";

@@ -9,7 +9,7 @@ import { type CallOptions, type ClientCall, type Metadata, RpcClient, RpcError, 
 import { connectionProblem, kindOf, readAnswer, verdictOn } from "./answer-error.ts";
 import type { Endpoint } from "./endpoints.ts";
 import { authStatus, type Method, status } from "./methods.ts";
-import type { ClientWorld } from "./world.ts";
+import type { ClientPlatform } from "./world.ts";
 
 /** etcd ends the connection of a client that pings more often than every 5 s. */
 const SILENCE_MS = 5_500;
@@ -31,14 +31,14 @@ export class Member {
   /** It has answered without its age, as etcd and earlier releases do (bounds.ts). */
   ignoresBounds = false;
   readonly pulse: Pulse;
-  readonly #world: ClientWorld;
+  readonly #world: ClientPlatform;
   #greeting: Greeting | null = null;
   #socket: Duplex | null = null;
   /** Why the connection broke. */
   #socketError: Error | null = null;
 
   /** `lost` is called once, when the connection ends for any reason but `close`. */
-  constructor(world: ClientWorld, endpoint: Endpoint, lost: (member: Member) => void) {
+  constructor(world: ClientPlatform, endpoint: Endpoint, lost: (member: Member) => void) {
     this.endpoint = endpoint;
     this.#world = world;
     this.rpc = new RpcClient({
@@ -150,7 +150,7 @@ class Greeting {
   /** Why the member, which answers, cannot serve yet. */
   doubt: Error | null = null;
   readonly #rpc: RpcClient;
-  readonly #world: ClientWorld;
+  readonly #world: ClientPlatform;
   readonly #takesAny: boolean;
   readonly #deadlineMs: number;
   readonly #calls: Set<ClientCall> = new Set();
@@ -158,7 +158,7 @@ class Greeting {
   #settle: (error: RpcError | null, response: Uint8Array | null) => void = () => {};
 
   /** `takesAny`: a member will do that has no leader or is a learner. */
-  constructor(rpc: RpcClient, world: ClientWorld, takesAny: boolean) {
+  constructor(rpc: RpcClient, world: ClientPlatform, takesAny: boolean) {
     this.#rpc = rpc;
     this.#world = world;
     this.#takesAny = takesAny;
@@ -234,14 +234,14 @@ class Pulse {
   promptCount = 0;
   #promptEndedCount = 0;
   readonly #rpc: RpcClient;
-  readonly #world: ClientWorld;
+  readonly #world: ClientPlatform;
   readonly #stopped: (problem: string) => void;
   #timer: Timer | null = null;
   #lateTimer: Timer | null = null;
   #isAskingLog = false;
 
   /** `stopped` is called at most once, when the calls that wait now will not be answered. */
-  constructor(world: ClientWorld, rpc: RpcClient, stopped: (problem: string) => void) {
+  constructor(world: ClientPlatform, rpc: RpcClient, stopped: (problem: string) => void) {
     this.#world = world;
     this.#rpc = rpc;
     this.#stopped = stopped;

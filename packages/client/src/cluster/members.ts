@@ -25,7 +25,7 @@ import { memberList } from "./methods.ts";
 import { Nearness, type NearnessOwner } from "./nearness.ts";
 import { Search, type SearchOwner } from "./search.ts";
 import { pauseWithin } from "./waits.ts";
-import type { ClientWorld } from "./world.ts";
+import type { ClientPlatform } from "./world.ts";
 
 /** How old the list of members may become while one serves. `quorate cluster resize` keeps the last old member for longer than this. */
 const LIST_AGE_MS = 5_000;
@@ -70,7 +70,7 @@ export interface MembersOptions {
 }
 
 export class Members implements SearchOwner, NearnessOwner, Seen {
-  readonly world: ClientWorld;
+  readonly world: ClientPlatform;
   readonly waitMs: number;
   readonly refusedMs: number;
   readonly takesAny: boolean;
@@ -106,7 +106,7 @@ export class Members implements SearchOwner, NearnessOwner, Seen {
   readonly #retired: Map<Member, Timer | null> = new Map();
   #listing: Timer | null = null;
 
-  constructor(world: ClientWorld, credentials: Credentials, options: MembersOptions) {
+  constructor(world: ClientPlatform, credentials: Credentials, options: MembersOptions) {
     const { endpoints, discovers, takesAny = false } = options;
     this.world = world;
     this.waitMs = options.waitMs ?? Number.POSITIVE_INFINITY;

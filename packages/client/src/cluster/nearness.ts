@@ -13,7 +13,7 @@ import { Backoff, NO_BYTES, type Timer } from "@quorate/platform";
 import { StatusCode } from "@quorate/rpc";
 import type { Endpoint } from "./endpoints.ts";
 import { HEALTH, Member } from "./member.ts";
-import type { ClientWorld } from "./world.ts";
+import type { ClientPlatform } from "./world.ts";
 
 const PAUSE_MS_MAX = 60_000;
 const BACKOFF = new Backoff({ minMs: 1_000, maxMs: PAUSE_MS_MAX });
@@ -28,7 +28,7 @@ const PROMPT_MS = 1_000;
 const UNREACHED = Number.MAX_VALUE;
 
 export interface NearnessOwner {
-  readonly world: ClientWorld;
+  readonly world: ClientPlatform;
   readonly current: Member | null;
   readonly endpoints: readonly Endpoint[];
   /** Makes a connected member ready for calls. Rejects if it cannot be used. */

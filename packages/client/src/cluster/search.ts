@@ -8,12 +8,12 @@ import { ConnectionProblem } from "./answer-error.ts";
 import type { Endpoint } from "./endpoints.ts";
 import { Member } from "./member.ts";
 import { pauseWithin } from "./waits.ts";
-import type { ClientWorld } from "./world.ts";
+import type { ClientPlatform } from "./world.ts";
 
 const NEXT_ATTEMPT_MS = 250;
 
 export interface SearchOwner {
-  readonly world: ClientWorld;
+  readonly world: ClientPlatform;
   /** Somebody waits for a member. */
   readonly isNeeded: boolean;
   /** Members without a leader are found, too, and learners. */

@@ -3,7 +3,7 @@ import type { Duplex } from "node:stream";
 import type { Clock, Random, Timers } from "@quorate/platform";
 import type { Endpoint } from "./endpoints.ts";
 
-export interface ClientWorld {
+export interface ClientPlatform {
   /** How the program names itself to members: printable ASCII. Default: it does not. */
   readonly program?: string;
   readonly clock: Clock;

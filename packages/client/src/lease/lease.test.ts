@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LeaseKeepAliveResponse } from "@quorate/api/messages";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import type { StreamHandler } from "../cluster/cluster-stream.ts";
 import type { ClientCore } from "../core.ts";
 import { LeaseLostError, StoreError } from "../errors.ts";
@@ -38,7 +38,7 @@ class FakeStream {
 }
 
 class Fixture {
-  readonly world: ManualWorld = new ManualWorld();
+  readonly world: ManualPlatform = new ManualPlatform();
   readonly streams: FakeStream[] = [];
   readonly calls: { path: string; request: { ID: bigint; TTL?: number } }[] = [];
   readonly states: LeaseState[] = [];

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type KeyValue, type RangeRequest, RangeStreamResponse } from "@quorate/api/messages";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { StreamHandler } from "../cluster/cluster-stream.ts";
 import { CompactedError, StoreError, TimeoutError, UnavailableError } from "../errors.ts";
@@ -14,7 +14,7 @@ const HEADER = { revision: REVISION, clusterId: 7n, raftTerm: 2 };
 
 /** A member with the keys 0000 to 0999, whose streams send what the test lets them. */
 class FakeMember {
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   readonly streams: FakeStream[] = [];
   readonly reads: number[] = [];
   raftTerm = 2;

@@ -5,14 +5,14 @@
 import { connect as connectTcp, type NetConnectOpts, Socket } from "node:net";
 import { Duplex } from "node:stream";
 import type { Endpoint } from "../cluster/endpoints.ts";
-import type { ClientWorld } from "../cluster/world.ts";
+import type { ClientPlatform } from "../cluster/world.ts";
 import { REAL_TIMERS } from "./real-timers.ts";
 import { TlsDialler, type TlsOptions, type TlsSource } from "./tls.ts";
 
 export { TlsDialler, type TlsOptions, type TlsSource } from "./tls.ts";
 
 /** Throws TypeError if `tls` cannot be used. `program` is the name that `quorate top` shows. */
-export function machineWorld(tls?: TlsSource, program: string = scriptNameOf(process.argv[1])): ClientWorld {
+export function machineWorld(tls?: TlsSource, program: string = scriptNameOf(process.argv[1])): ClientPlatform {
   const secure = new TlsDialler(tls ?? {});
   // Mistakes are told at once, not as a member that cannot be reached.
   if (tls !== undefined) secure.read();
@@ -84,7 +84,7 @@ export interface Occupation {
  * A machine on which a program ends by itself when it has nothing left to do, though its client was not closed: sockets and timers
  * do not keep the process, only calls, watches and leases do.
  */
-export function idleMachine(tls: TlsOptions): { readonly world: ClientWorld; readonly occupation: Occupation } {
+export function idleMachine(tls: TlsOptions): { readonly world: ClientPlatform; readonly occupation: Occupation } {
   const machine = machineWorld(tls);
   const keepsProcess = REAL_TIMERS.setInterval(() => {}, LONGEST_DELAY_MS).unref();
   let count = 0;

@@ -20,7 +20,7 @@ import {
   type WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import { type ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { type ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { StreamHandler } from "../cluster/cluster-stream.ts";
 import { CompactedError, type StoreError, UnavailableError } from "../errors.ts";
@@ -69,7 +69,7 @@ export class FakeCluster {
   /** How many revisions came after a new watcher was there and before the answer that says so. */
   beforeAnswer = 0;
 
-  constructor(world: ManualWorld, seed: number, faults: Faults = { repeats: false, choosesIds: false }) {
+  constructor(world: ManualPlatform, seed: number, faults: Faults = { repeats: false, choosesIds: false }) {
     this.random = new SeededRandom(seed);
     this.faults = faults;
     this.world = { clock: world, timers: world, random: this.random, dial: () => Promise.reject() as never };

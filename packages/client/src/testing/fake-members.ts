@@ -6,12 +6,12 @@
 import type { Duplex } from "node:stream";
 import { ERRORS, type ErrorKind } from "@quorate/api";
 import type { Timer, Timers } from "@quorate/platform";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { type Method as RpcMethod, RpcServer, type ServerCall } from "@quorate/rpc";
 import { FakeSocket } from "@quorate/rpc/testing";
 import type { Endpoint } from "../cluster/endpoints.ts";
 import * as methods from "../cluster/methods.ts";
-import type { ClientWorld } from "../cluster/world.ts";
+import type { ClientPlatform } from "../cluster/world.ts";
 
 /**
  * What a member does with a call: answers with a message or with bytes as they are, refuses it, keeps it for ever, or loses the
@@ -19,7 +19,7 @@ import type { ClientWorld } from "../cluster/world.ts";
  */
 export type Answer = object | ErrorKind | "nothing" | "hang up";
 
-export class FakeWorld extends ManualWorld implements ClientWorld {
+export class FakeWorld extends ManualPlatform implements ClientPlatform {
   readonly random: SeededRandom = new SeededRandom(1);
   readonly clock: this = this;
   readonly timers: this = this;

@@ -1,6 +1,6 @@
 /** Stores without members, for tests of what reads, watches and waits. */
 import type { Init, KeyValue, TxnRequest, TxnResponse } from "@quorate/api/messages";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import type { Method } from "../cluster/methods.ts";
 import type { ClientCore } from "../core.ts";
 import { UnknownOutcomeError } from "../errors.ts";
@@ -13,7 +13,7 @@ import { FakeCluster, type Faults } from "./fake-cluster.ts";
 
 /** A store on a {@link FakeCluster}. It knows the transactions of lines alone, and no leases. */
 export class FakeStore {
-  readonly world: ManualWorld = new ManualWorld();
+  readonly world: ManualPlatform = new ManualPlatform();
   readonly cluster: FakeCluster;
   readonly store: Store;
 
@@ -38,7 +38,7 @@ const ROUND_TRIP_MS = 2;
 
 /** A store in which several programs change the same keys, each over a connection of its own. Time passes when the test lets it. */
 export class ContendedStore {
-  readonly world: ManualWorld = new ManualWorld();
+  readonly world: ManualPlatform = new ManualPlatform();
   readonly random: SeededRandom = new SeededRandom(1);
   readonly #keys: Map<string, KeyValue> = new Map();
   #revision = 1;

@@ -7,7 +7,7 @@ import {
   RangeResponse,
   WatchResponse,
 } from "@quorate/api/messages";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import type { CallOwner, Method, RpcHooks, ServerCall } from "@quorate/rpc";
 import type { GatewayContext, Services } from "../context.ts";
 import { FakeExchange, type FakeRequest } from "../testing/fake-exchange.ts";
@@ -21,7 +21,7 @@ const NO_SERVICES = {} as Services;
 
 /** The API in front of services that keep their calls for the test to answer. */
 class Bench implements CallOwner {
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   /** What the hooks are told of. */
   readonly observed: string[] = [];
   readonly calls: ServerCall[] = [];

@@ -1,5 +1,5 @@
 import { RangeResponse, WatchResponse } from "@quorate/api/messages";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import type { Method, ServerCall } from "@quorate/rpc";
 import { serverCallSuite } from "../../../rpc/src/testing/server-call-suite.ts";
 import type { Services } from "../context.ts";
@@ -15,7 +15,7 @@ interface Answer {
 }
 
 serverCallSuite("a call of the JSON API", (kind) => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const calls: ServerCall[] = [];
   const keep = (call: ServerCall): void => {
     calls.push(call);

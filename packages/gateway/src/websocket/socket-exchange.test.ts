@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type Duplex, duplexPair } from "node:stream";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { FakeExchange } from "../testing/fake-exchange.ts";
 import { frameOf, Opcode } from "./frame-reader.ts";
 import { CLOSING_MS, SocketExchange, UNUSED_MS } from "./socket-exchange.ts";
@@ -30,7 +30,7 @@ class Handshake extends FakeExchange {
 
 /** A WebSocket with its client, which sees the frames as they are. */
 class Bench {
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   readonly client: Duplex;
   readonly server: Duplex;
   readonly exchange: SocketExchange;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { BootstrapError } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { encodeJoinToken } from "../join/join-token.ts";
 import { type AnsweringMember, type PeerStatus, statusOfMember } from "./peer-status.ts";
 import {
@@ -21,7 +21,7 @@ const TOKEN = encodeJoinToken({ memberId: 1n, replaces: 0n, untilMs: 0, authorit
 
 /** Three machines behind the name "db". One that bootstraps the cluster issues join tokens from then on. */
 class Machines implements DiscoveryNetwork {
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   readonly ports = new Map<string, (asker: bigint) => PeerStatus>();
   readonly results = new Map<string, string | null>();
   /** A member of an old cluster dials db-0. */
@@ -143,7 +143,7 @@ test("only a serving member with the CA key and a leader issues a token, which n
     leader: () => 1n,
   };
   const authority = { hasKey: true, invite: (urls: readonly string[]) => urls.join() };
-  const member: AnsweringMember = { host, authority, clock: new ManualWorld() };
+  const member: AnsweringMember = { host, authority, clock: new ManualPlatform() };
   assert.deepEqual(statusOfMember(member, 9n), { kind: "cluster", invitation: "url1", hasRemoved: true });
   for (const change of [
     { isServing: () => false },

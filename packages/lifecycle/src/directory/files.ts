@@ -1,12 +1,12 @@
 /** What staging.ts, swap.ts and conversion.ts need of a machine's files, and the steps that they share. */
 import { posix } from "node:path";
-import type { World } from "@quorate/member";
+import type { Platform } from "@quorate/member";
 import type { Disk, Log } from "@quorate/platform";
 import { timeText } from "../time-text.ts";
 import type { MemberPaths } from "./layout.ts";
 
 /** The disk, and what is done to files beyond it. All of these throw the system's error. */
-export interface Files extends Pick<World, "clock" | "disk" | "log"> {
+export interface Files extends Pick<Platform, "clock" | "disk" | "log"> {
   /** Makes the directory and those missing above it, durably. It may exist. */
   makeDurably(directory: string): void;
   /** Removes a directory with all that is in it. It may be missing. */

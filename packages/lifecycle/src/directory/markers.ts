@@ -1,9 +1,9 @@
 /** Writes, reads and removes the marker files of layout.ts, on a real disk or a simulated one. */
-import type { World } from "@quorate/member";
+import type { Platform } from "@quorate/member";
 import { type Disk, throwIfBroken } from "@quorate/platform";
 import { type Marker, markerPath } from "./layout.ts";
 
-type MarkerWorld = Pick<World, "disk" | "log">;
+type MarkerWorld = Pick<Platform, "disk" | "log">;
 
 /** A marker's text is a few sentences, or a short record for each member. */
 const MARKER_BYTES_MAX = 64 * 1024;

@@ -7,7 +7,7 @@
  * The server's opening/directories.test.ts crashes at every step.
  */
 import { posix } from "node:path";
-import { createLog, ForcedMark, type LogIdentity, type World } from "@quorate/member";
+import { createLog, ForcedMark, type LogIdentity, type Platform } from "@quorate/member";
 import { assert, type Disk, silentLog } from "@quorate/platform";
 import { asideName, copyWal, type Files, keptAside } from "./files.ts";
 import { hasWalElsewhere, type MemberPaths } from "./layout.ts";
@@ -50,7 +50,7 @@ export function buildFollower(
   dataDirectory: string,
   { clusterId, memberId }: Omit<LogIdentity, "kind">,
   files: Files,
-  world: World,
+  world: Platform,
 ): string {
   const directory = `${dataDirectory}/${UNFINISHED}`;
   discardFollower(dataDirectory, files);

@@ -2,7 +2,7 @@
  * A member that holds committed entries which its cluster has lost takes no part in it, and serves no client. So the other members
  * report it: it tells them at their peer ports, and they remember it across restarts, because it may be switched off afterwards.
  */
-import type { World } from "@quorate/member";
+import type { Platform } from "@quorate/member";
 import { idText, type Membership } from "@quorate/membership";
 import { readMarker, writeMarker } from "../directory/markers.ts";
 import { idOf } from "../identity/compatibility.ts";
@@ -12,11 +12,11 @@ type Members = Pick<Membership, "member" | "isRemoved">;
 export class DivergedPeers {
   readonly #dataDirectory: string;
   readonly #membership: () => Members;
-  readonly #world: Pick<World, "disk" | "log">;
+  readonly #world: Pick<Platform, "disk" | "log">;
   readonly #ids: Set<bigint>;
 
   /** Throws the system's error if the file exists and cannot be read. */
-  constructor(dataDirectory: string, membership: () => Members, world: Pick<World, "disk" | "log">) {
+  constructor(dataDirectory: string, membership: () => Members, world: Pick<Platform, "disk" | "log">) {
     this.#dataDirectory = dataDirectory;
     this.#membership = membership;
     this.#world = world;

@@ -9,7 +9,7 @@ import {
   CONF_STATE_KEY,
   confStateJson,
   createLog,
-  type World,
+  type Platform,
 } from "@quorate/member";
 import { encodeMember, idText, type Member } from "@quorate/membership";
 import { Backend, type Storage, type StorageMachine, type Table, type TableChange } from "@quorate/mvcc";
@@ -43,7 +43,7 @@ export async function buildMember(
   walDirectory: string,
   { snapshotPath, bumpRevision, removedIds = [], rows = [], origin }: Contents,
   bootstrap: Bootstrap,
-  world: World & { readonly storage: StorageMachine },
+  world: Platform & { readonly storage: StorageMachine },
 ): Promise<void> {
   const storage = await databaseFromSnapshot(snapshotPath, `${memberDirectory}/db`, world.storage);
   try {
@@ -152,7 +152,7 @@ function bigEndian64(value: number): Uint8Array {
 }
 
 /** Makes a log with a snapshot mark in place of the entries that begin the cluster, which the database has applied already. */
-async function buildLog(directory: string, bootstrap: Bootstrap, world: World): Promise<void> {
+async function buildLog(directory: string, bootstrap: Bootstrap, world: Platform): Promise<void> {
   createLog(bootstrap, directory, { ...world, log: silentLog });
   const { disk, log, segmentBytes } = world;
   const { wal } = Wal.open({ disk, directory, log, ...(segmentBytes === undefined ? {} : { segmentBytes }) });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Member } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { bootstrapHistory, type History } from "./history.ts";
 import { HistoryKeeper } from "./history-keeper.ts";
 import type { Profile } from "./inquiry.ts";
@@ -25,7 +25,7 @@ function scene(history: History | null, others: readonly (History | null)[] = []
       return { revision: 10 + requests.length };
     },
   };
-  const member = { id: 1n, upstream: null, consensus, state, options: { clock: new ManualWorld(), log: silentLog } };
+  const member = { id: 1n, upstream: null, consensus, state, options: { clock: new ManualPlatform(), log: silentLog } };
   const keeper = new HistoryKeeper({
     identity,
     member: () => member as unknown as Member,

@@ -8,7 +8,7 @@
  * history from the leader.
  */
 import { crc32c } from "@quorate/crc32c";
-import type { Forcing, MemberParts, World } from "@quorate/member";
+import type { Forcing, MemberParts, Platform } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { assert, type Disk, throwIfBroken } from "@quorate/platform";
 import { MARKER_FILES, markerPath } from "../directory/layout.ts";
@@ -35,7 +35,7 @@ export interface IdentityRecord {
   readonly copies?: readonly string[];
 }
 
-export type IdentityWorld = Pick<World, "clock" | "disk" | "log" | "random">;
+export type IdentityWorld = Pick<Platform, "clock" | "disk" | "log" | "random">;
 type Ids = Pick<Forcing, "clusterId" | "memberId">;
 
 export class MemberIdentity {

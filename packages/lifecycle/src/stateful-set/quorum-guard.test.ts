@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { QuorumGuard } from "./quorum-guard.ts";
 import type { VoterState } from "./stop-decision.ts";
 
@@ -16,7 +16,7 @@ class Cluster {
   hasLeader = true;
   isBeingDeleted = false;
   readonly guards: readonly QuorumGuard[];
-  readonly #world: ManualWorld = new ManualWorld();
+  readonly #world: ManualPlatform = new ManualPlatform();
 
   constructor(size: number, seed = 1) {
     this.replicas = size;

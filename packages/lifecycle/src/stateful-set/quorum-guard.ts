@@ -14,7 +14,7 @@
  * Pods without the flag stop at once. A pod with it protects those of lower ordinals by not being ready, which pauses the rollout too.
  */
 
-import { askAll, type Member, type World } from "@quorate/member";
+import { askAll, type Member, type Platform } from "@quorate/member";
 import { type Member as ClusterMember, idText } from "@quorate/membership";
 import { assert, sleep } from "@quorate/platform";
 import { type Pod, podOf, type StatefulSetView } from "./pod.ts";
@@ -29,7 +29,7 @@ export interface QuorumGuardParts {
   readonly set: StatefulSetView;
   readonly pod: Pod;
   readonly electionTimeoutMs: number;
-  readonly world: Pick<World, "clock" | "timers" | "random" | "log">;
+  readonly world: Pick<Platform, "clock" | "timers" | "random" | "log">;
 }
 
 /** Another voter has so many election timeouts to answer. */

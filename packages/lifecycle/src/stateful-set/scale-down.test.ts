@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { ScaleDown } from "./scale-down.ts";
 
 const STAYING = { id: 1n, name: "db-0", peerUrls: ["http://db-0:2380"], clientUrls: [], isLearner: false };
 const LEAVING = { ...STAYING, id: 2n, name: "db-1", peerUrls: ["http://db-1:2380"] };
 
-function scaleDownOf(member: object, client: object, world: ManualWorld, replicas: number | null = 1): ScaleDown {
+function scaleDownOf(member: object, client: object, world: ManualPlatform, replicas: number | null = 1): ScaleDown {
   const set = { name: "db", replicas: async () => replicas };
   return new ScaleDown(member as never, client as never, set, { clock: world, timers: world, log: silentLog });
 }
@@ -22,7 +22,7 @@ test("the member that stays says that the other has left only when its database 
     const state = { membership, whenFlushed: (done: () => void) => waiting.push(done) };
     const member = { id: STAYING.id, state, consensus: { isLeader: true, progress: [], commitIndex: 0 } };
     const answers: (string | null)[] = [];
-    void scaleDownOf(member, {}, new ManualWorld())
+    void scaleDownOf(member, {}, new ManualPlatform())
       .removeLeaving("2", 1)
       .then((why) => answers.push(why));
     await nextTurn();
@@ -42,7 +42,7 @@ test("a member that has applied its own removal goes on asking until the last vo
     members = [STAYING];
     return answers.shift();
   };
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const leaving = scaleDownOf(member, { leave }, world).leave();
   await nextTurn();
   world.fireNext(Number.POSITIVE_INFINITY);
@@ -58,7 +58,7 @@ test("a member stays if its pod is among the replicas or of another StatefulSet,
     ["db-1", null],
   ] as const) {
     const member = { id: LEAVING.id, state: { membership: { members: () => [STAYING, { ...LEAVING, name }] } } };
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     const leaving = scaleDownOf(member, { leave: assert.fail }, world, replicas).leave();
     do await nextTurn();
     while (world.fireNext(Number.POSITIVE_INFINITY));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type LongRead, LongReads } from "./long-reads.ts";
 
@@ -30,8 +30,8 @@ class CountedRead implements LongRead {
   }
 }
 
-function withReads(): { world: ManualWorld; reads: LongReads; heard: string[] } {
-  const world = new ManualWorld();
+function withReads(): { world: ManualPlatform; reads: LongReads; heard: string[] } {
+  const world = new ManualPlatform();
   return { world, reads: new LongReads(world, () => {}), heard: [] };
 }
 

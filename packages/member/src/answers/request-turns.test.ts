@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import type { ServerPeer } from "@quorate/rpc";
 import { FakeCall } from "../testing/fake-call.ts";
 import { RequestTurns } from "./request-turns.ts";
@@ -13,7 +13,7 @@ function callOf(client: ServerPeer): FakeCall {
 }
 
 class Scene {
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   readonly turns = new RequestTurns(this.world, this.world, () => {});
   /** Names of the requests that were answered. Each takes half a millisecond. */
   done: string[] = [];

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Pace } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { type Reviewed, RightsReview } from "./rights-review.ts";
 
 /** A stream with so many ranges to judge. */
@@ -31,8 +31,8 @@ class Stream implements Reviewed {
   }
 }
 
-function scene(counts: readonly number[]): { world: ManualWorld; review: RightsReview; streams: Stream[] } {
-  const world = new ManualWorld();
+function scene(counts: readonly number[]): { world: ManualPlatform; review: RightsReview; streams: Stream[] } {
+  const world = new ManualPlatform();
   const review = new RightsReview(world, () => {});
   const streams = counts.map((count) => new Stream(count));
   for (const each of streams) review.add(each);

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { ErrorKind } from "@quorate/api";
 import { CompactionRequest, CompactionResponse, PutRequest, PutResponse } from "@quorate/api/messages";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { parseAutoCompaction } from "../../../server/src/config/config.ts";
 import type { EtcdCompaction } from "../member-options.ts";
 import type { Pending } from "../proposals/pending.ts";
@@ -15,7 +15,7 @@ const MINUTE_MS = 60_000;
 
 /** A compactor in a world where one revision is made every minute, from 1 at the start. */
 class Bench {
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   /** "minute: revision". */
   readonly compacted: string[] = [];
   isLeader = true;

@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemberRemoveRequest } from "@quorate/api/messages";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { NO_NODE, type NodeId, Role } from "@quorate/raft";
 import { put } from "../snapshots/testing/follower-behind.ts";
 import { SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { Leadership, Succession } from "./leadership.ts";
 
-function make(): { world: ManualWorld; leadership: Leadership; asked: bigint[]; heard: string[] } {
-  const world = new ManualWorld();
+function make(): { world: ManualPlatform; leadership: Leadership; asked: bigint[]; heard: string[] } {
+  const world = new ManualPlatform();
   const asked: bigint[] = [];
   const leadership = new Leadership(
     { transferLeadership: (to) => asked.push(to) },

@@ -9,7 +9,7 @@ import {
   RangeRequest,
   RangeResponse,
 } from "@quorate/api/messages";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { decodeConfChange, term } from "@quorate/raft";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import type { SimulatedMachine } from "../testing/simulated-machine.ts";
@@ -27,7 +27,7 @@ function force(machine: SimulatedMachine, forceNewCluster = true): void {
 
 /** Starts one machine of a cluster again, with a world of its own in which nobody else answers. */
 async function startAlone(machine: SimulatedMachine, survivors: readonly Survivor[] = []): Promise<() => void> {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const opening = machine.openOver({ clock: world, timers: world, survivors });
   opening.catch(() => {});
   for (let i = 0; i < 100; i++) {

@@ -15,16 +15,16 @@ import { type Replay, Wal } from "@quorate/wal";
 import { UselessSnapshot } from "../snapshots/snapshot-installation.ts";
 import { AppliedState, type AppliedStateOptions, confStateJson } from "../state/applied-state.ts";
 import type { LogIdentity } from "./bootstrap.ts";
-import { decodeIdentity, segmentSize, termAt, type World } from "./open-member.ts";
+import { decodeIdentity, type Platform, segmentSize, termAt } from "./open-member.ts";
 
 export class LogOfMember {
   readonly identity: LogIdentity;
   readonly #wal: Wal;
   readonly #replay: Replay;
-  readonly #world: World;
+  readonly #world: Platform;
 
   /** Throws as `Wal.open` does. The caller holds the directory's lock, and calls {@link close}. */
-  constructor(directory: string, world: World) {
+  constructor(directory: string, world: Platform) {
     const { wal, replay } = Wal.open({ disk: world.disk, directory, log: world.log, ...segmentSize(world) });
     this.#wal = wal;
     this.#replay = replay;

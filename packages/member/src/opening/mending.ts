@@ -23,7 +23,7 @@ import { askAll } from "../peers/ask-all.ts";
 import type { Failed, Unreachable } from "../peers/peer-requests.ts";
 import { type DatabaseSet, databasesIn, removeTree } from "./database-set.ts";
 import type { LogOfMember } from "./log-of-member.ts";
-import { isDatabaseDamage, type World } from "./open-member.ts";
+import { isDatabaseDamage, type Platform } from "./open-member.ts";
 
 /** "behind": the database may be given a little later. */
 export type DatabaseOffer = { readonly kind: "offered" } | { readonly kind: "behind" } | Failed | Unreachable;
@@ -40,7 +40,7 @@ export interface MendingOptions {
   readonly memberDirectory: string;
   /** Stays the caller's. */
   readonly log: LogOfMember;
-  readonly world: World;
+  readonly world: Platform;
   /** Keeps databases in another directory than the member's. */
   readonly databasesAt: (directory: string) => Pick<DatabaseSet, "open" | "receive">;
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PutRequest, PutResponse } from "@quorate/api/messages";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import {
   EntriesForgotten,
   Entry,
@@ -38,7 +38,7 @@ const JOINED: Bootstrap = {
 /** A member that was added to a running cluster and has been sent nothing yet. */
 class JoiningMember {
   readonly machine = new SimulatedMachine({ random: new SeededRandom(1) });
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   readonly sent: Message[] = [];
   #owner: PeerNetworkOwner | null = null;
 

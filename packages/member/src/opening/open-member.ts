@@ -35,7 +35,7 @@ export class DataDirectoryError extends Error {
 }
 
 /** The machine, real or simulated, that a member runs on. */
-export interface World {
+export interface Platform {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -100,7 +100,7 @@ export interface OpenOptions {
   readonly databases: Databases;
   /** Where the database and its companions lie: the checkpoint of the key index, and the note of whose database it is. */
   readonly memberDirectory: string;
-  readonly world: World;
+  readonly world: Platform;
   /** What the log was created from, if this start did so; null at a restart. */
   readonly created: Bootstrap | null;
   /** Finds out who the others are if an earlier start created the log, and ended before there was any entry in it. */
@@ -126,7 +126,7 @@ const IDENTITY_BYTES = 16;
 const KIND_BYTES = { join: 1, observer: 2 } as const;
 
 /** Creates an empty log that holds the member's identity. The entries that begin the cluster are written when it is opened. */
-export function createLog(bootstrap: Bootstrap, directory: string, world: World): void {
+export function createLog(bootstrap: Bootstrap, directory: string, world: Platform): void {
   Wal.create({
     disk: world.disk,
     directory,
@@ -391,12 +391,12 @@ function describe({ memberId, clusterId }: LogIdentity): string {
 }
 
 /** The usual segments would take too much of a small volume. */
-function segmentSizeIn(directory: string, world: World): { segmentBytes?: number } {
+function segmentSizeIn(directory: string, world: Platform): { segmentBytes?: number } {
   const { disk } = world;
   if (world.segmentBytes !== undefined || !disk.exists(directory)) return segmentSize(world);
   return disk.spaceOf(directory).totalBytes < SMALL_VOLUME_BYTES ? { segmentBytes: SMALL_SEGMENT_BYTES } : {};
 }
 
-export function segmentSize(world: World): { segmentBytes?: number } {
+export function segmentSize(world: Platform): { segmentBytes?: number } {
   return world.segmentBytes === undefined ? {} : { segmentBytes: world.segmentBytes };
 }

@@ -13,7 +13,7 @@ import {
   RangeRequest,
   RangeResponse,
 } from "@quorate/api/messages";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { MessageType } from "@quorate/raft";
 import { MemberCounters } from "../counters/member-counters.ts";
 import { Outcome } from "../state/outcome.ts";
@@ -53,9 +53,9 @@ class Scene {
         consensus: this.consensus as never,
         timeoutOf: () => "Timeout",
         requestTimeoutMs: 7000,
-        counters: new MemberCounters(new ManualWorld()),
+        counters: new MemberCounters(new ManualPlatform()),
       },
-      { prioritisesRevocations, maxRequestBytes: 1000, clock: new ManualWorld() },
+      { prioritisesRevocations, maxRequestBytes: 1000, clock: new ManualPlatform() },
     );
   }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DatabaseCut } from "@quorate/mvcc";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { EMPTY_CONF_STATE, index, Message, MessageType, term } from "@quorate/raft";
 import { Histogram } from "../counters/instruments.ts";
 import type { OutgoingSnapshot } from "../turn/peer-network.ts";
@@ -10,7 +10,7 @@ import { behind, install } from "./testing/follower-behind.ts";
 
 /** Snapshots from a storage that writes its files when told. */
 class Bench {
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   readonly removed: string[] = [];
   readonly writes: ((error: Error | null, cut: DatabaseCut | null) => void)[] = [];
   readonly given: { readonly index: number; readonly snapshot: OutgoingSnapshot }[] = [];

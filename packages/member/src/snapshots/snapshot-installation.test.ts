@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { RaftOp } from "@quorate/api";
 import { PutRequest } from "@quorate/api/messages";
 import { BrokenInvariant } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import {
   EMPTY_CONF_STATE,
   Entry,
@@ -227,7 +227,7 @@ test("whichever step of installing a snapshot is the last, a start has what was 
       const { follower, before } = installing;
       isOver = installing.isOver;
       follower[end]();
-      const world = new ManualWorld();
+      const world = new ManualPlatform();
       const member = (await follower.openOver({ clock: world, timers: world }))!;
       member.start();
       while (world.runTurn() || follower.disk.pendingCount > 0 || follower.databases.step()) follower.disk.runPending();

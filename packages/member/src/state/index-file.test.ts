@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { Backend, MemoryStorage, Store } from "@quorate/mvcc";
 import { BrokenInvariant, silentLog } from "@quorate/platform";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { property } from "@quorate/platform/testing";
 import { SimDisk, systemError } from "@quorate/wal/testing";
 import { IndexFile, type IndexFileWriter } from "./index-file.ts";
@@ -13,7 +13,7 @@ const PATH = "/d/index";
 
 class Bench {
   readonly disk = new SimDisk({ random: new SeededRandom(1) });
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   readonly storage = new MemoryStorage();
   readonly backend = new Backend({ storage: this.storage });
   readonly store: Store;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { Backend, MemoryStorage, type Store } from "@quorate/mvcc";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { EMPTY_CONF_STATE, type HardState } from "@quorate/raft";
 import { configOf } from "../../../server/src/config/config.ts";
 import { CompactionTimes } from "../counters/member-counters.ts";
@@ -13,13 +13,13 @@ import { WriteBehind, type WriteBehindParts } from "./write-behind.ts";
 const TOO_MANY = 140_000;
 const RECORD = Buffer.alloc(300);
 
-let world: ManualWorld;
+let world: ManualPlatform;
 let storage: MemoryStorage;
 let backend: Backend;
 let writeBehind: WriteBehind;
 
 beforeEach(() => {
-  world = new ManualWorld();
+  world = new ManualPlatform();
   storage = new MemoryStorage();
   backend = new Backend({ storage });
   const logWriter = { markedIndex: 0, mark: () => {} };

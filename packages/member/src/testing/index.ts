@@ -15,7 +15,7 @@ export {
   identityOf,
   type MachineSettings,
   MEMBER_DIRECTORY,
-  type ProcessWorld,
+  type ProcessPlatform,
   SimulatedMachine,
   type SimulatedMachineOptions,
 } from "./simulated-machine.ts";

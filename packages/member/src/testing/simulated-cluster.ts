@@ -8,7 +8,7 @@
 import type { Init, MessageType } from "@quorate/api/messages";
 import { memberIdOf } from "@quorate/membership";
 import { assert, silentLog } from "@quorate/platform";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { type Message, NO_NODE } from "@quorate/raft";
 import { CorruptionMonitor } from "../corruption/corruption-monitor.ts";
 import type { AskHash } from "../corruption/hashes.ts";
@@ -52,7 +52,7 @@ export class ClusterMachine extends SimulatedMachine {
 }
 
 export class SimulatedCluster {
-  readonly world: ManualWorld = new ManualWorld();
+  readonly world: ManualPlatform = new ManualPlatform();
   readonly machines: ClusterMachine[] = [];
   /** The longest time that a message of raft takes; each takes a random part of it. 0: until the next turn. */
   latencyMs = 0;

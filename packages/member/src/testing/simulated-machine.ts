@@ -27,8 +27,8 @@ import {
   type MemberParts,
   type OpeningSettings,
   openMember,
+  type Platform,
   type RaftLimits,
-  type World,
 } from "../opening/open-member.ts";
 import { type LeaderLink, NO_LEADER_LINK } from "../peers/peer-requests.ts";
 import { allMethods } from "../services/methods.ts";
@@ -59,7 +59,7 @@ export interface SimulatedMachineOptions {
   /** Default: that of a real member. */
   readonly recordMemory?: RecordMemory;
   /** Default: that of a real member. */
-  readonly checkpointPace?: World["checkpointPace"];
+  readonly checkpointPace?: Platform["checkpointPace"];
   /** Gets a function that completes each durable write. Default: `disk.runPending` completes them. */
   readonly defer?: (run: () => void) => void;
 }
@@ -67,7 +67,7 @@ export interface SimulatedMachineOptions {
 export type MachineSizes = Pick<SimulatedMachineOptions, "fileBytes" | "recordMemory" | "segmentBytes">;
 
 /** The surroundings of one run of the process. */
-export interface ProcessWorld {
+export interface ProcessPlatform {
   readonly clock: Clock;
   readonly timers: Timers;
   /** Default: silent. */
@@ -103,7 +103,7 @@ export class SimulatedMachine {
   readonly #random: Random;
   readonly #segmentBytes: number;
   readonly #raftLimits: Partial<RaftLimits>;
-  readonly #sizes: Pick<World, "checkpointPace" | "recordMemory">;
+  readonly #sizes: Pick<Platform, "checkpointPace" | "recordMemory">;
   /** What the latest run of the process has opened; null until the first one. */
   #opened: { readonly member: Member; readonly parts: MemberParts } | null = null;
   /** The error for which the member wants the process to end. */
@@ -152,7 +152,7 @@ export class SimulatedMachine {
     return this.member.state.backend.storage;
   }
 
-  worldOf(process: ProcessWorld): World {
+  worldOf(process: ProcessPlatform): Platform {
     const log = process.log ?? silentLog;
     return {
       disk: this.disk,
@@ -171,7 +171,7 @@ export class SimulatedMachine {
    * Opens a member on the machine's disk and databases, and creates its log first if there is none. Resolves with null if the
    * process has ended meanwhile, and never if that cut off a write that the opening waits for.
    */
-  async openOver(process: ProcessWorld): Promise<Member | null> {
+  async openOver(process: ProcessPlatform): Promise<Member | null> {
     const run = ++this.#run;
     const world = this.worldOf(process);
     const identify = (stored: LogIdentity | null): Promise<Bootstrap> =>

@@ -8,9 +8,9 @@
  */
 import type { Init, MessageType } from "@quorate/api/messages";
 import { assert } from "@quorate/platform";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import type { MemberOptions } from "../member-options.ts";
-import type { World } from "../opening/open-member.ts";
+import type { Platform } from "../opening/open-member.ts";
 import { type MachineSettings, type MachineSizes, SimulatedMachine } from "./simulated-machine.ts";
 
 export { FakeStream, MEMBER_DIRECTORY } from "./simulated-machine.ts";
@@ -24,7 +24,7 @@ export interface SimulatedMemberOptions extends MachineSizes {
 }
 
 export class SimulatedMember extends SimulatedMachine {
-  readonly world: ManualWorld = new ManualWorld();
+  readonly world: ManualPlatform = new ManualPlatform();
 
   constructor(options: SimulatedMemberOptions = {}) {
     super({ ...options, random: new SeededRandom(options.seed ?? 1) });
@@ -37,7 +37,7 @@ export class SimulatedMember extends SimulatedMachine {
     return simulated;
   }
 
-  get directories(): World {
+  get directories(): Platform {
     return this.worldOf({ clock: this.world, timers: this.world });
   }
 

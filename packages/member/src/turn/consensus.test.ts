@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { type Log, silentLog } from "@quorate/platform";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import {
   ConfChangeType,
   type ConfState,
@@ -46,7 +46,7 @@ class FixedConfStorage extends MemoryLogStorage {
 
 /** Member 1 of a group, its log completing writes when told, its owner writing down what it hears. */
 class Bench implements ConsensusOwner, DurableLog {
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   readonly counters = new MemberCounters(this.world);
   readonly storage: FixedConfStorage;
   readonly raft: RawNode;

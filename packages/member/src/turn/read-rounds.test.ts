@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { type ReadWaiter, ReadWaiters } from "./read-rounds.ts";
 
 class Scene {
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   flushes = 0;
   readonly waiters = new ReadWaiters(this.world, () => this.flushes++);
   /** "7" for one that may look, "7 Timeout" for one that may not. */

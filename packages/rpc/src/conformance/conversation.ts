@@ -7,7 +7,7 @@
  */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { literalBlock } from "../hpack/encoder.ts";
 import type { HttpHandler } from "../http/exchange.ts";
 import { clientPreface, ErrorCode, FrameFlag, FrameType } from "../http2/frames.ts";
@@ -127,7 +127,7 @@ const word: HttpHandler = (exchange) => {
 };
 
 function play(sent: readonly Buffer[], isGreeted: boolean, isSplit: boolean): string {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const hooks = new CountingObserver();
   const server = new RpcServer({
     methods: testMethods(),

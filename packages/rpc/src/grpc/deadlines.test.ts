@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { Deadlines, type Timed } from "./deadlines.ts";
 
 class Waiting implements Timed {
@@ -9,9 +9,9 @@ class Waiting implements Timed {
   deadlineAfter: Timed | null = null;
   firedMs = -1;
   deadlineMs: number;
-  readonly #world: ManualWorld;
+  readonly #world: ManualPlatform;
   readonly #then: () => void;
-  constructor(world: ManualWorld, deadlineMs: number, then: () => void = () => {}) {
+  constructor(world: ManualPlatform, deadlineMs: number, then: () => void = () => {}) {
     this.#world = world;
     this.deadlineMs = deadlineMs;
     this.#then = then;
@@ -24,7 +24,7 @@ class Waiting implements Timed {
 }
 
 test("every deadline fires once, not early, and at most two slots late", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const deadlines = new Deadlines(world, world);
   let seed = 12;
   const random = (below: number) => {
@@ -59,7 +59,7 @@ test("every deadline fires once, not early, and at most two slots late", () => {
 });
 
 test("a deadline is at most two slots late when the clock runs evenly", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const deadlines = new Deadlines(world, world);
   const waiting = Array.from({ length: 500 }, (_, i) => new Waiting(world, world.monotonicMs() + i * 37.3 + 0.1));
   for (const one of waiting) deadlines.add(one);
@@ -68,7 +68,7 @@ test("a deadline is at most two slots late when the clock runs evenly", () => {
 });
 
 test("a deadline may remove its neighbours, add others, and survive a long pause of the process", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const deadlines = new Deadlines(world, world);
   const at = world.monotonicMs() + 100;
   const b = new Waiting(world, at);
@@ -86,7 +86,7 @@ test("a deadline may remove its neighbours, add others, and survive a long pause
 });
 
 test("very many deadlines that pass together are told in slices", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const deadlines = new Deadlines(world, world);
   const at = world.monotonicMs() + 100;
   let told = 0;

@@ -4,7 +4,7 @@ import { connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import type { HttpExchange } from "../http/exchange.ts";
 import { RpcServer } from "../server/server.ts";
 import { FakeSocket } from "../testing/joined.ts";
@@ -99,7 +99,7 @@ test("a request waits for the answer to the one before it, and so does the clien
 });
 
 test("whoever asks for one thing comes before those who did not wait for their answers", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const server = new RpcServer({ methods: new Map(), clock: world, timers: world });
   const asked: HttpExchange[] = [];
   const handler = (exchange: HttpExchange): void => {

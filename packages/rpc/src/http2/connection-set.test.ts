@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { DEFAULT_LIMITS } from "../limits.ts";
 import { BudgetShare, ConnectionSet, type KeptConnection, MemoryBudget } from "./connection-set.ts";
 
 test("after a pause of the process, what came meanwhile is read before any peer is found to be silent", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const set = new ConnectionSet<KeptConnection>(world, world, DEFAULT_LIMITS);
   const swept: number[] = [];
   const connection = { flush() {}, sweep: (nowMs: number) => swept.push(nowMs), streamCount: 0, endStreams() {} };

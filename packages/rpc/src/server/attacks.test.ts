@@ -8,7 +8,7 @@ import test, { describe } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { gzipSync } from "node:zlib";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { literalBlock } from "../hpack/encoder.ts";
 import { ErrorCode, FrameFlag, FrameType } from "../http2/frames.ts";
 import { DEFAULT_LIMITS, type RpcLimits } from "../limits.ts";
@@ -21,7 +21,7 @@ const { EndHeaders, EndStream } = FrameFlag;
 const GONE_CALM = `goaway ${ErrorCode.EnhanceYourCalm}`;
 
 class Scene {
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   readonly hooks = new CountingObserver();
   readonly holding = new Holding();
   readonly server: RpcServer;
@@ -657,7 +657,7 @@ test("window overflows end the stream or the connection, and ten thousand such c
   // covers: H2-14
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const hooks = new CountingObserver();
   const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, hooks });
   const attack = (times: number) => {
@@ -770,7 +770,7 @@ test("streams above the limit are refused, however many they are, and the client
 
 test("the limit of streams is announced", () => {
   // covers: H2-22
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
   const [greeting] = new WirePeer(server, world, false).frames();
   assert.deepEqual([...greeting!.payload.subarray(0, 6)], [0, 3, ...uint32(100_000)]);
@@ -779,7 +779,7 @@ test("the limit of streams is announced", () => {
 test("a connection that never greets is closed", () => {
   // covers: H2-23
   for (const greeting of [Buffer.alloc(0), Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), Buffer.from("PRI")]) {
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     const hooks = new CountingObserver();
     const server = new RpcServer({ methods: testMethods(), clock: world, timers: world, hooks });
     const peer = new WirePeer(server, world, false);

@@ -1,10 +1,10 @@
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { joined } from "../testing/joined.ts";
 import { serverCallSuite } from "../testing/server-call-suite.ts";
 import type { Method, ServerCall } from "./method.ts";
 
 serverCallSuite("a call over gRPC", (kind) => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const calls: ServerCall[] = [];
   const keep = (call: ServerCall): void => {
     calls.push(call);

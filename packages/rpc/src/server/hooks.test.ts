@@ -1,7 +1,7 @@
 /** Tests that hooks are told enough to trace every call. */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { joined } from "../testing/joined.ts";
 import { Holding, testMethods } from "../testing/services.ts";
 import type { ObservedCall, RpcHooks } from "./method.ts";
@@ -9,10 +9,10 @@ import type { ObservedCall, RpcHooks } from "./method.ts";
 /** Keeps a span in each call's slot. */
 class Tracer implements RpcHooks {
   readonly ended: string[] = [];
-  readonly #world: ManualWorld;
+  readonly #world: ManualPlatform;
   #count = 0;
 
-  constructor(world: ManualWorld) {
+  constructor(world: ManualPlatform) {
     this.#world = world;
   }
 
@@ -29,7 +29,7 @@ class Tracer implements RpcHooks {
 }
 
 test("hooks hear of every call once: its slot, path, status, sizes and time", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const tracer = new Tracer(world);
   const holding = new Holding();
   const { client } = joined(world, testMethods(holding), { hooks: tracer });

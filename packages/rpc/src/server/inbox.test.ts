@@ -1,7 +1,7 @@
 /** Paused streams on a connection: what the handler gets, and how much the client can send meanwhile. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { DEFAULT_LIMITS } from "../limits.ts";
 import { joined } from "../testing/joined.ts";
 import type { Call } from "./call.ts";
@@ -11,7 +11,7 @@ const HALF_CLOSED = -1;
 
 /** A stream that its method pauses at once. Messages are numbers, and `got` is called with each that the handler gets. */
 function pausedStream(got: (call: ServerCall, number: number) => void = () => {}) {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const calls: ServerCall[] = [];
   const heard: number[] = [];
   const method: Method = {

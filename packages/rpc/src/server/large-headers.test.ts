@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { HpackEncoder, literalBlock } from "../hpack/encoder.ts";
 import type { HttpHandler } from "../http/exchange.ts";
 import { FRAME_BYTES_MAX, FrameFlag, FrameType } from "../http2/frames.ts";
@@ -28,7 +28,7 @@ const filling = (path: string, listBytes: number): Fields => [
 
 /** A server whose method /t.Test/Size answers with the length of the headers that it is asked about, and an open stream. */
 class Scene {
-  readonly world: ManualWorld = new ManualWorld();
+  readonly world: ManualPlatform = new ManualPlatform();
   readonly peer: WirePeer;
   #watched = 0;
 

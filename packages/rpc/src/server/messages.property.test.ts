@@ -1,7 +1,7 @@
 /** gRPC's framing of messages, which is independent of HTTP/2's frames: a flag for compression, a length, and the bytes. */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { type Chance, property } from "@quorate/platform/testing";
 import { FrameFlag, FrameType } from "../http2/frames.ts";
 import { testMethods } from "../testing/services.ts";
@@ -10,7 +10,7 @@ import { RpcServer } from "./server.ts";
 
 /** What a stream that sends each message back answers, when each piece is a DATA frame. */
 function echoOf(pieces: readonly Buffer[]): { data: Buffer; status: string | undefined } {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const peer = new WirePeer(new RpcServer({ methods: testMethods(), clock: world, timers: world }), world);
   peer.send(peer.headers(1, requestFields("/t.Test/Chat", [["grpc-encoding", "gzip"]])));
   for (const piece of pieces) peer.send(frame(FrameType.Data, 0, 1, piece));

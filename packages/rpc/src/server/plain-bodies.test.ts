@@ -1,7 +1,7 @@
 /** Bodies of requests that are not gRPC, and answers in pieces, frame by frame. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import type { HttpExchange, HttpHandler } from "../http/exchange.ts";
 import { FrameFlag, FrameType } from "../http2/frames.ts";
 import type { RpcLimits } from "../limits.ts";
@@ -19,7 +19,7 @@ class Scene {
   readonly heard: string[] = [];
 
   constructor(handler: HttpHandler = () => {}, limits: Partial<RpcLimits> = {}, accepted?: AcceptedSocket) {
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     this.server = new RpcServer({
       methods: new Map(),
       clock: world,

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { connect as connectH2 } from "node:http2";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import type { HttpRequest } from "../http/exchange.ts";
 import { FrameFlag, FrameType } from "../http2/frames.ts";
 import { realClock, realTimers } from "../testing/services.ts";
@@ -91,7 +91,7 @@ test("a HEAD has no body, and a POST is gRPC only by its content type", async ()
 });
 
 test("what is left of a refused request is read, up to a window", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const server = new RpcServer({ methods: new Map(), clock: world, timers: world });
   const peer = new WirePeer(server, world);
   const post = requestFields("/upload").filter(([name]) => name !== "content-type");
@@ -148,7 +148,7 @@ test("answers on a TCP socket are right whether or not the peer keeps up", async
 });
 
 test("plain requests share the time of a turn, and those cancelled meanwhile are not answered", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   let handled = 0;
   const standing = world.monotonicMs.bind(world);
   // Each takes 4 ms.
@@ -189,7 +189,7 @@ const getMetrics: readonly [string, string][] = [
 ];
 
 test("no more bodies are made for a client than it reads, and all when it reads", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   let made = 0;
   const server = new RpcServer({
     methods: new Map(),
@@ -215,7 +215,7 @@ test("no more bodies are made for a client than it reads, and all when it reads"
 });
 
 test("a client that holds most of the memory for answers loses it to one that finds none", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const echo: Method = {
     kind: "unary",
     handle: (call, buffer, start, end) => call.respond(buffer, start, end),

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { literalBlock } from "../hpack/encoder.ts";
 import { clientPreface, FrameFlag, FrameType } from "../http2/frames.ts";
 import { FakeSocket } from "../testing/joined.ts";
@@ -53,7 +53,7 @@ const rows: [claim: string, sent: Buffer[], verdict: string][] = [
 ];
 
 function play(sent: Buffer[], split: boolean): { verdict: string; hooks: CountingObserver; server: RpcServer } {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const hooks = new CountingObserver();
   const server = new RpcServer({ methods: testMethods(new Holding()), clock: world, timers: world, hooks });
   const peer = new WirePeer(server, world);
@@ -91,7 +91,7 @@ test("the greeting comes first and is checked byte by byte", () => {
     [Buffer.concat([clientPreface, head(1)]), "goaway 1"],
     [Buffer.concat([clientPreface, settings()]), "settings ack"],
   ] as const) {
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
     const peer = new WirePeer(server, world, false);
     for (const byte of greeting) peer.send(Buffer.from([byte]));
@@ -100,7 +100,7 @@ test("the greeting comes first and is checked byte by byte", () => {
 });
 
 test("bytes read before the server took over count", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
   const peer = new WirePeer(server, world, false);
   const early = Buffer.concat([clientPreface, settings()]);
@@ -111,7 +111,7 @@ test("bytes read before the server took over count", () => {
 });
 
 test("a call knows the name in the client's certificate, which is looked up once and only if it is used", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const names: (string | null)[] = [];
   const methods: ReadonlyMap<string, Method> = new Map([
     [
@@ -149,7 +149,7 @@ test("a stream whose client sends what is no message is cancelled for its servic
     data(1, Buffer.from([0, 0xff, 0, 0, 0])),
   ];
   for (const bytes of broken) {
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     const holding = new Holding();
     const open = (call: ServerCall): StreamHandler => {
       call.owner = holding;
@@ -165,7 +165,7 @@ test("a stream whose client sends what is no message is cancelled for its servic
 });
 
 test("the refusal of something that is not gRPC is HTTP's as well as gRPC's", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
   const peer = new WirePeer(server, world);
   peer.send(
@@ -196,7 +196,7 @@ test("the refusal of something that is not gRPC is HTTP's as well as gRPC's", ()
 });
 
 test("equal bytes are the same request only while the dynamic table is the same", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const server = new RpcServer({ methods: testMethods(), clock: world, timers: world });
   const peer = new WirePeer(server, world);
   // Index 62 is the newest entry: first one path, then the other.
@@ -224,7 +224,7 @@ test("equal bytes are the same request only while the dynamic table is the same"
 });
 
 test("a stream that its handler ended in the middle of a message gets no more window", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const server = new RpcServer({
     methods: new Map([
       [CHAT_PATH, { kind: "stream", open: () => ({ message: (call) => call.fail(9, "enough"), halfClosed() {} }) }],

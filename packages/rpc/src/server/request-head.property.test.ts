@@ -4,7 +4,7 @@
  * after requests that were refused.
  */
 import assert from "node:assert/strict";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { property } from "@quorate/platform/testing";
 import fc from "fast-check";
 import { HpackEncoder } from "../hpack/encoder.ts";
@@ -46,7 +46,7 @@ property("a request is served, refused or the end of its connection by the size 
   const seen = new Set<string>();
   fc.assert(
     fc.property(fc.array(request, { maxLength: 12 }), (requests) => {
-      const world = new ManualWorld();
+      const world = new ManualPlatform();
       const server = new RpcServer({ methods: new Map([["/t.Test/Tell", tell]]), clock: world, timers: world, limits });
       const peer = new WirePeer(server, world);
       const encoder = new HpackEncoder();

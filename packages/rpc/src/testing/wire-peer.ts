@@ -1,5 +1,5 @@
 /** Clients that a test plays byte by byte: over HTTP/2 in frames, and over HTTP/1.1 in text. */
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { HpackDecoder } from "../hpack/decoder.ts";
 import { literalBlock } from "../hpack/encoder.ts";
 import type { BodyReader, ExchangeOwner, HttpExchange, HttpHandler } from "../http/exchange.ts";
@@ -72,11 +72,11 @@ export function requestFields(path: string, more: readonly (readonly [string, st
 export class WirePeer {
   readonly socket: FakeSocket = new FakeSocket();
   readonly connection: ServerConnection;
-  readonly #world: ManualWorld;
+  readonly #world: ManualPlatform;
   readonly #decoder: HpackDecoder = new HpackDecoder();
   #rest: Buffer = none;
 
-  constructor(server: RpcServer, world: ManualWorld, greet = true, accepted?: AcceptedSocket) {
+  constructor(server: RpcServer, world: ManualPlatform, greet = true, accepted?: AcceptedSocket) {
     this.#world = world;
     this.connection = server.accept(this.socket.asDuplex(), undefined, accepted) as ServerConnection;
     if (!greet) return;
@@ -188,7 +188,7 @@ export class Asked implements BodyReader, ExchangeOwner {
 }
 
 export class TextScene {
-  readonly world: ManualWorld = new ManualWorld();
+  readonly world: ManualPlatform = new ManualPlatform();
   readonly socket: FakeSocket = new FakeSocket();
   readonly asked: Asked[] = [];
   /** What the connection's hooks heard. */

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NoTokens, SimpleTokens } from "@quorate/auth";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { parseAuthToken, refusalToIssue } from "../config/auth-token.ts";
 import { tokensOf } from "./configured-tokens.ts";
 
-const clock = new ManualWorld();
+const clock = new ManualPlatform();
 const world = { clock, random: { below: () => 0 }, log: silentLog };
 
 test("simple tokens live as long as --auth-token-ttl says", async () => {

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { getPriority, platform } from "node:os";
 import { test } from "node:test";
 import { type LogFields, silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import type { PasswordCall } from "../../../member/src/services/users/passwords.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { MachineRandom } from "../system/random.ts";
@@ -43,8 +43,8 @@ const LAST = { below: (bound: number) => bound - 1 };
 const HASH = "$2a$04$XZhCtnJPHBSDJAcVtnIgHevBVRpTjVKsQD1O6AKpd/.r8RIOmttl2";
 const OTHER_HASH = "$2a$04$yeIQA8d3kll0I1kyhyWlEuFL0HTQ3iziFDRbeCG1PRJk9WX3l/RYm";
 
-function setUp(): { world: ManualWorld; thread: FakeThread; passwords: Passwords } {
-  const world = new ManualWorld();
+function setUp(): { world: ManualPlatform; thread: FakeThread; passwords: Passwords } {
+  const world = new ManualPlatform();
   const thread = new FakeThread();
   return {
     world,
@@ -274,7 +274,7 @@ test("a password of more than 72 bytes is not hashed, whatever its number of cha
 });
 
 test("a cost that bcrypt does not take means 10, with a warning", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const warned: (LogFields | undefined)[] = [];
   const log = { ...silentLog, warn: (_message: string, fields?: LogFields) => warned.push(fields) };
   for (const given of [4, 31]) passwordsOf({ bcryptCostConfigured: given }, { timers: world, random: LAST, log });

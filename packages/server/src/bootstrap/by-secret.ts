@@ -5,7 +5,7 @@ import {
   discoverBySecret,
   type SecretDiscoveryOptions,
 } from "@quorate/lifecycle/bootstrap/secret-discovery";
-import type { World } from "@quorate/member";
+import type { Platform } from "@quorate/member";
 import type { Config } from "../config/config.ts";
 import type { GatheringConfig } from "../config/gathering.ts";
 import { StatefulSet } from "../kubernetes/stateful-set.ts";
@@ -20,7 +20,7 @@ type Options = Pick<SecretDiscoveryOptions, "knowsCluster" | "redeem" | "storedT
 export async function findCluster(
   config: Config,
   { gathering, ...options }: Options,
-  { clock, timers, log }: Pick<World, "clock" | "timers" | "log">,
+  { clock, timers, log }: Pick<Platform, "clock" | "timers" | "log">,
 ): Promise<string | null> {
   const { secret, places: endpoints, count, pod, followsStatefulSet } = gathering;
   const network = await Handshakes.of(secret, timers);

@@ -2,7 +2,7 @@
 
 import { discoverAgain, discoverCluster } from "@quorate/lifecycle/bootstrap/discover-cluster";
 import type { DiscoveryWorld } from "@quorate/lifecycle/bootstrap/discovery-world";
-import type { Bootstrap, LogIdentity, World } from "@quorate/member";
+import type { Bootstrap, LogIdentity, Platform } from "@quorate/member";
 import type { Config } from "../config/config.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { machineNames } from "../system/dns.ts";
@@ -12,14 +12,14 @@ import { openRegistry } from "./etcd-registry.ts";
 export function discover(
   stored: LogIdentity | null,
   config: Config,
-  world: World,
+  world: Platform,
   client: PeerClient,
 ): Promise<Bootstrap> {
   const outside = discoveryWorldOf(world, client);
   return stored === null ? discoverCluster(config, outside) : discoverAgain(stored, config, outside);
 }
 
-export function discoveryWorldOf(world: World, client: PeerClient): DiscoveryWorld {
+export function discoveryWorldOf(world: Platform, client: PeerClient): DiscoveryWorld {
   return {
     peers: peerQueriesOf(client),
     names: machineNames,

@@ -6,7 +6,7 @@
 
 import type { BootstrapConfig, ClusterMember } from "@quorate/lifecycle/bootstrap/initial-cluster";
 import type { Pod } from "@quorate/lifecycle/stateful-set/pod";
-import type { AutoCompaction, MemberOptions, MemberSettings, OpeningSettings, World } from "@quorate/member";
+import type { AutoCompaction, MemberOptions, MemberSettings, OpeningSettings, Platform } from "@quorate/member";
 import { isTls, VERSIONS } from "@quorate/membership";
 import { parseDurationMs } from "@quorate/platform";
 import { type Addresses, addressesOf, localAddressIn, pageHostsOf, reusePortProblem } from "./addresses.ts";
@@ -104,7 +104,7 @@ export function electionMsOf({ electionTicks, heartbeatMs }: Pick<Config, "elect
 /** What the member has to know, with what tells its users apart and the world that it runs in. */
 export function memberOptionsOf(
   config: Config,
-  { clock, timers, random, log }: World,
+  { clock, timers, random, log }: Platform,
   credentials: Pick<MemberOptions, "tokens" | "passwords">,
 ): MemberOptions {
   return {

@@ -3,7 +3,7 @@
  * --enable-pprof. For profiles that only a Go process has the answer is a sentence, which `go tool pprof` shows.
  */
 
-import type { MemberView, World } from "@quorate/member";
+import type { MemberView, Platform } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { ProgressState, Role, Status } from "@quorate/raft";
 import type { Config } from "../config/config.ts";
@@ -139,7 +139,7 @@ const PROGRESS: Readonly<Record<ProgressState, string>> = ["StateProbe", "StateR
 export function debugRoutesOf(
   member: Pick<MemberView, "consensus">,
   config: Pick<Config, "servesProfiles">,
-  { timers, clock, log }: Pick<World, "timers" | "clock" | "log">,
+  { timers, clock, log }: Pick<Platform, "timers" | "clock" | "log">,
 ): DebugRoutes {
   if (config.servesProfiles) log.info("pprof is enabled", { path: "/debug/pprof" });
   return new DebugRoutes({

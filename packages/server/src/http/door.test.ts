@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type LogFields, silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import type { ConnectionUse } from "@quorate/rpc";
 import { moreDatabaseFiles } from "../system/process-figures.ts";
 import { Door, makeDoors, placesWithin } from "./door.ts";
@@ -15,14 +15,14 @@ class Connection {
 
 interface Scene {
   readonly door: Door;
-  readonly clock: ManualWorld;
+  readonly clock: ManualPlatform;
   readonly lines: (readonly [message: string, fields: LogFields])[];
   /** One that came in; it wants to stay if `seated`. */
   enter(seated?: boolean): Connection;
 }
 
 function doorWith(places: number, visitors: number): Scene {
-  const clock = new ManualWorld();
+  const clock = new ManualPlatform();
   const lines: [string, LogFields][] = [];
   const log = { ...silentLog, warn: (message: string, fields: LogFields = {}) => void lines.push([message, fields]) };
   const door = new Door({ endpoint: "client", places, visitors, clock, log, advice: { advice: "fewer" } });
@@ -259,7 +259,7 @@ test("however low the limit, connections leave the member the descriptors that i
     assert.equal(limit - client - visitors - peer - metrics, 82 + moreDatabaseFiles(limit));
     assert.ok(Math.min(client, visitors, peer, metrics) > 0);
   }
-  assert.throws(() => makeDoors(101, 32_768, new ManualWorld(), silentLog), {
+  assert.throws(() => makeDoors(101, 32_768, new ManualPlatform(), silentLog), {
     message: "file descriptor limit of etcd process is too low; please set higher: it is 101, and 102 the least",
   });
 });

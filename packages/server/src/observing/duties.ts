@@ -22,7 +22,7 @@ import {
   type LogIdentity,
   type Member,
   type MemberParts,
-  type World,
+  type Platform,
 } from "@quorate/member";
 import { idText, parseUrl } from "@quorate/membership";
 import { type Intervals, throwIfBroken } from "@quorate/platform";
@@ -55,7 +55,7 @@ const ANSWER_MS = 2000;
 
 export class ObserverDuties {
   readonly #config: Config;
-  readonly #world: World & Waiting;
+  readonly #world: Platform & Waiting;
   /** Null unless the cluster has an authority of its own. */
   readonly #certificate: ObserverCertificate | null;
   #note: ObserverNote;
@@ -65,7 +65,7 @@ export class ObserverDuties {
   #hasEntered = false;
   #isAsking = false;
 
-  private constructor(config: Config, world: World & Waiting) {
+  private constructor(config: Config, world: Platform & Waiting) {
     this.#config = config;
     this.#world = world;
     this.#certificate = config.authority === null ? null : new ObserverCertificate(config.authority, world);
@@ -73,7 +73,7 @@ export class ObserverDuties {
   }
 
   /** `tell` hears what the start waits for. Rejects with BootstrapError if the start is refused. */
-  static async begin(config: Config, world: World, tell: (text: string) => void): Promise<ObserverDuties> {
+  static async begin(config: Config, world: Platform, tell: (text: string) => void): Promise<ObserverDuties> {
     const duties = new ObserverDuties(config, { ...world, tell });
     if (!config.observes)
       world.log.warn(

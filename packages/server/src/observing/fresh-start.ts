@@ -4,7 +4,7 @@ import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import type { Resync } from "@quorate/lifecycle";
 import { hasWalElsewhere, type MemberPaths } from "@quorate/lifecycle";
 import { displacedBy, resyncPauseMs } from "@quorate/lifecycle/observer/resync";
-import { DataDirectoryError, databasesIn, OwnerFile, type World } from "@quorate/member";
+import { DataDirectoryError, databasesIn, OwnerFile, type Platform } from "@quorate/member";
 import { sleep } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
 import { holdDatabase } from "../opening/database-directories.ts";
@@ -16,7 +16,7 @@ const SUFFIX = /-observer-[a-z]+$/;
 export async function beginAnew(
   place: MemberPaths,
   { cause, why }: Resync,
-  world: Pick<World, "clock" | "disk" | "log" | "timers">,
+  world: Pick<Platform, "clock" | "disk" | "log" | "timers">,
 ): Promise<void> {
   const { clock, timers, log } = world;
   refuseUnknownLog(place, world);
@@ -38,7 +38,7 @@ export async function beginAnew(
 }
 
 /** A directory that has never opened the log at --wal-dir cannot tell it from a member's. Throws {@link DataDirectoryError}. */
-function refuseUnknownLog(place: MemberPaths, { disk, log }: Pick<World, "disk" | "log">): void {
+function refuseUnknownLog(place: MemberPaths, { disk, log }: Pick<Platform, "disk" | "log">): void {
   const { dataDirectory, walDirectory } = place;
   if (!hasWalElsewhere(place) || !Wal.exists({ disk, directory: walDirectory })) return;
   if (new OwnerFile({ disk, directory: `${dataDirectory}/member`, log }).read() !== null) return;
@@ -48,7 +48,7 @@ function refuseUnknownLog(place: MemberPaths, { disk, log }: Pick<World, "disk" 
 }
 
 /** The log does not count, because its segments are filled before they are used. */
-function databaseBytes(memberDirectory: string, disk: World["disk"]): number {
+function databaseBytes(memberDirectory: string, disk: Platform["disk"]): number {
   // A crash may have left a directory half made, or half removed.
   const databases = existsSync(memberDirectory) ? databasesIn(disk, memberDirectory) : [];
   const files = databases.flatMap((each) => readdirSync(each).map((name) => `${each}/${name}`));

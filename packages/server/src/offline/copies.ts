@@ -10,7 +10,7 @@ import { NoTokens } from "@quorate/auth";
 import { type Roster, rosterOf } from "@quorate/lifecycle/directory/roster";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { applyWholeLog, type CopyContents, knownOf } from "@quorate/lifecycle/disaster-recovery/wal-replay";
-import { AppliedState, type World } from "@quorate/member";
+import { AppliedState, type Platform } from "@quorate/member";
 import { BboltStorage } from "@quorate/mvcc";
 import { sleep, throwIfBroken } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
@@ -44,7 +44,7 @@ const COPY_ATTEMPTS = 5;
 const PAUSE_MS = 500;
 
 /** Rejects with RefusedError, or with the error that says what is wrong with the files. */
-export async function readCopy(place: CopyPlace, world: World): Promise<Copy> {
+export async function readCopy(place: CopyPlace, world: Platform): Promise<Copy> {
   const { path, scratch } = place;
   if (!existsSync(path)) throw new RefusedError("there is no such file or directory");
   if (!statSync(path).isDirectory()) return readSnapshot(path, await plainSnapshot(place), world);
@@ -87,7 +87,7 @@ export function lastWrittenMs(walDirectory: string): number {
 export function readSnapshot(
   path: string,
   snapshotPath: string,
-  { clock, log }: World,
+  { clock, log }: Platform,
   owner: Pick<Roster, "clusterId" | "memberId"> | null = null,
 ): Copy {
   const source = new SnapshotSource(snapshotPath);
@@ -109,7 +109,7 @@ export function readSnapshot(
 }
 
 /** The member may run. A copy counts if no file has changed while it was made. */
-async function copyAtRest(path: string, walDirectory: string, to: string, { timers }: World): Promise<void> {
+async function copyAtRest(path: string, walDirectory: string, to: string, { timers }: Platform): Promise<void> {
   const databases = (): string[] => readdirSync(`${path}/member`).filter((name) => /^db(\.|$)/.test(name));
   const isWanted = (file: string): boolean => !basename(file).startsWith("lock");
   const fingerprint = (): string =>
@@ -130,7 +130,7 @@ async function copyAtRest(path: string, walDirectory: string, to: string, { time
   throw new RefusedError("its member keeps writing to it: stop that first");
 }
 
-function applyAll(config: Config, world: World): Promise<CopyContents> {
+function applyAll(config: Config, world: Platform): Promise<CopyContents> {
   const open = (): Promise<OpenedMember> =>
     openDataDirectory({ ...config, isSynced: false }, world, () => {
       throw new RefusedError("it has no entries: its member had not got the data yet");

@@ -13,7 +13,7 @@ import { writeEtcdLog, writeSnapFile } from "@quorate/etcd-wal";
 import { exportObstacle, inspect } from "@quorate/lifecycle";
 import { closeDatabase } from "@quorate/lifecycle/disaster-recovery/database-steps";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
-import type { StoredLog, World } from "@quorate/member";
+import type { Platform, StoredLog } from "@quorate/member";
 import { encodeV2Store } from "@quorate/membership";
 import type { DatabaseCut } from "@quorate/mvcc";
 import { assert, type Disk, type Log } from "@quorate/platform";
@@ -75,7 +75,7 @@ async function exportMember(options: ExportOptions): Promise<ExchangeSummary> {
 export async function openForExport(
   config: Config,
   timeoutMs: number | undefined,
-  world: World,
+  world: Platform,
 ): Promise<OpenedMember> {
   const from = config.dataDirectory;
   const obstacle = (): RefusedError | null => {

@@ -12,7 +12,7 @@ import { encodeMember, type Member } from "@quorate/membership";
 import { TABLES, type Table } from "@quorate/mvcc";
 import { NO_BYTES, silentLog } from "@quorate/platform";
 import { EMPTY_CONF_STATE, Entry, EntryType, type HardState, index, term } from "@quorate/raft";
-import type { MemberParts, World } from "../../../member/src/opening/open-member.ts";
+import type { MemberParts, Platform } from "../../../member/src/opening/open-member.ts";
 import { openDataDirectory } from "../opening/data-directory.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { exportEtcd } from "./export-etcd.ts";
@@ -111,7 +111,7 @@ function database(path: string, rows: readonly Row[]): void {
   file.close();
 }
 
-const world: World = { ...machineWorld(silentLog), segmentBytes: SEGMENT_BYTES };
+const world: Platform = { ...machineWorld(silentLog), segmentBytes: SEGMENT_BYTES };
 
 /** Imports, and opens the result as a start would. */
 async function imported(from: string, check: (parts: MemberParts, to: string) => void): Promise<string> {

@@ -19,7 +19,7 @@ import { type EtcdLog, EtcdLogDamagedError, readEtcdLog, readSnapFile, snapFileN
 import { FENCE_NAME } from "@quorate/lifecycle";
 import { closeDatabase, commitRows, databaseFromSnapshot } from "@quorate/lifecycle/disaster-recovery/database-steps";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
-import { AppliedState, CONF_STATE_KEY, confStateJson, createLog, type World } from "@quorate/member";
+import { AppliedState, CONF_STATE_KEY, confStateJson, createLog, type Platform } from "@quorate/member";
 import { ascending, idText } from "@quorate/membership";
 import type { TableChange } from "@quorate/mvcc";
 import { type Disk, type Log, silentLog } from "@quorate/platform";
@@ -68,7 +68,7 @@ export function importEtcd(options: ImportOptions): Promise<ExchangeSummary> {
 
 async function importMember(options: ImportOptions): Promise<ExchangeSummary> {
   const { from, fromWalDirectory, to, walDirectory, timeoutMs, segmentBytes, log } = options;
-  const world: World = { ...machineWorld(log), ...(segmentBytes === undefined ? {} : { segmentBytes }) };
+  const world: Platform = { ...machineWorld(log), ...(segmentBytes === undefined ? {} : { segmentBytes }) };
   const etcd = etcdDirectoryOf(from, fromWalDirectory);
   refuseUnlessEtcds(etcd, world.disk);
   const isRunning = (error: unknown): boolean => error instanceof EtcdRunningError;
@@ -92,7 +92,7 @@ export async function writeMember(
   source: Source,
   memberDirectory: string,
   walDirectory: string,
-  world: World,
+  world: Platform,
 ): Promise<ExchangeSummary> {
   const { revision, confState } = await importDatabase(source, `${memberDirectory}/db`, world);
   await importLog(source, confState, walDirectory, world);
@@ -218,7 +218,7 @@ interface ImportedDatabase {
   readonly confState: ConfState;
 }
 
-async function importDatabase(source: Source, directory: string, world: World): Promise<ImportedDatabase> {
+async function importDatabase(source: Source, directory: string, world: Platform): Promise<ImportedDatabase> {
   const storage = await databaseFromSnapshot(source.databasePath, directory, storageMachine());
   try {
     const { memberId, clusterId } = source.log.identity;
@@ -252,7 +252,7 @@ function numberBytes(value: number): Uint8Array {
   return bytes;
 }
 
-async function importLog(source: Source, confState: ConfState, directory: string, world: World): Promise<void> {
+async function importLog(source: Source, confState: ConfState, directory: string, world: Platform): Promise<void> {
   const { start, entries, hardState, log } = source;
   createLog({ kind: "new", ...log.identity, members: [], token: "" }, directory, world);
   const { disk, segmentBytes } = world;

@@ -20,7 +20,7 @@ import {
   type MemberPaths,
 } from "@quorate/lifecycle";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
-import type { World } from "@quorate/member";
+import type { Platform } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import { Intervals, type Log, lacksSpace, silentLog } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
@@ -112,13 +112,13 @@ export async function importLocked(paths: MemberPaths, log: Log): Promise<void> 
 }
 
 /** The result gives the time since this call, as "1.5s". */
-function stopwatch({ clock }: World): () => string {
+function stopwatch({ clock }: Platform): () => string {
   const startMs = clock.monotonicMs();
   return () => `${((clock.monotonicMs() - startMs) / 1000).toFixed(1)}s`;
 }
 
 /** False for an etcd that failed before it had a WAL, and left an empty database. Throws RefusedError if the WAL is missing otherwise. */
-function hasEtcdMemberBegun({ dataDirectory, walDirectory }: MemberPaths, { disk }: World): boolean {
+function hasEtcdMemberBegun({ dataDirectory, walDirectory }: MemberPaths, { disk }: Platform): boolean {
   const memberDirectory = `${dataDirectory}/member`;
   if (!existsSync(`${memberDirectory}/snap`)) {
     throw new RefusedError(
@@ -264,7 +264,7 @@ function spaceRefusal({ dataDirectory, walDirectory }: MemberPaths, { disk }: Fi
   );
 }
 
-async function whileLocked(paths: MemberPaths, world: World, work: () => Promise<void>): Promise<void> {
+async function whileLocked(paths: MemberPaths, world: Platform, work: () => Promise<void>): Promise<void> {
   const member = `${paths.dataDirectory}/member`;
   const lock = await DirectoryLock.acquire(member).catch((error: unknown) => {
     throw lacksSpace(error) ? spaceRefusal(paths, filesOf(world), error) : error;
@@ -277,7 +277,7 @@ async function whileLocked(paths: MemberPaths, world: World, work: () => Promise
 }
 
 /** A directory of etcd's keeps no lock files of ours. */
-function release(locks: readonly DirectoryLock[], paths: MemberPaths, { disk }: World): void {
+function release(locks: readonly DirectoryLock[], paths: MemberPaths, { disk }: Platform): void {
   const locked = [paths.walDirectory, `${paths.dataDirectory}/member`].filter((each) => disk.exists(each));
   try {
     for (const directory of inspect(disk, paths).kind === "etcd" ? locked : []) {

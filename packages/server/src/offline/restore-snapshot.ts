@@ -22,7 +22,7 @@ import { configuredMember } from "@quorate/lifecycle/bootstrap/discover-cluster"
 import { parseClusterMap } from "@quorate/lifecycle/bootstrap/initial-cluster";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-member";
-import type { Bootstrap, World } from "@quorate/member";
+import type { Bootstrap, Platform } from "@quorate/member";
 import { idText, parseUrls } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
 import { storageMachine } from "../storage/storage-threads.ts";
@@ -64,7 +64,7 @@ export interface RestoreOptions {
  */
 export async function restoreSnapshot(options: RestoreOptions, log: Log): Promise<void> {
   const { snapshotPath, dataDirectory, walDirectory, segmentBytes, isSynced = true } = options;
-  const world: World = {
+  const world: Platform = {
     disk: new NodeDisk(isSynced ? {} : { durableWriteMethod: "none" }),
     clock: new MachineClock(),
     timers: new MachineTimers(),
@@ -103,7 +103,7 @@ export async function restoreSnapshot(options: RestoreOptions, log: Log): Promis
   });
 }
 
-function bootstrapOf(options: RestoreOptions, world: World): Promise<Bootstrap> {
+function bootstrapOf(options: RestoreOptions, world: Platform): Promise<Bootstrap> {
   const { name, initialCluster, initialClusterToken, initialAdvertisePeerUrls } = options;
   const config = {
     name,
@@ -126,7 +126,7 @@ function checkDigest({ snapshotPath, skipsHashCheck }: RestoreOptions): void {
 /** Makes empty directories beside the places where the member will go. */
 function prepare(
   { dataDirectory, walDirectory, isPrivate = false }: RestoreOptions,
-  world: World,
+  world: Platform,
 ): Promise<UnfinishedMember> {
   return withFileAsync("mkdir", dataDirectory, () => {
     return UnfinishedMember.prepare({

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
 import type { MemberPaths } from "@quorate/lifecycle";
 import type { Roster } from "@quorate/lifecycle/directory/roster";
-import { decodeIdentity, type World } from "@quorate/member";
+import { decodeIdentity, type Platform } from "@quorate/member";
 import {
   type Loss,
   type MemberFiles,
@@ -49,7 +49,7 @@ const BCRYPT_COST = 10;
 export function salvageCopy(
   place: MemberPaths,
   { scratch, files, ...sources }: SalvageSources & { scratch: string; files: MemberFiles },
-  world: World,
+  world: Platform,
 ): SalvagedCopy {
   const cached = readRoster(place.dataDirectory);
   const identity = files.log.metadata === null ? cached : decodeIdentity(files.log.metadata);

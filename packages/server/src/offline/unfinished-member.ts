@@ -15,7 +15,7 @@
 import { existsSync, readdirSync, readFileSync, renameSync, rmdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
-import type { World } from "@quorate/member";
+import type { Platform } from "@quorate/member";
 import { type Disk, type Log, silentLog } from "@quorate/platform";
 import { type Config, configOf } from "../config/config.ts";
 import { newDirectoryProblem } from "../config/unexpanded.ts";
@@ -238,7 +238,7 @@ function noteOf(directory: string, to: string): string {
  *
  * `log` gets only warnings and errors: the other lines are about a member that starts, and none does.
  */
-export function machineWorld(log: Log): World {
+export function machineWorld(log: Log): Platform {
   return {
     disk: new NodeDisk(),
     clock: new MachineClock(),

@@ -23,10 +23,10 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { BboltWriter } from "@quorate/bbolt";
 import { type DiskFile, type Log, silentLog } from "@quorate/platform";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { without } from "../../../../tests/harness/programs.ts";
 import type { Bootstrap } from "../../../member/src/opening/bootstrap.ts";
-import { createLog, type World } from "../../../member/src/opening/open-member.ts";
+import { createLog, type Platform } from "../../../member/src/opening/open-member.ts";
 import { identityOf } from "../../../member/src/testing/simulated-machine.ts";
 import { type Config, configOf } from "../config/config.ts";
 import { NodeDisk } from "../system/disk.ts";
@@ -50,8 +50,8 @@ class WitnessDisk extends NodeDisk {
   }
 }
 
-function worldOf(disk: NodeDisk): World {
-  const time = new ManualWorld();
+function worldOf(disk: NodeDisk): Platform {
+  const time = new ManualPlatform();
   const log = silentLog;
   const random = new SeededRandom(1);
   return { disk, clock: time, timers: time, random, log, raftLog: log, segmentBytes: 64 * 1024 };
@@ -72,7 +72,7 @@ function configuredIdentity({ name, initialCluster, initialClusterToken }: Confi
   return identityOf(name, urls, initialClusterToken);
 }
 
-function openFor(config: Config, world: World): Promise<OpenedMember> {
+function openFor(config: Config, world: Platform): Promise<OpenedMember> {
   return openDataDirectory(config, world, () => Promise.resolve(configuredIdentity(config)));
 }
 

@@ -43,7 +43,7 @@ import {
   makeRoomForStart,
   OwnerFile,
   openMember,
-  type World,
+  type Platform,
 } from "@quorate/member";
 import type { Disk, DiskFile, Log } from "@quorate/platform";
 import { Wal } from "@quorate/wal";
@@ -75,7 +75,7 @@ export function snapshotDirectoryOf(config: Config): string {
  */
 export async function openDataDirectory(
   config: Config,
-  world: World,
+  world: Platform,
   discover: (stored: LogIdentity | null) => Promise<Bootstrap>,
   findSurvivors: FindSurvivors = () => Promise.resolve([]),
   onConverting: (text: string) => void = () => {},

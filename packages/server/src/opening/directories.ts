@@ -2,7 +2,7 @@
 import { closeSync, copyFileSync, existsSync, fsyncSync, openSync, readdirSync, rmSync, statSync } from "node:fs";
 import type { Marker, MemberPaths, StagedKind } from "@quorate/lifecycle";
 import * as lifecycle from "@quorate/lifecycle";
-import type { LogIdentity, World } from "@quorate/member";
+import type { LogIdentity, Platform } from "@quorate/member";
 import type { Log } from "@quorate/platform";
 import { DirectoryLock, isLockName } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
@@ -10,7 +10,7 @@ import { mountKindOf } from "../system/mounts.ts";
 import { volumeSpace } from "../system/volume-space.ts";
 import { makeDurably } from "./data-directory.ts";
 
-type FileWorld = Pick<World, "clock" | "disk" | "log">;
+type FileWorld = Pick<Platform, "clock" | "disk" | "log">;
 
 const MOUNTS: NonNullable<lifecycle.Files["mounts"]> = {
   kindOf: mountKindOf,
@@ -43,7 +43,7 @@ export function stage(directory: string, dataDirectory: string, kind: StagedKind
 }
 
 /** As lifecycle's, on the machine's disk. */
-export function buildFollower(dataDirectory: string, identity: Omit<LogIdentity, "kind">, world: World): string {
+export function buildFollower(dataDirectory: string, identity: Omit<LogIdentity, "kind">, world: Platform): string {
   return lifecycle.buildFollower(dataDirectory, identity, filesOf(world), world);
 }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { MachineTimers } from "../system/clock.ts";
 import { noCredentials } from "../testing/certificates.ts";
 import { PeerClient } from "./peer-client.ts";
@@ -28,7 +28,7 @@ test("other members are called from the address that is asked for", async (conte
 });
 
 test("connecting and answering may each take the time limit, so a member on a slow link is not taken for down", async (t) => {
-  const timers = new ManualWorld();
+  const timers = new ManualPlatform();
   let answerMs = 900;
   const server = createServer((_, response) => {
     timers.pass(answerMs);

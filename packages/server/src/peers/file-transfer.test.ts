@@ -10,7 +10,7 @@ import { Readable } from "node:stream";
 import { type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Timers } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { MachineTimers } from "../system/clock.ts";
 import { noCredentials } from "../testing/certificates.ts";
 import { fetchDatabase } from "./database-fetcher.ts";
@@ -78,7 +78,7 @@ for (const [what, [give, problem]] of Object.entries(FAILURES)) {
 
 test("a fetch ends when its donor falls silent, or when it is cancelled, and leaves no file", async (t) => {
   for (const isCancelled of [false, true]) {
-    const [timers, cancel] = [new ManualWorld(), new AbortController()];
+    const [timers, cancel] = [new ManualPlatform(), new AbortController()];
     const { path, fetched } = await fetching(t, [(response) => response.write("x")], timers, cancel.signal);
     let hasEnded = false;
     const ended = assert

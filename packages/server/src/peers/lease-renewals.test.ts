@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import type { KeepAliveOutcome } from "@quorate/member";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { LeaseRenewals } from "./lease-renewals.ts";
 
 const LIMIT_MS = 7000;
@@ -22,7 +22,7 @@ async function tripsWith(answer: (ids: readonly bigint[]) => KeepAliveOutcome): 
   const underWay: (() => void)[] = [];
   const renewals = new LeaseRenewals(
     (_urls, ids) => new Promise((resolve) => underWay.push(() => resolve(answer(ids)))),
-    new ManualWorld(),
+    new ManualPlatform(),
     LIMIT_MS,
   );
   const ids = Array.from({ length: 1000 }, (_, i) => i + 1);
@@ -53,7 +53,7 @@ test("a leader that renews one lease for each request, as etcd does, still gets 
 });
 
 test("renewals that wait for a leader which is gone fail in time, and hold up none at its successor", async () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const renewals = new LeaseRenewals(
     async ([url], ids) => (url === "gone" ? new Promise(() => {}) : leader(1)(ids)),
     world,

@@ -5,7 +5,7 @@ import { createServer, request as requestOver } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { type Log, silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { FollowedRequests, type PeerHooks, type PeerRequest } from "./peer-hooks.ts";
 
 /** What was heard, in words. Each request's slot carries its number from its beginning to its end. */
@@ -37,7 +37,7 @@ class Notes implements PeerHooks {
 }
 
 test("both ends of a request are told once, with path, peer, status, sizes and duration", async (t) => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const [here, there] = [new Notes(), new Notes()];
   const incoming = new FollowedRequests(world, silentLog, there);
   const server = createServer((request, response) => {
@@ -77,7 +77,7 @@ test("both ends of a request are told once, with path, peer, status, sizes and d
 });
 
 test("without hooks requests are followed for the debug log alone", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   assert.equal(new FollowedRequests(world, silentLog, null).isFollowing, false);
   const debug: Log = { ...silentLog, isEnabled: (level) => level === "debug" };
   assert.equal(new FollowedRequests(world, debug, null).isFollowing, true);

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { Reader, WireType } from "@quorate/protobuf";
 import { cpuProfile, type Frame, heapProfile, type Profile, Profiles, pprofFile } from "./profiles.ts";
 
 test("one profile of time is made at a time, and memory's whenever somebody asks", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const profiles = new Profiles(world, world);
   const files: string[] = [];
   const done = (file: Uint8Array): void => {

@@ -22,7 +22,7 @@ import {
   unmergedOfLeft,
 } from "@quorate/lifecycle/join/cluster-switch";
 import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
-import { askAll, BootstrapError, type World } from "@quorate/member";
+import { askAll, BootstrapError, type Platform } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import { shellWord, silentLog, throwIfBroken } from "@quorate/platform";
 import { Handshakes } from "../bootstrap/handshake.ts";
@@ -88,7 +88,7 @@ export function switchOutcomeIn(dataDirectory: string): SwitchOutcome | null {
  * Carries out the request in the directory. The member is closed. Resolves with the configuration to open it with, or with null if nothing
  * has changed. Rejects with the system's error.
  */
-export async function switchAsRequested(config: Config, world: World): Promise<Config | null> {
+export async function switchAsRequested(config: Config, world: Platform): Promise<Config | null> {
   const { dataDirectory } = config;
   const path = markerPath(dataDirectory, "switchRequested");
   const tell = (outcome: SwitchOutcome): void => writePrivateFile(outcomePath(dataDirectory), JSON.stringify(outcome));
@@ -110,7 +110,7 @@ export async function switchAsRequested(config: Config, world: World): Promise<C
 }
 
 /** The same for a start whose --join has another cluster's token, which has failed with `failure`. Rejects with BootstrapError instead of null. */
-export async function switchAtStart(config: Config, failure: Error, world: World): Promise<Config> {
+export async function switchAtStart(config: Config, failure: Error, world: Platform): Promise<Config> {
   const leave = await admission(config, { token: config.authority!.invitation! }, false, world).catch(
     (error: Error) => {
       if (!(error instanceof BootstrapError)) throw error;
@@ -122,7 +122,7 @@ export async function switchAtStart(config: Config, failure: Error, world: World
 }
 
 /** Changes nothing. `isExplicit`: the operator has asked to leave the cluster. Rejects with BootstrapError, whose message is a clause. */
-async function admission(config: Config, request: SwitchRequest, isExplicit: boolean, world: World): Promise<Leave> {
+async function admission(config: Config, request: SwitchRequest, isExplicit: boolean, world: Platform): Promise<Leave> {
   const roster = readRoster(config.dataDirectory);
   const secret = config.authority?.gathering?.secret;
   const problem =
@@ -142,7 +142,7 @@ async function admission(config: Config, request: SwitchRequest, isExplicit: boo
   );
 }
 
-async function admissionByToken(config: Config, token: string, isExplicit: boolean, world: World): Promise<Leave> {
+async function admissionByToken(config: Config, token: string, isExplicit: boolean, world: Platform): Promise<Leave> {
   const authority = new Authority(config.authority!.directory);
   if (decodeJoinToken(token).authority.equals(authority.fingerprint)) {
     throw new BootstrapError("the join token is one of its own cluster");
@@ -165,7 +165,7 @@ async function admissionByFlags(
   config: Config,
   peerUrls: readonly string[],
   own: Roster,
-  world: World,
+  world: Platform,
 ): Promise<Leave> {
   const client = clientOf(config, world);
   const limitMs = Math.max(ANSWER_MS_MIN, electionMsOf(config));
@@ -186,7 +186,11 @@ async function admissionByFlags(
   };
 }
 
-async function leaveCluster(config: Config, leave: Leave, world: World): Promise<{ admitted: Config; text: string }> {
+async function leaveCluster(
+  config: Config,
+  leave: Leave,
+  world: Platform,
+): Promise<{ admitted: Config; text: string }> {
   const copy = await contentsOf(config, world);
   const roster = readRoster(config.dataDirectory)!;
   const held = heldText(copy?.revision ?? null, roster);
@@ -211,7 +215,7 @@ async function leaveCluster(config: Config, leave: Leave, world: World): Promise
 }
 
 /** With every entry of the WAL applied. Null if the data cannot be read, which is no reason to keep two clusters. */
-async function contentsOf({ dataDirectory, walDirectory }: Config, world: World): Promise<Copy | null> {
+async function contentsOf({ dataDirectory, walDirectory }: Config, world: Platform): Promise<Copy | null> {
   const scratch = `${dataDirectory}/member.counting`;
   rmSync(scratch, { recursive: true, force: true });
   try {

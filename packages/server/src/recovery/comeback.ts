@@ -5,7 +5,7 @@ import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
 import type { Roster } from "@quorate/lifecycle/directory/roster";
 import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { isAwaitedReplacement, readmit } from "@quorate/lifecycle/repair/readmission";
-import { askAll, BootstrapError, type World } from "@quorate/member";
+import { askAll, BootstrapError, type Platform } from "@quorate/member";
 import type { Member } from "@quorate/membership";
 import { type Config, electionMsOf } from "../config/config.ts";
 import { Newcomer } from "../join/newcomer.ts";
@@ -27,7 +27,7 @@ const INVITED_FOR_MS = 7 * 24 * 60 * 60 * 1000;
 export async function comeBack(
   config: Config,
   trouble: RejoinCause,
-  world: World,
+  world: Platform,
   free?: () => Promise<void>,
 ): Promise<Config | "leaderless" | null> {
   const roster = readRoster(config.dataDirectory);
@@ -49,7 +49,7 @@ export async function comeBack(
 }
 
 /** Tells the other members that this one has diverged. Resolves with false if its cluster has removed it, or was replaced. */
-export async function announceDivergence(config: Config, isMerged: boolean, world: World): Promise<boolean> {
+export async function announceDivergence(config: Config, isMerged: boolean, world: Platform): Promise<boolean> {
   const roster = readRoster(config.dataDirectory);
   if (roster === null) return true;
   const { clusterId, memberId, members } = roster;
@@ -84,7 +84,7 @@ export function comebackAdvice(config: Config, trouble: RejoinCause): string {
   );
 }
 
-async function isAwaited(config: Config, roster: Roster | null, world: World): Promise<boolean> {
+async function isAwaited(config: Config, roster: Roster | null, world: Platform): Promise<boolean> {
   const isOwn = (url: string): boolean => config.advertisePeerUrls.includes(url);
   const urls = [...config.initialCluster, ...(roster?.members ?? [])].flatMap(({ peerUrls }) => peerUrls);
   const client = clientOf(config, world);
@@ -105,7 +105,7 @@ function hasUnusedToken({ authority }: Config, roster: Roster | null): boolean {
 async function inviteItself(
   config: Config,
   roster: Roster | null,
-  world: World,
+  world: Platform,
 ): Promise<ReturnType<typeof whenToRejoin>> {
   const authority = new Authority(config.authority!.directory);
   if (roster === null || !authority.hasKey) return "never";
@@ -129,7 +129,7 @@ async function inviteItself(
   return when;
 }
 
-async function isInvited(config: Config, world: World): Promise<boolean> {
+async function isInvited(config: Config, world: Platform): Promise<boolean> {
   const { directory, invitation, gathering } = config.authority!;
   const introduce = (code: string): Promise<void> =>
     new Newcomer(code, config.advertisePeerUrls[0]!, world).introduce(new Authority(directory));
@@ -150,7 +150,7 @@ async function isInvited(config: Config, world: World): Promise<boolean> {
 }
 
 /** Asks other members in the name of the one that `config` describes. Throws the reason if a file for TLS is refused. */
-export function clientOf(config: Config, { clock, timers, log }: World): PeerClient {
+export function clientOf(config: Config, { clock, timers, log }: Platform): PeerClient {
   const tls = new Credentials(config.peerTls, clock, log);
   return new PeerClient({
     tls,

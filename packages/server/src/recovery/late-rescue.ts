@@ -1,7 +1,7 @@
 /** Looks for the members of the old cluster before a staged rescue is adopted (lifecycle/src/disaster-recovery/staged-rescue.ts). */
 import { isRescueObsolete } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
 import { lookForAll } from "@quorate/lifecycle/disaster-recovery/survivors";
-import type { World } from "@quorate/member";
+import type { Platform } from "@quorate/member";
 import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import type { Config } from "../config/config.ts";
 import { withdraw } from "../opening/directories.ts";
@@ -9,7 +9,7 @@ import { readRoster } from "../opening/roster.ts";
 import { clientOf } from "./comeback.ts";
 
 /** Withdraws the rescued successor if the old cluster has a majority again. */
-export async function callOffIfObsolete(config: Config, world: World): Promise<void> {
+export async function callOffIfObsolete(config: Config, world: Platform): Promise<void> {
   const roster = readRoster(config.dataDirectory);
   if (roster === null) return;
   const around = { probes: peerProbesOf(clientOf(config, world), world.timers), ownUrls: config.advertisePeerUrls };

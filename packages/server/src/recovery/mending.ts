@@ -1,6 +1,6 @@
 /** Mends a damaged database (member/src/opening/mending.ts) on this machine: with its locks, and over the other members' sockets. */
 import { donorsOf, waitsForDonors } from "@quorate/lifecycle/repair/donors";
-import { type Giver, LogOfMember, Mending, type World } from "@quorate/member";
+import { type Giver, LogOfMember, Mending, type Platform } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";
 import { throwIfBroken } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
@@ -17,7 +17,11 @@ import { clientOf } from "./comeback.ts";
  * the log says why. A member that `canRun` with its damage gives up soon. Another one waits for as long as no other member answers at
  * all, as it would wait for them to elect a leader.
  */
-export async function mend(config: Config, world: World, { canRun }: { readonly canRun: boolean }): Promise<boolean> {
+export async function mend(
+  config: Config,
+  world: Platform,
+  { canRun }: { readonly canRun: boolean },
+): Promise<boolean> {
   const others = donorsOf(readRoster(config.dataDirectory), config.initialCluster, config.advertisePeerUrls);
   if (others.length === 0) return false;
   try {
@@ -37,11 +41,11 @@ export async function mend(config: Config, world: World, { canRun }: { readonly 
 }
 
 /** Takes the steps that a crash has left. Rejects with DirectoryLockError, the log's error or the system's. */
-export async function finishMending(config: Config, world: World): Promise<void> {
+export async function finishMending(config: Config, world: Platform): Promise<void> {
   await withLog(config, world, (log) => mendingOf(config, world, log).finish());
 }
 
-async function withLog<T>(config: Config, world: World, work: (log: LogOfMember) => Promise<T>): Promise<T> {
+async function withLog<T>(config: Config, world: Platform, work: (log: LogOfMember) => Promise<T>): Promise<T> {
   const locks = [await DirectoryLock.acquire(`${config.dataDirectory}/member`)];
   let log: LogOfMember | null = null;
   try {
@@ -54,13 +58,13 @@ async function withLog<T>(config: Config, world: World, work: (log: LogOfMember)
   }
 }
 
-function mendingOf(config: Config, world: World, log: LogOfMember): Mending {
+function mendingOf(config: Config, world: Platform, log: LogOfMember): Mending {
   const databasesAt = (directory: string): DatabaseDirectories =>
     new DatabaseDirectories(directory, directory, world.log, storageMachine(config.isSynced, world.disk));
   return new Mending({ memberDirectory: `${config.dataDirectory}/member`, log, world, databasesAt });
 }
 
-function giversAt(others: readonly (readonly string[])[], config: Config, world: World, log: LogOfMember): Giver[] {
+function giversAt(others: readonly (readonly string[])[], config: Config, world: Platform, log: LogOfMember): Giver[] {
   const client = clientOf(config, world);
   const versions = { serverVersion: VERSIONS.etcd, minClusterVersion: VERSIONS.minCluster };
   const local = { ...log.identity, ...versions, peerUrls: config.advertisePeerUrls };

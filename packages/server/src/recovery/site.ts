@@ -21,7 +21,7 @@ import { buildMember } from "@quorate/lifecycle/disaster-recovery/restored-membe
 import { lookForAll, type Sighting } from "@quorate/lifecycle/disaster-recovery/survivors";
 import { storedFork } from "@quorate/lifecycle/identity/member-identity";
 import { type CaSource, caSourceFor } from "@quorate/lifecycle/pki/recovered-ca";
-import { askAll, type Bootstrap, type World } from "@quorate/member";
+import { askAll, type Bootstrap, type Platform } from "@quorate/member";
 import type { MemberFiles } from "@quorate/member/salvage";
 import { type Member, parseUrl } from "@quorate/membership";
 import { silentLog, sleep } from "@quorate/platform";
@@ -92,7 +92,7 @@ const LOOK_EVERY_MS = 100;
 
 export class Site {
   readonly config: Config;
-  readonly #world: World = machineWorld(silentLog);
+  readonly #world: Platform = machineWorld(silentLog);
   readonly #client: PeerClient;
   readonly #scratch: string;
   readonly #owner: Owner;

@@ -1,10 +1,10 @@
 /** The time in which a process has no open member and waits for its cluster: probes are answered, and the log says what it waits for. */
-import type { World } from "@quorate/member";
+import type { Platform } from "@quorate/member";
 
 /** An unchanged reason is logged again after this time. */
 const REPEAT_MS = 30_000;
 
-type WaitWorld = Pick<World, "clock" | "log" | "timers">;
+type WaitWorld = Pick<Platform, "clock" | "log" | "timers">;
 type AnsweringProbes = (work: () => Promise<void>) => Promise<void>;
 
 export class ClosedWait {

@@ -26,9 +26,9 @@ import {
   type LogIdentity,
   Member,
   membersAtLogEnd,
+  type Platform,
   type ProcessReport,
   peerRequestsOf,
-  type World,
 } from "@quorate/member";
 import { idText, type Member as ListedMember, type Membership, VERSIONS } from "@quorate/membership";
 import { assert, type Log } from "@quorate/platform";
@@ -73,7 +73,7 @@ import { letGo, machineOf, openTls, probeListenersOf } from "./surroundings.ts";
 export interface Opened {
   readonly config: Config;
   readonly log: ZapLog;
-  readonly world: World;
+  readonly world: Platform;
   readonly locks: readonly DirectoryLock[];
   readonly listeners: Listeners;
   /** Makes listeners for --listen-metrics-urls alone. */
@@ -351,7 +351,7 @@ function splitDetectorOf(
   member: () => Member,
   client: PeerClient,
   config: Config,
-  { clock, log }: World,
+  { clock, log }: Platform,
 ): SplitDetector {
   const electionTimeoutMs = electionMsOf(config);
   return new SplitDetector({
@@ -365,7 +365,7 @@ function splitDetectorOf(
 }
 
 /** Null, and nothing loaded, unless --address or --join asks for an authority of the cluster's own. */
-async function dutiesOf(config: Config, world: World, log: Log): Promise<AuthorityDuties | null> {
+async function dutiesOf(config: Config, world: Platform, log: Log): Promise<AuthorityDuties | null> {
   const { authority } = config;
   if (authority === null) return null;
   const { AuthorityDuties } = await import("../join/duties.ts");
@@ -375,7 +375,12 @@ async function dutiesOf(config: Config, world: World, log: Log): Promise<Authori
   });
 }
 
-async function observerDutiesOf(config: Config, world: World, log: Log, hooks: ServerHooks): Promise<ObserverDuties> {
+async function observerDutiesOf(
+  config: Config,
+  world: Platform,
+  log: Log,
+  hooks: ServerHooks,
+): Promise<ObserverDuties> {
   const { ObserverDuties } = await import("../observing/duties.ts");
   return ObserverDuties.begin(config, { ...world, log }, (text) => hooks.waiting?.(text));
 }
@@ -393,7 +398,12 @@ async function backupDutyOf(
 }
 
 /** Null, and nothing loaded, without --keep-quorum. */
-async function guardOf(config: Config, member: Member, client: PeerClient, world: World): Promise<QuorumGuard | null> {
+async function guardOf(
+  config: Config,
+  member: Member,
+  client: PeerClient,
+  world: Platform,
+): Promise<QuorumGuard | null> {
   const { guardedPod: pod } = config;
   if (pod === null) return null;
   const { QuorumGuard } = await import("@quorate/lifecycle/stateful-set/quorum-guard");
@@ -409,7 +419,7 @@ async function guardOf(config: Config, member: Member, client: PeerClient, world
 }
 
 /** Null, and nothing loaded, unless the configuration asks for tracing. */
-async function tracingOf({ tracing }: Config, world: World, log: ZapLog): Promise<Tracing | null> {
+async function tracingOf({ tracing }: Config, world: Platform, log: ZapLog): Promise<Tracing | null> {
   if (tracing === null) return null;
   const { startTracing } = await import("../tracing/tracing.ts");
   return startTracing(tracing, { ...world, log: log.for("tracing") });

@@ -7,9 +7,9 @@ import {
   conditionOf,
   gatewayMethods,
   type Member,
+  type Platform,
   type ProcessReport,
   selfReportOf,
-  type World,
 } from "@quorate/member";
 import type { Member as ClusterMember } from "@quorate/membership";
 import { RpcServer } from "@quorate/rpc";
@@ -38,7 +38,7 @@ const MESSAGE_EXTRA_BYTES = 512 * 1024;
 export interface ServiceParts {
   readonly config: Config;
   readonly log: ZapLog;
-  readonly world: World;
+  readonly world: Platform;
   readonly member: Member;
   readonly client: PeerClient;
   readonly metrics: ServerMetrics;

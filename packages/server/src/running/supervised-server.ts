@@ -4,7 +4,7 @@
  */
 import { rmSync } from "node:fs";
 import { type Action, type Admission, type Exit, type Host, type Outcome, Supervisor } from "@quorate/lifecycle";
-import { BootstrapError, MemberHalted, type World } from "@quorate/member";
+import { BootstrapError, MemberHalted, type Platform } from "@quorate/member";
 import { assert, type Disk } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { ZapLog } from "../log/zap-log.ts";
@@ -39,7 +39,7 @@ export class SupervisedServer implements Host {
   readonly #log: ZapLog;
   readonly #hooks: ServerHooks;
   readonly #owner: ServerOwner;
-  readonly #world: World;
+  readonly #world: Platform;
   readonly #supervisor: Supervisor;
   readonly #wait: ClosedWait;
   /** With the ports that the system has chosen, once a member has been opened. */

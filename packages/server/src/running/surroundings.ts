@@ -1,5 +1,5 @@
 /** What a member's process has before it has a member: the machine, the doors of its ports, its certificates, and answers to probes. */
-import type { World } from "@quorate/member";
+import type { Platform } from "@quorate/member";
 import type { Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { TlsConfig } from "../config/tls.ts";
@@ -22,11 +22,11 @@ import { Listeners } from "./listeners.ts";
 const UNSYNCED_SEGMENT_BYTES = 4 * 1024 * 1024;
 
 /** The machine as the member sees it, and the doors that divide its file descriptors. A disk that finds none free takes one from a client. */
-export function machineOf(config: Config, log: ZapLog): { readonly world: World; readonly doors: Doors } {
+export function machineOf(config: Config, log: ZapLog): { readonly world: Platform; readonly doors: Doors } {
   const { isSynced } = config;
   const clock = new MachineClock();
   const doors = makeDoors(descriptorLimit(), config.maxClientConnections, clock, log.for("http/door"));
-  const world: World = {
+  const world: Platform = {
     disk: new NodeDisk({
       openFile: openingWith(() => doors.client.giveUpOne()),
       ...(isSynced ? {} : { durableWriteMethod: "none" }),
@@ -42,7 +42,7 @@ export function machineOf(config: Config, log: ZapLog): { readonly world: World;
 }
 
 /** Reads the certificates, or makes them for --auto-tls. Throws the reason if a file is refused. */
-export function openTls(config: Config, world: World, log: Log): PortCredentials {
+export function openTls(config: Config, world: Platform, log: Log): PortCredentials {
   const { clock } = world;
   const open = (tls: TlsConfig): Credentials => {
     ensureSelfSigned(tls, { makePrivate: (directory) => makePrivate(directory, world), clock, log });
@@ -55,7 +55,7 @@ export function probeListenersOf(
   config: Config,
   tls: PortCredentials,
   doors: Doors,
-  world: World,
+  world: Platform,
   log: ZapLog,
 ): Listeners {
   const onlyMetrics = { ...config, listenClientUrls: [], listenClientHttpUrls: [], listenPeerUrls: [] };

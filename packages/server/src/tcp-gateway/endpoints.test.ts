@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { createServer } from "node:tls";
 import type { NameService, ServiceRecord } from "@quorate/lifecycle/bootstrap/discovery-world";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { without } from "../../../../tests/harness/programs.ts";
 import { CertificateMaker } from "../testing/certificates.ts";
 import { ClientTls } from "../tls/client-tls.ts";
@@ -24,7 +24,7 @@ function namesWith(records: Readonly<Record<string, readonly ServiceRecord[]>>):
 
 function discover(names: NameService, more: Partial<Discovery> = {}): ReturnType<typeof discoverEndpoints> {
   const usual = { domain: "a.test", serviceName: "", isInsecure: false, tls: null };
-  return discoverEndpoints({ ...usual, names, timers: new ManualWorld(), log: silentLog, ...more });
+  return discoverEndpoints({ ...usual, names, timers: new ManualPlatform(), log: silentLog, ...more });
 }
 
 test("SRV records name the endpoints, and those without TLS only with --insecure-discovery", async () => {

@@ -6,7 +6,7 @@ import { buffer, text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { DIAL_TIMEOUT_MS, HALF_CLOSED_IDLE_MS, TcpProxy } from "./tcp-proxy.ts";
 
 const HOST = "127.0.0.1";
@@ -23,7 +23,7 @@ async function member(t: TestContext, serve: (socket: Socket) => void, port = 0)
 }
 
 async function proxyTo(t: TestContext, members: readonly { port: number }[], connectionsMax = 100) {
-  const timers = new ManualWorld();
+  const timers = new ManualPlatform();
   const logged: string[] = [];
   const note = (message: string): void => void logged.push(message);
   const log = Object.assign(Object.create(silentLog), { info: note, warn: note });

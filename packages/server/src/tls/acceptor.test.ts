@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
 import { type LogFields, silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { without } from "../../../../tests/harness/programs.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { CertificateMaker, tlsConfigFrom } from "../testing/certificates.ts";
@@ -327,7 +327,7 @@ describe("TLS connections", { skip: without("openssl") }, () => {
 });
 
 test("of handshakes that come at once one begins in each turn, in order", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const queue = new HandshakeQueue((run) => world.nextTurn(run));
   const begun: number[] = [];
   const begin = (each: number): void => queue.add(() => void begun.push(each));

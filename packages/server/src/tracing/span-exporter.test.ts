@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { Metadata } from "@grpc/grpc-js";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { StatusCode } from "@quorate/rpc";
 import { Collector } from "../../../../tests/harness/collector.ts";
 import { SpanExporter } from "./span-exporter.ts";
@@ -11,7 +11,7 @@ class Scene {
   readonly exporter: SpanExporter;
   readonly collector: Collector;
   readonly logged: string[] = [];
-  readonly #world = new ManualWorld();
+  readonly #world = new ManualPlatform();
 
   private constructor(collector: Collector) {
     this.collector = collector;

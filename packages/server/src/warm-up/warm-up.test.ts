@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { type Log, silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { warmUp } from "./warm-up.ts";
 
 const WAIT_MS = 150;
 
 interface Run {
-  readonly world: ManualWorld;
+  readonly world: ManualPlatform;
   readonly ended: Promise<void>;
   isEnded: boolean;
 }
@@ -21,7 +21,7 @@ function begin(
   log: Log = silentLog,
   isCatchingUp = () => false,
 ): Run {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const clock = {
     monotonicMs: () => {
       world.nowMs += readingMs;

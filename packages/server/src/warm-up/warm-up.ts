@@ -24,11 +24,11 @@ import {
   openMember,
   type PeerNetwork,
   type PeerNetworkOwner,
-  type World,
+  type Platform,
 } from "@quorate/member";
 import { MemoryStorage } from "@quorate/mvcc";
 import { assert, type Clock, type Log, type Random, silentLog, type Timers } from "@quorate/platform";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { RpcServer } from "@quorate/rpc";
 import { configOf, memberOptionsOf } from "../config/config.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
@@ -268,7 +268,7 @@ async function openParts(at: number, world: MemoryWorld): Promise<MemberParts> {
 }
 
 /** Time passes and turns run only when the rehearsal says so. Its random numbers use up none of the system's. */
-class MemoryWorld extends ManualWorld implements Random {
+class MemoryWorld extends ManualPlatform implements Random {
   readonly #random = new SeededRandom(1);
 
   below(bound: number): number {
@@ -277,7 +277,7 @@ class MemoryWorld extends ManualWorld implements Random {
 }
 
 /** The surroundings of one member. Clock and random numbers are shared by both members, and each has its own disk. */
-function worldOf(world: MemoryWorld): World {
+function worldOf(world: MemoryWorld): Platform {
   return {
     disk: new MemoryDisk(world),
     clock: world,

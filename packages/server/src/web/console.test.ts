@@ -8,7 +8,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { MemberAddRequest } from "@quorate/api/messages";
 import { FakeExchange } from "@quorate/gateway/testing";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
 import type { Condition } from "../../../member/src/services/upkeep/member-condition.ts";
 import { selfReportOf } from "../../../member/src/services/upkeep/self-report.ts";
@@ -43,7 +43,7 @@ async function ask(
 }
 
 test("the page comes as the browser can read it best, under a policy that forbids all but its own scripts", async () => {
-  const files = new ConsoleFiles(new ManualWorld(), directory);
+  const files = new ConsoleFiles(new ManualPlatform(), directory);
   const plain = await ask(files, "/ui/");
   assert.deepEqual([plain.status, plain.text], [200, PAGE]);
   assert.equal(plain.headers["content-type"], "text/html; charset=utf-8");
@@ -55,7 +55,7 @@ test("the page comes as the browser can read it best, under a policy that forbid
 });
 
 test("a browser that has the page is told so, until an upgrade changes it", async () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const files = new ConsoleFiles(world, directory);
   const { headers: first } = await ask(files, "/ui/");
   const known = { "if-none-match": first.etag! };
@@ -68,7 +68,7 @@ test("a browser that has the page is told so, until an upgrade changes it", asyn
 });
 
 test("the member's address leads to the page; other files, methods and a missing build are refused in words", async () => {
-  const files = new ConsoleFiles(new ManualWorld(), directory);
+  const files = new ConsoleFiles(new ManualPlatform(), directory);
   const redirect = await ask(files, "/");
   assert.deepEqual([redirect.status, redirect.headers.location], [302, "ui/"]);
   for (const path of ["/ui/none.js", "/ui/../index.html", "/ui/index.html.gz"]) {
@@ -76,7 +76,7 @@ test("the member's address leads to the page; other files, methods and a missing
   }
   assert.equal((await ask(files, "/ui/", {}, "POST")).status, 405);
   assert.deepEqual((await ask(files, "/ui/", {}, "HEAD")).text, "");
-  const unbuilt = await ask(new ConsoleFiles(new ManualWorld(), join(directory, "none")), "/ui/");
+  const unbuilt = await ask(new ConsoleFiles(new ManualPlatform(), join(directory, "none")), "/ui/");
   assert.deepEqual([unbuilt.status, unbuilt.text], [503, "the console has not been built yet: run `npm run build`\n"]);
 });
 

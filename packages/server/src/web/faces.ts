@@ -1,6 +1,6 @@
 /** Loads the faces of the member for people and tools, and gives them what they need of it. */
 
-import type { World } from "@quorate/member";
+import type { Platform } from "@quorate/member";
 import { LocalMethods } from "@quorate/member";
 import type { Method, RpcHooks } from "@quorate/rpc";
 import type { Config } from "../config/config.ts";
@@ -15,7 +15,7 @@ export interface FaceSources {
   readonly hooks: RpcHooks | null;
   readonly maxMessageBytes: number;
   readonly reports: ClusterReportSources;
-  readonly world: Pick<World, "clock" | "timers" | "random">;
+  readonly world: Pick<Platform, "clock" | "timers" | "random">;
 }
 
 export async function loadFaces(

@@ -3,7 +3,7 @@
  * and learn what happens in it through hooks.
  */
 import type { Exit } from "@quorate/lifecycle";
-import { type Bootstrap, identityOf, type MemberParts, type ProcessWorld } from "@quorate/member/testing";
+import { type Bootstrap, identityOf, type MemberParts, type ProcessPlatform } from "@quorate/member/testing";
 import { type NodeId, Role, roleName } from "@quorate/raft";
 import { Calls } from "../clients/calls.ts";
 import { Operator } from "../operator/operator.ts";
@@ -120,7 +120,7 @@ export class Cluster implements ClusterView, SimNodeOwner {
     return [...this.live(), ...this.liveObservers()].map(describeNode).join("; ");
   }
 
-  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "outward" | "survivors"> {
+  linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "outward" | "survivors"> {
     const survivorOf = ({ id, name, member }: SimNode) => ({
       member: { id, name, peerUrls: [peerUrlOf(name)], clientUrls: [], isLearner: member.isLearner },
       url: peerUrlOf(name),

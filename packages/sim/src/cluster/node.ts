@@ -15,7 +15,7 @@ import {
   type Member,
   type MemberParts,
   type PeerRequests,
-  type ProcessWorld,
+  type ProcessPlatform,
   peerRequestsOf,
   SimulatedMachine,
 } from "@quorate/member/testing";
@@ -59,7 +59,7 @@ export interface SimNodeOwner {
   readonly startsMembers?: true;
   hostOf(node: SimNode): NodeHost;
   /** How the node's present process reaches the other members. */
-  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "onForcing" | "outward" | "survivors">;
+  linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "onForcing" | "outward" | "survivors">;
   opening(node: SimNode): void;
   /** The parts are open and nothing has been done with them. */
   opened(node: SimNode, parts: MemberParts): void;
@@ -87,7 +87,7 @@ export class SimNode {
   /** The version of the server that the next start runs. */
   serverVersion: string = VERSIONS.etcd;
   /** Finds out who the member is while its log has no entries; null: the machine knows that by itself. */
-  discover: NonNullable<ProcessWorld["discover"]> | null = null;
+  discover: NonNullable<ProcessPlatform["discover"]> | null = null;
   /** Called when the supervisor has staged this member of a new cluster; null: the node goes on as that member itself. */
   follow: ((memberId: bigint) => void) | null = null;
   /** The history that its data belongs to; null until it is opened. */
@@ -203,7 +203,7 @@ export class SimNode {
   }
 
   /** Opens the member, and starts it in the next event. `memberOwner` hears of corruption. Rejects if the start is refused. */
-  async open(memberOwner: NonNullable<ProcessWorld["owner"]>): Promise<void> {
+  async open(memberOwner: NonNullable<ProcessPlatform["owner"]>): Promise<void> {
     const owner = this.#owner;
     const { process } = this;
     if (!this.disk.exists(MEMBER_DIRECTORY)) makeDurably(this.disk, MEMBER_DIRECTORY);

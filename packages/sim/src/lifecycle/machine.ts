@@ -4,7 +4,7 @@
  */
 import { type Admission, type Exit, type Files, type Inspection, inspect } from "@quorate/lifecycle";
 import { recordForcedStart } from "@quorate/lifecycle/identity/member-identity";
-import type { Bootstrap, MemberParts, ProcessWorld } from "@quorate/member/testing";
+import type { Bootstrap, MemberParts, ProcessPlatform } from "@quorate/member/testing";
 import { roleName } from "@quorate/raft";
 import { DATA, type HostEnvironment, SimHost } from "../cluster/host.ts";
 import { simLeaderLink } from "../cluster/leader-link.ts";
@@ -141,7 +141,7 @@ export class Machine implements SimNodeOwner, HostEnvironment {
     return new SimHost(node, this, NO_REPAIRS, this);
   }
 
-  linksOf(node: SimNode): Pick<ProcessWorld, "leaderLink" | "onForcing" | "outward"> {
+  linksOf(node: SimNode): Pick<ProcessPlatform, "leaderLink" | "onForcing" | "outward"> {
     const fleet = this.#fleet;
     const { network } = fleet;
     return {

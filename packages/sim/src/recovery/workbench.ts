@@ -2,7 +2,7 @@
 
 import { buildMember, type Contents } from "@quorate/lifecycle/disaster-recovery/restored-member";
 import { applyWholeLog, type CopyContents } from "@quorate/lifecycle/disaster-recovery/wal-replay";
-import { type Bootstrap, type MemberOptions, openMember, type World as ToolWorld } from "@quorate/member";
+import { type Bootstrap, type MemberOptions, openMember, type Platform as ToolWorld } from "@quorate/member";
 import { MEMBER_DIRECTORY, SimulatedMachine } from "@quorate/member/testing";
 import { inOneThread } from "@quorate/mvcc";
 import type { SimDisk } from "@quorate/wal/testing";

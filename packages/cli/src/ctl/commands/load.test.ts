@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { type Admission, CountedAdmission, PacedAdmission } from "./load.ts";
 
 /** A client that is answered at once. Returns how many requests it has sent. */
@@ -17,7 +17,7 @@ async function settle(): Promise<void> {
 }
 
 test("requests are paced, however many clients there are", async () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const admission = new PacedAdmission(100, 10, { clock: world, timers: world });
   const clients = [client(admission), client(admission)];
   for (let ms = 0; ms < 1000; ms++) {
@@ -35,7 +35,7 @@ test("requests are paced, however many clients there are", async () => {
 });
 
 test("requests that no client was free for are made up for only to a limit", async () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const admission = new PacedAdmission(100, 10, { clock: world, timers: world });
   world.pass(60_000);
   const clients = Array.from({ length: 50 }, () => client(admission));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import { ProgressBar, progressPicture } from "./progress-bar.ts";
 
 test("the bar is as wide as the terminal, and its arrow ends with the work", () => {
@@ -13,7 +13,7 @@ test("the bar is as wide as the terminal, and its arrow ends with the work", () 
 
 test("in a terminal each picture replaces the one before; elsewhere they follow one another", () => {
   for (const columns of [40, null]) {
-    const world = new ManualWorld();
+    const world = new ManualPlatform();
     const written: string[] = [];
     const screen = { columns, write: (text: string) => void written.push(text) };
     const bar = new ProgressBar(2, () => 1, screen, { clock: world, timers: world });

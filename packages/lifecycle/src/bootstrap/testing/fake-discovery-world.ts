@@ -5,7 +5,7 @@
 import { setImmediate } from "node:timers/promises";
 import type { Member } from "@quorate/membership";
 import { type Log, type LogFields, silentLog } from "@quorate/platform";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import type {
   DiscoveryWorld,
   NameService,
@@ -30,8 +30,8 @@ export class FakeDiscoveryWorld implements DiscoveryWorld {
   readonly hosts: Map<string, readonly string[]> = new Map();
   readonly services: Map<string, readonly ServiceRecord[]> = new Map();
   readonly registry: FakeRegistry = new FakeRegistry();
-  readonly clock: ManualWorld = new ManualWorld();
-  readonly timers: ManualWorld = this.clock;
+  readonly clock: ManualPlatform = new ManualPlatform();
+  readonly timers: ManualPlatform = this.clock;
   readonly warnings: string[] = [];
   /** The fields of all lines in the log. */
   readonly logged: LogFields[] = [];

@@ -1,7 +1,7 @@
 /** Member 1 of cluster c on a simulated disk, for tests. */
 import type { MemberParts } from "@quorate/member";
 import { silentLog } from "@quorate/platform";
-import { ManualWorld, SeededRandom } from "@quorate/platform/simulated";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
 import { type IdentityWorld, MemberIdentity } from "../member-identity.ts";
 
@@ -14,7 +14,7 @@ export function newDisk(): SimDisk {
 }
 
 export function worldOn(disk: SimDisk): IdentityWorld {
-  return { disk, clock: new ManualWorld(), random: new SeededRandom(2), log: silentLog };
+  return { disk, clock: new ManualPlatform(), random: new SeededRandom(2), log: silentLog };
 }
 
 /** The member founds its cluster if the disk has no identity file. */

@@ -14,7 +14,7 @@ import {
   TxnResponse,
   WatchResponse,
 } from "@quorate/api/messages";
-import { ManualWorld } from "@quorate/platform/simulated";
+import { ManualPlatform } from "@quorate/platform/simulated";
 import type { BodySource, Method, RpcHooks, ServerCall } from "@quorate/rpc";
 import { serverCallSuite } from "../../../../rpc/src/testing/server-call-suite.ts";
 import { FakeCall } from "../../testing/fake-call.ts";
@@ -31,7 +31,7 @@ const header = { revision: 5 };
 
 /** A member's methods whose calls wait until the test answers them. */
 class Scripted {
-  readonly world = new ManualWorld();
+  readonly world = new ManualPlatform();
   readonly calls: ServerCall[] = [];
   readonly methods: LocalMethods;
 
@@ -289,7 +289,7 @@ test("an observer whose watch was overtaken by compaction is told the current le
 });
 
 serverCallSuite("a call between services", () => {
-  const world = new ManualWorld();
+  const world = new ManualPlatform();
   const messages: string[] = [];
   let ending: string | null = null;
   const call = new LocalCall("/t.Test/Any", new FakeCall("/t.Test/Outer"), world, {
