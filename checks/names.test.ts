@@ -26,7 +26,7 @@ describe("the rule for names in docs and comments", () => {
       "there is no file kv/range.ts: correct the name",
       "there is no folder or file server/src/gone: correct the name",
       "there is no folder or file server/gone: correct the name",
-      "docs/decisions has no decision 0005: correct the number",
+      "docs/internals/decisions has no decision 0005: correct the number",
     ]);
     assert.deepEqual(advices("packages/server/src/a.ts", "// ./kv.ts"), ["there is no file ./kv.ts: correct the name"]);
   });

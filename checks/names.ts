@@ -51,8 +51,8 @@ export function* names(repository: Repository): Generator<Finding> {
       yield findingAt(path, text, index, `there is no folder or file ${name}: correct the name`);
     }
     for (const { index, 1: number } of text.matchAll(DECISION)) {
-      if (repository.paths.some((file) => file.startsWith(`docs/decisions/${number}-`))) continue;
-      yield findingAt(path, text, index, `docs/decisions has no decision ${number}: correct the number`);
+      if (repository.paths.some((file) => file.startsWith(`docs/internals/decisions/${number}-`))) continue;
+      yield findingAt(path, text, index, `docs/internals/decisions has no decision ${number}: correct the number`);
     }
     if (!isPage) continue;
     for (const { index, 0: table, 1: folder = "" } of text.matchAll(FOLDER_TABLE)) {

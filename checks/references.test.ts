@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { references } from "./references.ts";
 import { found } from "./testing.ts";
 
-const PAGE = "docs/known-failures.md";
+const PAGE = "docs/internals/failure-catalog.md";
 const TEST = "packages/lease/src/lessor.test.ts";
 
 /** The page with one row. */

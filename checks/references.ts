@@ -1,12 +1,12 @@
 /**
- * Keeps ids such as LE-11 and the table in docs/known-failures.md together. Each id is a row there, which says what guards
+ * Keeps ids such as LE-11 and the table in docs/internals/failure-catalog.md together. Each id is a row there, which says what guards
  * against the failure and links tests. Tests name the ids they cover in a comment, `covers: LE-11, LE-12`; source and docs give
  * the reason in words instead. The rule also refuses section signs: who reads a comment may not have the document.
  */
 import { posix } from "node:path";
 import { type Finding, findingAt, isTestFile, type Repository } from "./repository.ts";
 
-const PAGE = "docs/known-failures.md";
+const PAGE = "docs/internals/failure-catalog.md";
 
 const ID = /\b[A-Z][A-Z0-9]?-\d{2}\b/g;
 /** A mark goes to the end of its line, and may say in brackets what part of the test is meant. */

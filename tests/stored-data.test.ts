@@ -1,6 +1,6 @@
 /**
  * Data folders that earlier releases have written are opened by this one, whole. Each was recorded by the release itself
- * (stored-data/record.ts), with what it told its clients; docs/compatibility.md names the formats.
+ * (stored-data/record.ts), with what it told its clients; docs/reference/compatibility.md names the formats.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";

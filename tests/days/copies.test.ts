@@ -1,4 +1,4 @@
-/** The program of docs/copies.md, as it stands there, on three machines. */
+/** The program of docs/guides/embedded-cluster.md, as it stands there, on three machines. */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -34,7 +34,7 @@ test("three copies have one leader and do the nightly job once, also when one is
 }, async (t) => {
   const machines = new Machines();
   const all = [await machines.add(), await machines.add(), await machines.add()];
-  const page = stepsOf(readFileSync(join(ROOT, "docs/copies.md"), "utf8"));
+  const page = stepsOf(readFileSync(join(ROOT, "docs/guides/embedded-cluster.md"), "utf8"));
   const { text } = page.find((step) => step.kind === "file")!;
   const variables = { JOIN: all.map(({ address }) => address).join(), JOIN_SECRET: "a secret of the tests alone" };
   const copies = all.map((machine) => launch(machine, text, variables));

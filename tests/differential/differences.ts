@@ -1,6 +1,6 @@
 /**
  * Where the etcd at hand is not to be followed: etcds before 3.7 answer some things otherwise than 3.7, which Quorate
- * follows, and 3.7 has a fault or two that Quorate does not share (docs/divergences.md). Each row says how the comparison
+ * follows, and 3.7 has a fault or two that Quorate does not share (docs/reference/differences-from-etcd.md). Each row says how the comparison
  * is made all the same, if it can be.
  */
 import { ERRORS, SortOrder, SortTarget, StatusCode } from "@quorate/api";

@@ -23,7 +23,7 @@ test("the parsers' files are exactly those that have properties", () => {
 });
 
 test("the command for one round that the docs show runs, and says how much it has tried", () => {
-  const [command] = /npm run fuzz -- .* --minutes 0\b/.exec(textOf("docs/testing.md"))!;
+  const [command] = /npm run fuzz -- .* --minutes 0\b/.exec(textOf("docs/internals/testing.md"))!;
   const { status, stdout } = run(command);
   assert.equal(status, 0, stdout);
   assert.match(stdout, /^urls +[1-9] +[1-9]\d+ +[1-9]\d+\nall properties held$/m);

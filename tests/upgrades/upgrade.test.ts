@@ -1,5 +1,5 @@
 /**
- * A cluster goes from an earlier release to this one and back, one member after the other, while clients go on. docs/compatibility.md
+ * A cluster goes from an earlier release to this one and back, one member after the other, while clients go on. docs/reference/compatibility.md
  * promises both ways, and has the commands of the way back.
  */
 import assert from "node:assert/strict";
@@ -67,7 +67,7 @@ for (const { title, name, readsOurFormat } of RELEASES) {
 
 /** Runs the manual's commands on a stopped member's directory. `main`: the older release. */
 async function takeBack({ directory }: ClusterMember, main: string): Promise<void> {
-  const page = readFileSync(join(import.meta.dirname, "../../docs/compatibility.md"), "utf8");
+  const page = readFileSync(join(import.meta.dirname, "../../docs/reference/compatibility.md"), "utf8");
   const [, commands] = /^## Go back.*?^```sh\n(.*?)^```$/ms.exec(page)!;
   const script = `quorate() { "$NODE" "$MAIN" "$@"; }\nolder() { "$NODE" "$OLDER" "$@"; }\n${commands}`;
   const env = { ...process.env, NODE, MAIN, OLDER: main, DATA: join(directory, "data") };

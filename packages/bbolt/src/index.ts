@@ -1,6 +1,6 @@
 /**
  * Reads and writes bbolt files. etcd keeps its database in one, and snapshots travel as one. The reader is for files
- * that nobody changes meanwhile; the writer writes a file from beginning to end. docs/bbolt-format.md describes the
+ * that nobody changes meanwhile; the writer writes a file from beginning to end. docs/internals/bbolt-format.md describes the
  * format, and what etcd's buckets hold, of which this package knows nothing.
  */
 export { BboltDamagedError, KEY_BYTES_MAX } from "./page.ts";

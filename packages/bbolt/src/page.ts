@@ -1,5 +1,5 @@
 /**
- * The layout of pages in a bbolt file, for the reader and the writer; docs/bbolt-format.md explains the file as a
+ * The layout of pages in a bbolt file, for the reader and the writer; docs/internals/bbolt-format.md explains the file as a
  * whole. All numbers are little-endian. Page p lies at p × page size.
  *
  *     page     0 id u64 │ 8 flags u16 │ 10 count u16 │ 12 overflow u32 │ 16 elements, then their bytes

@@ -58,7 +58,7 @@ Each of them tells more with --help. Begin with:  quorate serve
 `;
 
 const NO_GRPC_PROXY = `quorate: there is no gRPC proxy. Use one of these:
-  an observer         serves reads and watches from its own copy, and forwards writes (docs/many-readers.md)
+  an observer         serves reads and watches from its own copy, and forwards writes (docs/guides/read-replicas.md)
   etcd's own proxy    "etcd grpc-proxy start" of an etcd release works in front of Quorate
   the gateway         "quorate gateway start" forwards TCP connections, if clients only need one address
 `;

@@ -18,7 +18,7 @@ export interface Edit {
 }
 
 export interface Mutant {
-  /** A row of docs/known-failures.md ("RA-01", and "RA-01b" for its second mutant), a report ("hashicorp/raft#695") or a short name. */
+  /** A row of docs/internals/failure-catalog.md ("RA-01", and "RA-01b" for its second mutant), a report ("hashicorp/raft#695") or a short name. */
   readonly id: string;
   /** One sentence says what the patched code does wrong. */
   readonly fault: string;

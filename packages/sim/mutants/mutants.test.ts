@@ -1,4 +1,4 @@
-/** Keeps the mutants in step with the code that they patch and with docs/known-failures.md, without running any of them. */
+/** Keeps the mutants in step with the code that they patch and with docs/internals/failure-catalog.md, without running any of them. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";

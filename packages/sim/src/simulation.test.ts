@@ -98,6 +98,6 @@ test("a world replays exactly, line by line, however many ran before, and a trac
 });
 
 test("the page on reliability has a promise for each oracle, and for no other", () => {
-  const named = textOf("../../../docs/reliability.md").match(/(?<=^\| `)[a-z-]+(?=` \|)/gm)!;
+  const named = textOf("../../../docs/concepts/how-it-is-tested.md").match(/(?<=^\| `)[a-z-]+(?=` \|)/gm)!;
   assert.deepEqual(named.sort(), [...ORACLES].sort());
 });

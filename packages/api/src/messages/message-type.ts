@@ -1,6 +1,6 @@
 /**
  * The codec of every message without a hand-made one in ../hot: a table of fields per message, and one encoder and one decoder
- * that work by these tables. Why it is not a library: docs/decisions/0002-protobuf-codecs.md.
+ * that work by these tables. Why it is not a library: docs/internals/decisions/0002-protobuf-codecs.md.
  *
  * A message is a plain object with every field present: scalars at their zero, repeated fields `[]`, embedded messages
  * and members of a union `undefined` when not given. Decoded bytes and strings are copies: a message outlives the buffer

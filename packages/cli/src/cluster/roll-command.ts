@@ -196,7 +196,7 @@ function adviceOn(member: SurveyedMember, { report }: Survey): string[] {
   if (report?.members.some(({ id, kind }) => id === member.id && kind !== "silent")) return [];
   return [
     `The log of ${nameOf(member)} says why it is not back. If it is converting its data, let it finish, and give --wait more time.`,
-    "If an older release refuses the format of its data, start it with the newer one again; docs/compatibility.md has the way back.",
+    "If an older release refuses the format of its data, start it with the newer one again; docs/reference/compatibility.md has the way back.",
   ];
 }
 

@@ -1,6 +1,6 @@
 /**
  * Decides when a certificate of the cluster's own CA is reissued, and when the new one expires. The machine's clock may be wrong in either
- * direction, so these rules hold whatever it says (docs/security.md):
+ * direction, so these rules hold whatever it says (docs/guides/security.md):
  *
  *  - every certificate is valid from {@link ALWAYS_MS}, so a clock that is ahead issues none that others reject. The server's
  *    authority.test.ts checks that;

@@ -1,6 +1,6 @@
 /**
  * Compresses single records against a dictionary that their file shares, so that any record can be expanded without its
- * neighbours, in a few microseconds (docs/decisions/0012-revision-files.md).
+ * neighbours, in a few microseconds (docs/internals/decisions/0012-revision-files.md).
  *
  * It is LZ77 without entropy coding. A compressed record is a row of sequences, of which the last may end after its literals:
  *

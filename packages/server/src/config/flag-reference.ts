@@ -1,4 +1,4 @@
-/** Writes docs/flags.md from the table of flags: `npm run docs:flags`. A test fails while the page is out of date. */
+/** Writes docs/reference/flags.md from the table of flags: `npm run docs:flags`. A test fails while the page is out of date. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { featuresOf, hasEffect, parseFeatureGates } from "./feature-gates.ts";
@@ -6,7 +6,7 @@ import { environmentName, FLAGS, type Flag } from "./flags.ts";
 import { flagTopics, helpOf } from "./help.ts";
 import { COMMAND_LINE_ONLY } from "./read-config.ts";
 
-export const REFERENCE_PATH: string = join(import.meta.dirname, "../../../../docs/flags.md");
+export const REFERENCE_PATH: string = join(import.meta.dirname, "../../../../docs/reference/flags.md");
 
 const INTRODUCTION = `# Flags of \`quorate serve\`
 

@@ -49,6 +49,6 @@ test("the help says beside a flag why it has no effect", () => {
   assert.match(flagList(), /--memory-mlock 'false'\n.* No effect here: Node cannot lock memory/);
 });
 
-test("docs/flags.md says what the table of flags says", () => {
+test("docs/reference/flags.md says what the table of flags says", () => {
   assert.equal(readFileSync(REFERENCE_PATH, "utf8"), flagReference(), "out of date: run npm run docs:flags");
 });

@@ -1,7 +1,7 @@
 /**
  * Every flag of etcd v3.7's server, and the few that are ours: name, kind, default, key in a configuration file, and what it does.
  * The table is the only list of flags: the command line, ETCD_* variables, the file reader, `--help`, `--print-config` and
- * docs/flags.md are derived from it. A new flag is a row here and a field in config.ts; then run `npm run docs:flags`.
+ * docs/reference/flags.md are derived from it. A new flag is a row here and a field in config.ts; then run `npm run docs:flags`.
  */
 export type FlagKind = "string" | "boolean" | "integer" | "unsigned" | "duration" | "urls" | "list";
 

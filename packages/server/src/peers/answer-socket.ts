@@ -2,7 +2,7 @@
  * A connection for one HTTP request, on which the caller can read the answer's body itself instead of getting it from
  * node:http. http still writes the request and reads the head of the answer. A stream between members is a body without
  * end, and http would pass each of its small pieces through a parser and a queue; without these, a put to three members
- * takes a few per cent less time (docs/decisions/0007-stream-bodies-past-http.md).
+ * takes a few per cent less time (docs/internals/decisions/0007-stream-bodies-past-http.md).
  *
  *   head ── CRLF CRLF ──▶ undecided ──┬─ takeBody ──▶ taken: every further byte is the taker's
  *   (bytes go to http)                ├─ leaveBody ─▶ leaving ── next tick ──▶ left: http's for good

@@ -89,8 +89,8 @@ test("a caller that is fenced off reaches no handler", async (t) => {
   for (const [name, route] of ROWS) assert.equal(await call(route), 410, name);
 });
 
-test("docs/security.md lists each route with its credential", () => {
-  const lines = readFileSync(new URL("../../../../docs/security.md", import.meta.url), "utf8").split("\n");
+test("docs/guides/security.md lists each route with its credential", () => {
+  const lines = readFileSync(new URL("../../../../docs/guides/security.md", import.meta.url), "utf8").split("\n");
   for (const [name, { path, credential }] of ROWS) {
     const shown = name.startsWith("files") ? "/raft/snapshot/FORMAT" : path;
     assert.ok(

@@ -1,6 +1,6 @@
 /**
  * All routes of the peer port. router.ts checks a request against its row before the handler of the row's name sees it, and the
- * clients take their paths from here. docs/security.md lists the same rows for users.
+ * clients take their paths from here. docs/guides/security.md lists the same rows for users.
  */
 import { FORMAT } from "@quorate/mvcc";
 

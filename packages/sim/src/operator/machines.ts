@@ -87,7 +87,7 @@ export class Machines implements Actor {
     world.time.after(LOOK_EVERY_MS, () => this.#lookAtRemoved(node));
   }
 
-  /** The operator must not switch off one of two voters before the other has the removal for good (docs/operating.md). */
+  /** The operator must not switch off one of two voters before the other has the removal for good (docs/guides/troubleshooting.md). */
   #isNeeded({ id }: SimNode): boolean {
     const list = this.#history.lists.find(({ removed }) => removed.includes(id))!;
     const voters = votersOf(list);

@@ -1,4 +1,4 @@
-/** The names of the oracles, and the verdict in which they report. docs/reliability.md says what each of them promises. */
+/** The names of the oracles, and the verdict in which they report. docs/concepts/how-it-is-tested.md says what each of them promises. */
 
 export const ORACLES = [
   "election-safety",

@@ -6,7 +6,7 @@
  *      └─ dials its peers                                                           └─ it is not ──────▶ exits, and is not opened again
  *
  * The oracle: a member that comes back takes no write, and ends, unless it does not know the address of the new cluster's first member,
- * or that one was down or too slow when it was asked. The product promises no more (docs/decisions/0011-recovery-makes-a-new-cluster.md).
+ * or that one was down or too slow when it was asked. The product promises no more (docs/internals/decisions/0011-recovery-makes-a-new-cluster.md).
  */
 import type { Superseded } from "@quorate/lifecycle";
 import { LineageInquiry, newsFor, type Supersession } from "@quorate/lifecycle/disaster-recovery/lineage";

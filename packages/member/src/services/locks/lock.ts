@@ -2,7 +2,7 @@
  * The methods of v3lockpb.Lock. The session whose key is the oldest under the lock's name holds the lock.
  *
  * A lock does not protect anything by itself: a holder that was paused may go on after its lease has expired. To guard data with
- * a lock, compare the create revision of the lock's key in every transaction that writes the data (docs/locks.md).
+ * a lock, compare the create revision of the lock's key in every transaction that writes the data (docs/guides/distributed-locks.md).
  */
 import {
   DeleteRangeRequest,
