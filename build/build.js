@@ -165,7 +165,7 @@ async function compiled() {
       testing: join(ROOT, "packages/library/src/testing.ts"),
       "test-cluster-keeper": join(ROOT, "packages/local-cluster/src/keeper.ts"),
       "conversion-worker": join(ROOT, "packages/server/src/offline/conversion-worker.ts"),
-      "member-worker": join(ROOT, "packages/server/src/running/member-worker.ts"),
+      "member-worker": join(ROOT, "packages/server/src/process/member-worker.ts"),
       ...WORKERS,
     },
     splitting: true,

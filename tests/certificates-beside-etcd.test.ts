@@ -10,7 +10,7 @@ import { after, describe, it } from "node:test";
 import { createServer, type Server } from "node:tls";
 import { chainPem, isGoodAs, rows, trustedPem } from "@quorate/certificates/testing/table";
 import { freePort } from "@quorate/local-cluster/ports";
-import { askAsClient } from "../packages/server/src/testing/certificate-trial.ts";
+import { askAsClient } from "../packages/server/src/testing/tls-test-client.ts";
 import { freePorts, PATIENCE_MS, ServerProcess, sleep } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 

@@ -12,7 +12,7 @@ import { PeerClient } from "../packages/server/src/peers/peer-client.ts";
 import { MachineTimers } from "../packages/server/src/system/clock.ts";
 import { noCredentials } from "../packages/server/src/testing/certificates.ts";
 import { CLUSTER_ID, ESTABLISHED, PeerNode } from "../packages/server/src/testing/peer-node.ts";
-import { askPort, type PortRequest, peerHeaders } from "../packages/server/src/testing/peer-port.ts";
+import { askPort, type PortRequest, peerHeaders } from "../packages/server/src/testing/peer-requests.ts";
 import { ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";
 

@@ -79,7 +79,7 @@ function start(files: readonly string[], concurrency: number, first: readonly st
     files,
     concurrency,
     execArgv: [
-      // As a member has them: packages/server/src/system/main-thread.ts.
+      // As a member has them: packages/server/src/system/v8-thread-flags.ts.
       "--no-concurrent-sparkplug",
       "--no-maglev-build-code-on-background",
       "--test-force-exit",

@@ -10,7 +10,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
-import { settingsOfFields } from "../../packages/server/src/config/fields.ts";
+import { settingsOfFields } from "../../packages/server/src/config/embedded-options.ts";
 import { Authority } from "../../packages/server/src/pki/authority.ts";
 import { MachineClock } from "../../packages/server/src/system/clock.ts";
 import { type Host, NamespacedNetwork } from "../harness/network.ts";

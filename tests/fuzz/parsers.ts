@@ -41,7 +41,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   "etcd-log": "etcd-wal/src/read-log.test.ts",
   "etcd-snap": "etcd-wal/src/snap-file.test.ts",
   // Texts and files from operators.
-  "backup-destinations": "server/src/config/destination-text.test.ts",
+  "backup-destinations": "server/src/config/backup-destination.test.ts",
   config: "server/src/config/config.property.test.ts",
   times: "cli/src/operating/times.test.ts",
   urls: "membership/src/urls.test.ts",

@@ -1,10 +1,10 @@
 /** What a member serves, one line each: the methods of gRPC and of the JSON API, and the endpoints with the status and type of their answers. */
 import { METHODS_BY_PATH } from "@quorate/api";
 import type { Condition } from "../../packages/member/src/services/upkeep/member-condition.ts";
+import { Access } from "../../packages/server/src/http/browser-access.ts";
 import { DebugRoutes } from "../../packages/server/src/http/debug-routes.ts";
-import { Endpoints } from "../../packages/server/src/http/endpoints.ts";
+import { Endpoints } from "../../packages/server/src/http/monitoring-endpoints.ts";
 import type { HttpResponse } from "../../packages/server/src/http/responses.ts";
-import { Access } from "../../packages/server/src/http/web-pages.ts";
 import { requestOf } from "../../packages/server/src/testing/http-request.ts";
 
 /** A new path needs a line here. */

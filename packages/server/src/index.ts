@@ -2,7 +2,7 @@
 
 export { FLAG_BY_NAME } from "./config/flags.ts";
 export type { PeerHooks, PeerRequest } from "./peers/peer-hooks.ts";
-export { runMemberThread } from "./running/embedded-member.ts";
-export type { ServerHooks } from "./running/hooks.ts";
-export { SERVING } from "./running/hooks.ts";
-export { serve } from "./running/serve.ts";
+export { runMemberThread } from "./process/embedded-member.ts";
+export { serve } from "./process/serve.ts";
+export type { ServerHooks } from "./process/server-hooks.ts";
+export { SERVING } from "./process/server-hooks.ts";

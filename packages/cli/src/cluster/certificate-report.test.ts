@@ -11,7 +11,7 @@ import {
   buildCertificate,
 } from "../../../certificates/src/testing/certificate-builder.ts";
 import { Authority } from "../../../server/src/pki/authority.ts";
-import { asEarlier } from "../../../server/src/testing/earlier-certificates.ts";
+import { asEarlier } from "../../../server/src/testing/legacy-certificates.ts";
 import { type Held, reportOn, type Seen, type Sight } from "./certificate-report.ts";
 import { type LocalCa, trustOf } from "./certificate-trust.ts";
 

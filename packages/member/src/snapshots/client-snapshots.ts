@@ -19,7 +19,7 @@ import type { MemberOptions } from "../member-options.ts";
 import type { AppliedState } from "../state/applied-state.ts";
 import type { Databases, OutgoingFile } from "../state/databases.ts";
 
-/** The most files at a time. Each takes a file descriptor of those that are kept back from connections (server/src/http/door.ts). */
+/** The most files at a time. Each takes a file descriptor of those that are kept back from connections (server/src/http/connection-limiter.ts). */
 export const CLIENT_SNAPSHOT_FILES_MAX = 16;
 /** Up to here a file is made if the disk has room for it. For more, twice the size of all files must be free on the disk. */
 export const CLIENT_SNAPSHOT_FILES_USUAL = 4;

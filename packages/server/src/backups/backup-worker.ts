@@ -5,7 +5,7 @@
 import { writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
-import { workAlone } from "../system/main-thread.ts";
+import { workAlone } from "../system/v8-thread-flags.ts";
 import { tailOf } from "./folder.ts";
 import { openPlace } from "./index.ts";
 import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList } from "./markers.ts";

@@ -4,8 +4,8 @@ import { parsePlace } from "../config/backup-names.ts";
 import { Folder } from "./folder.ts";
 import type { Place } from "./place.ts";
 
+export { readSource } from "../config/backup-destination.ts";
 export { type Backup, backupOf, byTime } from "../config/backup-names.ts";
-export { readSource } from "../config/destination-text.ts";
 export { readLedger, type StoredLedger } from "./ledger.ts";
 export { listWithSeries } from "./markers.ts";
 export { notedPlace } from "./note.ts";

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import type { BackupSeries } from "@quorate/health";
 import { formatDuration, type Timer, type Timers } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
-import { nodeProgram } from "../system/node-program.ts";
+import { nodeProgram } from "../system/node-executable.ts";
 import { workerScript } from "../system/worker-scripts.ts";
 import type { ExpectedHash, Verdict } from "./trial.ts";
 

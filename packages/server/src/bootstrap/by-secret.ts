@@ -7,7 +7,7 @@ import {
 } from "@quorate/lifecycle/bootstrap/secret-discovery";
 import type { Platform } from "@quorate/member";
 import type { Config } from "../config/config.ts";
-import type { GatheringConfig } from "../config/gathering.ts";
+import type { GatheringConfig } from "../config/join-flags.ts";
 import { StatefulSet } from "../kubernetes/stateful-set.ts";
 import { Handshakes } from "./handshake.ts";
 import { WaitingRoom } from "./waiting-room.ts";

@@ -4,7 +4,7 @@ import { createServer } from "node:https";
 import type { AddressInfo, Server } from "node:net";
 import { type TestContext, test } from "node:test";
 import { connect, createServer as createTlsServer } from "node:tls";
-import type { Place } from "../config/gathering.ts";
+import type { Place } from "../config/join-flags.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { Handshakes } from "./handshake.ts";
 import { passingCertificate } from "./waiting-room.ts";

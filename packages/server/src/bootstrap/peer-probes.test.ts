@@ -4,7 +4,7 @@ import { afterEach, test } from "node:test";
 import { Callers, findSurvivors } from "@quorate/lifecycle/disaster-recovery/survivors";
 import { parseUrl } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
-import { Door } from "../http/door.ts";
+import { Door } from "../http/connection-limiter.ts";
 import { Listener } from "../http/listener.ts";
 import type { MembersOutcome } from "../peers/peer-client.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";

@@ -3,7 +3,7 @@ import { connect, type Socket } from "node:net";
 import type { PeerProbes } from "@quorate/lifecycle/disaster-recovery/survivors";
 import { isTls, parseUrls, type ServiceUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/platform";
-import { WAITING_NAME } from "../config/own-address.ts";
+import { WAITING_NAME } from "../config/address-flag.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 
 const ANSWER_MS = 1_000;

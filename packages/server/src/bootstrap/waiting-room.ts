@@ -11,10 +11,10 @@ import { OBSERVER_MARK } from "@quorate/lifecycle/identity/compatibility";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import { isTls, type ServiceUrl } from "@quorate/membership";
 import { type Clock, plainAddress } from "@quorate/platform";
-import type { Addresses } from "../config/addresses.ts";
-import { WAITING_NAME } from "../config/own-address.ts";
+import { WAITING_NAME } from "../config/address-flag.ts";
+import type { Addresses } from "../config/listen-urls.ts";
 import { ListenError } from "../http/listener.ts";
-import { answerProbe } from "../http/probes.ts";
+import { answerProbe } from "../http/startup-probes.ts";
 import { issue, KeyUsage, Purpose } from "../tls/issue.ts";
 
 const SILENCE_MS = 5000;

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import type { BackupSettings } from "@quorate/health";
 import { parseDurationMs, SPAN_UNIT_MS } from "@quorate/platform";
-import { readDestination } from "./destination-text.ts";
+import { readDestination } from "./backup-destination.ts";
 import { ConfigError, type SettingValues } from "./settings.ts";
 
 /** --backup-keep: `24h,30d` is all of 24 hours, and the last one of each of 30 days. */

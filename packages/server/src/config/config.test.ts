@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_SETTINGS, type MachineSettings } from "../../../member/src/testing/simulated-machine.ts";
-import { settingsOfFile } from "../testing/settings-of-file.ts";
-import { addressBeside, interfaceTowards } from "./addresses.ts";
+import { settingsOfFile } from "../testing/config-file-settings.ts";
 import { configOf, parseAutoCompaction } from "./config.ts";
+import { addressBeside, interfaceTowards } from "./listen-urls.ts";
 import { parseArguments, parseEnvironment } from "./read-config.ts";
 import { ConfigError, HelpRequested, UsageError } from "./settings.ts";
 

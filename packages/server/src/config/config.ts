@@ -9,7 +9,7 @@ import type { Pod } from "@quorate/lifecycle/stateful-set/pod";
 import type { AutoCompaction, MemberOptions, MemberSettings, OpeningSettings, Platform } from "@quorate/member";
 import { isTls, VERSIONS } from "@quorate/membership";
 import { parseDurationMs } from "@quorate/platform";
-import { type Addresses, addressesOf, localAddressIn, pageHostsOf, reusePortProblem } from "./addresses.ts";
+import { type AuthorityConfig, OBSERVER_NAME, withAddress } from "./address-flag.ts";
 import { type AuthTokenConfig, parseAuthToken, refusalToIssue } from "./auth-token.ts";
 import { type BackupConfig, backupNotices, backupsOf } from "./backups.ts";
 import { bootstrapOf } from "./bootstrap.ts";
@@ -22,9 +22,9 @@ import {
   parseFeatureGates,
 } from "./feature-gates.ts";
 import { FLAGS } from "./flags.ts";
-import { guardedPodOf } from "./gathering.ts";
+import { guardedPodOf } from "./join-flags.ts";
+import { type Addresses, addressesOf, localAddressIn, pageHostsOf, reusePortProblem } from "./listen-urls.ts";
 import { type LogConfig, logOf } from "./logging.ts";
-import { type AuthorityConfig, OBSERVER_NAME, withAddress } from "./own-address.ts";
 import { ConfigError, isTrue, refusing, type Settings, SettingValues } from "./settings.ts";
 import { forbiddenSuites, peerListenProblem, type TlsConfig, tlsOf } from "./tls.ts";
 import { type TracingConfig, tracingOf } from "./tracing.ts";

@@ -1,13 +1,13 @@
 /** Finds the settings of a start: in a configuration file alone, or on the command line and in ETCD_* variables. */
 import type { Log, LogFields } from "@quorate/platform";
 import { HIDDEN } from "@quorate/platform";
-import { defaultHost } from "./addresses.ts";
 import { type Config, configOf } from "./config.ts";
 import { readConfigFile } from "./config-file.ts";
 import { environmentName, FLAG_BY_NAME, FLAGS, type Flag, IGNORED_FLAGS } from "./flags.ts";
-import { shownVariable } from "./secrets.ts";
+import { defaultHost } from "./listen-urls.ts";
+import { shownVariable } from "./secret-redaction.ts";
 import { ConfigError, HelpRequested, type Settings, UsageError, valueProblem } from "./settings.ts";
-import { literalDirectoryNotice, newDirectoryProblem } from "./unexpanded.ts";
+import { literalDirectoryNotice, newDirectoryProblem } from "./unexpanded-paths.ts";
 
 /** The settings that were given, and where. Everything else has its default. */
 export interface FoundSettings {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseUrls } from "../../../membership/src/urls.ts";
-import { settingsOfFile } from "../testing/settings-of-file.ts";
+import { settingsOfFile } from "../testing/config-file-settings.ts";
 import { type Config, configOf } from "./config.ts";
 import { parseArguments } from "./read-config.ts";
 import { ConfigError } from "./settings.ts";

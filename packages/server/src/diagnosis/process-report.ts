@@ -2,8 +2,8 @@
 import type { Link } from "@quorate/health";
 import type { ProcessReport } from "@quorate/member";
 import type { Config } from "../config/config.ts";
-import type { Door } from "../http/door.ts";
-import { descriptorLimit, descriptorsUsed, memoryLimit } from "../system/process-figures.ts";
+import type { Door } from "../http/connection-limiter.ts";
+import { descriptorLimit, descriptorsUsed, memoryLimit } from "../system/process-stats.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
 import { expiriesOf } from "../tls/expiries.ts";
 

@@ -7,9 +7,9 @@ import type { MemberView, Platform } from "@quorate/member";
 import { idText } from "@quorate/membership";
 import type { ProgressState, Role, Status } from "@quorate/raft";
 import type { Config } from "../config/config.ts";
-import { shownArguments } from "../config/secrets.ts";
+import { shownArguments } from "../config/secret-redaction.ts";
 import { Profiles } from "../profiling/profiles.ts";
-import { descriptorLimit, memoryUse } from "../system/process-figures.ts";
+import { descriptorLimit, memoryUse } from "../system/process-stats.ts";
 import type { HttpResponse } from "./responses.ts";
 
 export interface DebugSources {

@@ -18,7 +18,7 @@ import { tlsConfigFrom } from "../testing/certificates.ts";
 import { TlsAcceptor } from "../tls/acceptor.ts";
 import { Credentials } from "../tls/credentials.ts";
 import { makeSelfSigned } from "../tls/self-signed.ts";
-import { Door } from "./door.ts";
+import { Door } from "./connection-limiter.ts";
 import { type ClientHandlers, Listener } from "./listener.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "listener-"));

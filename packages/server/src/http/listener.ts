@@ -7,7 +7,7 @@
  *   anything else .............. HTTP/1.1
  *
  * A connection that has begun to show its protocol and does not go on is closed, and so is one that does not finish its TLS
- * handshake. One that has nothing to say yet may stay: load balancers open some before they need them. The door (door.ts) limits how
+ * handshake. One that has nothing to say yet may stay: load balancers open some before they need them. The door (connection-limiter.ts) limits how
  * many connections there may be, and closes the silent ones first.
  */
 import { once } from "node:events";
@@ -20,8 +20,8 @@ import type { AcceptedHttp1, ConnectionUse } from "@quorate/rpc";
 import { keepAlive } from "../system/sockets.ts";
 import type { TlsAcceptor } from "../tls/acceptor.ts";
 import { speaksOnlyHttp2 } from "../tls/client-hello.ts";
-import type { Door } from "./door.ts";
-import { type MemberHandlers, MemberRequests } from "./member-requests.ts";
+import type { Door } from "./connection-limiter.ts";
+import { type MemberHandlers, MemberRequests } from "./peer-http-server.ts";
 
 /** What the listener says about an HTTP/1.1 connection. */
 type Http1Terms = Required<Pick<AcceptedHttp1, "carrier" | "headMs" | "hooks">>;
@@ -44,7 +44,7 @@ interface ListenerOptions {
   readonly decideMs?: number;
   /** Counts and limits the connections; several listeners may share one. Default: no limit. */
   readonly door?: Door;
-  /** Other processes may listen on the same port; config/addresses.ts says where. Default false. */
+  /** Other processes may listen on the same port; config/listen-urls.ts says where. Default false. */
   readonly reusePort?: boolean;
   /** The process's other addresses. If one of them is an IPv6 address with the same port, 0.0.0.0 covers IPv4 only. */
   readonly beside?: readonly ServiceUrl[];

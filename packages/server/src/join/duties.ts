@@ -23,9 +23,9 @@ import { type Clock, type Disk, type Intervals, type Log, sleep, type Timers, th
 import { Wal } from "@quorate/wal";
 import { callerAt } from "../bootstrap/callers.ts";
 import type { Handshakes } from "../bootstrap/handshake.ts";
+import type { AuthorityConfig } from "../config/address-flag.ts";
 import type { Config } from "../config/config.ts";
-import type { GatheringConfig } from "../config/gathering.ts";
-import type { AuthorityConfig } from "../config/own-address.ts";
+import type { GatheringConfig } from "../config/join-flags.ts";
 import { text } from "../http/responses.ts";
 import type { PeerClient } from "../peers/peer-client.ts";
 import { NOT_FOUND, type RouteHandlers } from "../peers/router.ts";

@@ -16,7 +16,7 @@ import { admitObserver } from "@quorate/lifecycle/join/observer-admission";
 import { parseUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/platform";
 import type { Handshakes } from "../bootstrap/handshake.ts";
-import { MemberRequests } from "../http/member-requests.ts";
+import { MemberRequests } from "../http/peer-http-server.ts";
 import { json } from "../http/responses.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 import { anonymousRouter, type PeerCall } from "../peers/router.ts";

@@ -6,7 +6,7 @@ import { createPublicKey, X509Certificate } from "node:crypto";
 import type { JoinClientWorld } from "@quorate/lifecycle/join/join-client";
 import { codeIn, decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import { Backoff, throwIfBroken } from "@quorate/platform";
-import type { AuthorityConfig } from "../config/own-address.ts";
+import type { AuthorityConfig } from "../config/address-flag.ts";
 import { Authority, isObservers } from "../pki/authority.ts";
 import { joinClientOf } from "./join-caller.ts";
 import { signatureOf } from "./observer-request.ts";

@@ -2,7 +2,7 @@
 import { type KeyObject, sign, verify, X509Certificate } from "node:crypto";
 import type { ObserverRequest } from "@quorate/lifecycle/join/join-service";
 import type { Subject } from "@quorate/lifecycle/join/observer-admission";
-import { hostIn } from "../config/gathering.ts";
+import { hostIn } from "../config/join-flags.ts";
 import { isObservers, validityOf } from "../pki/authority.ts";
 
 /** Null unless the CA has issued the certificate to an observer, and its key has signed `hosts`. Throws if it is malformed. */

@@ -7,7 +7,7 @@ import { encodeMessage, type Index, Message, MessageType, type Term } from "@quo
 import { freePort } from "../../../local-cluster/src/ports.ts";
 import { encodeFrame } from "../peers/frames.ts";
 import { CLUSTER_ID, PeerNode, type PeerNodeOptions } from "../testing/peer-node.ts";
-import { askPort, peerHeaders } from "../testing/peer-port.ts";
+import { askPort, peerHeaders } from "../testing/peer-requests.ts";
 import { MetricsRegistry } from "./exposition.ts";
 import { PeerMetrics } from "./peer-metrics.ts";
 

@@ -4,7 +4,7 @@
 
 import { availableParallelism } from "node:os";
 import type { Clock } from "@quorate/platform";
-import type { Door } from "../http/door.ts";
+import type { Door } from "../http/connection-limiter.ts";
 import {
   descriptorLimit,
   descriptorsUsed,
@@ -14,7 +14,7 @@ import {
   threadCount,
   virtualMemoryBytes,
   virtualMemoryLimitBytes,
-} from "../system/process-figures.ts";
+} from "../system/process-stats.ts";
 import type { MetricsRegistry, Summary } from "./exposition.ts";
 
 export function watchProcess(registry: MetricsRegistry, clock: Clock): void {

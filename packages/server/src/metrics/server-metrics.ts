@@ -13,7 +13,7 @@ import type { Clock, Log } from "@quorate/platform";
 import type { NodeId } from "@quorate/raft";
 import type { RpcHooks, RpcServer } from "@quorate/rpc";
 import type { Feature } from "../config/feature-gates.ts";
-import type { Door } from "../http/door.ts";
+import type { Door } from "../http/connection-limiter.ts";
 import { type BackupsView, watchBackups } from "./backup-metrics.ts";
 import { callMetrics } from "./call-metrics.ts";
 import { watchConsensus } from "./consensus-metrics.ts";

@@ -29,9 +29,9 @@ import { type Intervals, throwIfBroken } from "@quorate/platform";
 import { NO_NODE } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { discoveryWorldOf } from "../bootstrap/discover.ts";
-import { isLoopback } from "../config/addresses.ts";
+import type { AuthorityConfig } from "../config/address-flag.ts";
 import type { Config } from "../config/config.ts";
-import type { AuthorityConfig } from "../config/own-address.ts";
+import { isLoopback } from "../config/listen-urls.ts";
 import { ObserverCertificate } from "../join/observer-certificate.ts";
 import { makePrivate } from "../opening/data-directory.ts";
 import {

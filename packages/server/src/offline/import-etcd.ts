@@ -26,7 +26,7 @@ import { type Disk, type Log, silentLog } from "@quorate/platform";
 import { type ConfState, type Entry, type HardState, type Index, index, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import { storageMachine } from "../storage/storage-threads.ts";
-import { lockedFiles } from "../system/lock-table.ts";
+import { lockedFiles } from "../system/proc-locks.ts";
 import { EtcdRunningError, withSystemErrors } from "./errors.ts";
 import { lastUnknownIndex, withoutLegacy } from "./etcd-entries.ts";
 import { retryWhileBusy } from "./stopped-member.ts";

@@ -16,7 +16,7 @@ import { EntryType } from "@quorate/raft";
 import { salvageAdvice } from "../opening/salvage-advice.ts";
 import { DirectoryLockError } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
-import { lockedFiles } from "../system/lock-table.ts";
+import { lockedFiles } from "../system/proc-locks.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import { filesOf, type SalvagedCopy, salvageCopy } from "./salvaged-copy.ts";
 import { SnapshotSource } from "./snapshot-source.ts";

@@ -18,7 +18,7 @@ import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error
 import type { Platform } from "@quorate/member";
 import { type Disk, type Log, silentLog } from "@quorate/platform";
 import { type Config, configOf } from "../config/config.ts";
-import { newDirectoryProblem } from "../config/unexpanded.ts";
+import { newDirectoryProblem } from "../config/unexpanded-paths.ts";
 import { makeDurably } from "../opening/data-directory.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { DirectoryLock, isLockName } from "../system/directory-lock.ts";

@@ -50,7 +50,7 @@ import { Wal } from "@quorate/wal";
 import type { Config } from "../config/config.ts";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
-import { lockedFiles } from "../system/lock-table.ts";
+import { lockedFiles } from "../system/proc-locks.ts";
 import { DatabaseDirectories, holdDatabase } from "./database-directories.ts";
 import { rescueCommandFor } from "./salvage-advice.ts";
 

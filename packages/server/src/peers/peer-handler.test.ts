@@ -17,7 +17,7 @@ import type { PeerRequests } from "../../../member/src/peers/peer-requests.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { noCredentials } from "../testing/certificates.ts";
 import { CLUSTER_ID, PeerNode } from "../testing/peer-node.ts";
-import { askPort, type PortRequest, peerHeaders } from "../testing/peer-port.ts";
+import { askPort, type PortRequest, peerHeaders } from "../testing/peer-requests.ts";
 import { encodeFrame } from "./frames.ts";
 import { LeaderClient } from "./leader-client.ts";
 import { PeerClient } from "./peer-client.ts";

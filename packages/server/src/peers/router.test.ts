@@ -8,7 +8,7 @@ import { type TestContext, test } from "node:test";
 import { silentLog } from "@quorate/platform";
 import { text } from "../http/responses.ts";
 import { MachineTimers } from "../system/clock.ts";
-import { askPort, peerHeaders } from "../testing/peer-port.ts";
+import { askPort, peerHeaders } from "../testing/peer-requests.ts";
 import { anonymousRouter, type PeerCall, type PeerPort, peerRouter, type RouteHandlers } from "./router.ts";
 import { type Credential, ROUTES, type Route } from "./routes.ts";
 

@@ -8,7 +8,7 @@ import {
 } from "@quorate/lifecycle/identity/split-detector";
 import { idText, parseUrl } from "@quorate/membership";
 import { type Timers, throwIfBroken } from "@quorate/platform";
-import { MEMBER_NAME } from "../config/own-address.ts";
+import { MEMBER_NAME } from "../config/address-flag.ts";
 import { json } from "../http/responses.ts";
 import type { ServerCheck } from "../tls/dial.ts";
 import { Dialer, readSmallBody } from "./dialer.ts";

@@ -8,7 +8,7 @@ import { after, test } from "node:test";
 import { Authorities, certificatesIn, judge, readCertificate } from "@quorate/certificates";
 import { pathOf, without } from "../../../../tests/harness/programs.ts";
 import { passingCertificate } from "../bootstrap/waiting-room.ts";
-import { makeEarlier } from "../testing/earlier-certificates.ts";
+import { makeEarlier } from "../testing/legacy-certificates.ts";
 import { issuedAtMsOf } from "../tls/issue.ts";
 import { Authority } from "./authority.ts";
 

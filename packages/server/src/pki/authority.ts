@@ -36,7 +36,7 @@ import {
   type Validity,
 } from "@quorate/lifecycle/pki/renewal";
 import type { Clock } from "@quorate/platform";
-import { MEMBER_NAME, OBSERVER_NAME } from "../config/own-address.ts";
+import { MEMBER_NAME, OBSERVER_NAME } from "../config/address-flag.ts";
 import { writePrivateFile } from "../system/private-file.ts";
 import { issue, KeyUsage, type Name, Purpose } from "../tls/issue.ts";
 import { commonNameOf } from "../tls/remote-check.ts";

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { markerPath } from "@quorate/lifecycle/directory/layout";
 import { hasObserverNote } from "../opening/observer-note.ts";
 import { MachineClock } from "../system/clock.ts";
-import { lockedFiles } from "../system/lock-table.ts";
+import { lockedFiles } from "../system/proc-locks.ts";
 import { Authority, isByOwnAuthority, isOwnAuthority } from "./authority.ts";
 
 export { isOfEarlierRelease } from "@quorate/lifecycle/pki/renewal";

@@ -31,7 +31,7 @@ import { callerAt } from "../bootstrap/callers.ts";
 import { peerProbesOf } from "../bootstrap/peer-probes.ts";
 import { type Config, configOf } from "../config/config.ts";
 import type { Settings } from "../config/settings.ts";
-import { newDirectoryProblem } from "../config/unexpanded.ts";
+import { newDirectoryProblem } from "../config/unexpanded-paths.ts";
 import { type Copy, readCopy } from "../offline/copies.ts";
 import type { Loss, SalvagedCopy, SalvageSources } from "../offline/salvaged-copy.ts";
 import { isRunningIn } from "../offline/stopped-member.ts";

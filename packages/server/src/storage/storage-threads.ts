@@ -18,13 +18,13 @@ import {
 import { type Disk, throwIfBroken } from "@quorate/platform";
 import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../system/address-space.ts";
 import { MachineClock } from "../system/clock.ts";
-import { descriptorLimit, moreDatabaseFiles } from "../system/process-figures.ts";
+import { descriptorLimit, moreDatabaseFiles } from "../system/process-stats.ts";
 import { workerScript } from "../system/worker-scripts.ts";
 import { Fetches } from "./fetches.ts";
 import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData } from "./storage-worker.ts";
 
-/** These fit among the descriptors that every member keeps back (http/door.ts). */
+/** These fit among the descriptors that every member keeps back (http/connection-limiter.ts). */
 const OPEN_FILES_MIN = 16;
 
 /** @param disk for the caller's thread. Default: one like those of the other threads. */

@@ -11,7 +11,7 @@ import net from "node:net";
 import { hostname } from "node:os";
 import path from "node:path";
 import { FileLock } from "./file-lock.ts";
-import { lockedFiles, writerOf } from "./lock-table.ts";
+import { lockedFiles, writerOf } from "./proc-locks.ts";
 
 const FILE = "lock";
 

@@ -234,7 +234,7 @@ export type OpenFile = (path: string, flags: number, mode?: number) => number;
 
 /**
  * Opens files even when the process has run out of file descriptors, by closing a connection first: a member that cannot open its
- * next log file must end. http/door.ts keeps descriptors back, but the limit may be lowered while the member runs, and the whole
+ * next log file must end. http/connection-limiter.ts keeps descriptors back, but the limit may be lowered while the member runs, and the whole
  * machine may run out.
  *
  * `makeRoom` closes one descriptor that the member can do without, at once; false: there is none left.

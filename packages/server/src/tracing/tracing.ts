@@ -5,7 +5,7 @@ import { LeaseGrantResponse, WatchRequest } from "@quorate/api/messages";
 import { type Clock, plainAddress, type Random } from "@quorate/platform";
 import { type ObservedCall, type RpcHooks, StatusCode } from "@quorate/rpc";
 import type { TracingConfig } from "../config/tracing.ts";
-import { operationOf, readable, watchAttributes } from "./operations.ts";
+import { operationOf, readable, watchAttributes } from "./operation-spans.ts";
 import { type Attributes, Span, SpanKind, type TraceContext, traceContextOf } from "./span.ts";
 import { type ExporterWorld, encodeSpan, SpanExporter } from "./span-exporter.ts";
 

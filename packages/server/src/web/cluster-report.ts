@@ -12,7 +12,7 @@ import { type CallOrigin, httpStatusOf, type Services } from "@quorate/gateway";
 import { type ClusterReport, reportText } from "@quorate/health";
 import type { Clock } from "@quorate/platform";
 import type { HttpExchange } from "@quorate/rpc";
-import { type ClusterReportSources, sharedReports } from "../diagnosis/ask-cluster.ts";
+import { type ClusterReportSources, sharedReports } from "../diagnosis/cluster-report.ts";
 
 const REPORT = { path: "/quorate.Diagnosis/Report", request: ReportRequest, response: ReportResponse } as const;
 const JSON_HEADERS = {

@@ -14,11 +14,11 @@ import type { Condition } from "../../../member/src/services/upkeep/member-condi
 import { selfReportOf } from "../../../member/src/services/upkeep/self-report.ts";
 import { peerUrlOf, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 import { Users } from "../../../member/src/testing/users.ts";
-import { Endpoints } from "../http/endpoints.ts";
-import { Access, Origins, PageNames } from "../http/web-pages.ts";
+import { Access, Origins, PageNames } from "../http/browser-access.ts";
+import { Endpoints } from "../http/monitoring-endpoints.ts";
 import { ConsoleFiles } from "./console.ts";
-import { loadFaces } from "./faces.ts";
-import { type Face, type Faces, Web } from "./web.ts";
+import { loadFaces } from "./front-ends.ts";
+import { type Face, type Faces, Web } from "./http-router.ts";
 
 const PAGE = "<!doctype html>";
 const directory: string = mkdtempSync(join(tmpdir(), "quorate-console-"));

@@ -8,10 +8,10 @@ import { extname, join } from "node:path";
 import type { Services } from "@quorate/gateway";
 import type { Clock, Timer, Timers } from "@quorate/platform";
 import type { HeaderFields, HttpExchange } from "@quorate/rpc";
-import type { ClusterReportSources } from "../diagnosis/ask-cluster.ts";
+import type { ClusterReportSources } from "../diagnosis/cluster-report.ts";
 import { acceptsGzip } from "../http/responses.ts";
 import { ClusterReports } from "./cluster-report.ts";
-import type { Face } from "./web.ts";
+import type { Face } from "./http-router.ts";
 
 const REPORT_PATH = "/ui/cluster.json";
 const LOG_IN_PATH = "/ui/log-in";

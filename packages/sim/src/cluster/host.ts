@@ -1,6 +1,6 @@
 /**
  * Carries out the actions of the product's Supervisor for one simulated process, from its start to its exit, as
- * server/src/running/supervised-server.ts does for a real one.
+ * server/src/process/supervised-server.ts does for a real one.
  *
  * A SimProcess lasts for one opening of the member, so a host has several if its supervisor reopens the member. Once a fault has ended
  * the present one, no action settles, and the supervisor never runs again.

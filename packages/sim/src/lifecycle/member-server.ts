@@ -1,5 +1,5 @@
 /**
- * The server around one opened member, as server/src/running/running-server.ts has it: it dials the member's peers, answers at its peer
+ * The server around one opened member, as server/src/process/running-server.ts has it: it dials the member's peers, answers at its peer
  * port, and opens to clients. It carries requests, and leaves the decisions to packages/lifecycle.
  *
  *   opened ─▶ fences its old address, if it has moved ─▶ dials, and is dialled ─▶ ready ─▶ asks those without a stream ─▶ open to clients

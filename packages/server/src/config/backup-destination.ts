@@ -1,0 +1,120 @@
+/**
+ * Reads a destination as people write it, in a flag, a variable or a file, where no shell may have seen it. What has one meaning is
+ * expanded. What only looks like a relative path is rejected, or backups would land in a directory named "backup@nas:".
+ *
+ * A result is final: it goes to `openPlace`, and is not read here again. Errors do not repeat the text, which may hold a password.
+ */
+import { existsSync } from "node:fs";
+import { homedir, userInfo } from "node:os";
+import { resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+import { parsePlace } from "./backup-names.ts";
+import { unexpandedIn, VARIABLE } from "./unexpanded-paths.ts";
+
+const MOUNT = "mount it and name the mount point, or use s3://BUCKET/PREFIX";
+const LITERAL = "; a folder of just that name is written as ./NAME or as a file:// URL";
+
+/** What a text is if it fits, and what to write instead. */
+const NO_FOLDERS: readonly (readonly [RegExp, string])[] = [
+  [/^s3(?::|\/\/)|^arn:/i, "a bucket is written s3://BUCKET/PREFIX"],
+  [
+    /^[a-z][a-z\d+.-]*:\/\//i,
+    "the only URLs are s3://BUCKET/PREFIX and file:///PATH; an S3 server goes into AWS_ENDPOINT_URL",
+  ],
+  [/:\/\/|,\s*[/~]/, "there can be only one destination"],
+  [/^[^/]*\.(?:amazonaws|googleapis|cloudflarestorage)\.com(?:\/|$)/i, "a bucket is written s3://BUCKET/PREFIX"],
+  [/^[a-z]:[\\/]|^\\\\/i, `this is a path of Windows: ${MOUNT}`],
+  [/^[^/]*[:@]/, `this names another machine, as for scp, NFS or rclone: ${MOUNT}${LITERAL}`],
+  [/^-/, `this looks like a flag, so the destination seems to be missing${LITERAL}`],
+  [
+    /^(?:none|off|no|false|true|null|undefined|<nil>|<no value>)$/i,
+    `this is no path; without backups, leave the setting out${LITERAL}`,
+  ],
+  [/\s#/, "a comment needs a line of its own"],
+  [/^["'\u2018\u201c]|["'\u2019\u201d]$/, "a quote is not closed"],
+  [/\p{Cc}/u, "it has a line break or another control character"],
+];
+
+/**
+ * Returns an absolute path, or s3://BUCKET/PREFIX. Blanks and quotes around `typed` are dropped. `~`, `$NAME` and `${NAME}` are expanded
+ * from `environment`. A file:// URL is taken literally. Throws an Error for people.
+ */
+export function readDestination(typed: string, environment: NodeJS.ProcessEnv): string {
+  const written = bare(typed);
+  if (/^file:/i.test(written)) return pathOfUrl(written);
+  const text = withHome(withVariables(written, environment), environment).replace(/^s3:\/\//i, "s3://");
+  const unexpanded = unexpandedIn(text);
+  if (unexpanded !== null) {
+    throw new Error(`it has ${unexpanded}; only ~, $NAME and \${NAME} are expanded here, and nothing in a file:// URL`);
+  }
+  if (!text.startsWith("s3://")) {
+    const problem = NO_FOLDERS.find(([pattern]) => pattern.test(text))?.[1];
+    if (problem !== undefined) throw new Error(problem);
+    const host = /^\/(\/[^/]+)/.exec(text)?.[1];
+    if (host !== undefined && !existsSync(host)) throw new Error(`this names a share of another machine: ${MOUNT}`);
+  }
+  return parsePlace(text).text;
+}
+
+/**
+ * Like {@link readDestination}, for a command that only reads a destination or a file in it. A path that exists as it is typed is
+ * accepted too, unless its expansion exists: earlier releases wrote to such paths.
+ */
+export function readSource(typed: string, environment: NodeJS.ProcessEnv): string {
+  if (/^s3:\/\//.test(typed) || !existsSync(typed)) return readDestination(typed, environment);
+  try {
+    const expanded = readDestination(typed, environment);
+    if (existsSync(expanded)) return expanded;
+  } catch {
+    // The path exists, so it is one.
+  }
+  return resolve(typed);
+}
+
+/** `trim` also takes a byte order mark and no-break spaces. Text that is copied from a page may have zero-width spaces and curly quotes. */
+function bare(text: string): string {
+  const trimmed = text.replaceAll("\u200b", "").trim();
+  return /^(?:".*"|'.*'|\u201c.*\u201d|\u2018.*\u2019)$/s.test(trimmed) ? trimmed.slice(1, -1).trim() : trimmed;
+}
+
+function pathOfUrl(text: string): string {
+  try {
+    // A URL would drop what follows "?" or "#", and would take "file:backups" for "/backups".
+    if (/^file:\/[^?#\0]*$/i.test(text) && !text.includes("%00")) return resolve(fileURLToPath(text));
+  } catch {
+    // It has a host, or a "%" that encodes nothing.
+  }
+  throw new Error("a file URL is file:///PATH, with three slashes, and with %25, %23 and %3F for %, # and ?");
+}
+
+function withVariables(text: string, environment: NodeJS.ProcessEnv): string {
+  return text.replace(VARIABLE, (_, plain: string | undefined, braced: string | undefined) => {
+    const name = plain ?? braced!;
+    const value = Object.hasOwn(environment, name) ? environment[name]?.trim() : undefined;
+    if (value) return value;
+    // In a URL, what follows the "$" may be a part of a password.
+    const variable = text.includes("@") ? "a variable in it" : `the variable ${name}`;
+    throw new Error(`${variable} is empty or not set; nothing is expanded in a file:// URL`);
+  });
+}
+
+function withHome(text: string, environment: NodeJS.ProcessEnv): string {
+  const [tilde, user] = /^~([^/]*)/.exec(text) ?? [];
+  if (tilde === undefined) return text;
+  const home = homeOf(user!, environment);
+  if (home === null)
+    throw new Error(`"~" stands only for the home directory of this process's user, if it has one: write the path out`);
+  return home + text.slice(tilde.length);
+}
+
+/** Null for another user, and for a user without a home, such as the dynamic users of systemd. */
+function homeOf(user: string, environment: NodeJS.ProcessEnv): string | null {
+  try {
+    if (user !== "" && user !== userInfo().username) return null;
+    const home = user === "" ? environment.HOME || homedir() : userInfo().homedir;
+    return /^\/./.test(home) ? home : null;
+  } catch {
+    // The user id has no entry in /etc/passwd, as in many containers.
+    return null;
+  }
+}

@@ -1,0 +1,85 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { decodeJoinToken, encodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import { configOf } from "./config.ts";
+import { parseArguments } from "./read-config.ts";
+import { shownArguments } from "./secret-redaction.ts";
+
+const SECRET = "--join-secret=0123456789abcdef";
+const configFrom = (...args: string[]) => configOf(parseArguments(args), false, () => "10.0.0.9");
+const codeFor = (peer: string): string =>
+  encodeJoinToken(
+    { memberId: 1n, replaces: 0n, untilMs: 0, authority: Buffer.alloc(16), peers: [peer] },
+    Buffer.alloc(1),
+  );
+
+test("a name as the address is advertised, and the member listens everywhere, in plain text on loopback alone", () => {
+  const config = configFrom(
+    "--address=DB-1.db.shop.svc.",
+    "--join=db.shop.svc",
+    SECRET,
+    "--certificate-names=store, 10.9.0.1",
+  );
+  assert.equal(config.name, "db-1");
+  assert.deepEqual(config.advertisePeerUrls, ["https://db-1.db.shop.svc:2380"]);
+  assert.deepEqual(
+    [...config.listenPeerUrls, ...config.listenClientUrls].map(({ text }) => text),
+    ["https://0.0.0.0:2380", "http://127.0.0.1:2379", "https://0.0.0.0:2379"],
+  );
+  assert.deepEqual(config.authority!.names, ["db.shop.svc", "store", "10.9.0.1"]);
+  assert.deepEqual(config.authority!.gathering!.pod, { set: "db", ordinal: 1 });
+});
+
+test("members with an address keep a day of history, unless a flag of the automatic compaction is given", () => {
+  const day = { mode: "recent", retentionMs: 86_400_000 };
+  for (const [args, kept] of [
+    [["--address=db"], day],
+    [["--address=db", "--join=db", SECRET], day],
+    [["--address=db", "--auto-compaction-retention=0"], null],
+    [["--address=db", "--auto-compaction-mode=revision"], null],
+    [["--address=db", "--auto-compaction-retention=24"], { ...day, mode: "periodic" }],
+    [[], null],
+  ] as const) {
+    assert.deepEqual(configFrom(...args).autoCompaction, kept, args.join(" "));
+  }
+});
+
+test("names, addresses and ports are read as people write them, and a secret without its line end", () => {
+  const { places, secret, pod } = configFrom("--join=q1-members, b.:12380,\r\n::1,[::2]:7,", `${SECRET}\r\n`).authority!
+    .gathering!;
+  assert.deepEqual(
+    places.map(({ host, port }) => `${host} ${port}`),
+    ["q1-members 2380", "b. 12380", "::1 2380", "::2 7"],
+  );
+  assert.deepEqual([secret, pod], ["0123456789abcdef", null]);
+});
+
+test("an invitation stays one beside a secret, and has room for a long name", () => {
+  const peer = `${"a.".repeat(100)}b:2380`;
+  assert.deepEqual(decodeJoinToken(codeFor(peer)).peers, [peer]);
+  assert.equal(configFrom(`--join=${codeFor("a:1")}`, SECRET).authority!.invitation, codeFor("a:1"));
+});
+
+test("what cannot be meant is refused in one sentence", () => {
+  const refusals: [string[], RegExp][] = [
+    [["--join=db"], /takes an invitation, .* or names together with --join-secret/],
+    [["--join=db", "--join-secret=short"], /at least 16 characters/],
+    [["--address=10.0.0.1", SECRET], /--join-secret needs --join/],
+    [["--follow-stateful-set"], /--follow-stateful-set needs --join/],
+    [["--keep-quorum"], /--keep-quorum needs a member with the name of its pod/],
+    [["--join=db", SECRET, "--join-count=0"], /at least 1/],
+    [["--join=https://db:2380", SECRET], /"https:\/\/db:2380" is none/],
+    [["--join=,", SECRET], /--join has no value/],
+    [["--join=db", SECRET, "--follow-stateful-set"], /with the name of its pod/],
+    [["--address=10.0.0"], /not an IP address or a DNS name/],
+    [["--address=db:2380"], /without a port/],
+    [["--address=db", "--certificate-names=a:1"], /without ports/],
+    [["--certificate-names=a"], /for the certificates that --address makes/],
+  ];
+  for (const [args, text] of refusals) assert.throws(() => configFrom(...args), text, args.join(" "));
+});
+
+test("names are shown, and secrets and invitations are not", () => {
+  const shown = shownArguments(["--join=db", SECRET, "--join", codeFor("a:1")]).join(" ");
+  assert.match(shown, /^--join=db --join-secret=(\S+) --join \1$/);
+});

@@ -1,0 +1,108 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { ZapLog } from "../log/zap-log.ts";
+import { MachineClock } from "../system/clock.ts";
+import { FLAGS } from "./flags.ts";
+import { printedConfig } from "./print-config.ts";
+import { configFrom, type FoundSettings, findSettings, parseArguments } from "./read-config.ts";
+import { shownArguments, shownVariable } from "./secret-redaction.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "printed-config-"));
+after(() => rmSync(directory, { recursive: true }));
+
+const log = new ZapLog({ level: "error", format: "json", clock: new MachineClock(), write: () => {} });
+
+function found(args: readonly string[], fromVariables: readonly string[] = []): FoundSettings {
+  return { settings: parseArguments(args), file: null, fromVariables: new Set(fromVariables) };
+}
+
+function printed(settings: FoundSettings): string {
+  return printedConfig(configFrom(settings), settings);
+}
+
+const SET = [
+  "--name=m1",
+  "--grpc-keepalive-min-time=7s",
+  "--cert-file=a #1.pem",
+  "--key-file=b.pem",
+  "--peer-cert-allowed-cn=x,y",
+  "--cors=http://a:1,http://b:1",
+  "--max-txn-ops=0x7",
+  "--pre-vote=F",
+  "--raft-read-timeout=9s",
+];
+
+test("given settings are printed as a configuration file with their origin, and the defaults as comments", () => {
+  const [, ...lines] = printed(found(SET, ["name", "cert-file"])).split("\n");
+  assert.deepEqual(lines.slice(0, lines.indexOf("")), [
+    'name: "m1" # ETCD_NAME',
+    "max-txn-ops: 7 # flag",
+    "grpc-keepalive-min-time: 7000000000 # 7s, flag",
+    "# --raft-read-timeout: 9s (flag; a file cannot say it)",
+    "pre-vote: false # flag",
+    'cors: "http://a:1,http://b:1" # flag',
+    "client-transport-security:",
+    '  cert-file: "a #1.pem" # ETCD_CERT_FILE',
+    '  key-file: "b.pem" # flag',
+    "peer-transport-security:",
+    '  allowed-cn: ["x", "y"] # flag',
+  ]);
+  const defaults = lines.slice(lines.indexOf("") + 1, -1);
+  assert.ok(defaults.every((line) => line.startsWith("# ")));
+  for (const line of [
+    '# data-dir: "m1.etcd"',
+    '# initial-cluster: "m1=http://localhost:2380"',
+    "# grpc-keepalive-timeout: 20s",
+  ]) {
+    assert.ok(defaults.includes(line), line);
+  }
+});
+
+test("the printed file gives the same configuration again", async () => {
+  const first = found(SET.filter((each) => !each.startsWith("--raft")));
+  const path = join(directory, "printed.yml");
+  writeFileSync(path, printed(first));
+  const again = await findSettings(parseArguments([`--config-file=${path}`]), log);
+  assert.deepEqual(configFrom(again!), configFrom(first));
+  assert.ok(printed(again!).includes(`name: "m1" # ${path}\n`));
+});
+
+test("settings without effect and dangerous ones are noted", () => {
+  assert.match(printed(found(["--max-wals=7"])), /^# Note: --max-wals has no effect: .*\nmax-wals: 7 # flag$/m);
+});
+
+test("every flag is there, once", () => {
+  const lines = printed(found([])).split("\n");
+  for (const { name, fileKey } of FLAGS) {
+    const isSetting = !["config-file", "version", "print-config"].includes(name);
+    const key = `# ${fileKey ?? `--${name}`}: `;
+    assert.equal(lines.filter((line) => line.startsWith(key)).length, isSetting ? 1 : 0, name);
+  }
+});
+
+test("secrets are shown nowhere", () => {
+  const args = [
+    "--discovery-token=s3cret",
+    "-discovery-password",
+    "s3cret",
+    "--discovery-user=me:s3cret",
+    "--discovery-endpoints=http://a:1",
+  ];
+  const text = printed(found(args));
+  assert.ok(!text.includes("s3cret"));
+  assert.ok(text.includes('--discovery-user: "me:(hidden)" (flag)'));
+  assert.deepEqual(shownArguments([...args, "--name", "s"]), [
+    "--discovery-token=(hidden)",
+    "-discovery-password",
+    "(hidden)",
+    "--discovery-user=me:(hidden)",
+    "--discovery-endpoints=http://a:1",
+    "--name",
+    "s",
+  ]);
+  assert.equal(shownVariable("ETCD_DISCOVERY_PASSWORD", "s3cret"), "(hidden)");
+  assert.equal(shownVariable("ETCD_NAME", "m1"), "m1");
+});

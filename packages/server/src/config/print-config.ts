@@ -1,0 +1,130 @@
+/**
+ * Prints what a start would use (--print-config) as a configuration file, with the origin of each value:
+ *
+ *     name: m1                       # flag
+ *     client-transport-security:
+ *       cert-file: /etc/m1.pem       # ETCD_CERT_FILE
+ *
+ *     # heartbeat-interval: 100
+ *
+ * Settings that were given come first, and can be used as a --config-file. Comments hold the defaults, the settings that such a
+ * file cannot have, and those with a secret, which is hidden.
+ */
+
+import { formatDuration, parseDurationMs } from "@quorate/platform";
+import type { Config } from "./config.ts";
+import { environmentName, type Flag, SETTING_BY_NAME } from "./flags.ts";
+import type { FoundSettings } from "./read-config.ts";
+import { shownValue } from "./secret-redaction.ts";
+import { integerIn, isTrue, SettingValues } from "./settings.ts";
+
+/** Flags that make the process do something else than serve, or name the file with the settings. */
+const NOT_SETTINGS: ReadonlySet<string> = new Set(["config-file", "version", "print-config"]);
+
+/** The value in force for flags whose text may stand for another one: an empty text, 0, or an address found on this machine. */
+const IN_FORCE: Readonly<Record<string, (config: Config) => string>> = {
+  "data-dir": (config) => config.dataDirectory,
+  "wal-dir": (config) => config.walDirectory,
+  "initial-advertise-peer-urls": (config) => config.advertisePeerUrls.join(","),
+  "advertise-client-urls": (config) => config.advertiseClientUrls.join(","),
+  "initial-cluster": ({ initialCluster }) =>
+    initialCluster.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join(","),
+  "snapshot-count": (config) => String(config.snapshotCount),
+  "snapshot-catchup-entries": (config) => String(config.snapshotCatchupEntries),
+  "backend-batch-interval": (config) => `${config.flushIntervalMs}ms`,
+  "backend-batch-limit": (config) => String(config.flushOperations),
+  "compaction-batch-limit": (config) => String(config.compactionBatchLimit),
+  "compaction-sleep-interval": (config) => `${config.compactionSleepMs}ms`,
+  "watch-progress-notify-interval": (config) => `${config.progressNotifyMs}ms`,
+  "raft-read-timeout": (config) => `${config.raftReadTimeoutMs}ms`,
+  "raft-write-timeout": (config) => `${config.raftWriteTimeoutMs}ms`,
+};
+
+/** Flags with a list for which etcd's configuration files have a text. */
+const TEXT_IN_FILES: ReadonlySet<string> = new Set(["cors", "host-whitelist"]);
+
+/** No value of the flag says this, so its default would mislead. */
+const KEEPS_A_DAY =
+  "# Note: a day of history is kept, less if space is short, unless auto-compaction-retention is set.";
+
+export function printedConfig(config: Config, found: FoundSettings): string {
+  const values = new SettingValues(found.settings);
+  const flags = [...SETTING_BY_NAME.values()].filter(({ name }) => !NOT_SETTINGS.has(name));
+  const text = (flag: Flag): string => IN_FORCE[flag.name]?.(config) ?? values.text(flag.name);
+  const set = flags.filter(({ name }) => values.isSet(name));
+  const others = flags.filter(({ name }) => !values.isSet(name));
+  return [
+    "# What this member would run with, and where it was set. Good as a --config-file, but for what is hidden.",
+    ...config.notices.map((notice) => `# Note: ${notice.replaceAll("\n", " ")}`),
+    ...(config.autoCompaction?.mode === "recent" ? [KEEPS_A_DAY] : []),
+    ...setLines(set, text, found),
+    "",
+    "# Defaults (in a file, a dot stands for a section):",
+    ...others.map((flag) => `# ${flag.fileKey ?? `--${flag.name}`}: ${spokenText(flag, text(flag))}`),
+    "",
+  ].join("\n");
+}
+
+/** The settings that were given, grouped by section. */
+function setLines(set: readonly Flag[], text: (flag: Flag) => string, found: FoundSettings): string[] {
+  const lines: string[] = [];
+  const open: string[] = [];
+  const inOrder = [...set].sort((a, b) => sectionOf(a).localeCompare(sectionOf(b)));
+  for (const flag of inOrder) {
+    const value = text(flag);
+    const shown = shownValue(flag.name, value);
+    const origin = originOf(flag, found);
+    if (flag.fileKey === null || shown !== value) {
+      const why = flag.fileKey === null ? "; a file cannot say it" : "";
+      lines.push(`# --${flag.name}: ${spokenText(flag, shown)} (${origin}${why})`);
+      continue;
+    }
+    const path = flag.fileKey.split(".");
+    const key = path.pop()!;
+    for (const [depth, section] of path.entries()) {
+      if (open[depth] === section) continue;
+      open.length = depth;
+      open.push(section);
+      lines.push(`${"  ".repeat(depth)}${section}:`);
+    }
+    open.length = path.length;
+    const spoken = flag.kind === "duration" ? `${spokenText(flag, value)}, ` : "";
+    lines.push(`${"  ".repeat(path.length)}${key}: ${fileText(flag, value)} # ${spoken}${origin}`);
+  }
+  return lines;
+}
+
+function sectionOf(flag: Flag): string {
+  return flag.fileKey === null ? "" : flag.fileKey.slice(0, Math.max(0, flag.fileKey.lastIndexOf(".")));
+}
+
+function originOf({ name }: Flag, { file, fromVariables }: FoundSettings): string {
+  if (file !== null) return JSON.stringify(file).slice(1, -1);
+  return fromVariables.has(name) ? environmentName(name) : "flag";
+}
+
+/** A value as people read it, on one line: durations as on the command line. */
+function spokenText(flag: Flag, text: string): string {
+  return flag.kind === "duration" ? formatDuration(parseDurationMs(text)!) : fileText(flag, text);
+}
+
+/** A value as YAML that etcd reads as well: durations are nanoseconds. */
+function fileText(flag: Flag, text: string): string {
+  switch (flag.kind) {
+    case "boolean":
+      return String(isTrue(text));
+    case "integer":
+    case "unsigned":
+      return String(integerIn(text));
+    case "duration":
+      return String(Math.round(parseDurationMs(text)! * 1e6));
+    case "list":
+      if (TEXT_IN_FILES.has(flag.name)) return JSON.stringify(text);
+      return `[${(text === "" ? [] : text.split(",")).map((each) => JSON.stringify(each.trim())).join(", ")}]`;
+    case "string":
+    case "urls":
+      return JSON.stringify(text);
+    default:
+      return flag.kind satisfies never;
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * Answers the client port's HTTP requests that are not gRPC: /version, /health, /livez, /readyz, /metrics
+ * and /debug/, with etcd's bodies, statuses and order of checks. An answer goes out as a value: sockets are the
+ * listener's business, and what the endpoints need to know of the member comes through {@link Condition}.
+ *
+ * Rules about who may ask come first: see {@link Access}.
+ */
+import { type Condition, versionBody } from "@quorate/member";
+import type { HttpRequest } from "@quorate/rpc";
+import type { Access } from "./browser-access.ts";
+import type { DebugRoutes } from "./debug-routes.ts";
+import { Compression, type HttpResponse, json, text } from "./responses.ts";
+
+type Respond = (response: HttpResponse) => void;
+type CheckName = "data_corruption" | "serializable_read" | "linearizable_read" | "non_learner" | "rollout";
+/** Resolves with why a pod has to pause its StatefulSet's rollout, or with null. */
+type RolloutCheck = () => Promise<string | null>;
+
+const LIVEZ_CHECKS: readonly CheckName[] = ["serializable_read"];
+const READYZ_CHECKS: readonly CheckName[] = [
+  "data_corruption",
+  "serializable_read",
+  "linearizable_read",
+  "non_learner",
+];
+
+export class Endpoints {
+  readonly #condition: Condition;
+  readonly #access: Access;
+  readonly #debug: DebugRoutes | null;
+  readonly #rollout: RolloutCheck | null;
+  readonly #readyzChecks: readonly CheckName[];
+  readonly #compression = new Compression();
+
+  constructor(
+    condition: Condition,
+    access: Access,
+    debug: DebugRoutes | null = null,
+    rollout: RolloutCheck | null = null,
+  ) {
+    this.#condition = condition;
+    this.#access = access;
+    this.#debug = debug;
+    this.#rollout = rollout;
+    this.#readyzChecks = rollout === null ? READYZ_CHECKS : [...READYZ_CHECKS, "rollout"];
+  }
+
+  /**
+   * Calls `respond` exactly once, at once or after a read. `metricsOnly`: the request came to one of
+   * --listen-metrics-urls, where there are no access rules and fewer paths. A HEAD is answered like a GET, and the
+   * caller leaves the body out.
+   */
+  handle(request: HttpRequest, metricsOnly: boolean, respond: Respond): void {
+    const encodings = request.method === "HEAD" ? "" : (request.header("accept-encoding") ?? "");
+    this.#handle(request, metricsOnly, (response) => {
+      this.#compression.respond(encodings, response, respond);
+    });
+  }
+
+  #handle(request: HttpRequest, metricsOnly: boolean, respond: Respond): void {
+    if (metricsOnly) {
+      this.#route(request, metricsOnly, respond);
+      return;
+    }
+    const refusal = this.#access.refusalFor(request);
+    if (refusal !== null) return respond(refusal);
+    const cors = this.#access.corsHeaders(request.header("origin") ?? "");
+    const withCors: Respond = (response) => respond({ ...response, headers: { ...cors, ...response.headers } });
+    if (request.method === "OPTIONS") withCors({ status: 200, headers: {}, body: "" });
+    else this.#route(request, metricsOnly, withCors);
+  }
+
+  #route(request: HttpRequest, metricsOnly: boolean, respond: Respond): void {
+    const question = request.target.indexOf("?");
+    const path = question < 0 ? request.target : request.target.slice(0, question);
+    const query = new URLSearchParams(question < 0 ? "" : request.target.slice(question + 1));
+    const debug = !metricsOnly && this.#debug?.knows(path) === true ? this.#debug : null;
+    if (debug === null && !isKnown(path, metricsOnly)) {
+      // Whoever joins a base URL and a path gets two slashes.
+      const location = request.target.replace(/^\/+/, "/");
+      const isElsewhere = path.startsWith("//") && isKnown(path.replace(/^\/+/, "/"), metricsOnly);
+      respond(isElsewhere ? { status: 307, headers: { location }, body: "" } : text(404, "404 page not found\n"));
+      return;
+    }
+    if (request.method !== "GET" && request.method !== "HEAD") {
+      const answer = text(405, "Method Not Allowed\n");
+      respond({ ...answer, headers: { ...answer.headers, allow: "GET" } });
+      return;
+    }
+    if (debug !== null) debug.handle(path, query, respond);
+    else if (path === "/version") respond(json(200, versionBody(this.#condition)));
+    else if (path === "/metrics") respond(metrics(this.#condition.metricsText()));
+    else if (path === "/health") this.#health(query, respond);
+    else if (path.startsWith("/livez"))
+      this.#checks("livez", LIVEZ_CHECKS, path.slice("/livez".length), query, respond);
+    else this.#checks("readyz", this.#readyzChecks, path.slice("/readyz".length), query, respond);
+  }
+
+  /** Checks for alarms, then for a leader, then whether a key can be read; the first failure is the answer. */
+  #health(query: URLSearchParams, respond: Respond): void {
+    const finish = (reason: string): void => {
+      this.#condition.checked("health", "", reason === "");
+      if (reason === "") respond(json(200, '{"health":"true","reason":""}'));
+      else respond(json(503, `${JSON.stringify({ health: "false", reason })}\n`));
+    };
+    const excluded = new Set(query.getAll("exclude"));
+    const alarm = this.#condition.alarms().find((each) => !excluded.has(each));
+    if (alarm !== undefined) return finish(`ALARM ${alarm}`);
+    const isSerializable = query.get("serializable") === "true";
+    const read = (): void =>
+      this.#condition.probeRead(isSerializable, (problem) => finish(problem === null ? "" : `RANGE ERROR:${problem}`));
+    if (isSerializable) read();
+    else this.#condition.hasLeader((isKnown) => (isKnown ? read() : finish("RAFT NO LEADER")));
+  }
+
+  #checks(
+    kind: "livez" | "readyz",
+    names: readonly CheckName[],
+    rest: string,
+    query: URLSearchParams,
+    respond: Respond,
+  ): void {
+    const only = rest.replace(/^\//, "");
+    const excluded = new Set(query.getAll("exclude"));
+    const wanted = only === "" ? names.filter((name) => !excluded.has(name)) : names.filter((name) => name === only);
+    if (only !== "" && wanted.length === 0) {
+      respond(text(404, "404 page not found\n"));
+      return;
+    }
+    const lines: string[] = [];
+    let isOk = true;
+    const next = (i: number): void => {
+      const name = wanted[i];
+      if (name === undefined) {
+        if (!isOk) respond(text(503, `${lines.join("")}\n`));
+        else respond(text(200, `${query.has("verbose") ? lines.join("") : ""}ok\n`));
+        return;
+      }
+      this.#check(name, (problem) => {
+        this.#condition.checked(kind, name, problem === null);
+        lines.push(problem === null ? `[+]${name} ok\n` : `[-]${name} failed: ${problem}\n`);
+        isOk &&= problem === null;
+        next(i + 1);
+      });
+    };
+    next(0);
+  }
+
+  #check(name: CheckName, done: (problem: string | null) => void): void {
+    switch (name) {
+      case "data_corruption":
+        return done(this.#condition.alarms().includes("CORRUPT") ? "alarm activated: CORRUPT" : null);
+      case "non_learner":
+        return done(this.#condition.isLearner() ? "not supported for learner" : null);
+      case "serializable_read":
+        return this.#condition.probeRead(true, done);
+      case "linearizable_read":
+        return this.#condition.probeRead(false, done);
+      case "rollout":
+        return void this.#rollout!().then(done);
+      default:
+        return name satisfies never;
+    }
+  }
+}
+
+function isKnown(path: string, metricsOnly: boolean): boolean {
+  if (path === "/version") return !metricsOnly;
+  return path === "/health" || path === "/metrics" || /^\/(livez|readyz)(\/|$)/.test(path);
+}
+
+function metrics(body: string): HttpResponse {
+  return { status: 200, headers: { "content-type": "text/plain; version=0.0.4; charset=utf-8" }, body };
+}

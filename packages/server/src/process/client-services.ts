@@ -1,0 +1,128 @@
+/** Puts together what answers a member's clients: the methods of all services, the HTTP endpoints and the web. */
+
+import type { QuorumGuard } from "@quorate/lifecycle/stateful-set/quorum-guard";
+import {
+  type AdmissionOptions,
+  allMethods,
+  conditionOf,
+  gatewayMethods,
+  type Member,
+  type Platform,
+  type ProcessReport,
+  selfReportOf,
+} from "@quorate/member";
+import type { Member as ClusterMember } from "@quorate/membership";
+import { RpcServer } from "@quorate/rpc";
+import type { BackupDuty } from "../backups/duty.ts";
+import type { Config } from "../config/config.ts";
+import { askCluster, sharedReports } from "../diagnosis/cluster-report.ts";
+import { FindingLog } from "../diagnosis/finding-log.ts";
+import { Access, Origins, PageNames } from "../http/browser-access.ts";
+import { debugRoutesOf } from "../http/debug-routes.ts";
+import { Endpoints } from "../http/monitoring-endpoints.ts";
+import type { ZapLog } from "../log/zap-log.ts";
+import type { ServerMetrics } from "../metrics/server-metrics.ts";
+import { leaderLinkOf } from "../peers/leader-client.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import type { UnmergedFile } from "../recovery/unmerged-file.ts";
+import type { Tracing } from "../tracing/tracing.ts";
+import { loadFaces } from "../web/front-ends.ts";
+import { Web } from "../web/http-router.ts";
+import { bothOf, type ServerHooks } from "./server-hooks.ts";
+
+/** For the log, another member has as long to tell how it is as for `cluster status`. */
+const REPORT_LIMIT_MS = 2000;
+/** A message has room for a request of the greatest size and what is around it. */
+const MESSAGE_EXTRA_BYTES = 512 * 1024;
+
+export interface ServiceParts {
+  readonly config: Config;
+  readonly log: ZapLog;
+  readonly world: Platform;
+  readonly member: Member;
+  readonly client: PeerClient;
+  readonly metrics: ServerMetrics;
+  readonly backups: BackupDuty | null;
+  readonly guard: QuorumGuard | null;
+  readonly tracing: Tracing | null;
+  readonly hooks: ServerHooks;
+  readonly unmerged: UnmergedFile;
+  readonly ofProcess: () => ProcessReport;
+}
+
+export interface Services {
+  readonly rpc: RpcServer;
+  readonly endpoints: Endpoints;
+  readonly web: Web;
+  readonly findingLog: FindingLog;
+}
+
+export function servicesOf(parts: ServiceParts): Services {
+  const { config, log, world, member, client, metrics, backups, guard, tracing, hooks, ofProcess } = parts;
+  const { clock } = world;
+  const { clusterId } = member.state.membership;
+  const counting: AdmissionOptions = { clientRequests: (type, version) => metrics.clientRequests(type, version) };
+  const leaderLink = leaderLinkOf(client.http, member.requestTimeoutMs);
+  const access = new Access(config);
+  const rollout = guard && (() => guard.rolloutProblem());
+  const endpoints = new Endpoints(conditionOf(member, metrics), access, debugRoutesOf(member, config, world), rollout);
+  const callHooks = bothOf(bothOf(metrics.hooks, tracing?.calls), hooks.calls);
+  const maxMessageBytes = config.maxRequestBytes + MESSAGE_EXTRA_BYTES;
+  const reports = {
+    member,
+    selfReport: () => selfReportOf(member, ofProcess()),
+    askReport: (other: ClusterMember, limitMs: number) => client.report(other, clusterId, limitMs),
+  };
+  const clusterReport = sharedReports(reports, clock);
+  const methods = allMethods(member, {
+    ...counting,
+    leaderLink,
+    dismissUnmerged: parts.unmerged.dismiss,
+    listBackups: backups?.list,
+    ofProcess,
+    askCluster: (done) => void clusterReport().then(done),
+  });
+  const look = async () => {
+    if (member.upstream !== null) return reports.selfReport();
+    const report = await askCluster(reports, REPORT_LIMIT_MS, clock);
+    if (!member.isStopping) parts.unmerged.copyFrom(report);
+    return report;
+  };
+  const findingLog = new FindingLog(look, { ...world, log: log.for("diagnosis") });
+  metrics.watchDiagnosis({ selfReport: reports.selfReport, findings: () => findingLog.findings });
+  const web = new Web({
+    endpoints,
+    access,
+    names: new PageNames(config.pageHosts),
+    origins: new Origins(config.keyOrigins),
+    isAuthEnabled: () => member.state.auth.isEnabled,
+    log: log.for("http"),
+    loadFaces: config.servesGateway
+      ? () => {
+          const innerMethods = gatewayMethods(member, counting);
+          return loadFaces(config, { methods, innerMethods, hooks: callHooks, maxMessageBytes, reports, world });
+        }
+      : null,
+  });
+  const rpc = new RpcServer({
+    methods: new Map(methods),
+    limits: {
+      maxMessageBytes,
+      maxConcurrentStreams: config.maxConcurrentStreams,
+      keepaliveMinTimeMs: config.keepaliveMinTimeMs,
+      keepaliveIntervalMs: orNever(config.keepaliveIntervalMs),
+      keepaliveTimeoutMs: orNever(config.keepaliveTimeoutMs),
+    },
+    clock,
+    timers: world.timers,
+    log: log.for("rpc"),
+    hooks: callHooks,
+    plainHandler: (exchange) => web.handle(exchange),
+  });
+  return { rpc, endpoints, web, findingLog };
+}
+
+/** Flags say "never" by 0, as etcd's do. */
+function orNever(durationMs: number): number {
+  return durationMs === 0 ? Number.POSITIVE_INFINITY : durationMs;
+}

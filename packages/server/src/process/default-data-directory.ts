@@ -1,0 +1,112 @@
+/** Reads the working directory for the choice of a data directory (lifecycle/src/address/default-directory.ts), and words the outcome. */
+import { existsSync, readdirSync } from "node:fs";
+import { isIP } from "node:net";
+import { networkInterfaces } from "node:os";
+import { chooseDirectory, type Sibling } from "@quorate/lifecycle";
+import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import { parseUrl } from "@quorate/membership";
+import { throwIfBroken } from "@quorate/platform";
+import type { Config } from "../config/config.ts";
+import { isLoopback } from "../config/listen-urls.ts";
+import { configFrom, type FoundSettings } from "../config/read-config.ts";
+import { ConfigError } from "../config/settings.ts";
+import { hasObserverNote } from "../opening/observer-note.ts";
+import { readRoster } from "../opening/roster.ts";
+import { DirectoryLock } from "../system/directory-lock.ts";
+
+/**
+ * Returns `config` with the data directory to use, and with a notice if the working directory has other members. Changes no file. Rejects
+ * with {@link ConfigError} if only the operator can choose.
+ */
+export async function withChosenDirectory(config: Config, found: FoundSettings): Promise<Config> {
+  const { authority, dataDirectory } = config;
+  if (authority === null || config.observes || hasObserverNote(dataDirectory) || holdsMember(dataDirectory))
+    return config;
+  const siblings = await Promise.all(
+    directoriesHere()
+      .filter((path) => path !== dataDirectory && holdsMember(path) && !hasObserverNote(path))
+      .map((path) => siblingAt(path, authority.host)),
+  );
+  if (siblings.length === 0) return config;
+  const { invitation, gathering, host } = authority;
+  const admission = invitation !== null ? "token" : gathering !== null ? "secret" : "flags";
+  const choice = chooseDirectory(siblings, admission, invitation === null ? null : memberIdIn(invitation));
+  switch (choice.kind) {
+    case "default":
+      return withNotice(
+        config,
+        `this is a new member without data, in ${dataDirectory}, and not the member in ${pathsOf(choice.beside)}; --data-dir chooses the directory`,
+      );
+    case "sibling": {
+      const { path, address } = choice.sibling;
+      const chosen = configFrom({ ...found, settings: new Map([...found.settings, ["data-dir", path]]) });
+      if (address === "same") return chosen;
+      return withNotice(
+        chosen,
+        `this machine no longer has the address of the member in ${path}, so that member starts at ${host}, and keeps its directory`,
+      );
+    }
+    case "ambiguous": {
+      const moves = choice.candidates.map(({ path }) => `--data-dir ${path}`).join(" or ");
+      throw new ConfigError(
+        `${dataDirectory} has no data, but there is a stopped member in ${pathsOf(choice.candidates)}: to start that member at ${host}, ` +
+          `add ${moves}; to start without its data, add --data-dir ${dataDirectory}`,
+      );
+    }
+  }
+}
+
+function withNotice(config: Config, notice: string): Config {
+  return { ...config, notices: [...config.notices, notice] };
+}
+
+function pathsOf(siblings: readonly Sibling[]): string {
+  return siblings.map(({ path }) => path).join(", ");
+}
+
+function directoriesHere(): string[] {
+  return (namesIn(".") ?? []).filter((name) => name.endsWith(".etcd")).sort();
+}
+
+/** A rejected first start leaves only a lock and empty directories. A directory that this user may not read counts as a member's. */
+function holdsMember(path: string): boolean {
+  if (existsSync(`${path}/authority/has-run`)) return true;
+  const names = namesIn(`${path}/member/wal`);
+  return names === null || names.some((name) => !name.startsWith("lock"));
+}
+
+/** Null if this user may not list the directory. */
+function namesIn(directory: string): string[] | null {
+  try {
+    return readdirSync(directory);
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === "EACCES" ? null : [];
+  }
+}
+
+async function siblingAt(path: string, ownHost: string): Promise<Sibling> {
+  if (namesIn(path) === null) return { path, memberId: null, isRunning: false, address: "other" };
+  const roster = readRoster(path);
+  const url = roster?.members.find(({ id }) => id === roster.memberId)?.peerUrls[0];
+  const isRunning = await DirectoryLock.isHeld(`${path}/member`);
+  const known = { path, memberId: roster?.memberId ?? null, isRunning };
+  if (!existsSync(`${path}/authority`)) return { ...known, address: "none" };
+  if (url === undefined) return { ...known, address: "other" };
+  const { host } = parseUrl(url);
+  return { ...known, address: host === ownHost ? "same" : isGone(host) ? "gone" : "other" };
+}
+
+function isGone(host: string): boolean {
+  const own = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
+  return isIP(host) !== 0 && !isLoopback({ host }) && own.every(({ address }) => address !== host);
+}
+
+/** Null for a malformed token, which the start rejects later. */
+function memberIdIn(token: string): bigint | null {
+  try {
+    return decodeJoinToken(token).memberId;
+  } catch (error) {
+    throwIfBroken(error);
+    return null;
+  }
+}

@@ -1,0 +1,79 @@
+/** What a member's process has before it has a member: the machine, the doors of its ports, its certificates, and answers to probes. */
+import type { Platform } from "@quorate/member";
+import type { Log } from "@quorate/platform";
+import type { Config } from "../config/config.ts";
+import type { TlsConfig } from "../config/tls.ts";
+import { type Doors, makeDoors } from "../http/connection-limiter.ts";
+import type { ZapLog } from "../log/zap-log.ts";
+import { makePrivate } from "../opening/data-directory.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
+import type { DirectoryLock } from "../system/directory-lock.ts";
+import { NodeDisk, openingWith } from "../system/disk.ts";
+import { descriptorLimit } from "../system/process-stats.ts";
+import { MachineRandom } from "../system/random.ts";
+import { Credentials, type PortCredentials } from "../tls/credentials.ts";
+import { ensureSelfSigned } from "../tls/self-signed.ts";
+import { Listeners } from "./listeners.ts";
+
+/**
+ * Segments of the log are filled before they are used, so that each sync costs less. Without syncs that only makes the start
+ * slower, and a test's folder larger.
+ */
+const UNSYNCED_SEGMENT_BYTES = 4 * 1024 * 1024;
+
+/** The machine as the member sees it, and the doors that divide its file descriptors. A disk that finds none free takes one from a client. */
+export function machineOf(config: Config, log: ZapLog): { readonly world: Platform; readonly doors: Doors } {
+  const { isSynced } = config;
+  const clock = new MachineClock();
+  const doors = makeDoors(descriptorLimit(), config.maxClientConnections, clock, log.for("http/door"));
+  const world: Platform = {
+    disk: new NodeDisk({
+      openFile: openingWith(() => doors.client.giveUpOne()),
+      ...(isSynced ? {} : { durableWriteMethod: "none" }),
+    }),
+    ...(isSynced ? {} : { segmentBytes: UNSYNCED_SEGMENT_BYTES }),
+    clock,
+    timers: new MachineTimers(),
+    random: new MachineRandom(),
+    log: log.for("member"),
+    raftLog: log.for("raft/raft.ts", "raft"),
+  };
+  return { world, doors };
+}
+
+/** Reads the certificates, or makes them for --auto-tls. Throws the reason if a file is refused. */
+export function openTls(config: Config, world: Platform, log: Log): PortCredentials {
+  const { clock } = world;
+  const open = (tls: TlsConfig): Credentials => {
+    ensureSelfSigned(tls, { makePrivate: (directory) => makePrivate(directory, world), clock, log });
+    return new Credentials(tls, clock, log);
+  };
+  return { client: open(config.tls), peer: open(config.peerTls) };
+}
+
+export function probeListenersOf(
+  config: Config,
+  tls: PortCredentials,
+  doors: Doors,
+  world: Platform,
+  log: ZapLog,
+): Listeners {
+  const onlyMetrics = { ...config, listenClientUrls: [], listenClientHttpUrls: [], listenPeerUrls: [] };
+  return new Listeners(onlyMetrics, tls, doors, world, log.for("http/listener"));
+}
+
+export async function answerProbesDuring<T>(listeners: Listeners, work: () => Promise<T>): Promise<T> {
+  try {
+    await listeners.listen();
+    listeners.openToEarlyProbes();
+    return await work();
+  } finally {
+    listeners.abandon();
+  }
+}
+
+/** Frees ports and directories after a start that was refused. */
+export function letGo(listeners: Listeners, locks: readonly DirectoryLock[]): void {
+  listeners.abandon();
+  for (const lock of locks) lock.release();
+}

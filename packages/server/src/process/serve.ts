@@ -1,0 +1,244 @@
+/**
+ * `quorate serve`: one member as a process. Reads the configuration, opens the member, serves until a signal, and ends
+ * with etcd's exit codes: 0 help and version, 1 anything refused at start, 2 bad syntax or a broken invariant, and by the
+ * signal itself after SIGINT or SIGTERM.
+ *
+ * Only this file ends the process or writes to its standard streams. Signals that must not end it are ignored from the command's
+ * first line on (cli/src/main.ts), before this file is loaded.
+ */
+
+import { returnAdvice } from "@quorate/lifecycle/bootstrap/advice";
+import { BrokenInvariant } from "@quorate/platform";
+import type { Config } from "../config/config.ts";
+import { flagList, USAGE, versionText } from "../config/help.ts";
+import { configFrom, findSettings, parseArguments } from "../config/read-config.ts";
+import { shownArguments } from "../config/secret-redaction.ts";
+import { ConfigError, HelpRequested, isTrue, type Settings, UsageError } from "../config/settings.ts";
+import { openOutputs } from "../log/outputs.ts";
+import { ZapLog } from "../log/zap-log.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { collectForServing, releaseMemory } from "../system/garbage-collection.ts";
+import { limitExposure } from "../system/process-hardening.ts";
+import { ServiceManager } from "../system/systemd-notify.ts";
+import { workAlone } from "../system/v8-thread-flags.ts";
+import { removeUnpackedScripts } from "../system/worker-scripts.ts";
+import type { ServerHooks } from "./server-hooks.ts";
+import type { ServerExit, ServerOwner, SupervisedServer } from "./supervised-server.ts";
+import { endOnUncaught, withAdvice } from "./uncaught-errors.ts";
+
+/**
+ * Runs a member until the process should end. Resolves with the exit code; never resolves if a signal ends the process.
+ * `hooks` see every request of clients and of other members. `isNamedEtcd`: the program was started under the name `etcd`, which makes
+ * --import-etcd the default.
+ */
+export async function serve(args: readonly string[], hooks: ServerHooks = {}, isNamedEtcd = false): Promise<number> {
+  let settings: Settings;
+  const clock = new MachineClock();
+  // Lines go to standard error, as etcd's first ones do, until the configuration is known.
+  let log = new ZapLog({ level: "info", format: "json", clock, write: (line) => process.stderr.write(line) });
+  try {
+    settings = parseArguments(args);
+  } catch (error) {
+    return refusedArguments(error, log);
+  }
+  if (isTrue(settings.get("version") ?? "false")) {
+    process.stdout.write(versionText());
+    return 0;
+  }
+  const isPrinting = isTrue(settings.get("print-config") ?? "false");
+  if (isPrinting)
+    log = new ZapLog({ level: "warn", format: "json", clock, write: (line) => process.stderr.write(line) });
+  let config: Config;
+  try {
+    const found = await findSettings(settings, log);
+    if (found === null) return 1;
+    // The flag also counts beside a configuration file that does not mention it, so that one file can serve etcd and Quorate.
+    const importsEtcd =
+      found.settings.get("import-etcd") ?? settings.get("import-etcd") ?? (isNamedEtcd ? "true" : null);
+    if (importsEtcd !== null) found.settings.set("import-etcd", importsEtcd);
+    config = configFrom(found);
+    if (config.authority !== null && !found.settings.get("data-dir") && !found.settings.has("name"))
+      config = await (await import("./default-data-directory.ts")).withChosenDirectory(config, found);
+    if (isPrinting) {
+      const { printedConfig } = await import("../config/print-config.ts");
+      process.stdout.write(printedConfig(config, found));
+      return 0;
+    }
+    log = new ZapLog({
+      level: config.log.level,
+      format: config.log.format,
+      clock,
+      write: await openOutputs(config.log, clock),
+    });
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    log.warn("failed to verify flags", { error });
+    return 1;
+  }
+  return run(config, args, log, hooks);
+}
+
+async function run(config: Config, args: readonly string[], log: ZapLog, hooks: ServerHooks): Promise<number> {
+  workAlone();
+  collectForServing();
+  log.for("main").info("Running: ", { args: ["quorate", "serve", ...shownArguments(args)] });
+  if (config.name === "default") {
+    log.warn(
+      "it isn't recommended to use default name, please set a value for --name. " +
+        "Note that etcd might run into issue when multiple members have the same default name",
+    );
+  }
+  for (const notice of config.notices) log.warn(notice);
+  endOnUncaught(log);
+  limitExposure(log.for("main"));
+  const manager = await ServiceManager.find(process.env, new MachineTimers(), log.for("main"));
+  // Loaded here, so that --help and a refused configuration do not wait for it.
+  const { SupervisedServer } = await import("./supervised-server.ts");
+  const allHooks: ServerHooks = {
+    resting: releaseMemory,
+    converting: (text) => manager.working(text),
+    waiting: (text) => manager.status(text),
+    ...hooks,
+  };
+  return new Lifetime((owner) => new SupervisedServer(config, log, allHooks, owner), { config, log, manager }).ended;
+}
+
+function refusedArguments(error: unknown, log: ZapLog): number {
+  if (error instanceof HelpRequested) {
+    process.stderr.write(USAGE);
+    process.stdout.write(flagList());
+    return 0;
+  }
+  if (error instanceof UsageError) {
+    process.stderr.write(`${error.message}\n${USAGE}`);
+    return 2;
+  }
+  if (error instanceof ConfigError) {
+    log.warn("failed to verify flags", { error });
+    return 1;
+  }
+  throw error;
+}
+
+type StopSignal = "SIGINT" | "SIGTERM";
+
+interface LifetimeOptions {
+  readonly config: Config;
+  readonly log: ZapLog;
+  readonly manager: ServiceManager;
+}
+
+/**
+ * Takes a member from its start to the process's exit code:
+ *
+ *   opening ──▶ starting ──▶ serving ──── SIGTERM, SIGINT, removal ──▶ stopping ──▶ ended: by the signal, or with 0
+ *                  └──────────── the same, at any moment ─────────────────▲
+ *
+ * Before the member is open it has answered nobody and has nothing to put in order, so no handler is installed yet, and a
+ * signal ends the process at once, however busy it is (cli/src/main.ts sees to that for process 1). Further signals while it
+ * stops change nothing, as with etcd, except that SIGINT ends the wait of --keep-quorum.
+ */
+class Lifetime implements ServerOwner {
+  /** Resolves with the exit code; never resolves if a signal ends the process. */
+  readonly ended: Promise<number>;
+  readonly #server: SupervisedServer;
+  readonly #options: LifetimeOptions;
+  #end: (code: number) => void = () => {};
+  #phase: "opening" | "starting" | "serving" | "stopping" = "opening";
+  #isInterrupted = false;
+
+  /** Starts the member. */
+  constructor(serverFor: (owner: ServerOwner) => SupervisedServer, options: LifetimeOptions) {
+    this.#server = serverFor(this);
+    this.#options = options;
+    this.ended = new Promise((resolve) => {
+      this.#end = resolve;
+    });
+    void this.#server.run().then(
+      (exit) => this.#exited(exit),
+      (error: unknown) => this.#refused(error),
+    );
+  }
+
+  opened(): void {
+    if (this.#phase !== "opening") return;
+    this.#phase = "starting";
+    for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => this.#signalled(signal));
+  }
+
+  serving(): void {
+    if (this.#phase !== "starting") return;
+    this.#phase = "serving";
+    this.#options.manager.ready();
+    keepCompiledCode();
+  }
+
+  failed(error: Error): never {
+    this.#options.log.fatal("server failed", { error });
+    process.exit(1);
+  }
+
+  async #refused(error: unknown): Promise<void> {
+    if (error instanceof BrokenInvariant) throw error;
+    if (this.#phase === "serving") this.failed(withAdvice(error as Error));
+    const { logRefusal } = await import("./startup-errors.ts");
+    logRefusal(error, this.#options.config, this.#options.log);
+    this.#end(1);
+  }
+
+  #exited(exit: ServerExit): void {
+    if (this.#phase === "stopping" || exit.kind === "stopped") return;
+    if (exit.kind === "removed") this.#logRemoval();
+    else this.#options.log.warn(`this member ends: ${exit.text}`);
+    this.#stop(() => this.#end(0));
+  }
+
+  #signalled(signal: StopSignal): void {
+    // A second SIGTERM does not count, because a container runtime repeats it when it is restarted.
+    this.#isInterrupted ||= signal === "SIGINT";
+    if (this.#phase === "stopping") return;
+    this.#options.log.info("received signal; shutting down", {
+      signal: signal === "SIGINT" ? "interrupt" : "terminated",
+    });
+    this.#stop(() => this.#endBySignal(signal));
+  }
+
+  #logRemoval(): void {
+    const { config, log } = this.#options;
+    log.warn("server error", { error: "the member has been permanently removed from the cluster" });
+    const { otherMembers, isRemoved, config: bound } = this.#server.current;
+    if (isRemoved) log.warn("data-dir used by this member must be removed", { "data-dir": config.dataDirectory });
+    const own = { name: config.name, peerUrls: bound.advertisePeerUrls, isInvited: config.authority !== null };
+    log.warn(returnAdvice(own, otherMembers, isRemoved ? "its log" : "others"));
+  }
+
+  #stop(stopped: () => void): void {
+    this.#phase = "stopping";
+    this.#options.manager.stopping();
+    this.#server
+      .stop(() => this.#isInterrupted)
+      .then(stopped, (error: unknown) => {
+        this.#options.log.fatal("failed to stop cleanly", { error });
+        this.#end(1);
+      });
+  }
+
+  /** The parent process learns which signal ended us, as with etcd. Process 1 of a container has no parent, and exits with 0. */
+  #endBySignal(signal: StopSignal): void {
+    if (process.pid === 1) {
+      this.#end(0);
+      return;
+    }
+    removeUnpackedScripts();
+    process.removeAllListeners(signal);
+    process.kill(process.pid, signal);
+  }
+}
+
+/**
+ * Node writes its compile cache when a process ends by itself, which a member does not: a signal ends it. Of no effect where
+ * nothing new was compiled, where the cache is off, and with Node 20, which has none.
+ */
+function keepCompiledCode(): void {
+  process.getBuiltinModule("node:module").flushCompileCache?.();
+}

@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import test from "node:test";
+import { type StartedMember, waitOf } from "./startup-progress.ts";
+
+/** Member 1 of `size`; the others that it reaches by their ids. */
+function member(size: number, reached: readonly bigint[], leader = 0n): StartedMember {
+  const voters = Array.from({ length: size }, (_, i) => ({
+    id: BigInt(i + 1),
+    name: `m${i + 1}`,
+    peerUrls: [`http://h${i + 1}:2380`],
+    clientUrls: [],
+    isLearner: false,
+  }));
+  return {
+    id: 1n,
+    consensus: { leader },
+    state: { membership: { voters: () => voters } },
+    network: { activeSinceMs: (id) => (reached.includes(id) ? 5 : null) },
+  };
+}
+
+test("a member says how many others it waits for, and for whom", () => {
+  const needed = (needed: number, size: number): string => `${needed} of ${size} have to run before clients are served`;
+  for (const [waiting, text] of [
+    [member(2, []), `waiting for one more member, m2 at http://h2:2380: ${needed(2, 2)}`],
+    [member(3, []), `waiting for one more member, any of m2 at http://h2:2380, m3 at http://h3:2380: ${needed(2, 3)}`],
+    [
+      member(5, [4n]),
+      `waiting for one more member, any of m2 at http://h2:2380, m3 at http://h3:2380, m5 at http://h5:2380: ${needed(3, 5)}`,
+    ],
+    [member(3, [2n]), "waiting for the members to elect a leader"],
+    [member(3, [2n], 2n), "waiting for the leader's answer"],
+    [member(0, []), "waiting for the cluster's leader to send its log"],
+  ] as const) {
+    assert.equal(waitOf(waiting).text, text);
+  }
+});
+
+test("an observer says what is wrong with each of its lines", () => {
+  const lines = [
+    { memberId: 1n, urls: ["http://h1:2380"], standing: null, problem: "cluster ID mismatch" },
+    { memberId: 2n, urls: ["http://h2:2380"], standing: null, problem: "" },
+  ];
+  const { text, isStuck } = waitOf({ ...member(2, []), upstream: { lines, isFetching: false } });
+  assert.equal(
+    text,
+    "waiting for a member to follow; http://h1:2380: cluster ID mismatch; http://h2:2380: no answer yet",
+  );
+  assert.ok(isStuck);
+});

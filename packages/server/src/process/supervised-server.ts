@@ -1,0 +1,270 @@
+/**
+ * The member of one data directory, for as long as its process or thread lives. The supervisor of packages/lifecycle decides what
+ * happens to the member; this file carries the actions out, with the machine's files, locks and sockets.
+ */
+import { rmSync } from "node:fs";
+import { type Action, type Admission, type Exit, type Host, type Outcome, Supervisor } from "@quorate/lifecycle";
+import { BootstrapError, MemberHalted, type Platform } from "@quorate/member";
+import { assert, type Disk } from "@quorate/platform";
+import type { Config } from "../config/config.ts";
+import type { ZapLog } from "../log/zap-log.ts";
+import { adoptStaged, buildFollower, stage, writeMarker } from "../opening/directories.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { MachineRandom } from "../system/random.ts";
+import { ClosedWait } from "./cluster-wait.ts";
+import { RunningServer } from "./running-server.ts";
+import type { ServerHooks } from "./server-hooks.ts";
+
+/** Hears how the member is doing. `opened` and `serving` are called again whenever another member has replaced it. */
+export interface ServerOwner {
+  /** From here on the member has files to put in order, so the process should exit by {@link SupervisedServer.stop}. */
+  opened(): void;
+  /** Clients may come. */
+  serving(): void;
+  /** The running member has failed, and the process must exit before it answers anything else. */
+  failed(error: Error): void;
+}
+
+/** Why the process should exit. A failed start is a rejection instead. */
+export type ServerExit = Extract<Exit, { kind: "stopped" | "removed" | "superseded" }>;
+
+type ActionOf<Kind extends Action["kind"]> = Extract<Action, { kind: Kind }>;
+
+const DONE: Outcome = { kind: "done" };
+const DECLINED: Outcome = { kind: "declined" };
+
+export class SupervisedServer implements Host {
+  readonly disk: Disk = new NodeDisk();
+  readonly #log: ZapLog;
+  readonly #hooks: ServerHooks;
+  readonly #owner: ServerOwner;
+  readonly #world: Platform;
+  readonly #supervisor: Supervisor;
+  readonly #wait: ClosedWait;
+  /** With the ports that the system has chosen, once a member has been opened. */
+  #config: Config;
+  /** The member that was opened last; null before the first. */
+  #server: RunningServer | null = null;
+  /** Null until that member is told to stop. */
+  #closed: Promise<void> | null = null;
+
+  constructor(config: Config, log: ZapLog, hooks: ServerHooks, owner: ServerOwner) {
+    this.#config = config;
+    this.#log = log;
+    this.#hooks = hooks;
+    this.#owner = owner;
+    const machine = { clock: new MachineClock(), timers: new MachineTimers(), random: new MachineRandom() };
+    this.#world = { ...machine, disk: this.disk, log: log.for("recovery"), raftLog: log };
+    this.#wait = new ClosedWait(
+      this.#world,
+      (text) => hooks.waiting?.(text),
+      (work) => this.#answeringProbes(work),
+    );
+    this.#supervisor = new Supervisor(this, admissionOf(config));
+  }
+
+  get paths(): Config {
+    return this.#config;
+  }
+
+  get importsEtcd(): boolean {
+    return this.#config.importsEtcd;
+  }
+
+  /** The member that was opened last. */
+  get current(): RunningServer {
+    assert(this.#server !== null, "a member has been opened");
+    return this.#server;
+  }
+
+  /**
+   * Call once. Resolves when the process should exit, which the caller does after {@link stop}; it need not settle once that has been
+   * called. Rejects with the reason if no member can be started.
+   */
+  async run(): Promise<ServerExit> {
+    const exit = await this.#supervisor.run().finally(() => this.#wait.end());
+    if (exit.kind === "stopped" || exit.kind === "removed") return exit;
+    if (exit.kind === "failed") throw exit.error;
+    const { comebackAdvice } = await import("../recovery/comeback.ts");
+    if (exit.kind === "superseded")
+      return { ...exit, text: `${exit.text}; ${comebackAdvice(this.#config, exit.kind)}` };
+    const { error, cause } = exit;
+    const advice = `${error.message}; ${comebackAdvice(this.#config, cause)}`;
+    throw new BootstrapError(error.message, { cause: error, advice });
+  }
+
+  /**
+   * As {@link RunningServer.stop}. A member that is being opened is not waited for, because it has nothing to put in order.
+   * `isUrgent`: see {@link RunningServer.prepareStop}.
+   */
+  async stop(isUrgent: () => boolean = () => true): Promise<void> {
+    this.#supervisor.stop();
+    await this.#wait.end();
+    await this.#server?.prepareStop(isUrgent);
+    return this.#close();
+  }
+
+  async perform(action: Exclude<Action, { kind: "exit" }>): Promise<Outcome> {
+    const config = this.#config;
+    const world = this.#world;
+    if (!["wait", "rejoin", "announce"].includes(action.kind)) await this.#wait.end();
+    switch (action.kind) {
+      case "serve":
+        return this.#serve(action);
+      case "repair":
+        return this.#repair(action);
+      case "rejoin":
+        return this.#rejoin(action);
+      case "switchCluster":
+        return this.#switchCluster(action);
+      case "announce": {
+        const { announceDivergence } = await import("../recovery/comeback.ts");
+        await this.#wait.begin();
+        return (await announceDivergence(config, action.isMerged, world)) ? DONE : DECLINED;
+      }
+      case "wait":
+        await this.#wait.pause(action);
+        break;
+      case "open":
+        await this.#open();
+        break;
+      case "close":
+        await this.#close();
+        break;
+      case "adopt":
+        await this.#adopt(action);
+        break;
+      case "resync":
+        await this.#resync(action);
+        break;
+      case "convert":
+      case "finishConversion":
+        await this.#convert(action);
+        break;
+      case "finishRepair":
+        await (await import("../recovery/mending.ts")).finishMending(config, world);
+        break;
+      case "follow":
+        stage(buildFollower(config.dataDirectory, action, world), config.dataDirectory, "following", world);
+        break;
+      case "mark":
+        writeMarker(config.dataDirectory, action.marker, action.text, world.log);
+        break;
+      case "discard":
+        rmSync(config.dataDirectory, { recursive: true, force: true });
+        break;
+      default:
+        action satisfies never;
+    }
+    return DONE;
+  }
+
+  async #open(): Promise<void> {
+    this.#server = await RunningServer.open(this.#config, this.#log, this.#hooks);
+    this.#config = this.#server.config;
+    this.#closed = null;
+    this.#owner.opened();
+  }
+
+  #serve({ repairDelayMs }: ActionOf<"serve">): Promise<Outcome> {
+    const server = this.current;
+    let hasServed = false;
+    return new Promise((resolve, reject) => {
+      // During the start, serve() rejects with the same error.
+      server.onFailure = (error) => (hasServed ? this.#owner.failed(error) : reject(error));
+      server.onWaiting = (text) => this.#hooks.waiting?.(text);
+      server.onInterrupted = (interruption) => resolve({ kind: "interrupted", interruption, hasServed });
+      server.delayRepair(repairDelayMs);
+      server.serve().then((isServing) => {
+        hasServed = isServing;
+        if (isServing) this.#owner.serving();
+      }, reject);
+    });
+  }
+
+  #close(): Promise<void> {
+    if (this.#server === null) return Promise.resolve();
+    this.#closed ??= this.#server.stop();
+    return this.#closed;
+  }
+
+  async #adopt({ staged }: ActionOf<"adopt">): Promise<void> {
+    const config = this.#config;
+    if (this.#server !== null) {
+      this.#log.warn("a rescue or a restore has made a new cluster; this member starts again as one of that");
+      // The new cluster may have another CA than the join token by which this machine once came.
+      this.#config = { ...config, authority: config.authority && { ...config.authority, invitation: null } };
+    }
+    if (staged === "rescued") await (await import("../recovery/late-rescue.ts")).callOffIfObsolete(config, this.#world);
+    await adoptStaged(config, this.#world);
+  }
+
+  async #convert({ kind }: ActionOf<"convert" | "finishConversion">): Promise<void> {
+    const config = this.#config;
+    const log = this.#log.for("conversion");
+    const { checkImport, finishInPlace, importInPlace } = await import("../offline/in-place.ts");
+    if (kind === "convert") checkImport(config, log);
+    else if (config.authority !== null) return this.#answeringProbes(() => finishInPlace(config, log));
+    const onProgress = (text: string): void => this.#hooks.converting?.(text);
+    // Manifests that were written for etcd also probe its client port.
+    const listenMetricsUrls = [...config.listenMetricsUrls, ...config.listenClientUrls, ...config.listenClientHttpUrls];
+    await RunningServer.answeringProbes({ ...config, listenMetricsUrls }, this.#log, () =>
+      kind === "convert" ? importInPlace(config, log, onProgress) : finishInPlace(config, log),
+    );
+  }
+
+  async #repair({ error }: ActionOf<"repair">): Promise<Outcome> {
+    const log = this.#log;
+    if (error === null) log.warn("this member stops for a moment, to get a whole database from another one");
+    else if (error instanceof MemberHalted) log.warn("this member cannot go on with its database", { error });
+    else this.#world.log.error("the database is damaged", { error });
+    const { mend } = await import("../recovery/mending.ts");
+    const repair = (): Promise<boolean> => mend(this.#config, this.#world, { canRun: error === null });
+    const isRepaired = await this.#answeringProbes(repair);
+    return isRepaired ? DONE : DECLINED;
+  }
+
+  #answeringProbes<T>(work: () => Promise<T>): Promise<T> {
+    return this.#server?.answeringProbes(work) ?? RunningServer.answeringProbes(this.#config, this.#log, work);
+  }
+
+  async #rejoin({ cause, error }: ActionOf<"rejoin">): Promise<Outcome> {
+    const { log } = this.#world;
+    const { comeBack } = await import("../recovery/comeback.ts");
+    // With a secret the machine waits for its cluster instead of exiting, so this is the time to tell.
+    if (error !== null && this.#config.authority?.gathering) {
+      const text = `this member was ${cause}, and waits to be let in anew; if no cluster is left, "quorate cluster rescue" or "restore" makes one`;
+      log.warn(text, { error });
+    }
+    // Asking the others may take long. With a secret, the wait for a join token has its own listeners.
+    await (error === null || this.#config.authority?.gathering ? this.#wait.end() : this.#wait.begin());
+    const admitted = await comeBack(this.#config, cause, this.#world, () => this.#close());
+    if (admitted === null) return DECLINED;
+    if (admitted === "leaderless") return { kind: admitted };
+    if (error !== null) log.warn("this member gets its data from the others", { error });
+    this.#config = admitted;
+    return DONE;
+  }
+
+  async #switchCluster({ error }: ActionOf<"switchCluster">): Promise<Outcome> {
+    const { switchAsRequested, switchAtStart } = await import("../recovery/cluster-switch.ts");
+    const admitted = await (error === null
+      ? this.#answeringProbes(() => switchAsRequested(this.#config, this.#world))
+      : switchAtStart(this.#config, error, this.#world));
+    if (admitted === null) return DECLINED;
+    this.#config = admitted;
+    return DONE;
+  }
+
+  async #resync(action: ActionOf<"resync">): Promise<void> {
+    const { beginAnew } = await import("../observing/fresh-start.ts");
+    const resync = (): Promise<void> => beginAnew(this.#config, action, this.#world);
+    await (this.#server?.answeringProbes(resync) ?? resync());
+  }
+}
+
+function admissionOf({ authority }: Config): Admission {
+  if (authority?.gathering) return "secret";
+  return authority?.invitation ? "token" : "flags";
+}

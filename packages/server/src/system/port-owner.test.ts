@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer, type ListenOptions } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import test from "node:test";
+import { freePort } from "../../../local-cluster/src/ports.ts";
+import { holderOf } from "./port-owner.ts";
+
+test("the process that listens on a port or a socket file is found until it ends", {
+  skip: process.platform !== "linux",
+}, async () => {
+  const directory = mkdtempSync(join(tmpdir(), "quorate-holder-"));
+  const port = await freePort();
+  const path = join(directory, "a socket");
+  const places: readonly (readonly [Parameters<typeof holderOf>[0], ListenOptions])[] = [
+    [{ port }, { port, host: "127.0.0.1" }],
+    [{ port }, { port, host: "0.0.0.0" }],
+    [{ path }, { path }],
+  ];
+  for (const [at, options] of places) {
+    const server = createServer();
+    await new Promise<void>((resolve) => server.listen(options, resolve));
+    assert.equal(holderOf(at)?.pid, process.pid);
+    await new Promise((resolve) => server.close(resolve));
+    assert.equal(holderOf(at), null);
+  }
+  rmSync(directory, { recursive: true });
+});

@@ -1,0 +1,54 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+
+const MODULE = JSON.stringify(join(import.meta.dirname, "process-hardening.ts"));
+
+/** Runs `script` in a process of its own, with `limitExposure`, `log` and `inspector`; returns what it printed. */
+function run(script: string, nodeOptions: readonly string[] = []): string {
+  const source = `
+    import inspector from "node:inspector";
+    import { limitExposure } from ${MODULE};
+    const print = (level) => (message, fields) => console.log(level, message.slice(0, 24), new URL(fields.address).hostname);
+    const log = { warn: print("warn"), error: print("error") };
+    ${script}`;
+  const { stdout } = spawnSync(process.execPath, [...nodeOptions, "--input-type=module", "-e", source], {
+    encoding: "utf8",
+  });
+  return stdout;
+}
+
+test("a debugger that SIGUSR1 opened before we could listen for the signal is closed, and stays closed", () => {
+  // Node asks for the debugger several times per signal. As no turn ends before it is closed, one of them comes after that.
+  // --debug-port, because 9229 may be another test's.
+  const printed = run(
+    `process.kill(process.pid, "SIGUSR1");
+     while (inspector.url() === undefined);
+     limitExposure(log);
+     console.log(inspector.url());
+     const signalled = new Promise((resolve) => process.on("SIGUSR1", resolve));
+     process.kill(process.pid, "SIGUSR1");
+     await Promise.all([signalled, new Promise((resolve) => setTimeout(resolve, 100))]);
+     console.log(inspector.url());`,
+    ["--debug-port=0"],
+  );
+  assert.equal(printed, "undefined\nundefined\n");
+});
+
+test("a debugger that was asked for stays open on the loopback and is closed elsewhere", () => {
+  const script = "limitExposure(log); console.log(inspector.url() === undefined); process.exit()";
+  assert.equal(run(script, ["--inspect=127.0.0.1:0"]), "warn Node's debugger is open; 127.0.0.1\nfalse\n");
+  assert.equal(run(script, ["--inspect=0.0.0.0:0"]), "error closing Node's debugger, 0.0.0.0\ntrue\n");
+});
+
+test("core dumps and reports are left without memory and environment", { skip: process.platform !== "linux" }, () => {
+  const script = `limitExposure(log);
+    const { readFileSync } = process.getBuiltinModule("node:fs");
+    console.log(readFileSync("/proc/self/coredump_filter", "latin1").trim());
+    console.log("environmentVariables" in process.report.getReport());`;
+  // What the test itself was given is inherited.
+  const inherited = readFileSync("/proc/self/coredump_filter", "latin1").trim();
+  assert.equal(run(script), `${inherited === "00000033" ? "00000010" : inherited}\nfalse\n`);
+});

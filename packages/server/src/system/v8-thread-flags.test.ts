@@ -1,0 +1,23 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { test } from "node:test";
+
+/** Has many functions become hot, so that V8's helpers are compiling some of them at the moment of the call. */
+const BUSY = `
+  const { workAlone } = await import(${JSON.stringify(import.meta.resolve("./v8-thread-flags.ts"))});
+  const body = "let s = 0;" + "for (let i = 0; i < 20; i++) s += o.a * i + o.b;".repeat(30) + "return s";
+  const functions = Array.from({ length: 40 }, (_, n) => new Function("o", body + "+" + n));
+  for (let round = 0; round < Number(process.argv[1]); round++) for (const each of functions) each({ a: 1, b: 2 });
+  workAlone();
+  for (let round = 0; round < 100; round++) for (const each of functions) each({ a: 1, b: 2 });
+  console.log("alive");
+`;
+
+test("V8's flags are changed while its helpers compile, and the process lives", () => {
+  for (const rounds of ["10", "20", "40"]) {
+    const { stdout, stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", BUSY, rounds], {
+      encoding: "utf8",
+    });
+    assert.equal(stdout, "alive\n", stderr);
+  }
+});

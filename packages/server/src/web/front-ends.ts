@@ -1,0 +1,46 @@
+/** Loads the faces of the member for people and tools, and gives them what they need of it. */
+
+import type { Platform } from "@quorate/member";
+import { LocalMethods } from "@quorate/member";
+import type { Method, RpcHooks } from "@quorate/rpc";
+import type { Config } from "../config/config.ts";
+import type { ClusterReportSources } from "../diagnosis/cluster-report.ts";
+import type { Face, Faces } from "./http-router.ts";
+
+export interface FaceSources {
+  /** With the checks around them. */
+  readonly methods: readonly [string, Method][];
+  /** Those that are not served to clients. One with the path of another takes its place. */
+  readonly innerMethods: readonly [string, Method][];
+  readonly hooks: RpcHooks | null;
+  readonly maxMessageBytes: number;
+  readonly reports: ClusterReportSources;
+  readonly world: Pick<Platform, "clock" | "timers" | "random">;
+}
+
+export async function loadFaces(
+  {
+    anonymousReader,
+    servesConsole,
+    maxRequestBytes,
+  }: Pick<Config, "anonymousReader" | "maxRequestBytes" | "servesConsole">,
+  { methods, innerMethods, hooks, maxMessageBytes, reports, world }: FaceSources,
+): Promise<Faces> {
+  const { JsonApi, KeyUrls } = await import("@quorate/gateway");
+  const { clock, timers, random } = world;
+  const all = [...methods, ...innerMethods];
+  const services = new LocalMethods(all, timers);
+  // A request below /kv/ counts as the calls that it takes.
+  const counted = new LocalMethods(all, timers, hooks === null ? null : { hooks, clock });
+  const limits = { maxMessageBytes, maxRequestBytes };
+  const context = { methods: new Map(methods), services, hooks, ...limits, clock, timers, random };
+  const json = new JsonApi(context);
+  const keys = new KeyUrls({ ...context, services: counted, anonymousReader });
+  const logIns = new JsonApi({ ...context, methods: new Map(innerMethods) });
+  const logIn: Face = (exchange) => logIns.handle(exchange, "/v3/auth/authenticate");
+  return {
+    json: (exchange, path) => json.handle(exchange, path),
+    keys: (exchange) => keys.handle(exchange),
+    console: servesConsole ? (await import("./console.ts")).consoleFace(reports, services, logIn, world) : null,
+  };
+}

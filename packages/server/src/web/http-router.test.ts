@@ -1,0 +1,122 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { FakeExchange, type FakeRequest } from "@quorate/gateway/testing";
+import type { Log } from "@quorate/platform";
+import { Access, Origins, PageNames } from "../http/browser-access.ts";
+import type { Endpoints } from "../http/monitoring-endpoints.ts";
+import { type Faces, Web } from "./http-router.ts";
+
+/** A member's web whose faces answer with their name. They are loaded when a test says so. */
+class Scene {
+  readonly web: Web;
+  readonly logged: string[] = [];
+  loads = 0;
+  isAuthEnabled = false;
+  #loaded: (() => void) | null = null;
+  #failed: ((error: Error) => void) | null = null;
+
+  constructor(hostWhitelist: readonly string[] = [], cors: readonly string[] = []) {
+    const endpoints: Pick<Endpoints, "handle"> = {
+      handle: (_request, _metricsOnly, respond) => respond({ status: 200, headers: {}, body: "endpoint" }),
+    };
+    const log: Pick<Log, "error"> = { error: (message) => void this.logged.push(message) };
+    this.web = new Web({
+      endpoints: endpoints as Endpoints,
+      access: new Access({ cors: [], hostWhitelist }),
+      names: new PageNames(["db.org"]),
+      origins: new Origins(cors),
+      isAuthEnabled: () => this.isAuthEnabled,
+      log: log as Log,
+      loadFaces: () => {
+        this.loads++;
+        return new Promise((resolve, reject) => {
+          const faces: Faces = {
+            json: (exchange) => exchange.respond(200, {}, "json"),
+            keys: (exchange) =>
+              exchange.readBody({ received: () => {}, ended: () => exchange.respond(200, {}, "keys") }),
+            console: null,
+          };
+          this.#loaded = () => resolve(faces);
+          this.#failed = reject;
+        });
+      },
+    });
+  }
+
+  ask(method: string, target: string, request?: FakeRequest): FakeExchange {
+    const exchange = new FakeExchange(method, target, request);
+    this.web.handle(exchange);
+    return exchange;
+  }
+
+  async load(): Promise<void> {
+    this.#loaded!();
+    await new Promise(setImmediate);
+  }
+
+  async fail(): Promise<void> {
+    this.#failed!(new Error("no such file"));
+    await new Promise(setImmediate);
+  }
+}
+
+test("requests wait while the faces are loaded, once for all", async () => {
+  const scene = new Scene();
+  const put = scene.ask("PUT", "/kv/a");
+  const range = scene.ask("POST", "/v3/kv/range");
+  const left = scene.ask("PUT", "/kv/b");
+  left.leave();
+  assert.equal(scene.ask("GET", "/health").text, "endpoint", "it needs no face");
+  assert.deepEqual([put.isBodyWanted, range.status], [false, 0]);
+  await scene.load();
+  put.upload("x").uploaded();
+  assert.deepEqual([put.text, range.text, left.isBodyWanted], ["keys", "json", false]);
+  assert.equal(scene.ask("POST", "/v3/kv/put").text, "json");
+  assert.equal(scene.ask("POST", "//v3/kv/put").text, "json");
+  assert.equal(scene.ask("GET", "/ui/").text, "endpoint", "the console is turned off");
+  assert.equal(scene.loads, 1);
+});
+
+test("if the faces cannot be loaded, the request fails, and the next one tries again", async () => {
+  const scene = new Scene();
+  const [first, second] = [scene.ask("GET", "/ui/"), scene.ask("GET", "/kv/a")];
+  await scene.fail();
+  assert.deepEqual([first.status, second.status], [500, 500]);
+  assert.equal(scene.logged.length, 1);
+  const third = scene.ask("POST", "/v3/kv/range");
+  await scene.load();
+  assert.deepEqual([third.text, scene.loads], ["json", 2]);
+});
+
+test("what may not be asked is refused before anything is loaded", () => {
+  const scene = new Scene(["node1"]);
+  for (const target of ["/kv/a", "/v3/kv/range", "/ui/"]) assert.equal(scene.ask("GET", target).status, 421, target);
+  const open = new Scene();
+  const headers = { origin: "http://evil.org" };
+  for (const target of ["/kv/a", "/v3/kv/range", "/ui/"]) {
+    assert.equal(open.ask("POST", target, { headers }).status, 403, target);
+  }
+  assert.equal(open.ask("OPTIONS", "/kv/a").status, 200);
+  assert.equal(scene.loads + open.loads, 0);
+});
+
+test("etcd's API refuses clients whose certificate names a user, once there are users, but not the console", async () => {
+  const scene = new Scene();
+  const request = { peerCommonName: "root" };
+  assert.equal(scene.ask("POST", "/v3/kv/range", request).status, 0);
+  await scene.load();
+  scene.isAuthEnabled = true;
+  for (const target of ["/v3/kv/range", "/v3beta/kv/range"]) {
+    const { status, text } = scene.ask("POST", target, request);
+    assert.equal(status, 400);
+    assert.equal(
+      text,
+      "CommonName of client sending a request against gateway will be ignored and not used as expected\n",
+    );
+  }
+  assert.equal(scene.ask("POST", "/v3/kv/range", { peerCommonName: "" }).text, "json");
+  assert.equal(scene.ask("GET", "/kv/a", request).uploaded().text, "keys");
+  const headers = { "sec-fetch-site": "same-origin" };
+  assert.equal(scene.ask("POST", "/v3/auth/authenticate", { ...request, headers }).text, "json");
+  assert.equal(scene.ask("POST", "/v3/kv/range").text, "json");
+});

@@ -1,0 +1,134 @@
+/**
+ * Decides by its path who answers an HTTP request of a client that is not gRPC:
+ *
+ *   /v3/…            the JSON API          ┐
+ *   /kv/…            keys as plain URLs    ├ loaded with the first request for one of them
+ *   /ui/…            the console           ┘ also / for browsers, which say that they take HTML
+ *   everything else  the endpoints: /health, /metrics, /version, /debug/
+ */
+
+import type { Log } from "@quorate/platform";
+import type { HttpExchange, HttpRequest } from "@quorate/rpc";
+import type { Access, Origins, PageNames } from "../http/browser-access.ts";
+import type { Endpoints } from "../http/monitoring-endpoints.ts";
+
+/** Answers what lies below one path. */
+export type Face = (exchange: HttpExchange, path: string) => void;
+
+export interface Faces {
+  readonly json: Face;
+  readonly keys: Face;
+  /** null: it is turned off. */
+  readonly console: Face | null;
+}
+
+export interface WebParts {
+  readonly endpoints: Endpoints;
+  readonly access: Access;
+  readonly names: PageNames;
+  readonly origins: Origins;
+  isAuthEnabled(): boolean;
+  readonly log: Log;
+  /** Loads the faces; null: they are turned off. */
+  readonly loadFaces: (() => Promise<Faces>) | null;
+}
+
+export class Web {
+  readonly #parts: WebParts;
+  #faces: Faces | null = null;
+  /** Set while the faces are being loaded, so that requests which come meanwhile share them. */
+  #loading: Promise<Faces> | null = null;
+
+  constructor(parts: WebParts) {
+    this.#parts = parts;
+  }
+
+  handle(exchange: HttpExchange): void {
+    const { request } = exchange;
+    const { target } = request;
+    const question = target.indexOf("?");
+    const path = question < 0 ? target : target.slice(0, question);
+    const { loadFaces } = this.#parts;
+    const name = loadFaces === null ? null : faceOf(path, request);
+    if (name === null || loadFaces === null) this.#endpoint(exchange);
+    else if (!this.#admits(exchange, name)) return;
+    else if (this.#faces !== null) this.#answer(this.#faces, name, exchange, path);
+    else {
+      // Meanwhile the body waits with the connection.
+      this.#loading ??= this.#load(loadFaces);
+      void this.#loading.then(
+        (faces) => {
+          if (exchange.isOpen) this.#answer(faces, name, exchange, path);
+        },
+        () => exchange.respond(500, PLAIN, "this part of the server could not be loaded; its log says why\n"),
+      );
+    }
+  }
+
+  #endpoint(exchange: HttpExchange): void {
+    this.#parts.endpoints.handle(exchange.request, false, ({ status, headers, body }) =>
+      exchange.respond(status, headers, body),
+    );
+  }
+
+  #answer(faces: Faces, name: keyof Faces, exchange: HttpExchange, path: string): void {
+    const face = faces[name];
+    if (face !== null) return face(exchange, path);
+    // What is turned off is a path like any that does not exist.
+    exchange.commonHeaders = {};
+    this.#endpoint(exchange);
+  }
+
+  async #load(loadFaces: () => Promise<Faces>): Promise<Faces> {
+    try {
+      this.#faces = await loadFaces();
+      return this.#faces;
+    } catch (error) {
+      this.#parts.log.error("failed to load the HTTP API and the console", { error });
+      throw error;
+    } finally {
+      this.#loading = null;
+    }
+  }
+
+  /** Whether the request may be answered by a face. If not, it is refused here; so are questions about what is allowed. */
+  #admits(exchange: HttpExchange, name: keyof Faces): boolean {
+    const { request } = exchange;
+    const { access, names, origins } = this.#parts;
+    const refusal = access.refusalFor(request) ?? names.refusalFor(request);
+    if (refusal !== null) {
+      exchange.respond(refusal.status, refusal.headers, refusal.body);
+      return false;
+    }
+    // As in etcd, whose gateway would call the services in its own name. But a browser cannot leave its certificate out, and the
+    // console needs this API. The name counts for neither.
+    const isOwnPage = request.header("sec-fetch-site") === "same-origin";
+    const isNamed = name === "json" && !isOwnPage && Boolean(exchange.connection.peerCommonName);
+    if (isNamed && this.#parts.isAuthEnabled()) {
+      exchange.respond(400, PLAIN, NAME_IGNORED);
+      return false;
+    }
+    const cors = origins.admit(request, name === "keys");
+    if (cors === null) {
+      exchange.respond(403, PLAIN, "pages of other origins may not ask here; --cors names those that may\n");
+      return false;
+    }
+    exchange.commonHeaders = cors;
+    if (request.method !== "OPTIONS") return true;
+    exchange.respond(200, {}, "");
+    return false;
+  }
+}
+
+const NAME_IGNORED =
+  "CommonName of client sending a request against gateway will be ignored and not used as expected\n";
+const PLAIN = { "content-type": "text/plain; charset=utf-8", "x-content-type-options": "nosniff" } as const;
+
+function faceOf(path: string, request: HttpRequest): keyof Faces | null {
+  if (path.startsWith("/v3/") || path === "/v3" || path.startsWith("/v3beta/")) return "json";
+  if (path === "/kv" || path.startsWith("/kv/")) return "keys";
+  // Whoever joins a base URL and a path gets two slashes. The JSON API redirects them, as etcd does.
+  if (path.startsWith("//") && /^\/+v3(?:beta)?\//.test(path)) return "json";
+  const isPage = path === "/" && request.header("accept")?.includes("text/html") === true;
+  return isPage || path === "/ui" || path.startsWith("/ui/") ? "console" : null;
+}
