@@ -6,7 +6,7 @@ import { found } from "./testing.ts";
 const files = {
   "packages/server/src/kv/kv.ts": "",
   "packaging/Dockerfile": "",
-  "docs/decisions/0004-compiled.md": "# Compiled, for running\n",
+  "docs/internals/decisions/0004-compiled.md": "# Compiled, for running\n",
 };
 
 function advices(path: string, text: string): string[] {
@@ -47,11 +47,12 @@ describe("the rule for names in docs and comments", () => {
   });
 
   it("follows links, to headings too", () => {
-    const there = "[a](docs/decisions/0004-compiled.md#compiled-for-running) [b](docs/) [c](https://example.org/)";
+    const there =
+      "[a](docs/internals/decisions/0004-compiled.md#compiled-for-running) [b](docs/) [c](https://example.org/)";
     assert.deepEqual(advices("README.md", there), []);
-    assert.deepEqual(advices("README.md", "[a](docs/gone.md) [b](docs/decisions/0004-compiled.md#gone)"), [
+    assert.deepEqual(advices("README.md", "[a](docs/gone.md) [b](docs/internals/decisions/0004-compiled.md#gone)"), [
       "there is no docs/gone.md: correct the link",
-      "docs/decisions/0004-compiled.md has no heading #gone: correct the link",
+      "docs/internals/decisions/0004-compiled.md has no heading #gone: correct the link",
     ]);
   });
 });

@@ -41,7 +41,7 @@ async function tryExample({ language, text }: Step & { kind: "program" }, termin
 let exampleCount = 0;
 
 /** Their programs use the client, and take a member, the package and a variable `store` for granted. */
-const OF_THE_CLIENT = /^docs\/(client(-\w+)?\.md|locks\.md|recipes\/)/;
+const OF_THE_CLIENT = /^docs\/(reference\/client(-\w+)?\.md|guides\/distributed-locks\.md|reference\/recipes\/)/;
 
 const pages = ["README.md", ...readdirSync(join(ROOT, "docs"), { recursive: true }).map((name) => `docs/${name}`)]
   .filter((name) => name.endsWith(".md"))

@@ -9,7 +9,8 @@ import { isMutant, patchedFiles } from "./mutant.ts";
 
 const read = (file: string): string => readFileSync(join(import.meta.dirname, "../..", file), "utf8");
 
-const ROWS: readonly string[] = read("../docs/known-failures.md").match(/(?<=^\| )[A-Z]+-\d+(?= \|)/gm) ?? [];
+const ROWS: readonly string[] =
+  read("../docs/internals/failure-catalog.md").match(/(?<=^\| )[A-Z]+-\d+(?= \|)/gm) ?? [];
 const IDS = KNOWN_FAULTS.map(({ id }) => id);
 const ROWS_NAMED = IDS.flatMap((id) => /^[A-Z]+-\d+/.exec(id) ?? []);
 
