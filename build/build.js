@@ -163,7 +163,7 @@ async function compiled() {
       quorate: join(ROOT, "packages/cli/src/main.ts"),
       index: join(ROOT, "packages/library/src/index.ts"),
       testing: join(ROOT, "packages/library/src/testing.ts"),
-      "test-cluster-keeper": join(ROOT, "packages/local-cluster/src/keeper.ts"),
+      "test-cluster-keeper": join(ROOT, "packages/local-cluster/src/test-cluster-supervisor.ts"),
       "conversion-worker": join(ROOT, "packages/server/src/offline/conversion-worker.ts"),
       "member-worker": join(ROOT, "packages/server/src/process/member-worker.ts"),
       ...WORKERS,

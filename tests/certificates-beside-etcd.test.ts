@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { createServer, type Server } from "node:tls";
 import { chainPem, isGoodAs, rows, trustedPem } from "@quorate/certificates/testing/table";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { askAsClient } from "../packages/server/src/testing/tls-test-client.ts";
 import { freePorts, PATIENCE_MS, ServerProcess, sleep } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { test } from "node:test";
-import { freePort, portProblem } from "@quorate/local-cluster/ports";
+import { freePort, portProblem } from "@quorate/local-cluster/free-ports";
 import { freshDirectory, isRunning, Up } from "./harness/cluster-up.ts";
 import { MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";

@@ -5,9 +5,9 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { isServing } from "@quorate/local-cluster/answers";
-import { initialClusterOf, placeFlags } from "@quorate/local-cluster/flags";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
+import { initialClusterOf, placeFlags } from "@quorate/local-cluster/member-flags";
+import { isServing } from "@quorate/local-cluster/member-probes";
 import { freePorts, MAIN, NODE, until } from "./harness/processes.ts";
 
 const SERVER = join(import.meta.dirname, "../packages/server/src/index.ts");

@@ -24,7 +24,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from "@quorate/api/messages";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import type { CallOptions } from "@quorate/rpc";
 import { SpanExporter } from "../packages/server/src/tracing/span-exporter.ts";
 import { type CollectedSpan, Collector } from "./harness/collector.ts";

@@ -11,7 +11,7 @@ import {
   MemberRemoveRequest,
   MemberRemoveResponse,
 } from "@quorate/api/messages";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { Etcd3 } from "etcd3";
 import type * as library from "../packages/library/src/index.ts";
 import { libraryModule, NODE, ServerProcess } from "./harness/processes.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { test } from "node:test";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { type Page, withPage } from "./console/browser.ts";
 import { ServerProcess } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";

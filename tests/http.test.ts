@@ -14,7 +14,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { PutRequest, RangeRequest, RangeResponse } from "@quorate/api/messages";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { StatusCode } from "@quorate/rpc";
 import { Etcdctl } from "./harness/clients.ts";
 import { PATIENCE_MS, runQuorate, ServerProcess, until } from "./harness/processes.ts";

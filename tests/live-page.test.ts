@@ -8,7 +8,7 @@ import { createServer } from "node:http";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { connect, type Store } from "@quorate/client";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { Page } from "./console/browser.ts";
 import { Cluster, type ClusterMember } from "./harness/cluster.ts";
 import { without } from "./harness/programs.ts";

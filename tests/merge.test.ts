@@ -4,7 +4,7 @@ import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { mergeCopy } from "../packages/cli/src/cluster/merge.ts";
+import { mergeCopy } from "../packages/cli/src/cluster/recovery/merge-lost-writes.ts";
 import { Cluster, readEndpoints } from "../packages/client/src/cluster/index.ts";
 import { machineWorld } from "../packages/client/src/machine/machine.ts";
 import { Site } from "../packages/server/src/recovery/site.ts";

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { Message, MessageType } from "../packages/raft/src/index.ts";
 import { LeaderClient } from "../packages/server/src/peers/leader-client.ts";
 import { PeerClient } from "../packages/server/src/peers/peer-client.ts";

@@ -6,7 +6,7 @@ import { copyFileSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { PATIENCE_MS, runQuorate, until } from "./harness/processes.ts";
 
 interface Installed {

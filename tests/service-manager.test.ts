@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { NotifySocket } from "./harness/notify-socket.ts";
 import { freePorts, ServerProcess } from "./harness/processes.ts";
 

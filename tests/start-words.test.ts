@@ -6,7 +6,7 @@ import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { type ClusterMember, withCluster } from "./harness/cluster.ts";
 import { MAIN, NODE, runQuorate, until } from "./harness/processes.ts";
 

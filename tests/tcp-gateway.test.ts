@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer } from "node:net";
 import { text } from "node:stream/consumers";
 import { after, before, describe, it } from "node:test";
 import { connect as connectStore } from "@quorate/client";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { MAIN, NODE, RunningCommand, runQuorate, ServerProcess, until } from "./harness/processes.ts";
 import { pathOf, without } from "./harness/programs.ts";
 

@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { connect, type TLSSocket } from "node:tls";
 import { PutRequest, PutResponse } from "@quorate/api/messages";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { RpcClient } from "@quorate/rpc";
 import { CertificateMaker } from "../packages/server/src/testing/certificates.ts";
 import { Etcdctl } from "./harness/clients.ts";

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { withPage } from "./console/browser.ts";
 import { PATIENCE_MS, ServerProcess, until } from "./harness/processes.ts";
 import { without } from "./harness/programs.ts";

@@ -11,10 +11,10 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MemberAddRequest, MemberRemoveRequest, StatusResponse } from "@quorate/api/messages";
-import { isServing } from "@quorate/local-cluster/answers";
-import { initialClusterOf, type MemberPlace, placeFlags } from "@quorate/local-cluster/flags";
+import { freePort } from "@quorate/local-cluster/free-ports";
+import { initialClusterOf, type MemberPlace, placeFlags } from "@quorate/local-cluster/member-flags";
+import { isServing } from "@quorate/local-cluster/member-probes";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
-import { freePort } from "@quorate/local-cluster/ports";
 import { sleep } from "./closed-loop.ts";
 import { callOnce } from "./connection.ts";
 import { distantPort } from "./distance.ts";

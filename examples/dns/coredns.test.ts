@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { connect, json } from "@quorate/client";
 import { startMember } from "@quorate/library";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { type Answer, decode, encode, type OptAnswer, type RecordType, type StringAnswer } from "dns-packet";
 import { Directory } from "./directory.ts";
 import { respond } from "./messages.ts";

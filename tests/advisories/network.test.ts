@@ -17,7 +17,7 @@ import {
   AuthUserGrantRoleRequest,
   AuthUserGrantRoleResponse,
 } from "@quorate/api/messages";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { freePorts, runQuorate, ServerProcess, sleep, until } from "../harness/processes.ts";
 import { without } from "../harness/programs.ts";
 import { Calls } from "../harness/rpc.ts";

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
-import { portProblem } from "@quorate/local-cluster/ports";
+import { portProblem } from "@quorate/local-cluster/free-ports";
 import { MAIN, NODE, RunningCommand, until } from "./processes.ts";
 
 /** `quorate cluster up` while it runs. */

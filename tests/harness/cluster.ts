@@ -22,8 +22,8 @@ import {
   StatusRequest,
   StatusResponse,
 } from "@quorate/api/messages";
-import { isServing } from "@quorate/local-cluster/answers";
-import { initialClusterOf, placeFlags } from "@quorate/local-cluster/flags";
+import { initialClusterOf, placeFlags } from "@quorate/local-cluster/member-flags";
+import { isServing } from "@quorate/local-cluster/member-probes";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { type CallOptions, RpcError } from "@quorate/rpc";
 import { type Host, LoopbackNetwork, type Network } from "./network.ts";

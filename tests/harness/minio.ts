@@ -1,7 +1,7 @@
 /** MinIO on loopback: a real server that speaks S3, with Object Lock, bucket names in the host name, and STS. */
 import { join } from "node:path";
 import { CreateBucketCommand, PutObjectLockConfigurationCommand, S3Client } from "@aws-sdk/client-s3";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { RunningCommand, until } from "./processes.ts";
 import { pathOf } from "./programs.ts";
 

@@ -13,7 +13,7 @@
  */
 import { execFileSync } from "node:child_process";
 import { connect, createServer, type Server, type Socket } from "node:net";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { unless } from "./programs.ts";
 
 export interface Network {

@@ -7,10 +7,10 @@ import { type ChildProcess, execFileSync, type SpawnOptions, spawn } from "node:
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { isServing } from "@quorate/local-cluster/answers";
-import { initialClusterOf, placeFlags } from "@quorate/local-cluster/flags";
+import { freePort } from "@quorate/local-cluster/free-ports";
+import { initialClusterOf, placeFlags } from "@quorate/local-cluster/member-flags";
+import { isServing } from "@quorate/local-cluster/member-probes";
 import { type MemberEnd, MemberProcess } from "@quorate/local-cluster/member-process";
-import { freePort } from "@quorate/local-cluster/ports";
 import "../../packages/server/src/testing/no-aws.ts";
 import { pathOf, unless } from "./programs.ts";
 

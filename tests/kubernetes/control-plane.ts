@@ -8,8 +8,8 @@ import type { IncomingMessage } from "node:http";
 import { Agent, request } from "node:https";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
-import { freePort } from "@quorate/local-cluster/ports";
 import { ServerProcess, until } from "../harness/processes.ts";
 import { pathOf } from "../harness/programs.ts";
 

@@ -23,7 +23,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { HashKVRequest, HashKVResponse } from "@quorate/api/messages";
-import { freePort } from "@quorate/local-cluster/ports";
+import { freePort } from "@quorate/local-cluster/free-ports";
 import { withoutMounts } from "../harness/cluster.ts";
 import { NotifySocket } from "../harness/notify-socket.ts";
 import { runQuorate, ServerProcess, type StartOptions, until } from "../harness/processes.ts";

@@ -5,11 +5,11 @@
  *     TestCluster ───channel───▶ starts, pauses, kills ────────▶ quorate serve  ◀─── clients
  *                                 carries what members say to each other
  *
- * The keeper (packages/local-cluster/src/keeper.ts) sees the channel end when the test's process ends, however that happens, and removes everything.
+ * The keeper (packages/local-cluster/src/test-cluster-supervisor.ts) sees the channel end when the test's process ends, however that happens, and removes everything.
  * It goes on while the test is busy: a test may wait for a program that talks to the cluster and do nothing else.
  */
 
-import { KeeperLink, type MemberAddress } from "@quorate/local-cluster/keeper-link";
+import { KeeperLink, type MemberAddress } from "@quorate/local-cluster/supervisor-client";
 import { NOT_ON_WINDOWS } from "@quorate/platform";
 
 const MEMBERS_DEFAULT = 3;

@@ -6,7 +6,7 @@
  *      └──── end ───────┴────────────────────────────────┘
  *
  * Its standard input is a pipe from this process, into which nothing is ever written. When this process ends, even by kill -9, the
- * system closes the pipe, and a member that was started by `quorate cluster member` ends as well (parent-watch.ts).
+ * system closes the pipe, and a member that was started by `quorate cluster member` ends as well (exit-with-parent.ts).
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";

@@ -2,9 +2,9 @@
  * `quorate cluster`: finds the command and passes it the other arguments. `quorate serve` starts without loading this file.
  */
 import { OFFER } from "../parts.ts";
-import type { ClusterCommand } from "./completion.ts";
-import { flushOutput, Refusal } from "./consent.ts";
-import { UsageError } from "./usage.ts";
+import { flushOutput, Refusal } from "./confirmation-prompt.ts";
+import { UsageError } from "./option-parser.ts";
+import type { ClusterCommand } from "./shell-completion.ts";
 
 interface Command {
   readonly operands: string;
@@ -17,82 +17,82 @@ const COMMANDS: Readonly<Record<ClusterCommand, Command>> = {
   up: {
     operands: " [flags] [-- serve flags]",
     does: "Run a cluster on this machine, all members under this one command.",
-    load: async () => (await import("./up-command.ts")).upCommand,
+    load: async () => (await import("./local/up-command.ts")).upCommand,
   },
   start: {
     operands: " [NAME...] [flags]",
     does: "Bring members back that have ended in such a cluster.",
-    load: async () => (await import("./member-commands.ts")).startCommand,
+    load: async () => (await import("./local/member-commands.ts")).startCommand,
   },
   stop: {
     operands: " [NAME...] [flags]",
     does: "Stop members of such a cluster, or all of it.",
-    load: async () => (await import("./member-commands.ts")).stopCommand,
+    load: async () => (await import("./local/member-commands.ts")).stopCommand,
   },
   add: {
     operands: " [NAME] [flags]",
     does: "Add a member to such a cluster.",
-    load: async () => (await import("./member-commands.ts")).addCommand,
+    load: async () => (await import("./local/member-commands.ts")).addCommand,
   },
   remove: {
     operands: " NAME [flags]",
     does: "Remove a member from such a cluster, and keep its data aside.",
-    load: async () => (await import("./member-commands.ts")).removeCommand,
+    load: async () => (await import("./local/member-commands.ts")).removeCommand,
   },
   status: {
     operands: " [flags]",
     does: "Show every member of a running cluster and say what is wrong with it.",
-    load: async () => (await import("./status-command.ts")).statusCommand,
+    load: async () => (await import("./status/status-command.ts")).statusCommand,
   },
   invite: {
     operands: " [flags]",
     does: "Print the command by which one new machine joins the cluster of this one.",
-    load: async () => (await import("./invite-command.ts")).inviteCommand,
+    load: async () => (await import("./membership/join-token-command.ts")).inviteCommand,
   },
   client: {
     operands: " NAME [flags]",
     does: "Write what a program on another machine needs to reach the cluster of this one.",
-    load: async () => (await import("./client-command.ts")).clientCommand,
+    load: async () => (await import("./certificates/client-credentials-command.ts")).clientCommand,
   },
   certificates: {
     operands: " [--renew] [FILE...] [flags]",
     does: "Show until when the certificates of members and clients are good, or renew them.",
-    load: async () => (await import("./certificates-command.ts")).certificatesCommand,
+    load: async () => (await import("./certificates/certificates-command.ts")).certificatesCommand,
   },
   replace: {
     operands: " MEMBER [--with ADDRESS] [flags]",
     does: "Replace a member whose machine or disk is gone.",
-    load: async () => (await import("./reshape-commands.ts")).replaceCommand,
+    load: async () => (await import("./membership/membership-commands.ts")).replaceCommand,
   },
   resize: {
     operands: " ADDRESS... [flags]",
     does: "Add and remove members until the cluster has those that are named.",
-    load: async () => (await import("./reshape-commands.ts")).resizeCommand,
+    load: async () => (await import("./membership/membership-commands.ts")).resizeCommand,
   },
   rescue: {
     operands: " [COPY...] [flags]",
     does: "Go on with the best data that is left, when most members are gone for good.",
-    load: async () => (await import("./recovery-commands.ts")).rescueCommand,
+    load: async () => (await import("./recovery/recovery-commands.ts")).rescueCommand,
   },
   restore: {
     operands: " BACKUP [flags]",
     does: "Go back to a backup, on all members.",
-    load: async () => (await import("./recovery-commands.ts")).restoreCommand,
+    load: async () => (await import("./recovery/recovery-commands.ts")).restoreCommand,
   },
   merge: {
     operands: " [COPY] [flags]",
     does: "Apply the acknowledged writes that a data directory holds and the cluster lacks.",
-    load: async () => (await import("./merge-command.ts")).mergeCommand,
+    load: async () => (await import("./recovery/merge-command.ts")).mergeCommand,
   },
   rejoin: {
     operands: " TOKEN|PEER-URLS [flags]",
     does: "End a split: move the only member of a cluster to the cluster that claims its address.",
-    load: async () => (await import("./rejoin-command.ts")).rejoinCommand,
+    load: async () => (await import("./recovery/rejoin-command.ts")).rejoinCommand,
   },
   roll: {
     operands: " --run COMMAND [flags]",
     does: "Restart or upgrade all members, one after the other.",
-    load: async () => (await import("./roll-command.ts")).rollCommand,
+    load: async () => (await import("./membership/rolling-restart-command.ts")).rollCommand,
   },
 };
 
@@ -113,11 +113,11 @@ export async function cluster(args: readonly string[]): Promise<number> {
     switch (command) {
       case "member": {
         // An internal command, by which `up` starts each of its members.
-        const { serveWhileParentLives } = await import("@quorate/local-cluster/parent-watch");
+        const { serveWhileParentLives } = await import("@quorate/local-cluster/exit-with-parent");
         return await serveWhileParentLives(rest);
       }
       case OFFER: {
-        const { offerForCluster } = await import("./completion.ts");
+        const { offerForCluster } = await import("./shell-completion.ts");
         offerForCluster(rest, (name) => COMMANDS[name].does);
         return 0;
       }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
-import { offerForCluster } from "../cluster/completion.ts";
+import { offerForCluster } from "../cluster/shell-completion.ts";
 import type { CommandGroup } from "../commands/command-tree.ts";
 import { flag } from "../commands/flags.ts";
 

@@ -2,7 +2,7 @@
  * The commands that tell what happens in a store and take it back. They have the flags, variables and client file of `quorate ctl`, and
  * where these say nothing they find the cluster of this machine, as `quorate cluster status` does.
  */
-import { accessHere } from "../cluster/access.ts";
+import { accessHere } from "../cluster/connection/connection-options.ts";
 import { EXIT, runCommand } from "../commands/command-tree.ts";
 import { answersShell } from "../completion/offers.ts";
 import { type CtlCommand, type CtlGroup, groupInSession, inSession } from "../ctl/command.ts";

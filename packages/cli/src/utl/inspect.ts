@@ -2,7 +2,7 @@
 
 import { quoted } from "@quorate/platform";
 import { type DumpRow, InspectedDirectory } from "@quorate/server/offline";
-import { corruptionText, lossLines, revisionsText } from "../cluster/salvage-report.ts";
+import { corruptionText, lossLines, revisionsText } from "../cluster/recovery/salvage-report.ts";
 import { type Command, CommandError, EXIT } from "../commands/command-tree.ts";
 import { type Flag, type FlagValues, flag } from "../commands/flags.ts";
 import { terminal } from "../ctl/terminal.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { silentLog } from "@quorate/platform";
-import { freePort } from "../../../local-cluster/src/ports.ts";
+import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { parseUrls } from "../../../membership/src/urls.ts";
 import { Listener } from "../http/listener.ts";
 import { reusePortProblem } from "./listen-urls.ts";

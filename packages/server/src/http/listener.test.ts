@@ -11,7 +11,7 @@ import { connect as connectTls } from "node:tls";
 import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import { silentLog } from "@quorate/platform";
 import { type ConnectionUse, type HttpExchange, type HttpHandler, RpcServer } from "@quorate/rpc";
-import { freePort } from "../../../local-cluster/src/ports.ts";
+import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import type { ServiceUrl } from "../../../membership/src/urls.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { tlsConfigFrom } from "../testing/certificates.ts";

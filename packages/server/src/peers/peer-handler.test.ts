@@ -12,7 +12,7 @@ import {
 import type { SelfReport } from "@quorate/health";
 import { BrokenInvariant } from "@quorate/platform";
 import { encodeMessage, type Index, Message, MessageType, type Term } from "@quorate/raft";
-import { freePort } from "../../../local-cluster/src/ports.ts";
+import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import type { PeerRequests } from "../../../member/src/peers/peer-requests.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { noCredentials } from "../testing/certificates.ts";

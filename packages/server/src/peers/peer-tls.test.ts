@@ -6,7 +6,7 @@ import { after, before, describe, test } from "node:test";
 import { type Log, silentLog } from "@quorate/platform";
 import { Message, MessageType, type Term } from "@quorate/raft";
 import { without } from "../../../../tests/harness/programs.ts";
-import { freePort } from "../../../local-cluster/src/ports.ts";
+import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { CertificateMaker, noCredentials, tlsConfigFrom } from "../testing/certificates.ts";
 import { PeerNode } from "../testing/peer-node.ts";

@@ -17,7 +17,7 @@ import {
   messageTypeName,
   type Term,
 } from "@quorate/raft";
-import { freePort } from "../../../local-cluster/src/ports.ts";
+import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { ESTABLISHED, type LogLine, PeerNode, type PeerNodeOptions } from "../testing/peer-node.ts";
 import { encodeFrame } from "./frames.ts";
 import { STREAM_BACKLOG_BYTES, STREAM_QUEUE_BYTES } from "./limits.ts";

@@ -4,7 +4,7 @@ import { createServer, type ListenOptions } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import test from "node:test";
-import { freePort } from "../../../local-cluster/src/ports.ts";
+import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { holderOf } from "./port-owner.ts";
 
 test("the process that listens on a port or a socket file is found until it ends", {

@@ -1,8 +1,8 @@
 /** `quorate undelete PREFIX --since …`: makes a plan (plan.ts), shows it (report.ts), asks, and carries it out (put-back.ts). */
 import { CompactedError, NoSpaceError } from "@quorate/client";
 import { methods, pause } from "@quorate/client/cluster";
-import { CONSENT_FLAGS, isAgreed } from "../../cluster/consent.ts";
-import { shellWord } from "../../cluster/own-command.ts";
+import { CONSENT_FLAGS, isAgreed } from "../../cluster/confirmation-prompt.ts";
+import { shellWord } from "../../cluster/suggested-commands.ts";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { type FlagValues, flag } from "../../commands/flags.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../../ctl/command.ts";

@@ -1,6 +1,6 @@
 /** `quorate space`: shows what fills the database, and frees space. */
 import { StoreError } from "@quorate/client";
-import { CONSENT_FLAGS } from "../../cluster/consent.ts";
+import { CONSENT_FLAGS } from "../../cluster/confirmation-prompt.ts";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { flag } from "../../commands/flags.ts";
 import { badArguments, type CtlCommand } from "../../ctl/command.ts";

@@ -10,7 +10,7 @@ import { CompactedError, NoSpaceError, StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { damageIn } from "@quorate/health";
 import { NO_BYTES, parseDurationMs } from "@quorate/platform";
-import { isAgreed, pause, stepsText } from "../../cluster/consent.ts";
+import { isAgreed, pause, stepsText } from "../../cluster/confirmation-prompt.ts";
 import { CommandError, EXIT } from "../../commands/command-tree.ts";
 import { sizeText } from "../../commands/printer.ts";
 import { textOf } from "../../ctl/command.ts";

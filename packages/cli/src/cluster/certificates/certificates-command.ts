@@ -1,0 +1,157 @@
+/** `quorate cluster certificates`: reads the flags and the files that are named, renews if it is told to, and prints the report. */
+import type { X509Certificate } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { ClientFileSource, hasEndpoints } from "@quorate/client/client-file";
+import { directoryWithAuthority, ownCertificates } from "@quorate/server/authority";
+import { CONSENT_OPTIONS, Refusal, say } from "../confirmation-prompt.ts";
+import {
+  ACCESS_OPTIONS,
+  accessOf,
+  authorityFileOf,
+  clientFileOf,
+  givenDirectory,
+  setting,
+} from "../connection/connection-options.ts";
+import { HERE_OPTIONS } from "../connection/member-on-this-host.ts";
+import {
+  type OptionTable,
+  type OptionValues,
+  optionsText,
+  readOptionsAndNames,
+  UsageError,
+  wholeNumber,
+} from "../option-parser.ts";
+import { ownCommand } from "../suggested-commands.ts";
+import { DAYS_MOST } from "./client-credentials-file.ts";
+import { type Held, reportOn } from "./expiry-report.ts";
+import type { LocalCa } from "./trust-check.ts";
+
+export const CERTIFICATES_OPTIONS: OptionTable = {
+  renew: { type: "boolean", help: "Renew the client files that are named, or else the certificates of all members." },
+  days: {
+    type: "string",
+    value: "DAYS",
+    help: "How long renewed client files are good. Default: as long as each was.",
+  },
+  ...CONSENT_OPTIONS,
+  "data-dir": HERE_OPTIONS["data-dir"]!,
+  ...ACCESS_OPTIONS,
+  help: { type: "boolean", short: "h" },
+};
+
+const HELP = `Usage:
+
+  quorate cluster certificates [FILE...] [flags]
+    Show until when the certificates are good: those of all members, Quorate's or etcd's, of their authority, and of the FILEs, which
+    are client files or certificates. It works when they are not valid, too, and says what to do. Each FILE is verified against the
+    cluster's CA. The cluster is that of --endpoints or --client-file, else that of the member on this machine, else the first FILE's.
+
+  quorate cluster certificates --renew [FILE...] [flags]
+    On the machine of a voter that was started with --address or --join: have all members make new certificates now, or write the
+    client FILEs anew, with the addresses that the members have today.
+
+Flags:
+${optionsText(CERTIFICATES_OPTIONS)}
+Exit codes: 0 all are good for 30 more days, or were renewed; 1 some expire sooner, have expired, are not yet valid, are of another
+cluster, were not seen or were not renewed; 2 arguments that make no sense, or a FILE that is unreadable or has the wrong key.
+`;
+
+/** Resolves with the exit code. Rejects with {@link UsageError} or {@link Refusal}. */
+export async function certificatesCommand(args: readonly string[]): Promise<number> {
+  const { values: flags, names } = readOptionsAndNames(args, CERTIFICATES_OPTIONS);
+  if (flags.help === true) {
+    process.stdout.write(HELP);
+    return 0;
+  }
+  const days = wholeNumber(flags, "days", 1, DAYS_MOST);
+  if (days !== undefined && (flags.renew !== true || names.length === 0))
+    throw new UsageError("--days goes with --renew FILE");
+  // Only here: they load much of the server, and completing a command in a shell loads this file.
+  const { certificatesInFile, checkKeyInFile } = await import("@quorate/server/certificates");
+  const { surveyCertificates } = await import("./certificate-scan.ts");
+  const { renewFiles, renewMembers } = await import("./certificate-renewal.ts");
+  const { isOfAnotherCluster, trustOf } = await import("./trust-check.ts");
+  const readWithKey = (contents: Uint8Array): X509Certificate[] => {
+    const certificates = certificatesInFile(contents);
+    checkKeyInFile(contents, certificates);
+    return certificates;
+  };
+  const files = names.map((path) => ({ ...heldIn(path, readWithKey), isArgument: true }));
+
+  if (flags.renew === true && files.length > 0) {
+    const other = files.find(({ isClientFile }) => !isClientFile);
+    if (other !== undefined) {
+      throw new Refusal(
+        `${other.name} is no client file: have its authority sign a new certificate with the same common name`,
+      );
+    }
+    await renewFiles(
+      names.map((path) => new ClientFileSource(path)),
+      days,
+      flags,
+    );
+    return 0;
+  }
+
+  // A client file that is asked about also says where its cluster is, unless the member on this machine is of another one.
+  const local = localCaOf(flags, certificatesInFile);
+  const leader = files.find((file) => file.isClientFile && !isOfAnotherCluster(file, local));
+  const leading = flags.endpoints === undefined ? leader?.name : undefined;
+  const values: OptionValues = { "client-file": leading, ...flags };
+  const access = await accessOf(values, { takesEnded: true });
+  let sights = await surveyCertificates(access, values);
+  if (values.renew === true) {
+    if (!(await renewMembers(sights.sights, values))) return 0;
+    sights = await surveyCertificates(access, values);
+    say("");
+  }
+  const [source, own, authorityFile] = [clientFileOf(values), setting(values, "cert"), authorityFileOf(values)];
+  const held = [
+    ...files,
+    ...(source === null ? [] : [heldBy(source)]),
+    ...(own === undefined ? [] : [heldIn(own, certificatesInFile)]),
+  ];
+  const trusted = authorityFile === null ? [] : trustedIn(authorityFile, certificatesInFile);
+  const seen = { ...sights, held, trusted };
+  const { text, isWell } = reportOn({ ...seen, trust: trustOf(seen, local, ownCommand()) }, Date.now(), ownCommand());
+  say(text);
+  return isWell ? 0 : 1;
+}
+
+type Read = (contents: Uint8Array | string) => X509Certificate[];
+
+/** Null if there is no member with the built-in CA here, this user cannot read its files, or a flag names the cluster. */
+function localCaOf(flags: OptionValues, read: Read): LocalCa | null {
+  const isNamed = flags.endpoints !== undefined || flags["client-file"] !== undefined;
+  if (isNamed && flags["data-dir"] === undefined) return null;
+  const directory = directoryWithAuthority(givenDirectory(flags), process.cwd());
+  const caFile = directory === null ? undefined : ownCertificates(directory)?.caFile;
+  const [certificate] = caFile === undefined ? [] : trustedIn(caFile, read);
+  return certificate === undefined ? null : { directory: directory!, certificate };
+}
+
+/** Throws {@link UsageError}. */
+function heldIn(path: string, read: (contents: Uint8Array) => X509Certificate[]): Held {
+  try {
+    const contents = readFileSync(path);
+    return hasEndpoints(contents)
+      ? heldBy(new ClientFileSource(path))
+      : { name: path, isClientFile: false, shown: read(contents) };
+  } catch (error) {
+    const { message } = error as Error;
+    throw new UsageError(message.includes(path) ? message : `${path} cannot be used: ${message}`, { cause: error });
+  }
+}
+
+function heldBy({ path, file }: ClientFileSource): Held {
+  return { name: path ?? "FILE", isClientFile: true, shown: [file.certificate, ...file.authorities] };
+}
+
+/** `given`: a path, or PEM. Clients do without the damaged certificates in such a file. */
+function trustedIn(given: string, read: Read): X509Certificate[] {
+  try {
+    return read(given.includes("-----BEGIN") ? given : readFileSync(given));
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,145 @@
+/** `quorate cluster client`: writes what a program on another machine needs to reach the cluster of the member on this one. */
+import { existsSync, fchmodSync, fstatSync, readFileSync, writeFileSync } from "node:fs";
+import { CLIENT_FILE_VARIABLE, ClientFileSource, pemsOf } from "@quorate/client/client-file";
+import { timeText } from "@quorate/health";
+import { say } from "../confirmation-prompt.ts";
+import { directoryHere, endpointsHere, HERE_OPTIONS } from "../connection/member-on-this-host.ts";
+import {
+  type OptionTable,
+  type OptionValues,
+  optionsText,
+  readOptionsAndNames,
+  textOf,
+  UsageError,
+  wholeNumber,
+} from "../option-parser.ts";
+import { ownCommand, shellWord } from "../suggested-commands.ts";
+import { DAY_MS, DAYS_MOST, newClientFile, replaceFile } from "./client-credentials-file.ts";
+
+export const CLIENT_OPTIONS: OptionTable = {
+  out: {
+    type: "string",
+    short: "o",
+    value: "FILE",
+    help: "Where to write it; - is the standard output. Default: NAME.pem.",
+  },
+  days: { type: "string", value: "365", help: "How long the certificate is good." },
+  split: { type: "string", value: "FILE", help: "Write the authority of this client file into a file of its own." },
+  ...HERE_OPTIONS,
+  help: { type: "boolean", short: "h" },
+};
+
+/** A clock that is earlier than this program is wrong, as on a machine without a battery that starts in 1970. */
+const CLOCK_MS_MIN = Date.UTC(2026, 0, 1);
+
+const HELP = `Usage:
+
+  quorate cluster client NAME [flags]
+    Write the one file by which a program or a person on another machine reaches the cluster. It has the members' addresses, their
+    authority, a key and a certificate. While authentication is on, whoever has it is the user NAME.
+
+  quorate cluster client --split FILE
+    On any machine: for etcdctl and the clients of other languages, which want the authority apart.
+
+Flags:
+${optionsText(CLIENT_OPTIONS)}
+Exit codes: 0 the file is written; 1 it is not; 2 arguments that make no sense.
+`;
+
+/** Resolves with the exit code. Throws {@link UsageError}. */
+export async function clientCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, CLIENT_OPTIONS);
+  if (values.help === true) {
+    process.stdout.write(HELP);
+    return 0;
+  }
+  const empty = ["out", "split"].find((each) => values[each] === "");
+  if (empty !== undefined) throw new UsageError(`--${empty} has no value`);
+  const whole = textOf(values, "split");
+  if (whole !== undefined && (names.length > 0 || values.out !== undefined || values.days !== undefined)) {
+    throw new UsageError("--split takes a client file that is there already, and nothing else");
+  }
+  try {
+    if (whole === undefined) await write(nameIn(names), values);
+    else split(whole);
+    return 0;
+  } catch (error) {
+    if (error instanceof UsageError) throw error;
+    process.stderr.write(`quorate cluster client: ${(error as Error).message}\n`);
+    return 1;
+  }
+}
+
+function nameIn(names: readonly string[]): string {
+  const [name] = names;
+  if (name === undefined || names.length > 1) throw new UsageError("give one name, that of the program or the person");
+  if (!/^[\w@][\w.@-]{0,62}$/.test(name)) {
+    throw new UsageError(`${JSON.stringify(name)} cannot be a name: letters, digits and . @ - _ can be in one`);
+  }
+  if (name.endsWith(".pem"))
+    throw new UsageError(`give the name without .pem: it is the user's, and --out names the file`);
+  return name;
+}
+
+async function write(name: string, values: OptionValues): Promise<void> {
+  const days = wholeNumber(values, "days", 1, DAYS_MOST) ?? 365;
+  const path = textOf(values, "out") ?? `${name}.pem`;
+  const directory = directoryHere(values);
+  const text = newClientFile(directory, { name, days, endpoints: await endpointsHere(directory, values) });
+  if (Date.now() < CLOCK_MS_MIN) {
+    const until = timeText(Date.now() + days * DAY_MS);
+    process.stderr.write(
+      `Warning: this machine's clock says ${timeText(Date.now())}, so the file expires on ${until}.\n`,
+    );
+  }
+  if (path === "-") {
+    // A shell makes files that everybody may read.
+    const output = fstatSync(1);
+    if (output.isFile() && output.uid === process.getuid?.()) fchmodSync(1, 0o600);
+    process.stdout.write(text);
+    return;
+  }
+  try {
+    writeFileSync(path, text, { mode: 0o600, flag: "wx" });
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    const renewal = `"${ownCommand()} cluster certificates --renew ${shellWord(path)}" renews it`;
+    const why = code === "EEXIST" ? `${path} is there already: ${renewal}, or remove it for a new one` : message;
+    throw new Error(`${why}; --out names another file, and --out - prints it`, { cause: error });
+  }
+  say(`Wrote ${path}, good for ${days} ${days === 1 ? "day" : "days"}. Whoever has it can use the cluster, so keep it secret.
+
+  commands:                  export ${CLIENT_FILE_VARIABLE}=${shellWord(path)}
+  a program:                 connect({ file: ${JSON.stringify(path)} })
+  etcdctl, other languages:  ${ownCommand()} cluster client --split ${shellWord(path)}`);
+}
+
+/** etcdctl refuses a file of authorities that has a key in it. Key and certificate stay in the client file, where they are renewed. */
+function split(path: string): void {
+  const source = new ClientFileSource(path);
+  if (source.path === null) throw new UsageError("--split takes the path of a client file");
+  const { ca } = pemsOf(source.file);
+  const authorityPath = `${path.replace(/\.pem$/, "")}-ca.pem`;
+  const before = existsSync(authorityPath) ? readFileSync(authorityPath, "latin1") : null;
+  if (before === null) writeFileSync(authorityPath, ca, { flag: "wx" });
+  else if (before !== ca) {
+    if (!isSameCa(before, ca))
+      throw new Error(`${authorityPath} is there already, with something else in it: remove it first`);
+    replaceFile(authorityPath, ca);
+  }
+  const [own, authority] = [path, authorityPath].map(shellWord);
+  say(`# ${authorityPath} has the authority. ${path} is both the certificate and the key.
+export ETCDCTL_ENDPOINTS=${shellWord(source.file.endpoints.join())}
+export ETCDCTL_CACERT=${authority} ETCDCTL_CERT=${own} ETCDCTL_KEY=${own}`);
+}
+
+/** Whether both texts are one certificate and nothing else, with the same key. A renewed client file may have a reissued CA certificate. */
+function isSameCa(one: string, other: string): boolean {
+  const { X509Certificate } = process.getBuiltinModule("node:crypto");
+  try {
+    const areSingle = [one, other].every((text) => text.split("-----BEGIN").length === 2);
+    return areSingle && new X509Certificate(one).publicKey.equals(new X509Certificate(other).publicKey);
+  } catch {
+    return false;
+  }
+}

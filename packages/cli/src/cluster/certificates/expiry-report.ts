@@ -1,0 +1,279 @@
+/** Makes the table of `quorate cluster certificates` from what was seen, judges it, and says what to do about each that is not valid or expires soon. */
+import type { X509Certificate } from "node:crypto";
+import { endsSoon, remainingText, timeText } from "@quorate/health";
+import { isOwnAuthority } from "@quorate/server/authority";
+import { shellWord } from "../suggested-commands.ts";
+import { DAY_MS } from "./client-credentials-file.ts";
+
+/** What a member shows at one of its URLs. */
+export interface Sight {
+  readonly member: string;
+  readonly isLearner: boolean;
+  readonly shownTo: "clients" | "members";
+  readonly url: string;
+  /** Its own certificate, and those that it sends along. Empty without TLS, and if there is a `problem`. */
+  readonly shown: readonly X509Certificate[];
+  readonly problem: string | null;
+}
+
+export interface Sights {
+  readonly sights: readonly Sight[];
+  /** Why it is not known who the members are; null if it is. */
+  readonly unlisted: string | null;
+}
+
+/** A file that the user has named. */
+export interface Held {
+  readonly name: string;
+  readonly isClientFile: boolean;
+  /** It is a FILE of the command, and not one of the credentials that flags and variables name. Default false. */
+  readonly isArgument?: boolean;
+  /** Its own certificate, and the others in it. */
+  readonly shown: readonly X509Certificate[];
+}
+
+export interface Seen extends Sights {
+  readonly held: readonly Held[];
+  /** The authorities that the user trusts, of which those count that vouch for something. */
+  readonly trusted: readonly X509Certificate[];
+  readonly trust: Trust;
+}
+
+/** Whether the files and the members belong together (trust-check.ts). */
+export interface Trust {
+  /** Sentences about what is wrong. */
+  readonly problems: readonly string[];
+  /** Sentences about what is no failure, such as what could not be checked. */
+  readonly notes: readonly string[];
+  /** The names of the files that belong to another cluster. */
+  readonly foreign: readonly string[];
+}
+
+/** By whose hand a certificate is renewed. */
+export type Renewer = "member" | "auto-tls" | "operator" | "client-file" | "holder" | "authority" | "nobody";
+
+const RENEWERS: Readonly<Record<Renewer, string>> = {
+  member: "the member itself",
+  "auto-tls": "you; it signs itself",
+  operator: "you",
+  "client-file": "you, with --renew",
+  holder: "you",
+  authority: "you",
+  nobody: "",
+};
+
+interface Row {
+  readonly name: string;
+  readonly shownTo: string;
+  /** Null: there is no certificate, and `remark` says why. */
+  readonly untilMs: number | null;
+  /** When it becomes valid; undefined if it has. */
+  readonly fromMs?: number | undefined;
+  readonly renewer: Renewer;
+  readonly remark?: string;
+}
+
+export function fromMsOf({ validFrom }: X509Certificate): number {
+  return Date.parse(validFrom);
+}
+
+export function untilMsOf({ validTo }: X509Certificate): number {
+  return Date.parse(validTo);
+}
+
+export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
+  return certificate.issuer === authority.subject && certificate.verify(authority.publicKey);
+}
+
+export function renewerOf({ shown }: Pick<Sight, "shown">): Renewer {
+  const [own] = shown;
+  if (own === undefined) return "nobody";
+  if (shown.some((each) => isOwnAuthority(each.toString()))) return "member";
+  return isSignedBy(own, own) ? "auto-tls" : "operator";
+}
+
+/** `program`: what the user types for `quorate`. `isWell`: all certificates were seen, belong together, are valid, and none expires soon. */
+export function reportOn(
+  seen: Seen,
+  nowMs: number,
+  program: string,
+): { readonly text: string; readonly isWell: boolean } {
+  const rows = rowsOf(seen, nowMs);
+  const dated = rows.filter((row): row is Row & { untilMs: number } => row.untilMs !== null);
+  const ending = dated.filter(({ untilMs }) => endsSoon(untilMs, nowMs));
+  const endedCount = ending.filter(({ untilMs }) => untilMs <= nowMs).length;
+  const counted = (count: number, one: string, several: string): string[] =>
+    count === 0 ? [] : [count === 1 ? `1 certificate ${one}.` : `${count} certificates ${several}.`];
+  const troubles = [
+    ...seen.trust.problems,
+    ...aboutNotYetValid(rows, nowMs, program),
+    ...counted(endedCount, "has ended", "have ended"),
+    ...counted(ending.length - endedCount, "ends soon", "end soon"),
+    ...[...new Set(ending.map(({ renewer }) => renewer))].map((renewer) => {
+      const names = ending.filter((row) => row.renewer === renewer).map(({ name }) => name);
+      return adviceFor(renewer, [...new Set(names)], program);
+    }),
+    ...seen.sights
+      .filter(({ problem }) => problem !== null)
+      .map(({ url, problem }) => `Nothing was seen at ${url}: ${problem}.`),
+    ...(seen.unlisted === null ? [] : [`${UNLISTED} (${seen.unlisted}). ${UNLISTED_ADVICE}`]),
+  ];
+  const firstMs = Math.min(...dated.map(({ untilMs }) => untilMs));
+  const well =
+    dated.length === 0
+      ? "This cluster has no certificates."
+      : `All are good; the first ends ${remainingText(firstMs, nowMs)}.`;
+  const lines = [...(troubles.length === 0 ? [well] : troubles), ...seen.trust.notes];
+  return { text: `${tableOf(rows, nowMs)}\n\n${lines.join("\n")}`, isWell: troubles.length === 0 };
+}
+
+function aboutNotYetValid(rows: readonly Row[], nowMs: number, program: string): string[] {
+  const early = rows.filter(({ fromMs }) => fromMs !== undefined);
+  if (early.length === 0) return [];
+  const count = early.length === 1 ? "1 certificate is" : `${early.length} certificates are`;
+  const until = timeText(Math.max(...early.map(({ fromMs }) => fromMs!)));
+  const advice = [...new Set(early.map(({ renewer }) => renewer))].map((renewer) => {
+    const names = [...new Set(early.filter((row) => row.renewer === renewer).map(({ name }) => name))];
+    if (renewer === "member") return `${names.join(", ")}: ${UPGRADE_ADVICE}`;
+    if (renewer !== "nobody") return adviceFor(renewer, names, program);
+    const files = `"${program} cluster certificates --renew FILE" puts it into a client file`;
+    return `${names.join(", ")}: voters of this release reissue it with the same key, as authority/authority.pem in their data directory; ${files}.`;
+  });
+  const cause = `If it is ${timeText(nowMs)} now, a clock was ahead when it issued ${early.length === 1 ? "it" : "them"}`;
+  return [`${count} not valid until ${until}. ${cause}; otherwise set this machine's clock.`, ...advice];
+}
+
+/** For members whose certificate, or that of their built-in CA, is not yet valid. */
+export const UPGRADE_ADVICE =
+  "restart each with this release, the voters first. It then issues certificates that are valid whatever its clock says.";
+
+const UNLISTED = "Other members and the peer ports were not looked at, because no endpoint tells who the members are";
+const UNLISTED_ADVICE = "Give all with --endpoints, or --cacert, --cert and --key that let you in.";
+
+/** What has to be done for certificates of one kind. `names`: those of their rows. */
+export function adviceFor(renewer: Renewer, names: readonly string[], program: string): string {
+  const all = names.join(", ");
+  switch (renewer) {
+    case "member":
+      return `${all}: a voter renews its own within seconds, unless its clock is wrong or its log says why it cannot.`;
+    case "client-file":
+      return `On the machine of a voter:  ${program} cluster certificates --renew ${names.map(shellWord).join(" ")}`;
+    case "operator":
+      return (
+        `${all}: have your authority sign new certificates for the same names and addresses. On each machine, put them in place of ` +
+        "the files that --cert-file (shown to clients) and --peer-cert-file (shown to members) name, and new keys in place of " +
+        "--key-file and --peer-key-file. Quorate and etcd read them without a restart."
+      );
+    case "auto-tls":
+      return (
+        `${all}: with --auto-tls or --peer-auto-tls, delete fixtures/ in the data directory and restart, one member after the other. ` +
+        "Otherwise put new files in place of --cert-file and --peer-cert-file. Whoever trusts the old certificate needs the new one."
+      );
+    case "holder":
+      return `${all}: have its authority sign a new certificate with the same common name, and give that to the client.`;
+    case "authority":
+      return (
+        `${all}: make a new certificate with the same name and key, and put it in place of the old one wherever that is trusted ` +
+        "(--trusted-ca-file, --peer-trusted-ca-file, clients' --cacert) or sent along. etcd needs a restart to trust it."
+      );
+    case "nobody":
+      return "";
+  }
+}
+
+function rowsOf({ sights, held, trusted, trust }: Seen, nowMs: number): Row[] {
+  const datesOf = (own: X509Certificate, ...cas: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> => {
+    const fromMs = Math.max(...[own, ...cas].map(fromMsOf));
+    return { untilMs: untilMsOf(own), fromMs: fromMs > nowMs ? fromMs : undefined };
+  };
+  // A member and a client file are renewed together with their copy of the built-in CA's certificate.
+  const withBuiltInCa = ([own, ...others]: readonly X509Certificate[]): Pick<Row, "fromMs" | "untilMs"> =>
+    datesOf(own!, ...others.filter((each) => isOwnAuthority(each.toString()) && isSignedBy(own!, each)));
+  const ofMembers = sights.map(({ member, shownTo, shown, problem }): Row => {
+    const [own] = shown;
+    const row = { name: member, shownTo, renewer: renewerOf({ shown }) };
+    return own === undefined
+      ? { ...row, untilMs: null, remark: problem === null ? "no TLS" : "unknown" }
+      : { ...row, ...withBuiltInCa(shown) };
+  });
+  const ofFiles = held.map(({ name, isClientFile, shown }): Row => {
+    if (trust.foreign.includes(name))
+      return { name, shownTo: "", untilMs: null, renewer: "nobody", remark: "another cluster's" };
+    if (isOwnAuthority(shown[0]!.toString())) return { name, shownTo: "", renewer: "nobody", ...datesOf(shown[0]!) };
+    const renewer = shown[0]!.ca
+      ? "authority"
+      : isClientFile && renewerOf({ shown }) === "member"
+        ? "client-file"
+        : "holder";
+    return { name, shownTo: renewer === "authority" ? "" : "members", renewer, ...withBuiltInCa(shown) };
+  });
+  const ours = held.filter(({ name }) => !trust.foreign.includes(name));
+  const vouching = authoritiesOf([...sights, ...ours], trusted, nowMs);
+  // The user's copy of the built-in CA's certificate may be older than the one that the members show.
+  const copies = trusted.filter(
+    (each) => isOwnAuthority(each.toString()) && vouching.some(({ publicKey }) => publicKey.equals(each.publicKey)),
+  );
+  const ofAuthorities = [...vouching, ...copies].map((each): Row => {
+    const name = `authority ${JSON.stringify(/^CN=(.*)$/m.exec(each.subject)?.[1] ?? each.subject ?? "")}`;
+    return {
+      name,
+      shownTo: "",
+      ...datesOf(each),
+      renewer: isOwnAuthority(each.toString()) ? "nobody" : "authority",
+    };
+  });
+  // A member with several URLs mostly shows the same at all.
+  return [...new Map([...ofMembers, ...ofFiles, ...ofAuthorities].map((row) => [JSON.stringify(row), row])).values()];
+}
+
+/** The CAs that vouch for something that is shown, at any remove. Of a renewed CA, the later certificate counts if it is valid at `nowMs`. */
+export function authoritiesOf(
+  all: readonly Pick<Sight, "shown">[],
+  trusted: readonly X509Certificate[],
+  nowMs: number = Number.POSITIVE_INFINITY,
+): X509Certificate[] {
+  const waits = (each: X509Certificate): number => Number(fromMsOf(each) > nowMs);
+  const found = new Map<string, X509Certificate>();
+  for (const { shown } of all) {
+    const candidates = [...shown.slice(1), ...trusted].sort(
+      (a, b) => waits(a) - waits(b) || untilMsOf(b) - untilMsOf(a),
+    );
+    for (let each = shown[0]; each !== undefined && !isSignedBy(each, each); ) {
+      const signed: X509Certificate = each;
+      each = candidates.find((authority) => isSignedBy(signed, authority));
+      if (each === undefined || found.has(each.fingerprint256)) break;
+      found.set(each.fingerprint256, each);
+    }
+  }
+  return [...found.values()];
+}
+
+/** The year by which a certificate says that it does not end (RFC 5280, section 4.1.2.5). */
+const NO_END = "9999";
+
+function tableOf(rows: readonly Row[], nowMs: number): string {
+  const cells = rows.map(({ name, shownTo, fromMs, untilMs, renewer, remark = "" }) => {
+    if (untilMs === null) return [name, shownTo, remark, "", ""];
+    const until = timeText(untilMs);
+    if (fromMs !== undefined)
+      return [name, shownTo, until.startsWith(NO_END) ? "no end" : until, "not yet valid", RENEWERS[renewer]];
+    if (until.startsWith(NO_END)) return [name, shownTo, "no end", "", ""];
+    return [
+      name,
+      shownTo,
+      until,
+      untilMs <= nowMs ? "ended" : String(Math.floor((untilMs - nowMs) / DAY_MS)),
+      RENEWERS[renewer],
+    ];
+  });
+  const lines = [["CERTIFICATE OF", "SHOWN TO", "UNTIL", "DAYS LEFT", "RENEWED BY"], ...cells];
+  const widths = lines[0]!.map((_, i) => Math.max(...lines.map((line) => line[i]!.length)));
+  return lines
+    .map((line) =>
+      line
+        .map((cell, i) => cell.padEnd(widths[i]!))
+        .join("  ")
+        .trimEnd(),
+    )
+    .join("\n");
+}

@@ -1,0 +1,103 @@
+/**
+ * Checks for `quorate cluster certificates` that the user's files and the members belong to the same CA. The dates are checked in
+ * expiry-report.ts.
+ *
+ * Members with the built-in CA send its certificate in every handshake, and trust no other, so a file can be verified against it. Members
+ * with the operator's certificates do not tell which CA they trust for clients. A file that cannot be verified for that reason gets a note.
+ */
+import type { X509Certificate } from "node:crypto";
+import { isByOwnAuthority, isOfEarlierRelease, isOwnAuthority } from "@quorate/server/authority";
+import { refusalApartFromDates } from "@quorate/server/certificates";
+import { shellWord } from "../suggested-commands.ts";
+import { authoritiesOf, fromMsOf, type Held, isSignedBy, type Seen, type Trust } from "./expiry-report.ts";
+
+/** The built-in CA of the member on this machine. */
+export interface LocalCa {
+  readonly directory: string;
+  readonly certificate: X509Certificate;
+}
+
+/** Whether the file is a client file or a certificate of a built-in CA, and that CA is not `local`. */
+export function isOfAnotherCluster({ shown: [own] }: Held, local: LocalCa | null): boolean {
+  return local !== null && isByOwnAuthority(own!) && !isSignedBy(own!, local.certificate);
+}
+
+/** `local`: the CA that the files named as arguments must belong to, whatever the members show. `program`: what the user types for `quorate`. */
+export function trustOf(seen: Omit<Seen, "trust">, local: LocalCa | null, program: string): Trust {
+  const cas = seen.sights.flatMap(({ shown }) => builtInCaOf(shown) ?? []);
+  const [problems, notes, foreign] = [new Set<string>(), new Set<string>(), new Set<string>()];
+  if (cas.some(({ publicKey }) => !publicKey.equals(cas[0]!.publicKey))) {
+    const each = seen.sights.flatMap(({ url, shown }) =>
+      builtInCaOf(shown) ? `${url} of ${issuerOf(shown[0]!)}` : [],
+    );
+    problems.add(`These URLs do not all belong to one cluster: ${each.join(", ")}.`);
+  }
+  for (const held of seen.held) {
+    const { name, isClientFile, shown } = held;
+    const own = shown[0]!;
+    const isBuiltIn = isByOwnAuthority(own) || (isClientFile && showsBuiltInCaToClients(seen));
+    const instead = `On the machine of a voter, "${program} cluster client NAME" writes a client file for this cluster.`;
+    if (held.isArgument === true && isOfAnotherCluster(held, local)) {
+      foreign.add(name);
+      const check = isClientFile ? ` To check it against its own cluster, give --client-file ${shellWord(name)}.` : "";
+      problems.add(`${name} is of another cluster than the member in ${local!.directory}. ${instead}${check}`);
+    } else if (isBuiltIn && cas.length === 0) {
+      problems.add(`${name} could not be verified: no member shows a certificate of its CA, ${issuerOf(own)}.`);
+    } else if (isBuiltIn && !cas.some((ca) => isSignedBy(own, ca))) {
+      foreign.add(name);
+      const signers = `it is not signed by this cluster's CA, ${issuerOf(cas[0]!)}, and names ${issuerOf(own)}`;
+      problems.add(`${name} is of another cluster: ${signers}. ${instead}`);
+    } else {
+      const problem = isClientFile ? clientFileProblem(held, seen, isBuiltIn ? cas : null) : null;
+      if (problem !== null) problems.add(problem);
+      else if (!isBuiltIn && !sharesCaWithMembers(held, seen)) {
+        notes.add(`Only the dates of ${name} were checked: no member's certificate is known to be of the same CA.`);
+      }
+    }
+  }
+  const outdated = seen.sights.filter(
+    ({ shown }) => builtInCaOf(shown) !== undefined && isOfEarlierRelease({ notBeforeMs: fromMsOf(shown[0]!) }),
+  );
+  if (outdated.length > 0) {
+    const names = [...new Set(outdated.map(({ member }) => member))].join(", ");
+    notes.add(
+      `${names}: strict clients such as Python 3.13 reject certificates of an earlier release. An upgrade renews them.`,
+    );
+  }
+  return { problems: [...problems], notes: [...notes], foreign: [...foreign] };
+}
+
+/** Why a program with this file would not get in; null if nothing is known. `cas`: those that members trust for clients, if known. */
+function clientFileProblem(
+  { name, shown: [own, ...authorities] }: Held,
+  { sights }: Pick<Seen, "sights">,
+  cas: readonly X509Certificate[] | null,
+): string | null {
+  const refusal = cas === null ? null : refusalApartFromDates([own!], cas, "client");
+  if (refusal !== null) return `The members refuse the certificate in ${name}: ${refusal}.`;
+  for (const { shownTo, shown, url } of sights) {
+    const distrust = shownTo === "clients" && shown.length > 0 && refusalApartFromDates(shown, authorities, "server");
+    if (distrust)
+      return `A client with ${name} refuses ${url}, because of the CA certificate in that file: ${distrust}.`;
+  }
+  return null;
+}
+
+function builtInCaOf(shown: readonly X509Certificate[]): X509Certificate | undefined {
+  return shown.find((each) => isOwnAuthority(each.toString()) && isSignedBy(shown[0]!, each));
+}
+
+function showsBuiltInCaToClients({ sights }: Pick<Seen, "sights">): boolean {
+  return sights.some(({ shownTo, shown }) => shownTo === "clients" && builtInCaOf(shown) !== undefined);
+}
+
+function sharesCaWithMembers(held: Held, { sights, trusted }: Pick<Seen, "sights" | "trusted">): boolean {
+  const known = [...trusted, ...held.shown];
+  const ofMembers = [...sights.flatMap(({ shown }) => shown), ...authoritiesOf(sights, known)];
+  const ofFile = [held.shown[0]!, ...authoritiesOf([held], [...known, ...ofMembers])];
+  return ofFile.some(({ publicKey }) => ofMembers.some((each) => each.publicKey.equals(publicKey)));
+}
+
+function issuerOf({ issuer }: X509Certificate): string {
+  return JSON.stringify(/^CN=(.*)$/m.exec(issuer)?.[1] ?? issuer ?? "");
+}

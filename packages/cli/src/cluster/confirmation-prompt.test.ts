@@ -1,0 +1,19 @@
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { text } from "node:stream/consumers";
+import { test } from "node:test";
+
+const LINE_COUNT = 50_000;
+
+test("a long plan reaches a reader that begins late, although the process exits", async () => {
+  const program = `
+    const { flushOutput, say } = await import(${JSON.stringify(new URL("./confirmation-prompt.ts", import.meta.url))});
+    for (let i = 0; i < ${LINE_COUNT}; i++) say("put a key with a value");
+    process.stderr.write("said");
+    await flushOutput();
+    process.exit();`;
+  const child = spawn(process.execPath, ["--input-type=module", "--eval", program]);
+  await once(child.stderr, "data");
+  assert.equal((await text(child.stdout)).split("\n").length - 1, LINE_COUNT);
+});

@@ -1,0 +1,215 @@
+/**
+ * Finds the members that a command about a running cluster asks, and the credentials that it shows them. Flags, variables and the client
+ * file come first, in the order of ctl/client-file.ts, then what is on this machine: the cluster of `quorate cluster up`, or the
+ * certificates of a member that was started with --address or --join.
+ */
+import { resolve } from "node:path";
+import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
+import { TlsDialler } from "@quorate/client/machine";
+import { directoryWithAuthority, divergedDirectory, ownCertificates } from "@quorate/server/authority";
+import { ClientTls } from "@quorate/server/client-tls";
+import { type ClientFileChoice, chooseClientFile } from "../../ctl/client-file.ts";
+import { endpointsOf, readPlan } from "../local/cluster-config.ts";
+import { controlOf } from "../local/control-api.ts";
+import { type OptionTable, type OptionValues, textOf, UsageError } from "../option-parser.ts";
+import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
+import { type Address, BadAddress, type Credentials, parseAddress } from "./endpoint-client.ts";
+
+export const ACCESS_OPTIONS: OptionTable = {
+  "client-file": {
+    type: "string",
+    value: "FILE",
+    help: "Endpoints and certificates in one file, from quorate cluster client. Default: $QUORATE_CLIENT_FILE.",
+  },
+  endpoints: {
+    type: "string",
+    value: "127.0.0.1:2379",
+    help:
+      "Members to ask, separated by commas; the others are found through them. Default: $ETCDCTL_ENDPOINTS, or the " +
+      "cluster that quorate cluster up runs from this directory.",
+  },
+  cacert: {
+    type: "string",
+    value: "FILE",
+    help: "The authorities that vouch for the members' certificates. Default: $ETCDCTL_CACERT.",
+  },
+  cert: {
+    type: "string",
+    value: "FILE",
+    help: "Your own TLS certificate, if the members ask for one. Default: $ETCDCTL_CERT.",
+  },
+  key: { type: "string", value: "FILE", help: "The key of that certificate. Default: $ETCDCTL_KEY." },
+  "insecure-skip-tls-verify": { type: "boolean", help: "Take any certificate of a member." },
+  user: {
+    type: "string",
+    value: "NAME[:PASSWORD]",
+    help: "Who asks, for a cluster with authentication. Default: $ETCDCTL_USER.",
+  },
+  password: { type: "string", value: "PASSWORD", help: "The user's password. Default: $ETCDCTL_PASSWORD." },
+};
+
+export interface Access {
+  /** At least one. */
+  readonly addresses: readonly Address[];
+  /** False: they are those of this machine, because nobody has named any. */
+  readonly areGiven: boolean;
+  readonly credentials: Credentials;
+  /** The endpoints of the cluster that runs from this directory, if they were taken. */
+  readonly local: string | null;
+}
+
+/** How long members may take to answer. */
+export const ASKING = { limitMs: 2000, secondLookMs: 1000 } as const;
+
+/** Rejects with {@link UsageError}, also for a client file that has ended, unless the command `takesEnded`. */
+export async function accessOf(
+  values: OptionValues,
+  { takesEnded = false }: { readonly takesEnded?: boolean } = {},
+): Promise<Access> {
+  const source = clientFileOf(values);
+  const credentials = {
+    ...credentialsOf(values),
+    ...(source === null ? {} : { tls: tlsBy(source, values, takesEnded) }),
+  };
+  const given = setting(values, "endpoints") ?? source?.file.endpoints.join();
+  const local = given === undefined ? await endpointsOfLocalCluster() : null;
+  const addresses = (given ?? local ?? (await endpointsBesideDiverged(givenDirectory(values))) ?? "127.0.0.1:2379")
+    .split(",")
+    .filter((text) => text !== "")
+    .map((text) => addressOf(text, values));
+  if (addresses.length === 0) throw new UsageError("--endpoints names no endpoint");
+  return { addresses, areGiven: given !== undefined, credentials, local };
+}
+
+/** What {@link accessOf} takes when nothing is given, as flags of `quorate ctl`. */
+export async function accessHere(dataDirectory?: string): Promise<string[]> {
+  const values = dataDirectory === undefined ? {} : { "data-dir": dataDirectory };
+  const endpoints =
+    (await endpointsOfLocalCluster()) ??
+    (await endpointsBesideDiverged(givenDirectory(values))) ??
+    "http://127.0.0.1:2379";
+  const { caFile, certFile, keyFile } = tlsFilesOf(values);
+  const files = Object.entries({ cacert: caFile, cert: certFile, key: keyFile }).filter(([, path]) => path !== null);
+  return [`--endpoints=${endpoints}`, ...files.map(([name, path]) => `--${name}=${path}`)];
+}
+
+/** The other members' endpoints if the member on this machine is diverged, and so serves no client; otherwise null. */
+async function endpointsBesideDiverged(given: string | undefined): Promise<string | null> {
+  const directory = divergedDirectory(given, process.cwd());
+  if (directory === null) return null;
+  const roster = (await import("@quorate/server/recovery")).readRoster(directory);
+  return roster?.members.flatMap(({ id, clientUrls }) => (id === roster.memberId ? [] : clientUrls)).join() || null;
+}
+
+/** All endpoints of the cluster that runs from this directory, or null. A killed member, asked alone, would make it look down. */
+async function endpointsOfLocalCluster(): Promise<string | null> {
+  const directory = resolve(DIRECTORY_DEFAULT);
+  if ((await controlOf(directory)) === null) return null;
+  return endpointsOf(readPlan(directory)!);
+}
+
+/** Those of flags, variables and the member here, without a client file. Throws {@link UsageError}. */
+export function credentialsOf(values: OptionValues): Credentials {
+  const user = setting(values, "user");
+  const colon = user?.indexOf(":") ?? -1;
+  const password = setting(values, "password") ?? (colon < 0 ? undefined : user!.slice(colon + 1));
+  if (user !== undefined && password === undefined)
+    throw new UsageError("--user needs a password: NAME:PASSWORD or --password");
+  return {
+    tls: tlsOf(values),
+    user: user === undefined ? undefined : { name: colon < 0 ? user : user.slice(0, colon), password: password! },
+  };
+}
+
+/** For members whose certificates have ended: they are judged as of `wallMs`, and get no password. Throws {@link UsageError}. */
+export function credentialsAsOf(values: OptionValues, wallMs: number): Credentials {
+  return { tls: tlsOf(values, () => wallMs), user: undefined };
+}
+
+function tlsBy(source: ClientFileSource, values: OptionValues, takesEnded: boolean): Credentials["tls"] {
+  const [ca, cert, key] = ["cacert", "cert", "key"].map((name) => setting(values, name));
+  const given = { ca, cert, key, insecureSkipVerify: values["insecure-skip-tls-verify"] === true };
+  const dialler = new TlsDialler(asUsage(() => source.tls(given, takesEnded)));
+  return { connect: (to) => dialler.connect({ ...to, noDelay: true }, "host" in to ? to.host : "localhost", ["h2"]) };
+}
+
+/** A client file that was read belongs to the process, because it may be a pipe, which can be read only once. */
+const CLIENT_FILES: WeakMap<OptionValues, ClientFileSource> = new WeakMap();
+
+/** Null if none is named. Throws {@link UsageError}. */
+export function clientFileOf(values: OptionValues): ClientFileSource | null {
+  const { given } = choiceOf(values);
+  if (given === undefined) return null;
+  if (!CLIENT_FILES.has(values))
+    CLIENT_FILES.set(
+      values,
+      asUsage(() => new ClientFileSource(given)),
+    );
+  return CLIENT_FILES.get(values)!;
+}
+
+function choiceOf(values: OptionValues): ClientFileChoice {
+  return chooseClientFile(values["client-file"] as string | undefined, process.env);
+}
+
+function asUsage<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new UsageError((error as Error).message, { cause: error });
+  }
+}
+
+function tlsOf(values: OptionValues, wallMs: () => number = Date.now): ClientTls {
+  const file = (name: string): string | null => setting(values, name) ?? null;
+  if ((file("cert") === null) !== (file("key") === null)) {
+    throw new UsageError("--cert and --key belong together: give both, or none");
+  }
+  try {
+    return new ClientTls({
+      ...tlsFilesOf(values),
+      checksServer: values["insecure-skip-tls-verify"] !== true,
+      wallMs,
+    });
+  } catch (error) {
+    const { message } = error as Error;
+    const flag = ["cacert", "cert", "key"].find((name) => file(name) !== null && message.includes(file(name)!));
+    throw new UsageError(flag === undefined ? message : `--${flag}: ${message}`, { cause: error });
+  }
+}
+
+/** The authorities that are trusted: the path of their file, or the PEM of those in a client file; null: those of this machine. */
+export function authorityFileOf(values: OptionValues): string | null {
+  const source = setting(values, "cacert") === undefined ? clientFileOf(values) : null;
+  return source === null ? tlsFilesOf(values).caFile : pemsOf(source.file).ca;
+}
+
+/** On the machine of a member that was started with --address or --join, its certificates lead to the others, unless some are given. */
+function tlsFilesOf(values: OptionValues): Record<"caFile" | "certFile" | "keyFile", string | null> {
+  const file = (name: string): string | null => setting(values, name) ?? null;
+  const given = { caFile: file("cacert"), certFile: file("cert"), keyFile: file("key") };
+  if (given.caFile !== null || given.certFile !== null) return given;
+  const directory = directoryWithAuthority(givenDirectory(values), process.cwd());
+  return (directory === null ? null : ownCertificates(directory)) ?? given;
+}
+
+/** The data directory that a flag or a variable names. */
+export function givenDirectory(values: OptionValues): string | undefined {
+  return textOf(values, "data-dir") ?? (process.env.ETCD_DATA_DIR || undefined);
+}
+
+/** The value of a flag, or of etcdctl's environment variable for it. */
+export function setting(values: OptionValues, name: string): string | undefined {
+  return textOf(values, name) ?? (choiceOf(values).environment[`ETCDCTL_${name.toUpperCase()}`] || undefined);
+}
+
+/** `text`: one endpoint. Throws {@link UsageError}. */
+export function addressOf(text: string, values: OptionValues): Address {
+  const isTls = (setting(values, "cacert") ?? setting(values, "cert") ?? choiceOf(values).given) !== undefined;
+  try {
+    return parseAddress(text.trim(), isTls);
+  } catch (error) {
+    if (!(error instanceof BadAddress)) throw error;
+    throw new UsageError(error.message, { cause: error });
+  }
+}

@@ -1,0 +1,244 @@
+/**
+ * The plan of a local cluster: its members' names, ports and directories. It is kept in `cluster.json` beside the members'
+ * data, so that the next `cluster up` brings the same cluster back.
+ *
+ *   quorate-cluster.etcd/
+ *     cluster.json      this file
+ *     control.json      how to reach the command while it runs (control-api.ts)
+ *     m1/ m2/ m3/       the members' data directories
+ *     o1.observer/      an observer's; no member can have such a name
+ *     aside/            those of members that were removed (member-slots.ts)
+ *
+ * Invariants:
+ * - Ports never change once the cluster has formed: the members know each other by their peer URLs.
+ * - Once the cluster has formed, a member whose data is gone is never started again: it has forgotten its votes and the
+ *   entries that it had confirmed, so it could help to elect a second leader or undo acknowledged writes.
+ */
+import { randomBytes } from "node:crypto";
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { arithmetic, hasMajority } from "@quorate/health";
+import { initialClusterOf, placeFlags } from "@quorate/local-cluster/member-flags";
+import type { Listed } from "@quorate/local-cluster/member-probes";
+import { directoryFlag, ownCommand } from "../suggested-commands.ts";
+
+export interface MemberPlan {
+  readonly name: string;
+  readonly clientPort: number;
+  readonly peerPort: number;
+  /** It has no vote yet. Default false. */
+  readonly isLearner?: boolean;
+}
+
+export interface ClusterPlan {
+  readonly token: string;
+  readonly members: readonly MemberPlan[];
+  /** Whether all members have been ready at once. */
+  readonly hasFormed: boolean;
+  /** Names and ports of members that have gone, or are about to come. Default: none. */
+  readonly vacancies?: readonly MemberPlan[];
+  /** Default: none. */
+  readonly observers?: readonly MemberPlan[];
+}
+
+/** The directory's cluster cannot be started as asked; the message says what to do. */
+export class PlanRefused extends Error {
+  readonly kind = "PlanRefused";
+}
+
+export const MEMBERS_MOST = 7;
+/** Each is a process with all the data. */
+export const OBSERVERS_MOST = 16;
+export const MEMBERS_DEFAULT = 3;
+const HOST = "127.0.0.1";
+
+/**
+ * The ports in etcd's Procfile, continued in the same way. The seventh is 12379, because there is no port 72379. The peer port is
+ * always the next one.
+ */
+export const CUSTOMARY_CLIENT_PORTS: readonly number[] = [2379, 22379, 32379, 42379, 52379, 62379, 12379];
+
+/** A new cluster with pairs of ports from `basePort` on, which is not 0; undefined: with the customary ports. */
+export function newPlan(memberCount: number, basePort: number | undefined): ClusterPlan {
+  const members = Array.from({ length: memberCount }, (_, i): MemberPlan => {
+    const clientPort = basePort === undefined ? CUSTOMARY_CLIENT_PORTS[i]! : basePort + 2 * i;
+    return { name: `m${i + 1}`, clientPort, peerPort: clientPort + 1 };
+  });
+  return { token: `quorate-${randomBytes(8).toString("hex")}`, members, hasFormed: false };
+}
+
+/** A new cluster on ports chosen by the caller, two for each member. */
+export function newPlanOn(ports: readonly number[]): ClusterPlan {
+  const plan = newPlan(ports.length / 2, 1);
+  const members = plan.members.map((member, i) => ({
+    ...member,
+    clientPort: ports[2 * i]!,
+    peerPort: ports[2 * i + 1]!,
+  }));
+  return { ...plan, members };
+}
+
+/** The cluster that lives in `directory`; null if it is new. Throws {@link PlanRefused}. */
+export function readPlan(directory: string): ClusterPlan | null {
+  const file = planFile(directory);
+  if (!existsSync(file)) {
+    if (existsSync(directory) && !statSync(directory).isDirectory()) {
+      throw new PlanRefused(`${directory} is no directory; choose another --data-dir`);
+    }
+    if (existsSync(directory) && readdirSync(directory).length > 0) {
+      throw new PlanRefused(
+        `${directory} is not empty and has no cluster.json, so it is no cluster of this command; choose another --data-dir`,
+      );
+    }
+    return null;
+  }
+  try {
+    return planOf(JSON.parse(readFileSync(file, "utf8").replace(/^\uFEFF/, "")));
+  } catch (error) {
+    const problem = (error as Error).message;
+    throw new PlanRefused(`cannot read ${file} (${problem}); repair it, or choose another --data-dir`, {
+      cause: error,
+    });
+  }
+}
+
+export function writePlan(directory: string, plan: ClusterPlan): void {
+  try {
+    makeDirectory(directory);
+    const file = planFile(directory);
+    writeFileSync(`${file}.new`, `${JSON.stringify({ format: 1, ...plan }, null, 2)}\n`, { mode: 0o600 });
+    renameSync(`${file}.new`, file);
+  } catch (error) {
+    throw new PlanRefused(`cannot use ${directory}: ${(error as Error).message}`, { cause: error });
+  }
+}
+
+/** Does not use `recursive`, because that never returns on a file system that takes no directories (/proc). */
+function makeDirectory(directory: string): void {
+  if (existsSync(directory)) return;
+  makeDirectory(dirname(directory));
+  mkdirSync(directory, { mode: 0o700 });
+}
+
+/** Throws {@link PlanRefused} if the flags contradict the existing cluster, or the members that have their data are no majority. */
+export function checkAgainst(
+  plan: ClusterPlan,
+  directory: string,
+  asked: { readonly memberCount: number | undefined; readonly basePort: number | undefined },
+): void {
+  const count = plan.members.length;
+  const instead = "leave the flag out, or choose another --data-dir";
+  if (asked.memberCount !== undefined && asked.memberCount !== count) {
+    const change = '"cluster add" and "cluster remove" change that while it runs';
+    throw new PlanRefused(
+      `the cluster in ${directory} has ${count} members, not ${asked.memberCount}: ${instead}; ${change}`,
+    );
+  }
+  const places = [...plan.members, ...(plan.vacancies ?? [])];
+  const first = (places.find(({ name }) => name === "m1") ?? places[0]!).clientPort;
+  if (asked.basePort !== undefined && asked.basePort !== 0 && asked.basePort !== first) {
+    throw new PlanRefused(
+      `the cluster in ${directory} has its ports from ${first} on, not from ${asked.basePort}: ${instead}`,
+    );
+  }
+  if (!plan.hasFormed) return;
+  const seats = plan.members.map((each) => ({
+    ...each,
+    isLearner: each.isLearner === true,
+    answers: hasData(directory, each),
+  }));
+  if (hasMajority(seats)) return;
+  const lost = seats.filter(({ answers }) => !answers).map(({ name }) => name);
+  const command = (words: string): string => `${ownCommand()} cluster ${words}${directoryFlag(directory)}`;
+  const way =
+    lost.length < count
+      ? `go on with the data that is left: ${command("rescue")}`
+      : `choose another --data-dir, or go back to a backup: ${command("restore BACKUP")}`;
+  throw new PlanRefused(
+    `the data of ${lost.join(" and ")} is gone from ${directory}, so ${arithmetic(seats)}. Put it back, or ${way}`,
+  );
+}
+
+/** A rescue or a restore leaves a successor beside `member`, which the next start puts in its place. */
+export function hasData(directory: string, { name }: MemberPlan): boolean {
+  try {
+    return readdirSync(join(directory, name)).some((entry) => entry.startsWith("member"));
+  } catch (error) {
+    // The member itself says what is wrong with a directory that cannot be read.
+    return (error as NodeJS.ErrnoException).code !== "ENOENT";
+  }
+}
+
+/**
+ * The flags of `quorate serve` (and of etcd) that make `member` part of `plan`. `listed`: the cluster's own list, with which the flags
+ * of a member that joins have to agree.
+ */
+export function flagsOf(
+  plan: ClusterPlan,
+  member: MemberPlan,
+  directory: string,
+  listed?: readonly Listed[],
+): string[] {
+  const { name } = member;
+  const own = { name, dataDirectory: join(directory, name), clientUrl: clientUrl(member), peerUrl: peerUrl(member) };
+  const planned = plan.members.map((each) => ({ name: each.name, peerUrl: peerUrl(each) }));
+  const all = listed?.flatMap(({ peerUrls }, i) =>
+    peerUrls.map((url) => planned.find((each) => each.peerUrl === url) ?? { name: `other.${i}`, peerUrl: url }),
+  );
+  const flags = placeFlags(own, initialClusterOf(all ?? planned), plan.hasFormed ? "existing" : "new");
+  return [...flags, `--initial-cluster-token=${plan.token}`];
+}
+
+/** The flags of `quorate serve` that make `observer` follow the members of `plan`. */
+export function observerFlagsOf(plan: ClusterPlan, observer: MemberPlan, directory: string): string[] {
+  const { name } = observer;
+  const dataDirectory = join(directory, `${name}.observer`);
+  const own = { name, dataDirectory, clientUrl: clientUrl(observer), peerUrl: peerUrl(observer) };
+  const members = initialClusterOf(plan.members.map((each) => ({ name: each.name, peerUrl: peerUrl(each) })));
+  return ["--observer", ...placeFlags(own, members, "existing")];
+}
+
+export function clientUrl(member: MemberPlan): string {
+  return `http://${HOST}:${member.clientPort}`;
+}
+
+export function peerUrl(member: MemberPlan): string {
+  return `http://${HOST}:${member.peerPort}`;
+}
+
+/** The client addresses as etcdctl's --endpoints takes them. */
+export function endpointsOf(plan: Pick<ClusterPlan, "members">): string {
+  return plan.members.map((member) => `${HOST}:${member.clientPort}`).join(",");
+}
+
+function planFile(directory: string): string {
+  return join(directory, "cluster.json");
+}
+
+/** Throws a plain Error that says what is wrong with the file's content. */
+function planOf(content: unknown): ClusterPlan {
+  const { format, token, members, hasFormed, vacancies, observers } = (content ?? {}) as Record<string, unknown>;
+  if (format !== 1) throw new Error(`format is ${JSON.stringify(format)}, not 1`);
+  if (typeof token !== "string" || token === "") throw new Error("token is missing");
+  if (typeof hasFormed !== "boolean") throw new Error("hasFormed is missing");
+  if (!Array.isArray(members) || members.length < 1 || members.length > MEMBERS_MOST) {
+    throw new Error(`members is not a list of 1 to ${MEMBERS_MOST}`);
+  }
+  if (vacancies !== undefined && !Array.isArray(vacancies)) throw new Error("vacancies is not a list");
+  if (observers !== undefined && !Array.isArray(observers)) throw new Error("observers is not a list");
+  return {
+    token,
+    hasFormed,
+    members: members.map(memberOf),
+    ...(vacancies === undefined ? {} : { vacancies: vacancies.map(memberOf) }),
+    ...(observers === undefined ? {} : { observers: observers.map(memberOf) }),
+  };
+}
+
+function memberOf(content: unknown): MemberPlan {
+  const { name, clientPort, peerPort, isLearner } = (content ?? {}) as Record<string, unknown>;
+  if (typeof name !== "string" || !/^[\w-]+$/.test(name)) throw new Error("a member has no name");
+  const isPort = (port: unknown): port is number => Number.isInteger(port) && Number(port) > 0 && Number(port) < 65536;
+  if (!isPort(clientPort) || !isPort(peerPort)) throw new Error(`the ports of ${name} are no ports`);
+  return { name, clientPort, peerPort, ...(isLearner === true ? { isLearner } : {}) };
+}

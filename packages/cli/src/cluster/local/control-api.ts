@@ -1,0 +1,189 @@
+/**
+ * How other commands reach the `quorate cluster up` that runs the cluster of a directory: it listens on a port of 127.0.0.1 that
+ * `control.json` names, beside `cluster.json`. A secret in that file, which only its owner can read, keeps others out.
+ *
+ *   GET  /ended            the names of the members that have ended
+ *   POST /start/m2,m3      starts m2 and m3 again; answers when they are ready, or says why they are not
+ *   POST /stop/m2,m3       stops m2 and m3, and answers when they have ended; without names it stops the cluster
+ *   POST /reserve/m4,1,2   keeps the name m4, and the ports 1 and 2, for a member that is about to be added
+ *   POST /admit/m4         starts m4 for the first time, if the cluster awaits it
+ *   POST /settle/          lets go of the members that the cluster has removed, and answers whether each of the rest runs
+ *
+ * A file left by a command that was killed does no harm: nobody answers at its port, or nobody who knows the secret.
+ */
+import { randomBytes, timingSafeEqual } from "node:crypto";
+import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type IncomingMessage, request, type Server, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { throwIfBroken } from "@quorate/platform";
+import type { MemberPlan } from "./cluster-config.ts";
+
+/** What became of a member that was to be started or stopped. */
+export interface Outcome {
+  readonly name: string;
+  /** It is ready, or has stopped. */
+  readonly isDone: boolean;
+  /** "is ready on http://127.0.0.1:22379, pid 4711", to follow the name. */
+  readonly text: string;
+}
+
+export interface Controlled {
+  endedMembers(): readonly string[];
+  /** An outcome for each member of these names; other names are left out. */
+  startAgain(names: readonly string[]): Promise<readonly Outcome[]>;
+  /** Likewise. Without names the cluster ends, and this command with it. */
+  stopMembers(names: readonly string[]): Promise<readonly Outcome[]>;
+  /** These three reject with an Error for people if the cluster's directory cannot be written. */
+  reserve(place: MemberPlan): Promise<Outcome>;
+  admit(name: string): Promise<Outcome>;
+  /** Null if no member can say for sure who the members are. */
+  settle(): Promise<readonly Outcome[] | null>;
+}
+
+const HOST = "127.0.0.1";
+/** Longer than a member needs to apply a large log. */
+const ANSWER_LIMIT_MS = 120_000;
+
+/** The side of the running `quorate cluster up`. */
+export class ControlServer {
+  readonly #server: Server;
+  readonly #file: string;
+
+  private constructor(server: Server, file: string) {
+    this.#server = server;
+    this.#file = file;
+  }
+
+  /** Rejects if the port or the file cannot be had. */
+  static async open(directory: string, controlled: Controlled): Promise<ControlServer> {
+    const secret = randomBytes(16).toString("hex");
+    const server = createServer((asked, response) => {
+      void answer(asked, response, controlled, secret);
+    });
+    await new Promise<void>((resolve, reject) => {
+      server.once("error", reject);
+      server.listen(0, HOST, resolve);
+    });
+    server.unref();
+    const file = controlFile(directory);
+    const { port } = server.address() as AddressInfo;
+    writeFileSync(`${file}.new`, `${JSON.stringify({ port, secret })}\n`, { mode: 0o600 });
+    renameSync(`${file}.new`, file);
+    return new ControlServer(server, file);
+  }
+
+  /** Takes no more questions. Resolves when those that were asked have their answers. */
+  close(): Promise<void> {
+    rmSync(this.#file, { force: true });
+    return new Promise((resolve) => this.#server.close(() => resolve()));
+  }
+}
+
+async function answer(
+  { method, url = "", headers }: IncomingMessage,
+  response: ServerResponse,
+  controlled: Controlled,
+  secret: string,
+): Promise<void> {
+  const end = (status: number, content: unknown): void => {
+    response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(content));
+  };
+  const given = Buffer.from(headers.authorization ?? "");
+  const wanted = Buffer.from(secret);
+  if (given.length !== wanted.length || !timingSafeEqual(given, wanted)) return end(403, null);
+  if (method === "GET" && url === "/ended") return end(200, controlled.endedMembers());
+  const [, order, list] = /^\/(start|stop|reserve|admit|settle)\/([\w,-]*)$/.exec(url) ?? [];
+  if (method !== "POST" || list === undefined) return end(404, null);
+  try {
+    end(200, await carryOut(order!, list === "" ? [] : list.split(","), controlled));
+  } catch (error) {
+    throwIfBroken(error);
+    end(500, (error as Error).message);
+  }
+}
+
+function carryOut(order: string, words: readonly string[], controlled: Controlled): Promise<unknown> {
+  const [name = "", clientPort, peerPort] = words;
+  if (order === "start") return controlled.startAgain(words);
+  if (order === "stop") return controlled.stopMembers(words);
+  if (order === "reserve")
+    return controlled.reserve({ name, clientPort: Number(clientPort), peerPort: Number(peerPort) });
+  return order === "admit" ? controlled.admit(name) : controlled.settle();
+}
+
+/** Connects another command with the `quorate cluster up` that runs the directory's cluster. Resolves with null if none does. */
+export async function controlOf(directory: string): Promise<ControlClient | null> {
+  try {
+    const { port, secret } = JSON.parse(readFileSync(controlFile(directory), "utf8"));
+    const client = new ControlClient(port, secret);
+    await client.endedMembers();
+    return client;
+  } catch {
+    return null;
+  }
+}
+
+export class ControlClient {
+  readonly #port: number;
+  readonly #secret: string;
+
+  constructor(port: number, secret: string) {
+    this.#port = port;
+    this.#secret = secret;
+  }
+
+  endedMembers(): Promise<readonly string[]> {
+    return this.#ask("GET", "/ended");
+  }
+
+  async startAgain(names: readonly string[]): Promise<readonly Outcome[]> {
+    const outcomes = await this.#ask<(Outcome & { isReady?: boolean })[]>("POST", `/start/${names.join()}`);
+    // A `cluster up` of an earlier release may still run, and calls the field `isReady`.
+    return outcomes.map(({ name, isDone, isReady, text }) => ({ name, isDone: isReady ?? isDone, text }));
+  }
+
+  /** Without names: the whole cluster. */
+  stop(names: readonly string[]): Promise<readonly Outcome[]> {
+    return this.#ask("POST", `/stop/${names.join()}`);
+  }
+
+  reserve({ name, clientPort, peerPort }: MemberPlan): Promise<Outcome> {
+    return this.#ask("POST", `/reserve/${name},${clientPort},${peerPort}`);
+  }
+
+  admit(name: string): Promise<Outcome> {
+    return this.#ask("POST", `/admit/${name}`);
+  }
+
+  settle(): Promise<readonly Outcome[] | null> {
+    return this.#ask("POST", "/settle/");
+  }
+
+  #ask<Answer>(method: string, path: string): Promise<Answer> {
+    return new Promise((resolve, reject) => {
+      const headers = { authorization: this.#secret };
+      const signal = AbortSignal.timeout(ANSWER_LIMIT_MS);
+      const options = { host: HOST, port: this.#port, method, path, headers, signal, agent: false };
+      const asked = request(options, (response) => {
+        const chunks: Buffer[] = [];
+        response.on("data", (chunk: Buffer) => chunks.push(chunk));
+        response.on("error", reject);
+        response.on("end", () => {
+          const text = Buffer.concat(chunks).toString();
+          if (response.statusCode === 404)
+            return reject(new Error("it is of an earlier release: stop it, and start it again"));
+          if (response.statusCode === 500) return reject(new Error(text));
+          if (response.statusCode !== 200) return reject(new Error(`status ${response.statusCode}`));
+          resolve(JSON.parse(text));
+        });
+      });
+      asked.on("error", reject);
+      asked.end();
+    });
+  }
+}
+
+function controlFile(directory: string): string {
+  return join(directory, "control.json");
+}

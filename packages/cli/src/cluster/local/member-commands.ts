@@ -1,0 +1,146 @@
+/** `quorate cluster start`, `stop`, `add` and `remove`: the members of the cluster that a running `quorate cluster up` keeps. */
+
+import { arithmetic, hasMajority } from "@quorate/health";
+import { membersAt } from "@quorate/local-cluster/member-probes";
+import { CONSENT_OPTIONS, isToBeDone, say } from "../confirmation-prompt.ts";
+import { ACCESS_OPTIONS } from "../connection/connection-options.ts";
+import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
+import { DIRECTORY_DEFAULT, directoryOf, shownDirectory } from "../suggested-commands.ts";
+import { type ClusterPlan, peerUrl } from "./cluster-config.ts";
+import type { Outcome } from "./control-api.ts";
+import { addingLocally, noMember, removingLocally } from "./member-arguments.ts";
+import { answerOf, planIn, reshapeLocally, runningIn } from "./membership-change.ts";
+
+export const START_OPTIONS: OptionTable = {
+  "data-dir": {
+    type: "string",
+    value: `./${DIRECTORY_DEFAULT}`,
+    help: "Where the cluster lives; the same as for quorate cluster up.",
+  },
+  help: { type: "boolean", short: "h" },
+};
+
+export const STOP_OPTIONS: OptionTable = { ...CONSENT_OPTIONS, ...START_OPTIONS };
+
+export const REMOVE_OPTIONS: OptionTable = {
+  ...STOP_OPTIONS,
+  user: ACCESS_OPTIONS.user!,
+  password: ACCESS_OPTIONS.password!,
+};
+
+export const ADD_OPTIONS: OptionTable = {
+  wait: { type: "string", value: "5m", help: "How long the new member may take to catch up." },
+  ...REMOVE_OPTIONS,
+};
+
+/** All four resolve with the exit code, and reject with {@link UsageError} or Refusal. */
+export async function startCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, START_OPTIONS);
+  if (values.help === true) {
+    const does =
+      "Bring members back that have ended in a cluster of quorate cluster up, which is still running. Without names: all.";
+    return help("start [NAME...]", does, START_OPTIONS, "0 these members are ready; 1 one is not");
+  }
+  const directory = directoryOf(values);
+  refuseStrangers(names, planIn(directory));
+  const control = await runningIn(directory);
+  const asked = names.length > 0 ? names : await answerOf(control.endedMembers());
+  if (asked.length > 0) return tell(await answerOf(control.startAgain(asked)));
+  say("all members run already");
+  return 0;
+}
+
+export async function stopCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, STOP_OPTIONS);
+  if (values.help === true) {
+    const does =
+      "Stop members of a cluster of quorate cluster up, until quorate cluster start brings them back. Without names: the whole\n" +
+      "    cluster. It asks only if the members that stay would lose their majority.";
+    return help("stop [NAME...]", does, STOP_OPTIONS, "0 these members have stopped; 1 one has not");
+  }
+  const directory = directoryOf(values);
+  const plan = planIn(directory);
+  refuseStrangers(names, plan);
+  const control = await runningIn(directory);
+  if (names.length > 0) {
+    const before = await presenceIn(plan, await answerOf(control.endedMembers()));
+    const after = before.map((each) => ({ ...each, answers: each.answers && !names.includes(each.name) }));
+    const stops = hasMajority(after) ? "" : ": nothing can be written";
+    say(`stop ${[...new Set(names)].join(", ")}: after this step ${arithmetic(after)}${stops}`);
+    const costsMajority = hasMajority(before) && !hasMajority(after) && after.some(({ answers }) => answers);
+    if (costsMajority) await isToBeDone(values);
+  } else if (values["dry-run"] === true) {
+    say(`stop all members: the cluster ends, and its data stays in ${shownDirectory(directory)}`);
+  }
+  return values["dry-run"] === true ? 0 : tell(await answerOf(control.stop(names)));
+}
+
+export async function addCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, ADD_OPTIONS);
+  if (values.help === true) {
+    const does =
+      "Add a member to a cluster of quorate cluster up, which is still running. It comes as a learner, and gets its vote when\n" +
+      "    it has caught up. Without a name: the next of m1, m2, ... After Ctrl-C, call it again.";
+    return help("add [NAME]", does, ADD_OPTIONS, "0 the member votes; 1 it does not, and it says what was done");
+  }
+  if (names.length > 1) throw new UsageError("name one member, or none");
+  await reshapeLocally(values, (view) => addingLocally(view, names[0]));
+  return 0;
+}
+
+export async function removeCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, REMOVE_OPTIONS);
+  if (values.help === true) {
+    const does =
+      "Remove a member from a cluster of quorate cluster up, which is still running. Its data is kept in aside/ of the\n" +
+      "    cluster's directory. After Ctrl-C, call it again.";
+    return help("remove NAME", does, REMOVE_OPTIONS, "0 it is no member any more; 1 it still is");
+  }
+  if (names.length !== 1) throw new UsageError("name one member");
+  await reshapeLocally(values, (view) => removingLocally(view, names[0]!));
+  return 0;
+}
+
+interface Presence {
+  /** In the plan; "" for a member that somebody has added by hand. */
+  readonly name: string;
+  readonly isLearner: boolean;
+  readonly answers: boolean;
+}
+
+/** Asks at the peer ports, which want no password and no majority. */
+async function presenceIn({ members }: ClusterPlan, ended: readonly string[]): Promise<Presence[]> {
+  const lists = await Promise.all(members.map((each) => (ended.includes(each.name) ? null : membersAt(peerUrl(each)))));
+  const listed = lists.find((list) => list !== null);
+  if (listed === undefined) return members.map(({ name, isLearner = false }) => ({ name, isLearner, answers: false }));
+  return Promise.all(
+    listed.map(async ({ peerUrls, isLearner }) => {
+      const at = members.findIndex((each) => peerUrls.includes(peerUrl(each)));
+      const list = at < 0 ? await membersAt(peerUrls[0]!) : lists[at];
+      return { name: members[at]?.name ?? "", isLearner, answers: list !== null };
+    }),
+  );
+}
+
+function refuseStrangers(names: readonly string[], plan: ClusterPlan): void {
+  const known = [...plan.members, ...(plan.observers ?? [])];
+  const stranger = names.find((name) => !known.some((each) => each.name === name));
+  if (stranger !== undefined) throw noMember(stranger, plan);
+}
+
+function tell(outcomes: readonly Outcome[]): number {
+  for (const { name, text } of outcomes) say(`${name} ${text}`);
+  return outcomes.every(({ isDone }) => isDone) ? 0 : 1;
+}
+
+function help(command: string, does: string, options: OptionTable, exitCodes: string): number {
+  say(`Usage:
+
+  quorate cluster ${command} [flags]
+    ${does}
+
+Flags:
+${optionsText(options)}
+Exit codes: ${exitCodes}; 2 arguments that make no sense.`);
+  return 0;
+}

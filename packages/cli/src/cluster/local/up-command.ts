@@ -1,0 +1,224 @@
+/** `quorate cluster up`: reads the flags and finds or plans the cluster. cluster-supervisor.ts then runs it. */
+
+import { freePort, portProblem } from "@quorate/local-cluster/free-ports";
+import { flagAmong, PLACE_FLAGS } from "@quorate/local-cluster/member-flags";
+import { type LogFields, silentLog } from "@quorate/platform";
+import { limitDebugger } from "@quorate/server/exposure";
+import { newDirectoryProblem } from "@quorate/server/unexpanded";
+import { type OptionTable, optionsText, readOptions, textOf, UsageError, wholeNumber } from "../option-parser.ts";
+import { DIRECTORY_DEFAULT, directoryFlag, directoryOf, ownCommand, shownDirectory } from "../suggested-commands.ts";
+import {
+  type ClusterPlan,
+  checkAgainst,
+  MEMBERS_DEFAULT,
+  MEMBERS_MOST,
+  newPlan,
+  newPlanOn,
+  OBSERVERS_MOST,
+  PlanRefused,
+  readPlan,
+  writePlan,
+} from "./cluster-config.ts";
+import { LocalCluster } from "./cluster-supervisor.ts";
+import { controlOf } from "./control-api.ts";
+import { withObservers } from "./member-slots.ts";
+
+export const UP_OPTIONS: OptionTable = {
+  members: {
+    type: "string",
+    value: String(MEMBERS_DEFAULT),
+    help: `How many members, 1 to ${MEMBERS_MOST}. An odd number: a fourth member makes three no safer.`,
+  },
+  observers: {
+    type: "string",
+    value: "0",
+    help: `How many observers, which only serve, 0 to ${OBSERVERS_MOST}. Their number is kept, and may be changed at any start.`,
+  },
+  "base-port": {
+    type: "string",
+    value: "PORT",
+    help:
+      "The members take pairs of ports (clients, peers) from here on: PORT and PORT+1, PORT+2 and PORT+3, ...; 0 takes any " +
+      "free ones. Without it they are those of etcd's examples: 2379 and 2380, 22379 and 22380, 32379 and 32380, ...",
+  },
+  "data-dir": {
+    type: "string",
+    value: `./${DIRECTORY_DEFAULT}`,
+    help: "Where the cluster lives, a directory for each member.",
+  },
+  restart: {
+    type: "boolean",
+    help: "Start a member again that ends by itself or is killed. Without it that is reported and the others go on.",
+  },
+  verbose: {
+    type: "boolean",
+    help: "Show every line of the members' logs as it is, not only what is worth reading.",
+  },
+  server: {
+    type: "string",
+    value: "PROGRAM",
+    help:
+      "Run PROGRAM, which understands etcd's flags, as the members; to see what etcd does. Members of another program " +
+      "survive if this command is killed with SIGKILL.",
+  },
+  help: { type: "boolean", short: "h" },
+};
+
+const HELP = `Usage:
+
+  quorate cluster up [flags] [-- serve flags]
+    Run a cluster on this machine, all members under this one command, until Ctrl-C. The data stays; the same command
+    brings the same cluster back. A single member that has ended comes back by: quorate cluster start
+    While it runs, quorate cluster add, remove and replace change its members.
+
+Flags:
+${optionsText(UP_OPTIONS)}
+  What follows -- goes to every member: quorate cluster up -- --heartbeat-interval=50 --election-timeout=500
+
+Exit codes: 0 stopped by SIGINT, SIGTERM or SIGHUP, and every member that ran ended in order; 1 a start that failed, a
+member that had to be killed, or no member left; 2 arguments that make no sense.
+`;
+
+/** Resolves with the exit code when no member runs any more. Throws {@link UsageError}. */
+export async function upCommand(args: readonly string[]): Promise<number> {
+  const split = args.indexOf("--");
+  const values = readOptions(split < 0 ? args : args.slice(0, split), UP_OPTIONS);
+  if (values.help === true) {
+    process.stdout.write(HELP);
+    return 0;
+  }
+  limitDebugger({ ...silentLog, warn: sayOfDebugger, error: sayOfDebugger });
+  const serveFlags = split < 0 ? [] : args.slice(split + 1);
+  refuseOwnFlags(serveFlags);
+  const memberCount = wholeNumber(values, "members", 1, MEMBERS_MOST);
+  const basePort = wholeNumber(values, "base-port", 0, 65536 - 2 * (memberCount ?? MEMBERS_DEFAULT));
+  const server = textOf(values, "server");
+  const observerCount = wholeNumber(values, "observers", 0, OBSERVERS_MOST);
+  if (server !== undefined && (observerCount ?? 0) > 0) {
+    throw new UsageError("--observers follow members of Quorate, so they cannot go with --server");
+  }
+  const problem = newDirectoryProblem("data-dir", textOf(values, "data-dir") ?? "");
+  if (problem !== null) throw new UsageError(problem);
+  const directory = directoryOf(values);
+  const command = ownCommand();
+  let plan: ClusterPlan;
+  try {
+    plan = await planFor(directory, { memberCount, observerCount, basePort });
+  } catch (error) {
+    if (!(error instanceof PlanRefused)) throw error;
+    process.stderr.write(`quorate cluster up: ${error.message}\n`);
+    return 1;
+  }
+  const isOwn = server === undefined;
+  const cluster = new LocalCluster({
+    plan,
+    directory,
+    shownDirectory: shownDirectory(directory),
+    commandFor: (words) =>
+      `${command} ${words}${/^cluster (start|add|replace|rescue)/.test(words) ? directoryFlag(directory) : ""}`,
+    program: server ?? process.execPath,
+    programArgs: isOwn ? [...process.execArgv, process.argv[1]!, "cluster", "member"] : [],
+    serveFlags,
+    restarts: values.restart === true,
+    isVerbose: values.verbose === true,
+  });
+  return cluster.run();
+}
+
+function sayOfDebugger(message: string, fields?: LogFields): void {
+  process.stderr.write(`quorate cluster up: ${message} (${fields?.address})\n`);
+}
+
+/** The plan of the cluster in the directory, or a new one. Throws {@link PlanRefused}, also if one of its ports is taken. */
+async function planFor(
+  directory: string,
+  {
+    memberCount,
+    observerCount,
+    basePort,
+  }: Readonly<Record<"memberCount" | "observerCount" | "basePort", number | undefined>>,
+): Promise<ClusterPlan> {
+  const observed = async (plan: ClusterPlan): Promise<ClusterPlan> =>
+    observerCount === undefined ? plan : withObservers(plan, observerCount);
+  const found = readPlan(directory);
+  if (found !== null) {
+    await refuseIfRunning(directory);
+    checkAgainst(found, directory, { memberCount, basePort });
+    const plan = await observed(found);
+    await refuseTakenPorts(
+      plan,
+      `they are the ports of the cluster in ${shownDirectory(directory)}; is it running already? `,
+    );
+    if (plan !== found) writePlan(directory, plan);
+    return plan;
+  }
+  const count = memberCount ?? MEMBERS_DEFAULT;
+  const plan = await observed(basePort === 0 ? newPlanOn(await freePorts(2 * count)) : newPlan(count, basePort));
+  await refuseTakenPorts(plan, "");
+  // Written last, so that a refused start leaves nothing behind.
+  writePlan(directory, plan);
+  return plan;
+}
+
+async function freePorts(count: number): Promise<number[]> {
+  const ports: number[] = [];
+  while (ports.length < count) ports.push(await freePort());
+  return ports;
+}
+
+/** Flags of `quorate serve` that need https:// in the client URLs, which the plan does not have. */
+const TLS_FLAGS: readonly string[] = [
+  "cert-file",
+  "key-file",
+  "client-cert-auth",
+  "trusted-ca-file",
+  "client-crl-file",
+  "auto-tls",
+];
+
+/** Throws {@link PlanRefused} if another `quorate cluster up` runs this cluster, and says how to bring back who is missing. */
+async function refuseIfRunning(directory: string): Promise<void> {
+  const control = await controlOf(directory);
+  if (control === null) return;
+  const ended = await control.endedMembers();
+  const command = `${ownCommand()} cluster start${directoryFlag(directory)}`;
+  const advice =
+    ended.length === 0
+      ? "Ctrl-C there stops it"
+      : `${ended.join(" and ")} ${ended.length === 1 ? "has" : "have"} ended; this brings back who is missing: ${command}`;
+  throw new PlanRefused(`the cluster in ${shownDirectory(directory)} runs already, in another terminal. ${advice}`);
+}
+
+async function refuseTakenPorts(plan: ClusterPlan, why: string): Promise<void> {
+  const taken: string[] = [];
+  for (const { name, clientPort, peerPort } of [...plan.members, ...(plan.observers ?? [])]) {
+    for (const [port, use] of [
+      [clientPort, "clients"],
+      [peerPort, "peers"],
+    ] as const) {
+      const problem = await portProblem(port);
+      if (problem === null) continue;
+      taken.push(`  port ${port} (${name}, for ${use}) ${problem === "EADDRINUSE" ? "is taken" : `fails: ${problem}`}`);
+    }
+  }
+  if (taken.length === 0) return;
+  throw new PlanRefused(
+    `cannot listen:\n${taken.join("\n")}\n${why}--base-port PORT with another --data-dir starts a cluster elsewhere, ` +
+      "--base-port 0 on any free ports",
+  );
+}
+
+/** Flags of `quorate serve` that cannot follow `--`. */
+export const REFUSED_FLAGS: readonly string[] = [...PLACE_FLAGS, ...TLS_FLAGS];
+
+/** Throws {@link UsageError} for flags that must differ between members, or would have no effect here. */
+function refuseOwnFlags(serveFlags: readonly string[]): void {
+  const own = flagAmong(PLACE_FLAGS, serveFlags);
+  if (own !== undefined) {
+    throw new UsageError(`--${own} differs from member to member; this command sets it, so it cannot follow --`);
+  }
+  const ofTls = flagAmong(TLS_FLAGS, serveFlags);
+  if (ofTls !== undefined) {
+    throw new UsageError(`--${ofTls} would be of no effect: the members of this command serve http:// on 127.0.0.1`);
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * `quorate cluster invite`: prints the command by which one new machine, or any number of observers, joins the cluster of the
+ * member on this one.
+ */
+import { backupFlags, backupSettingsOf } from "@quorate/health";
+import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
+import { invite, inviteObservers } from "@quorate/server/authority";
+import { durationOf } from "../../operating/times.ts";
+import { directoryHere, endpointHere, HERE_OPTIONS, membersHere } from "../connection/member-on-this-host.ts";
+import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
+import { ownReportAt } from "../status/status-via-observer.ts";
+import { ownCommand } from "../suggested-commands.ts";
+
+export const INVITE_OPTIONS: OptionTable = {
+  for: { type: "string", value: "1h", help: "How long the invitation is good." },
+  observer: { type: "boolean", help: "Invite observers, which only serve, instead of one member that votes." },
+  ...HERE_OPTIONS,
+  help: { type: "boolean", short: "h" },
+};
+
+const HELP = `Usage:
+
+  quorate cluster invite [flags]
+    Print the command by which one new machine joins the cluster. Run it on the machine of any member that was started with
+    --address or --join.
+
+  quorate cluster invite --observer [flags]
+    Print the command by which any number of observers join. It lets in no member that votes, and may be good for up to a year.
+
+Flags:
+${optionsText(INVITE_OPTIONS)}
+Exit codes: 0 here is the command; 1 this machine cannot invite; 2 arguments that make no sense.
+`;
+
+const MINUTE_MS = 60_000;
+const HOUR_MS: number = 60 * MINUTE_MS;
+const LONGEST_HOURS: number = 7 * 24;
+/** A fleet that grows by itself has the code in its template. */
+const OBSERVERS_LONGEST_HOURS: number = 365 * 24;
+
+/** Resolves with the exit code. Throws {@link UsageError}. */
+export async function inviteCommand(args: readonly string[]): Promise<number> {
+  const values = readOptions(args, INVITE_OPTIONS);
+  if (values.help === true) {
+    process.stdout.write(HELP);
+    return 0;
+  }
+  const isForObservers = values.observer === true;
+  const forMs = lifetimeOf(values, "for", isForObservers ? OBSERVERS_LONGEST_HOURS : LONGEST_HOURS);
+  try {
+    const directory = directoryHere(values);
+    const voters = (await membersHere(values)).filter(({ isLearner }) => !isLearner);
+    const peerUrls = voters.flatMap(({ peerURLs }) => peerURLs);
+    const code = (isForObservers ? inviteObservers : invite)(directory, peerUrls, Date.now() + forMs);
+    const [where, flag] = isForObservers
+      ? ["any number of machines", " --observer"]
+      : ["the new machine", await backupFlagsHere(values)];
+    process.stdout.write(`On ${where}, within ${durationText(forMs)}:  ${ownCommand()} serve --join ${code}${flag}\n`);
+    return 0;
+  } catch (error) {
+    if (error instanceof UsageError) throw error;
+    process.stderr.write(`quorate cluster invite: ${(error as Error).message}\n`);
+    return 1;
+  }
+}
+
+/** A new member makes backups as the one on this machine does. */
+async function backupFlagsHere(values: OptionValues): Promise<string> {
+  const endpoint = endpointHere(values);
+  const report = await ownReportAt(endpoint);
+  endpoint.close();
+  return backupFlags(backupSettingsOf([report]));
+}
+
+/** The duration that the option `name` gives an invitation; default: an hour. Throws {@link UsageError}. */
+export function lifetimeOf(values: OptionValues, name: string, longestHours: number = LONGEST_HOURS): number {
+  const text = textOf(values, name) ?? "1h";
+  if (mayMeanMonths(text)) throw new UsageError(`--${name} is ${JSON.stringify(text)}: ${MONTHS_OR_MINUTES}`);
+  const ms = parseDurationMs(text) ?? durationOf(text.trim().toLowerCase());
+  if (ms !== null && ms >= 1000 && ms <= longestHours * HOUR_MS) return ms;
+  throw new UsageError(`--${name} must be a duration from 1s to ${longestHours}h, not ${JSON.stringify(text)}`);
+}
+
+export function durationText(ms: number): string {
+  if (ms < 2 * MINUTE_MS) return `${Math.round(ms / 1000)} seconds`;
+  const minutes = Math.round(ms / MINUTE_MS);
+  if (minutes === 60) return "an hour";
+  return minutes % 60 === 0 ? `${minutes / 60} hours` : `${minutes} minutes`;
+}

@@ -1,0 +1,241 @@
+/** `quorate cluster replace` and `resize`: read what is wished, and say what has to be run on the new machines. change-executor.ts does the rest. */
+import { isIP } from "node:net";
+import {
+  aboutAddresses,
+  backupFlags,
+  backupSettingsOf,
+  type Change,
+  canRejoin,
+  clusterAt,
+  hasOwnCa,
+  placeOf,
+  planOf,
+  sentencesOf,
+} from "@quorate/health";
+import { parseUrl } from "@quorate/membership";
+import { invite, isOfAuthority } from "@quorate/server/authority";
+import { CONSENT_OPTIONS, Refusal, say } from "../confirmation-prompt.ts";
+import { ACCESS_OPTIONS, accessOf, authorityFileOf } from "../connection/connection-options.ts";
+import { directoryHere, HERE_OPTIONS } from "../connection/member-on-this-host.ts";
+import { controlOf } from "../local/control-api.ts";
+import { replacingLocally, resizingLocally } from "../local/member-arguments.ts";
+import {
+  type LocalView,
+  type LocalWish,
+  localDirectoryOf,
+  notRunning,
+  reshapeLocally,
+} from "../local/membership-change.ts";
+import {
+  type OptionTable,
+  type OptionValues,
+  optionsText,
+  readOptionsAndNames,
+  textOf,
+  UsageError,
+} from "../option-parser.ts";
+import type { SurveyReport } from "../status/status-report.ts";
+import { ownCommand, shellWord } from "../suggested-commands.ts";
+import { type Arrivals, corruptIdsIn, Reshaping, requireMajority, seatsIn } from "./change-executor.ts";
+import { durationText, lifetimeOf } from "./join-token-command.ts";
+import { hostOf, replacing, resizing, seatNamed } from "./member-arguments.ts";
+
+export const RESIZE_OPTIONS: OptionTable = {
+  wait: { type: "string", value: "1h", help: "How long a new member may take to be started and to catch up." },
+  ...CONSENT_OPTIONS,
+  "data-dir": {
+    ...HERE_OPTIONS["data-dir"]!,
+    help: "The data directory of the member on this machine, or that of cluster up. Default: $ETCD_DATA_DIR, or the one that is found.",
+  },
+  ...ACCESS_OPTIONS,
+  help: { type: "boolean", short: "h" },
+};
+
+export const REPLACE_OPTIONS: OptionTable = {
+  with: { type: "string", value: "ADDRESS", help: "The new machine. Default: the same one, with a new disk." },
+  ...RESIZE_OPTIONS,
+};
+
+const EXIT_CODES = `It prints what to run on each new machine, and waits for that. After Ctrl-C, call it again. In a cluster of
+quorate cluster up, members have names instead of addresses, and new ones are started by that command.
+
+Exit codes: 0 the members are as wished; 1 they are not, and it says what was done; 2 arguments that make no sense.
+`;
+
+const REPLACE_HELP = `Usage:
+
+  quorate cluster replace MEMBER [--with ADDRESS] [flags]
+    Replace a member whose machine or disk is gone. MEMBER is its name, address or id. Its successor comes as a learner; when
+    that has caught up, MEMBER is removed and the successor gets its vote.
+
+Flags:
+${optionsText(REPLACE_OPTIONS)}
+${EXIT_CODES}`;
+
+const RESIZE_HELP = `Usage:
+
+  quorate cluster resize ADDRESS... [flags]
+    Go from the members that are to those that are named, one safe step after another. Members that are not named are removed.
+
+Flags:
+${optionsText(RESIZE_OPTIONS)}
+${EXIT_CODES}`;
+
+/** Both resolve with the exit code, and reject with {@link UsageError} or {@link Refusal}. */
+export async function replaceCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, REPLACE_OPTIONS);
+  if (values.help === true) return help(REPLACE_HELP);
+  const [name] = names;
+  if (name === undefined || names.length > 1) throw new UsageError("name one member; --with names its successor");
+  if (values.with === "") throw new UsageError("--with has no value");
+  const locally = (view: LocalView): LocalWish => replacingLocally(view, name, textOf(values, "with"));
+  let isUnknown = false;
+  const code = await run(values, locally, (report) => {
+    const change = replacing(seatsIn(report), name, textOf(values, "with"), corruptIdsIn(report));
+    const { steps, refusal } = planOf(seatsIn(report), change);
+    isUnknown = steps.length === 0 && seatNamed(seatsIn(report), name) === undefined;
+    if (values.with === undefined && steps.length === 0 && refusal === null && change.goes.length === 0) {
+      say(
+        `${name} answers and votes, so it stays. To give it a new disk, stop it first; --with moves it to another machine.`,
+      );
+    }
+    return change;
+  });
+  if (isUnknown)
+    say(`The cluster has no member ${JSON.stringify(name)}: it has moved or was replaced, or its name is mistyped.`);
+  return code;
+}
+
+export async function resizeCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, RESIZE_OPTIONS);
+  if (values.help === true) return help(RESIZE_HELP);
+  if (names.length === 0) throw new UsageError("name all members that the cluster should have");
+  const locally = (view: LocalView): LocalWish => resizingLocally(view, names);
+  return run(values, locally, (report) => resizing(seatsIn(report), names));
+}
+
+function help(text: string): number {
+  process.stdout.write(text);
+  return 0;
+}
+
+async function run(
+  values: OptionValues,
+  localWishOf: (view: LocalView) => LocalWish,
+  wishOf: (report: SurveyReport) => Change,
+): Promise<number> {
+  const local = localDirectoryOf(values);
+  // A directory that nobody has named may be left from a trial, beside a real member.
+  if (local !== null && (textOf(values, "data-dir") !== undefined || (await controlOf(local)) !== null)) {
+    await reshapeLocally({ wait: "1h", ...values }, localWishOf);
+    return 0;
+  }
+  const waitMs = lifetimeOf(values, "wait");
+  const reshaping = new Reshaping(await accessOf(values));
+  const report = await reshaping.look().catch((error: Refusal) => {
+    throw local === null ? error : new Refusal(`${error.message} And ${notRunning(local).message}`, { cause: error });
+  });
+  requireMajority(report);
+  const change = wishOf(report);
+  // A member that stays under a peer URL which it does not have would make a change look finished, or be added a second time.
+  const [moved] = aboutAddresses(report.members).filter(({ memberId }) => {
+    const { peerUrls, report: own } = report.members.find(({ id }) => id === memberId)!;
+    const urls = change.goes.includes(memberId!) ? own!.peerUrls! : [...peerUrls, ...own!.peerUrls!];
+    return change.comes.some((url) => urls.includes(url));
+  });
+  if (moved !== undefined)
+    throw new Refusal(`${sentencesOf(moved)} "${ownCommand()} cluster status" prints the command`);
+  const authorityFile = authorityFileOf(values);
+  const isInvited =
+    (authorityFile === null ? hasOwnCa(report.members) : isOfAuthority(authorityFile)) &&
+    report.members.every(({ peerUrls }) => peerUrls[0]!.startsWith("https:"));
+  const arrivals = isInvited ? byInvitation(change, report, values, waitMs) : byFlags(report);
+  await reshaping.make(change, report, arrivals, values, waitMs);
+  return 0;
+}
+
+/** Throws {@link Refusal} if machines are to come, and this one cannot invite them. */
+function byInvitation(
+  { comes, goes }: Change,
+  { members }: SurveyReport,
+  values: OptionValues,
+  waitMs: number,
+): Arrivals {
+  const staying = members.filter(({ id }) => !goes.includes(id));
+  const missing = comes.filter((url) => !staying.some(({ peerUrls }) => peerUrls.includes(url)));
+  const well = members
+    .filter(({ isLearner, kind }) => !isLearner && kind === "reported")
+    .flatMap(({ peerUrls }) => peerUrls);
+  // Each finishes its own replacement, also if this command is not there any more.
+  const down = members.filter(({ id, kind }) => goes.includes(id) && kind !== "reported");
+  const lines = missing.map((peerUrl, i) => {
+    const { host, port } = parseUrl(peerUrl);
+    const isSplit = runsLoneCluster(peerUrl, members);
+    if (isIP(host) === 0 && !isSplit)
+      throw new UsageError(`${placeOf(peerUrl)} is no member, and a new one is named by its IP address`);
+    const ports = port === 2380 ? "" : ` --listen-peer-urls ${peerUrl} --initial-advertise-peer-urls ${peerUrl}`;
+    try {
+      const code = invite(directoryHere(values), well, Date.now() + waitMs, BigInt(`0x${down[i]?.id ?? 0}`));
+      if (isSplit) return `On ${host}, within ${durationText(waitMs)}:  ${rejoinLine(code, members)}`;
+      return `On ${host}, within ${durationText(waitMs)}:  ${ownCommand()} serve --address ${host}${ports} --join ${code}${backupFlagsOf(members)}`;
+    } catch (error) {
+      throw new Refusal(`new members are invited on the machine of a voter: ${(error as Error).message}`, {
+        cause: error,
+      });
+    }
+  });
+  return { areInvited: true, expect: () => lines.forEach(say) };
+}
+
+/** `before`: the members before the change, of which one may give its name and client URLs to its successor. */
+function byFlags(before: SurveyReport): Arrivals {
+  const start = (peerUrl: string, { members }: SurveyReport): void => {
+    const { host, port } = parseUrl(peerUrl);
+    if (runsLoneCluster(peerUrl, before.members)) {
+      const voters = members.filter(({ kind, isLearner }) => kind === "reported" && !isLearner);
+      return say(`On ${host}:  ${rejoinLine(voters.flatMap(({ peerUrls }) => peerUrls).join(), before.members)}`);
+    }
+    const predecessor = before.members.find(({ name, peerUrls }) => name !== "" && peerUrls.includes(peerUrl));
+    const name = predecessor?.name ?? placeOf(peerUrl).replaceAll(":", "-").replace(/[[\]]/g, "");
+    const isTls = members.some(({ clientUrls }) => clientUrls.some((url) => url.startsWith("https:")));
+    const clientUrl =
+      predecessor?.clientUrls[0] ?? peerUrl.replace(/^[a-z]+/, isTls ? "https" : "http").replace(/\d+$/, `${port - 1}`);
+    // Members listen at addresses, not at names.
+    const listened = (url: string): string => (isIP(hostOf(url)) === 0 ? url.replace(hostOf(url), "0.0.0.0") : url);
+    const cluster = members.flatMap((each) =>
+      each.peerUrls.map((url) => `${url === peerUrl ? name : each.name || each.id}=${url}`),
+    );
+    const flags = [
+      ["--name", name],
+      ["--initial-cluster-state", "existing"],
+      ["--initial-cluster", cluster.join()],
+      ["--listen-peer-urls", listened(peerUrl)],
+      ["--initial-advertise-peer-urls", peerUrl],
+      ["--listen-client-urls", listened(clientUrl)],
+      ["--advertise-client-urls", clientUrl],
+    ];
+    const more = isTls || peerUrl.startsWith("https:") ? ", with the flags for certificates that the others have" : "";
+    say(
+      `On ${host}${more}:  ${ownCommand()} serve ${flags.flat().map(shellWord).join(" ")}${backupFlagsOf(before.members)}`,
+    );
+  };
+  return { areInvited: false, start };
+}
+
+/** Whether the machine of the member at `peerUrl` runs a cluster of its own, and so cannot start another member. */
+function runsLoneCluster(peerUrl: string, members: SurveyReport["members"]): boolean {
+  const member = members.find(({ peerUrls }) => peerUrls.includes(peerUrl));
+  const other = member && clusterAt(member, members);
+  return other !== undefined && canRejoin(other);
+}
+
+function rejoinLine(operand: string, members: SurveyReport["members"]): string {
+  const flags = backupFlagsOf(members);
+  const backups = flags === "" ? "" : `\nThat member keeps its flags. The others make backups with${flags}`;
+  return `${ownCommand()} cluster rejoin ${shellWord(operand)}${backups}`;
+}
+
+/** Without them, a cluster stops making backups once all of its members have been replaced. */
+function backupFlagsOf(members: SurveyReport["members"]): string {
+  return backupFlags(backupSettingsOf(members.map(({ report }) => report)));
+}

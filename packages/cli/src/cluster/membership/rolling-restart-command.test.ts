@@ -1,0 +1,23 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { SurveyReport } from "../status/status-report.ts";
+import { commandFor, rollOrder } from "./rolling-restart-command.ts";
+
+test("members that are down come first, and the leader last", () => {
+  const members = ["a", "b", "c"].map((id) => ({ id, kind: "reported", report: { id, leader: "b", term: 2 } }));
+  const order = (report: unknown) => rollOrder(members, report as SurveyReport).map(({ id }) => id);
+  assert.deepEqual(order({ members }), ["a", "c", "b"]);
+  assert.deepEqual(order({ members: [...members.slice(0, 2), { id: "c", kind: "silent", report: null }] }), [
+    "c",
+    "a",
+    "b",
+  ]);
+});
+
+test("what the cluster says of a member stays one word of the command", () => {
+  const member = { id: "1f", name: "a; rm -rf 'x'", peerUrls: ["https://[2001:db8::1]:2380"] };
+  assert.equal(
+    commandFor("ssh {host} restart {name} {id} {other}", member),
+    "ssh 2001:db8::1 restart 'a; rm -rf '\\''x'\\''' 1f {other}",
+  );
+});

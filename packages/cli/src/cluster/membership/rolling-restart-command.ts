@@ -1,0 +1,306 @@
+/**
+ * `quorate cluster roll`: restarts or upgrades all members, one after the other, by a command of the operator's:
+ *
+ *   all is well? ─▶ plan, asks ─▶ snapshot ─▶ ┌ a follower: the command ─▶ until all is well again ┐ ─▶ the leader, likewise
+ *                                             └──────────────── the next one ◀────────────────────┘
+ *
+ * Members that are down come first: that costs nothing, and so the command that goes back can follow an upgrade that failed. If one
+ * does not come back, no further member is touched, and --undo is run for those that were. Called again, it begins anew.
+ */
+import { spawn } from "node:child_process";
+import { arithmetic, type FindingKind, hasMajority, isObserving, leaderOf, nameOf } from "@quorate/health";
+import { CONSENT_OPTIONS, isToBeDone, pause, Refusal, say, stepsText } from "../confirmation-prompt.ts";
+import { ACCESS_OPTIONS, type Access, ASKING, accessOf } from "../connection/connection-options.ts";
+import { addressText, Endpoint, parseAddress } from "../connection/endpoint-client.ts";
+import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
+import { diagnoseSurvey, type Survey, statusOf, survey } from "../status/status-collector.ts";
+import type { SurveyedMember, SurveyReport } from "../status/status-report.ts";
+import { shellWord } from "../suggested-commands.ts";
+import { seatsIn } from "./change-executor.ts";
+import { lifetimeOf } from "./join-token-command.ts";
+import { hostOf } from "./member-arguments.ts";
+
+export const ROLL_OPTIONS: OptionTable = {
+  run: {
+    type: "string",
+    value: "COMMAND",
+    help: "Restarts one member, and returns when that is done. {host}, {name} and {id} stand for the member's.",
+  },
+  undo: {
+    type: "string",
+    value: "COMMAND",
+    help: "Takes back what --run has done to one member. Is run if a member does not come back.",
+  },
+  wait: { type: "string", value: "5m", help: "How long a member may take to come back." },
+  ...CONSENT_OPTIONS,
+  "no-snapshot": { type: "boolean", help: "Take no snapshot before." },
+  ...ACCESS_OPTIONS,
+  help: { type: "boolean", short: "h" },
+};
+
+const HELP = `Usage:
+
+  quorate cluster roll --run 'ssh {host} systemctl restart quorate' [flags]
+    Restart or upgrade all members, one after the other and the leader last. Each waits until the others are well.
+
+Flags:
+${optionsText(ROLL_OPTIONS)}
+Exit codes: 0 all were restarted and are well; 1 something is not well, and no further member was touched; 2 arguments that make no
+sense.
+`;
+
+const LOOK_EVERY_MS = 1_000;
+/** A member may fail a moment after its start. */
+const LOOKS_IN_A_ROW = 3;
+/** These make a restart less safe. Others, such as certificates, memory or backups, do not, and a restart may be what mends them. */
+const FORBIDDING: readonly FindingKind[] = [
+  "alarm",
+  "behind",
+  "cut-off",
+  "database-damaged",
+  "different-data",
+  "disagreement",
+  "disk-hangs",
+  "foreign-endpoint",
+  "membership-differs",
+  "no-answer",
+  "no-leader",
+  "no-margin",
+  "no-quorum",
+  "not-admitted",
+  "slow",
+  "unreachable",
+];
+
+/** Resolves with the exit code. Rejects with {@link UsageError} or {@link Refusal}. */
+export async function rollCommand(args: readonly string[]): Promise<number> {
+  const values = readOptions(args, ROLL_OPTIONS);
+  if (values.help === true) {
+    process.stdout.write(HELP);
+    return 0;
+  }
+  const template = textOf(values, "run");
+  if (template === undefined)
+    throw new UsageError("--run says how to restart a member: 'ssh {host} systemctl restart quorate'");
+  const waitMs = lifetimeOf({ wait: "5m", ...values }, "wait");
+  const given = await accessOf(values);
+  const seen = await look(given);
+  const { report } = seen;
+  const problems = problemsOf(seen, report?.members ?? []);
+  if (report === null || problems.length > 0)
+    throw refusal("nothing was restarted, because not all is well before", problems);
+  const snapshot = values["no-snapshot"] === true ? null : snapshotName(new Date());
+  say(planText(report, template, snapshot));
+  if (!(await isToBeDone(values))) return 0;
+  if (snapshot !== null && (await saveSnapshot(snapshot, given, seen, values)) !== 0) {
+    throw new Refusal("nothing was restarted, because the snapshot failed; --no-snapshot goes without");
+  }
+
+  // The member at the given address is down in its turn, and perhaps for longer.
+  const advertised = report.members
+    .flatMap(({ clientUrls }) => clientUrls.slice(0, 1))
+    .map((url) => parseAddress(url, false));
+  const others = advertised.filter((each) =>
+    given.addresses.every((known) => addressText(known) !== addressText(each)),
+  );
+  const observers = report.members.filter(isObserving);
+  const rolling = { access: { ...given, addresses: [...given.addresses, ...others] }, waitMs, observers };
+  const touched: SurveyedMember[] = [];
+  const failure = await roll(rolledIn(report), template, rolling, touched);
+  if (failure === null) return 0;
+  const undo = textOf(values, "undo");
+  if (undo === undefined || touched.length === 0) throw failure;
+  say(`\n${failure.message}\nGoing back.`);
+  throw (
+    (await roll(touched.reverse(), undo, rolling, null)) ??
+    new Refusal("a member did not come back, so all is as before again")
+  );
+}
+
+interface Rolling {
+  readonly access: Access;
+  readonly waitMs: number;
+  /** The learners that have said at the beginning that they are observers. They may be down at any time. */
+  readonly observers: readonly SurveyedMember[];
+}
+
+/** Observers are not restarted, also if they are learners. */
+function rolledIn({ members }: SurveyReport): SurveyedMember[] {
+  return members.filter((member) => !isObserving(member));
+}
+
+/** Resolves with what has stopped it, or with null. Each member is added to `touched` before its command runs; null: on the way back. */
+async function roll(
+  members: readonly SurveyedMember[],
+  template: string,
+  { access, waitMs, observers }: Rolling,
+  touched: SurveyedMember[] | null,
+): Promise<Refusal | null> {
+  let left = members;
+  // Time has passed since the plan, and who leads or is down may have changed.
+  for (let seen = await look(access); left.length > 0; ) {
+    const [member, ...rest] = rollOrder(left, seen.report) as [SurveyedMember, ...SurveyedMember[]];
+    // If nobody answers, only the member that has failed is touched again.
+    const isDown =
+      seen.report === null
+        ? touched === null && left === members
+        : seen.report.members.some(({ id, kind }) => id === member.id && kind === "silent");
+    const before = isDown ? [] : problemsOf(seen, observers);
+    if (before.length > 0) return refusal(`not all is well before the restart of ${nameOf(member)}`, before);
+    left = rest;
+    touched?.push(member);
+    const command = commandFor(template, member);
+    say(`\n${nameOf(member)}: ${command}`);
+    const address = isDown
+      ? undefined
+      : access.addresses.find((each) => addressText(each) === answeringAt(member, seen));
+    const witness = address === undefined ? null : new Endpoint(address, access.credentials, ASKING.limitMs);
+    const problem = await restart(command, witness, waitMs).finally(() => witness?.close());
+    if (problem !== null) {
+      return refusal(
+        `${problem} ${nameOf(member)}; no further member was touched`,
+        adviceOn(member, await look(access)),
+      );
+    }
+    seen = await untilWell(access, [...left, ...observers], waitMs);
+    const after = problemsOf(seen, [...left, ...observers]);
+    if (after.length > 0) {
+      const reason = `not all is well after the restart of ${nameOf(member)}; no further member was touched`;
+      return refusal(reason, [...after, ...adviceOn(member, seen)]);
+    }
+    say(`${nameOf(member)} is back`);
+  }
+  return null;
+}
+
+/**
+ * Runs the command, and resolves with null when the member has gone down: then the connection of `witness` has broken. A command may be
+ * wrong, or return long before it has had its effect. Otherwise resolves with the beginning of a sentence.
+ */
+async function restart(command: string, witness: Endpoint | null, waitMs: number): Promise<string | null> {
+  const isSameLife = async (): Promise<boolean> =>
+    witness !== null && (await statusOf(witness).catch(() => null)) !== null && witness.connectionCount === 1;
+  await isSameLife();
+  const code = await run("sh", ["-c", command], process.env);
+  if (code !== 0) return `the command ended with ${code} for`;
+  for (let waitedMs = 0; await isSameLife(); waitedMs += LOOK_EVERY_MS) {
+    if (waitedMs >= waitMs) return "the command has not restarted";
+    if (waitedMs === 0) say("... wait until it goes down");
+    await pause(LOOK_EVERY_MS);
+  }
+  return null;
+}
+
+/** Lines for a member that is down after its command; none if it answers. */
+function adviceOn(member: SurveyedMember, { report }: Survey): string[] {
+  if (report?.members.some(({ id, kind }) => id === member.id && kind !== "silent")) return [];
+  return [
+    `The log of ${nameOf(member)} says why it is not back. If it is converting its data, let it finish, and give --wait more time.`,
+    "If an older release refuses the format of its data, start it with the newer one again; docs/reference/compatibility.md has the way back.",
+  ];
+}
+
+function answeringAt({ id }: SurveyedMember, { report }: Survey): string | undefined {
+  return report?.members.find((each) => each.id === id)?.endpoint;
+}
+
+/** Those that are down first, and the leader last, because each change of leader stops writes for a moment. */
+export function rollOrder<Member extends Pick<SurveyedMember, "id">>(
+  members: readonly Member[],
+  report: SurveyReport | null,
+): Member[] {
+  const rankOf = ({ id }: Member): number => {
+    if (report?.members.find((each) => each.id === id)?.kind === "silent") return 0;
+    return report !== null && leaderOf(report)?.id === id ? 2 : 1;
+  };
+  return [...members].sort((a, b) => rankOf(a) - rankOf(b));
+}
+
+/** The member's values are words of their own, whatever is in them. */
+export function commandFor(template: string, member: Pick<SurveyedMember, "id" | "name" | "peerUrls">): string {
+  const values: Readonly<Record<string, string>> = {
+    host: hostOf(member.peerUrls[0]!),
+    name: member.name,
+    id: member.id,
+  };
+  return template.replaceAll(/\{(host|name|id)\}/g, (_, key: string) => shellWord(values[key]!));
+}
+
+function look({ addresses, credentials }: Access): Promise<Survey> {
+  return survey({ addresses, credentials, ...ASKING });
+}
+
+/** The titles of the findings that forbid a restart. Members that are `excused` may be down, since their turn is yet to come. */
+function problemsOf(seen: Survey, excused: readonly SurveyedMember[]): string[] {
+  const down = seen.report?.members.filter(({ kind }) => kind === "silent") ?? [];
+  const isExcused = down.every(({ id }) => excused.some((each) => each.id === id));
+  return diagnoseSurvey(seen, Date.now())
+    .findings.filter(
+      ({ severity, kind, isAboutObserver }) => severity !== "note" && !isAboutObserver && FORBIDDING.includes(kind),
+    )
+    .filter(({ kind }) => !(kind === "unreachable" && isExcused))
+    .map(({ title }) => title);
+}
+
+/** Resolves as soon as all is well, or when the time is over, with the last look. */
+async function untilWell(access: Access, excused: readonly SurveyedMember[], waitMs: number): Promise<Survey> {
+  const endMs = performance.now() + waitMs;
+  for (let wellCount = 0; ; ) {
+    await pause(LOOK_EVERY_MS);
+    const seen = await look(access);
+    wellCount = problemsOf(seen, excused).length === 0 ? wellCount + 1 : 0;
+    if (wellCount === LOOKS_IN_A_ROW || (wellCount === 0 && performance.now() > endMs)) return seen;
+  }
+}
+
+function planText(report: SurveyReport, template: string, snapshot: string | null): string {
+  const seats = seatsIn(report);
+  const order = rollOrder(rolledIn(report), report);
+  const steps = order.map((member, i) => {
+    // Those before it are back by then.
+    const during = seats.map((seat) => {
+      const at = order.findIndex(({ id }) => id === seat.id);
+      return { ...seat, answers: at < i || (at > i && seat.answers) };
+    });
+    const stops = hasMajority(during) ? "" : ": nothing can be written for that time";
+    return `${nameOf(member)}: ${commandFor(template, member)}; meanwhile ${arithmetic(during)}${stops}`;
+  });
+  const before = snapshot === null ? "" : `  first a snapshot: ${snapshot}\n`;
+  return `${before}${stepsText(steps)}\nEach waits until all members are well again.`;
+}
+
+function snapshotName(now: Date): string {
+  return `before-roll-${now.toISOString().slice(0, 19).replaceAll(/[:-]/g, "")}.db`;
+}
+
+function saveSnapshot(
+  file: string,
+  { addresses }: Access,
+  { silent }: Survey,
+  values: OptionValues,
+): Promise<number | string> {
+  const address = addresses.find((each) => silent.every(({ endpoint }) => endpoint !== addressText(each)));
+  const endpoint = `${address!.isTls ? "https" : "http"}://${addressText(address!)}`;
+  const given = ["client-file", "cacert", "cert", "key", "user", "password"].filter(
+    (name) => textOf(values, name) !== undefined,
+  );
+  const environment = { ...process.env };
+  // A variable beside its flag would be refused.
+  for (const name of ["endpoints", ...given]) delete environment[`ETCDCTL_${name.toUpperCase()}`];
+  const flags = given.map((name) => `--${name}=${textOf(values, name)}`);
+  if (values["insecure-skip-tls-verify"] === true) flags.push("--insecure-skip-tls-verify");
+  const own = [process.argv[1]!, "ctl", `--endpoints=${endpoint}`, ...flags, "snapshot", "save", file];
+  return run(process.execPath, own, environment);
+}
+
+function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv): Promise<number | string> {
+  return new Promise((resolve, reject) => {
+    const child = spawn(program, args, { stdio: ["ignore", "inherit", "inherit"], env });
+    child.on("error", reject);
+    child.on("exit", (code, signal) => resolve(code ?? signal ?? 1));
+  });
+}
+
+function refusal(reason: string, problems: readonly string[]): Refusal {
+  return new Refusal([reason, ...problems].join("\n  "));
+}

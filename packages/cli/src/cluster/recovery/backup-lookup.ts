@@ -1,0 +1,136 @@
+/** Finds the backup that `quorate cluster restore` was given: a path, an s3:// URL, or a name from `quorate backup list`. */
+import { existsSync, statSync } from "node:fs";
+import { basename, dirname, join, resolve } from "node:path";
+import {
+  backupOf,
+  isRecorded,
+  listWithSeries,
+  notedPlace,
+  openPlace,
+  readLedger,
+  readSource,
+} from "@quorate/server/backups";
+import { seriesRemarks } from "../../operating/backup/origin.ts";
+import { Refusal, say } from "../confirmation-prompt.ts";
+import { shellWord } from "../suggested-commands.ts";
+
+export interface BackupSearch {
+  /** What --from says; undefined without it. */
+  readonly from: string | undefined;
+  /** Those of the members on this machine, which have noted where they back up to. */
+  readonly dataDirectories: readonly string[];
+  readonly environment: NodeJS.ProcessEnv;
+  /** A free path for a download, on a disk that has room. */
+  downloadPath(): string;
+}
+
+export interface FoundBackup {
+  /** A file or a data directory on this machine. */
+  readonly path: string;
+  /** Where it has come from, for people. */
+  readonly origin: string;
+  /** The Unix time that its name tells; null if it tells none. */
+  readonly timeMs: number | null;
+}
+
+/** Rejects with an Error for people. A path that does not exist is passed on, for whoever reads it to say so. */
+export async function findBackup(typed: string, search: BackupSearch): Promise<FoundBackup> {
+  const { from, dataDirectories, environment } = search;
+  // A name stays a name, and a path that needs no expanding is shown as it was typed.
+  const source = from !== undefined || typed === "" ? typed : sourceOf("the backup's path", typed, environment);
+  const given = source === resolve(typed) ? typed : source;
+  const name = given.slice(given.lastIndexOf("/") + 1);
+  if (from !== undefined) {
+    if (name !== given) throw new Refusal("with --from, name the backup without a folder");
+    return fetched(sourceOf("--from", from, environment), name, search);
+  }
+  if (/^\w+:\/\//.test(given)) {
+    if (!/^s3:\/\/[^/]+\/.*\.\w+$/.test(given)) {
+      const { text } = await openPlace(given, environment);
+      throw new Refusal(`${text} is no single backup: ${choiceIn(text)}`);
+    }
+    return fetched(given.slice(0, -name.length), name, search);
+  }
+  if (existsSync(given) || backupOf(given) === null) {
+    await refusePlace(given);
+    return { path: given, origin: given, timeMs: backupOf(name)?.timeMs ?? null };
+  }
+  const problems: string[] = [];
+  const places = new Set<string>();
+  try {
+    if (environment.ETCD_BACKUP_TO) places.add(sourceOf("ETCD_BACKUP_TO", environment.ETCD_BACKUP_TO, environment));
+  } catch (error) {
+    problems.push((error as Error).message);
+  }
+  for (const place of dataDirectories.map(notedPlace)) if (place !== null) places.add(place);
+  for (const place of places) {
+    try {
+      return await fetched(place, name, search);
+    } catch (error) {
+      problems.push((error as Error).message);
+    }
+  }
+  const why =
+    problems.length === 0 ? `${name} is no file here, and no member here has --backup-to` : problems.join("; ");
+  throw new Refusal(`${why}. --from names another place; a backup in another machine's folder has to be copied here`);
+}
+
+function sourceOf(what: string, typed: string, environment: NodeJS.ProcessEnv): string {
+  try {
+    return readSource(typed, environment);
+  } catch (error) {
+    throw new Refusal(`${what}: ${(error as Error).message}`, { cause: error });
+  }
+}
+
+async function fetched(text: string, name: string, search: BackupSearch): Promise<FoundBackup> {
+  const place = await openPlace(text, search.environment);
+  const origin = `${place.text}/${name}`;
+  const timeMs = backupOf(name)?.timeMs ?? null;
+  if (!origin.startsWith("s3://")) {
+    if (statSync(origin, { throwIfNoEntry: false }) === undefined) throw new Refusal(`${place.text} has no ${name}`);
+    return { path: origin, origin, timeMs };
+  }
+  const path = search.downloadPath();
+  say(`Fetching ${origin} ...`);
+  await place.fetch(name, path).catch((error: Error) => {
+    throw new Refusal(`cannot fetch ${origin}: ${error.message}`, { cause: error });
+  });
+  return { path, origin, timeMs };
+}
+
+/** A folder of backups would otherwise be refused as a data directory that lacks its member. */
+async function refusePlace(path: string): Promise<void> {
+  if (path === "" || existsSync(join(path, "member"))) return;
+  const backups = await (await openPlace(resolve(path))).list().catch(() => []);
+  if (backups.length > 0) throw new Refusal(`${path} holds backups, of which one has to be named: ${choiceIn(path)}`);
+}
+
+/**
+ * Sentences that warn of a backup which another cluster with the same id may have written; none if a member here has a record of it.
+ * `origin`: as in {@link FoundBackup}. Never rejects.
+ */
+export async function doubtsAbout(
+  origin: string,
+  { dataDirectories, environment }: Pick<BackupSearch, "dataDirectories" | "environment">,
+): Promise<string[]> {
+  const named = backupOf(basename(origin).replace(/\.gz$/, ""));
+  if (named === null) return [];
+  const listed = await openPlace(dirname(origin), environment)
+    .then(listWithSeries)
+    .catch(() => []);
+  const backup = listed.find(({ name }) => name === named.name) ?? named;
+  const ledgers = dataDirectories.map(readLedger).filter((ledger) => ledger?.clusterId === backup.clusterId);
+  const records = ledgers.flatMap((ledger) => ledger!.records);
+  if (records.some((record) => isRecorded(backup, [record]))) return [];
+  const remarks = seriesRemarks(listed.filter(({ clusterId }) => clusterId === backup.clusterId));
+  if (ledgers.length === 0 || backup.series === "") return remarks;
+  return [
+    "Warning: the member here has no record that its cluster wrote this backup. It may be from a clone, which has the same cluster id.",
+    ...remarks,
+  ];
+}
+
+function choiceIn(place: string): string {
+  return `"quorate backup list ${shellWord(place)}" shows them`;
+}

@@ -1,0 +1,65 @@
+/** `quorate cluster restore`: goes back to a backup, unless that would leave two clusters that know nothing of each other. */
+import { existsSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import type { Copy } from "@quorate/server/recovery";
+import { Refusal, say } from "../confirmation-prompt.ts";
+import { textOf } from "../option-parser.ts";
+import { carryOut, foundingOf, refuseSecondSuccessor } from "./cluster-recreation.ts";
+import { type Here, readOrTell } from "./recovery-context.ts";
+import { copyText } from "./source-selection.ts";
+
+/** Rejects with {@link Refusal}. */
+export async function restore(here: Here, [given]: readonly string[]): Promise<void> {
+  const { site } = here;
+  const copy = await readBackup(here, given!);
+  const own = site.hasMember && !here.isRunning ? await readOrTell(site) : null;
+  const known = own ?? (here.isRunning ? null : await otherLocalCopy(here));
+  const old = own?.roster ?? here.roster;
+  await refuseSecondSuccessor(site, old);
+  const running = old === null ? [] : await site.look(old);
+  const founding = foundingOf(here, { by: "restore", copy, old }, running, known === null ? [] : [known]);
+  // Without data this machine cannot tell the others that they are replaced.
+  const caller = old === null && here.local === null ? await site.callerAt(founding.own.peerUrls[0]!) : null;
+  if (caller !== null) {
+    throw new Refusal(
+      `a member at ${caller} calls this machine as one of its cluster, which would go on beside the new one: run this command ` +
+        'there, or "cluster replace" if only this disk was lost',
+    );
+  }
+  say(`The backup is ${copyText(copy)}.`);
+  const latest = Math.max(known?.revision ?? 0, ...running.map(({ report }) => report?.revision ?? 0));
+  if (latest > copy.revision)
+    say(`The cluster has come to revision ${latest}. What it has beyond the backup is given up.`);
+  // Another restore may have finished while the operator was reading the plan.
+  await carryOut(here, founding, () => refuseSecondSuccessor(site, old));
+}
+
+async function readBackup({ site, values, local }: Here, given: string): Promise<Copy> {
+  // Only here: completing a command in a shell loads this file.
+  const { doubtsAbout, findBackup } = await import("./backup-lookup.ts");
+  const search = {
+    from: textOf(values, "from"),
+    dataDirectories: [site.config, ...(local?.members.values() ?? [])].map(({ dataDirectory }) => dataDirectory),
+    environment: process.env,
+    downloadPath: () => site.freePath(),
+  };
+  const { path, origin, timeMs } = await findBackup(given, search);
+  const copy = await site.read(path).catch((error: Error) => {
+    throw new Refusal(`cannot read ${origin}: ${error.message.replaceAll(path, origin)}`, { cause: error });
+  });
+  for (const doubt of await doubtsAbout(origin, search)) say(doubt);
+  // A backup of an earlier release has no settings, but its name shows that members made it, most likely where it is now.
+  const folder = origin.startsWith("s3://") ? dirname(origin) : resolve(dirname(origin));
+  const backups = copy.backups ?? (timeMs === null ? undefined : { to: folder });
+  return { ...copy, backups, path: origin, writtenMs: timeMs ?? copy.writtenMs };
+}
+
+/** The data of any other member of a local cluster that can be read: it tells which revisions clients may have seen. */
+async function otherLocalCopy({ site, local }: Here): Promise<Copy | null> {
+  for (const { dataDirectory } of local?.members.values() ?? []) {
+    if (dataDirectory === site.config.dataDirectory || !existsSync(join(dataDirectory, "member"))) continue;
+    const copy = await readOrTell(site, dataDirectory);
+    if (copy !== null) return copy;
+  }
+  return null;
+}

@@ -1,0 +1,172 @@
+/** What a rescue and a restore have in common: who belongs to the new cluster, the plan that is shown, and the wait until it serves. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { arithmetic, backupFlags, backupSettingsOf, placeOf } from "@quorate/health";
+import { firstRevision, isClockBehind, revisionsBetween } from "@quorate/lifecycle/disaster-recovery/first-revision";
+import type { Member } from "@quorate/membership";
+import type { Copy, Founding, Roster, Sighting, Site } from "@quorate/server/recovery";
+import { isToBeDone, pause, Refusal, say, stepsText } from "../confirmation-prompt.ts";
+import { givenDirectory } from "../connection/connection-options.ts";
+import type { ControlClient } from "../local/control-api.ts";
+import { textOf } from "../option-parser.ts";
+import { directoryFlag, ownCommand, shellWord } from "../suggested-commands.ts";
+import type { Here } from "./recovery-context.ts";
+import { MUTE, memberName } from "./source-selection.ts";
+
+const SERVING_WITHIN_MS = 10 * 60_000;
+const LOOK_EVERY_MS = 200;
+
+/** Two successors of one cluster would know nothing of each other. Rejects with {@link Refusal} if one runs. */
+export async function refuseSecondSuccessor(site: Site, old: Roster | null): Promise<void> {
+  const url = old === null ? null : await site.successorOf(old);
+  if (url === null) return;
+  throw new Refusal(
+    `the cluster goes on without this member already, at ${url}: "cluster resize" there lets this machine in, and ` +
+      '"cluster restore" there takes a copy of this data',
+  );
+}
+
+/** `read`: other copies of the old cluster, whose revisions clients may have seen. Throws {@link Refusal}. */
+export function foundingOf(
+  { site, local, isRunning, roster }: Here,
+  given: Pick<Founding, "by" | "copy" | "old">,
+  running: readonly Sighting[],
+  read: readonly Copy[],
+): Founding {
+  const { copy } = given;
+  // A learner with --observer refuses a vote, for which the new cluster would wait for ever. It follows that cluster by itself.
+  const isObserver = ({ id }: Member): boolean =>
+    running.some(({ member, report }) => member.id === id && report?.isObserver === true);
+  const old = given.old && { ...given.old, members: given.old.members.filter((each) => !isObserver(each)) };
+  const { name, advertisePeerUrls: peerUrls, dataDirectory } = site.config;
+  // A newer copy may know that the member here was removed.
+  const known = [...(old?.members ?? []), ...(roster?.members ?? [])].find(({ id }) => id === old?.memberId);
+  if (known === undefined && site.config.authority === null && existsSync(join(dataDirectory, "authority"))) {
+    throw new Refusal(`${dataDirectory} does not tell the address of its member any more: give it with --address`);
+  }
+  const own = known ?? { id: 0n, name, peerUrls };
+  // Only a member that tells the end of its log knows what a successor is.
+  const able = running.filter(({ report }) => report?.lastEntry !== undefined).map(({ member }) => member);
+  if (isRunning && !able.some(({ id }) => id === own.id)) {
+    throw new Refusal(`the member of ${dataDirectory} runs, and does not tell how it is: ${MUTE}`);
+  }
+  const isOther = (member: Pick<Member, "peerUrls">): boolean => member.peerUrls[0] !== own.peerUrls[0];
+  const stopped = [...(local?.members ?? [])]
+    // By its old id a member finds its place in the new cluster, also if this command ends before its directory is ready.
+    .map(([url, member]) => ({
+      id: old?.members.find((each) => each.peerUrls.includes(url))?.id ?? 0n,
+      peerUrls: [url],
+      ...member,
+    }))
+    .filter(({ peerUrls: [url] }) => !able.some((member) => member.peerUrls.includes(url!)));
+  const reported = running.flatMap(({ report }) => report?.revision ?? []);
+  const revision = firstRevision({ copies: [copy, ...read], reported }, Date.now());
+  const along = [...able.filter((each) => !isObserver(each)), ...stopped].filter(isOther);
+  const backups = backupSettingsOf(running.map(({ report }) => report)) ?? site.backupSettingsOf([copy, ...read]);
+  return { ...given, backups, old, own, others: read, along, revision };
+}
+
+/** Shows the plan and asks. `lastLook` may call it off by rejecting, when everything is ready. */
+export async function carryOut(here: Here, founding: Founding, lastLook: () => Promise<void>): Promise<void> {
+  const { site, values, isRunning, local } = here;
+  const { by, copy, old, own, along, revision } = founding;
+  const taken = [own, ...along];
+  const left = old?.members.filter((each) => !taken.some(({ peerUrls }) => peerUrls[0] === each.peerUrls[0])) ?? [];
+  const names = (members: readonly Pick<Member, "id" | "name">[]): string => members.map(memberName).join(", ");
+  const voters = taken.map(() => ({ isLearner: false, answers: true }));
+  const steps = [
+    `begin a new cluster of ${names(taken)} with ${copy.path}: after this step ${arithmetic(voters)}`,
+    `raise the revision to ${revision} and compact what is before, so that old watches read anew`,
+    ...(site.hasMember || along.length > 0 ? ["keep each member's old files in aside/ of its data directory"] : []),
+    ...(left.length > 0
+      ? [`turn ${names(left)} away, which end as soon as they reach a member of the new cluster`]
+      : []),
+  ];
+  if (by === "restore")
+    steps.push(
+      `take users and leases from the backup, in which authentication is ${copy.isAuthEnabled ? "on" : "off"}`,
+    );
+  if (site.makesAuthority(founding))
+    steps.push(
+      'make a new authority: programs need new files from "cluster client", and this member is started without --join',
+    );
+  say(stepsText(steps));
+  const askedMs = Date.now();
+  if (isClockBehind([copy, ...founding.others], askedMs)) {
+    say(
+      `Warning: this machine's clock shows ${new Date(askedMs).toISOString()}, which is before 2026 or before a copy was written. ` +
+        "If the clock is wrong, set it first: the new revision depends on it, and may be below those that clients have seen.",
+    );
+  }
+  if (!(await isToBeDone(values))) return;
+
+  // The old cluster may have gone on writing while the operator was reading the plan.
+  const raised = values.yes === true ? revision : revision + revisionsBetween(askedMs, Date.now());
+  if (raised > revision) say(`The revision is raised to ${raised}, because time has passed since the plan was made.`);
+  const putInPlace = await site.build({ ...founding, revision: raised });
+  const obstacle = await site.lockMembers(founding, isRunning);
+  if (obstacle !== null)
+    throw new Refusal(`${obstacle}. Nothing was changed here; see "${ownCommand()} cluster status"`);
+  await lastLook();
+  const founded = await putInPlace(isRunning);
+  if (!isRunning && left.length > 0) {
+    say(
+      `Do not run this on the other machines: when the member here runs, "${ownCommand()} cluster resize" lets them in.`,
+    );
+  }
+  if (!isRunning && local === null) sayOwner(here);
+  if (local?.control) await startAll(local.control);
+  else if (!isRunning) return say(`The data is ready. Start it:  ${startCommand(here, founding)}`);
+  else if (along.some(({ dataDirectory }) => dataDirectory !== undefined)) {
+    return say(`The data is ready. End the members that run, and start all:  ${startCommand(here, founding)}`);
+  }
+  for (const endMs = performance.now() + SERVING_WITHIN_MS; ; await pause(LOOK_EVERY_MS)) {
+    const members = await site.membersOf(founded);
+    const late = members?.filter(({ clientUrls }) => clientUrls.length === 0) ?? taken;
+    if (late.length === 0) {
+      say(
+        `Done: ${arithmetic(voters)}.\nClients find the cluster at ${members!.flatMap(({ clientUrls }) => clientUrls).join()}`,
+      );
+      break;
+    }
+    if (performance.now() > endMs) {
+      throw new Refusal(
+        `the new cluster was begun, but waits for ${names(late)}: see their logs, or call "cluster rescue" to go on without`,
+      );
+    }
+  }
+  if (left.length === 0) return;
+  const all = [...taken, ...left].map(({ peerUrls }) => shellWord(placeOf(peerUrls[0]!))).join(" ");
+  const which = by === "rescue" ? "with the addresses of the new machines" : "when their machines are back";
+  say(`To have ${taken.length + left.length} members again, ${which}:  ${ownCommand()} cluster resize ${all}`);
+}
+
+/** Has `cluster up` start the members that do not run. Rejects with {@link Refusal}. */
+async function startAll(control: ControlClient): Promise<void> {
+  const failed = (await control.startAgain(await control.endedMembers())).find(({ isDone }) => !isDone);
+  if (failed !== undefined) throw new Refusal(`the new cluster was begun, but ${failed.name} ${failed.text}`);
+}
+
+/** Under sudo the files may belong to another user than the one who will start the member. */
+function sayOwner({ site: { owner }, roster }: Here): void {
+  if (owner === null || roster !== null) return;
+  const user = owner.uid === 0 ? "root" : `uid ${owner.uid}`;
+  say(`The files belong to ${user}. If the member runs as another user:  chown -R USER: ${shellWord(owner.directory)}`);
+}
+
+function startCommand({ site, values, local, roster }: Here, { backups }: Founding): string {
+  if (local !== null) return `${ownCommand()} cluster up${directoryFlag(local.directory)}`;
+  if (site.hasMember || roster !== null) return "the command by which the member here is always started";
+  const peerUrl = textOf(values, "peer-url");
+  const flags = {
+    address: textOf(values, "address"),
+    "data-dir": givenDirectory(values),
+    "wal-dir": textOf(values, "wal-dir"),
+    "listen-peer-urls": peerUrl,
+    "initial-advertise-peer-urls": peerUrl,
+  };
+  const words = Object.entries(flags).flatMap(([flag, value]) =>
+    value === undefined ? [] : [`--${flag}`, shellWord(value)],
+  );
+  return [ownCommand(), "serve", ...words].join(" ") + backupFlags(backups);
+}

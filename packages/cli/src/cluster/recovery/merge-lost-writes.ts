@@ -1,0 +1,189 @@
+/**
+ * The steps of `quorate cluster merge` for one copy:
+ *
+ *   save the cluster's snapshot ─▶ find the fork ─▶ compare ─▶ list ─▶ ask ─▶ apply each change if its key is still as it was
+ *
+ * It may be interrupted and run again, because a change that the cluster has is no difference.
+ */
+import { CompareResult, CompareTarget } from "@quorate/api";
+import { type Cluster, methods } from "@quorate/client/cluster";
+import type { RescueRevisions } from "@quorate/health";
+import { type AuthDifference, authDifferences } from "@quorate/lifecycle/disaster-recovery/auth-differences";
+import { type Choices, type Fork, forkAt, isChosen } from "@quorate/lifecycle/disaster-recovery/merge-plan";
+import { NO_BYTES } from "@quorate/platform";
+import { outlineOfSnapshot } from "@quorate/server/offline";
+import type { Copy } from "@quorate/server/recovery";
+import { saveSnapshot } from "../../ctl/commands/snapshot.ts";
+import { changesOf } from "../../operating/history/changes.ts";
+import { counted, glimpse, word } from "../../operating/history/output.ts";
+import { isTooMuch, Past, rangeOfPrefix, refusalOf } from "../../operating/history/past.ts";
+import { Refusal, say } from "../confirmation-prompt.ts";
+import { type Change, Changes, findCommonRevision, type Sides, type Snapshot } from "./snapshot-diff.ts";
+
+export interface MergeOptions extends Choices {
+  readonly copy: Copy;
+  readonly cluster: Cluster;
+  /** Where the cluster's snapshot is saved. The caller removes it. */
+  readonly scratchPath: string;
+  /** Present if the cluster was rescued from the copy's. */
+  readonly rescue: RescueRevisions | undefined;
+  /** The copy has the cluster's id, so their histories may be compared. */
+  readonly isSameCluster: boolean;
+  /** The last common revision, as the operator says. */
+  readonly afterRevision: number | undefined;
+  /** Is called when the plan has been shown. False: nothing is applied. */
+  readonly isToBeDone: () => Promise<boolean>;
+}
+
+/** Why a change was not applied. */
+type Reason = NonNullable<Change["obstacle"]> | "expired" | "tooLarge";
+
+const REASONS: Readonly<Record<Reason, string>> = {
+  conflict: "conflict: the cluster's key may be newer",
+  missing: "conflict: the cluster may have deleted it",
+  extra: "conflict: only the cluster has it, and the copy may have deleted it",
+  lease: "left to the holder of its lease",
+  expired: "left out: the cluster lacks its lease",
+  tooLarge: "left out: too large for the cluster's --max-request-bytes",
+};
+
+export interface MergeResult {
+  readonly appliedCount: number;
+  /** For each kind of difference that is left, a clause with what the operator can do. Keys with leases do not count. */
+  readonly left: readonly string[];
+}
+
+/** Resolves with null if it is not to be done. Rejects with an Error for people. */
+export async function mergeCopy(options: MergeOptions): Promise<MergeResult | null> {
+  const { copy, cluster, scratchPath, rescue } = options;
+  const past = new Past(cluster, rangeOfPrefix(NO_BYTES));
+  // A linearizable read, so that the member's snapshot has every acknowledged write.
+  await past.header();
+  await saveSnapshot(cluster, scratchPath, Number.POSITIVE_INFINITY);
+  const open = async (path: string): Promise<Snapshot> => ({ path, ...(await outlineOfSnapshot(path)) });
+  const snapshots = { copy: await open(copy.snapshotPath), cluster: await open(scratchPath) };
+  const fork = await forkOf(snapshots, options);
+  const changes = new Changes();
+  try {
+    await changes.find(snapshots, fork);
+    const auth = authDifferences(snapshots.copy.auth, snapshots.cluster.auth, rescue?.sharedAuthVersion);
+    show(changes, auth, fork, options);
+    if (!(await options.isToBeDone())) return null;
+    const { appliedCount, reasons } = await apply(changes, past, snapshots.cluster.revision, options);
+    return { appliedCount, left: leftOf(reasons, auth) };
+  } finally {
+    changes.close();
+  }
+}
+
+async function forkOf(snapshots: Sides<Snapshot>, options: MergeOptions): Promise<Fork | null> {
+  const { rescue, isSameCluster, afterRevision } = options;
+  const common = rescue === undefined && isSameCluster ? await findCommonRevision(snapshots) : null;
+  const known = rescue ?? (common === null ? null : forkAt(common));
+  if (afterRevision === undefined) return known;
+  if (known !== null) throw new Refusal(`the last common revision is ${known.shared}: leave --after-revision out`);
+  const reached = Math.min(snapshots.copy.revision, snapshots.cluster.revision);
+  if (afterRevision > reached) throw new Refusal(`--after-revision: the last common revision is ${reached} at most`);
+  return { ...forkAt(afterRevision), isAssumed: true };
+}
+
+function show(changes: Changes, auth: readonly AuthDifference[], fork: Fork | null, options: MergeOptions): void {
+  const { path, revision } = options.copy;
+  say(
+    fork === null
+      ? `${word(path)} is at revision ${revision}. No revision is known that it has in common with the cluster, so every difference ` +
+          "is a conflict. If you know one, such as that of a restored backup, give it with --after-revision."
+      : `${word(path)} is at revision ${revision}. Its changes after revision ${fork.shared} that the cluster lacks:`,
+  );
+  let [count, chosenCount] = [0, 0];
+  for (const change of changes) {
+    const isApplied = isChosen(change, options);
+    say(lineOf(change, change.obstacle, isApplied));
+    count++;
+    if (isApplied) chosenCount++;
+  }
+  if (auth.length > 0) say("Users and roles are not merged. These differ, by changes of either side:");
+  for (const difference of auth) say(`  ${authText(difference)}`);
+  say(`Of ${counted(count, "change")} of keys, ${chosenCount} will be applied.`);
+}
+
+/** A value that is not applied is shown whole, so that the operator can put it by hand. */
+function lineOf({ change, key, value }: Change, reason: Reason | null, isApplied: boolean): string {
+  const shown = change === "put" ? `  ${isApplied ? glimpse(value) : word(value)}` : "";
+  const remark = reason === null ? "" : `  (${isApplied ? "applied as the flags say" : REASONS[reason]})`;
+  return `  ${change.padEnd(6)}  ${word(key)}${shown}${remark}`;
+}
+
+function authText(difference: AuthDifference): string {
+  if (difference.kind === "authentication")
+    return `authentication is enabled only in the ${difference.isEnabledInCopy ? "copy" : "cluster"}`;
+  const { kind, name, what } = difference;
+  return `${kind} ${word(name)}: ${what === "copy" || what === "cluster" ? `only in the ${what}` : `different ${what}`}`;
+}
+
+/** A transaction cannot tell a key that never existed from one that was created and deleted, so deletions are read this often. */
+const DELETIONS_EVERY_MS = 1000;
+
+async function apply(
+  changes: Changes,
+  past: Past,
+  snapshotRevision: number,
+  choices: Choices,
+): Promise<{ appliedCount: number; reasons: Reason[] }> {
+  const reasons: Reason[] = [];
+  const deletions = { revision: snapshotRevision, readMs: Number.NEGATIVE_INFINITY };
+  let appliedCount = 0;
+  for (const change of changes) {
+    if (!isChosen(change, choices)) {
+      reasons.push(change.obstacle!);
+      continue;
+    }
+    if (change.clusterRevision === 0 && performance.now() - deletions.readMs > DELETIONS_EVERY_MS) {
+      const stretch = { firstRevision: deletions.revision + 1, lastRevision: (await past.header()).revision };
+      for await (const deleted of changesOf(past, { ...stretch, isDeletionsOnly: true })) {
+        for (const { key } of deleted) changes.noteDeletion(key);
+      }
+      deletions.revision = stretch.lastRevision;
+      deletions.readMs = performance.now();
+    }
+    const reason = changes.isDeletedSince(change.key) ? "conflict" : await applyChange(change, past.cluster);
+    if (reason === null) appliedCount++;
+    else {
+      reasons.push(reason);
+      say(lineOf(change, reason, false));
+    }
+  }
+  return { appliedCount, reasons };
+}
+
+/** Resolves with null if the change is applied. Rejects with StoreError. */
+async function applyChange(planned: Change, cluster: Cluster): Promise<Reason | null> {
+  const { change, key, value, lease, clusterRevision: modRevision } = planned;
+  try {
+    const { succeeded } = await cluster.call(methods.txn, {
+      compare: [{ key, target: CompareTarget.MOD, result: CompareResult.EQUAL, modRevision }],
+      success: [change === "put" ? { requestPut: { key, value, lease } } : { requestDeleteRange: { key } }],
+    });
+    return succeeded ? null : "conflict";
+  } catch (error) {
+    if (isTooMuch(error)) return "tooLarge";
+    if (refusalOf(error) === "LeaseNotFound") return "expired";
+    throw error;
+  }
+}
+
+function leftOf(reasons: readonly Reason[], auth: readonly AuthDifference[]): string[] {
+  const clause = (reason: Reason, text: string): string[] => {
+    const count = reasons.filter((each) => each === reason).length;
+    return count === 0 ? [] : [`${counted(count)} ${text}`];
+  };
+  return [
+    ...clause("conflict", "in conflict (--overwrite takes the copy's side)"),
+    ...clause("missing", "that the cluster may have deleted (--create-missing or --overwrite creates such keys)"),
+    ...clause("extra", 'that only the cluster has (no flag deletes such keys; "quorate del" does)'),
+    ...clause("tooLarge", "too large for the cluster"),
+    ...(auth.length === 0
+      ? []
+      : [`${counted(auth.length, "difference")} of users and roles (repeat the changes that you want by hand)`]),
+  ];
+}

@@ -1,0 +1,208 @@
+/**
+ * `quorate cluster rescue`: goes on with the best copy that is left, unless the cluster could go on as it is.
+ *
+ *   it has a leader? ─▶ read the copies, salvage corrupt ones ─▶ it has a successor, or could have a majority?
+ *     ─▶ a member that runs has more? ─▶ cluster-recreation.ts
+ */
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+import { arithmetic, compareEnds, hasMajority } from "@quorate/health";
+import type { Member } from "@quorate/membership";
+import type { Copy, CorruptDirectory, Roster, SalvagedCopy, Sighting } from "@quorate/server/recovery";
+import { pause, Refusal, say } from "../confirmation-prompt.ts";
+import { directoryFlag, ownCommand } from "../suggested-commands.ts";
+import { carryOut, foundingOf, refuseSecondSuccessor } from "./cluster-recreation.ts";
+import { type Here, readOrTell } from "./recovery-context.ts";
+import { copyText, memberName, missingText, newerObserverText, ranked, refuseBetter } from "./source-selection.ts";
+
+/** Members that have lost their majority know it after an election timeout. */
+const LEADERLESS_WITHIN_MS = 10_000;
+const LOOK_EVERY_MS = 200;
+
+/** `paths`: copies beside the data here. Rejects with {@link Refusal}. */
+export async function rescue(here: Here, paths: readonly string[]): Promise<void> {
+  const { site } = here;
+  if (here.roster !== null && (await hasLeaderStill(here, here.roster))) return;
+  const ownPath = resolve(site.config.dataDirectory);
+  const localPaths = [...(here.local?.members.values() ?? [])]
+    .map(({ dataDirectory }) => dataDirectory)
+    .filter(existsSync);
+  const otherPaths = [...new Set([...localPaths, ...paths])].filter((path) => resolve(path) !== ownPath);
+  const { own, copies, salvaged, leftOut } = await readCopies(here, otherPaths);
+  const reference = copies.find(({ roster }) => roster !== null) ?? copies[0];
+  if (reference === undefined) {
+    throw new Refusal(
+      `there is no data to go on with: name copies of members' data directories or snapshots${site.hasMember ? "" : ", or give --data-dir"}`,
+    );
+  }
+  // Those that are left out are ranked too, so that no copy of another cluster takes their place.
+  const order = ranked(copies, reference).filter((copy) => !leftOut.includes(copy));
+  const best = order[0]!;
+  // The newest list of members, with the id of the one here.
+  const listed = order.find(({ roster }) => roster !== null)?.roster ?? here.roster;
+  const old = listed === null ? null : { ...listed, memberId: (own?.roster ?? here.roster)?.memberId ?? 0n };
+  await refuseSecondSuccessor(site, old);
+  if (site.isSuperseded) {
+    throw new Refusal(
+      `another cluster has gone on without ${ownPath}; if that one is lost as well, "cluster restore" takes this data`,
+    );
+  }
+  const ownSalvage = salvaged.find((copy) => copy === own);
+  // A member with an intact log gets a database from any other that has a whole one.
+  const canStart = (running: readonly Sighting[]): boolean =>
+    own !== null &&
+    here.local === null &&
+    !site.isForgetful &&
+    !site.isDiverged &&
+    (ownSalvage === undefined || (ownSalvage.isLogIntact && running.some(hasWholeDatabase)));
+  if (old !== null && (await hasLeaderStill(here, old, canStart))) return;
+  const intact = copies.filter((copy) => !salvaged.some((each) => each === copy));
+  if (old !== null && here.local !== null) refuseIfStartable(here.local, old, intact);
+  const running = old === null ? [] : await site.look(old);
+  refuseBetter(running, best);
+  const chosen = salvaged.find((copy) => copy === best);
+  const whole = chosen?.loss ? running.find(hasWholeDatabase) : undefined;
+  if (whole !== undefined) {
+    const advice =
+      compareEnds(whole.report!.lastEntry!, best.lastEntry) < 0
+        ? "an intact but older copy: stop it, and name a copy of its data directory behind this command"
+        : "an intact copy: run this command on its machine";
+    throw new Refusal(`${memberName(whole.member)} at ${whole.url} runs, and has ${advice}`);
+  }
+  const founding = foundingOf(here, { by: "rescue", copy: best, old }, running, copies);
+  if (!here.isRunning && running.length === 0) {
+    const caller = await site.callerAt(founding.own.peerUrls[0]!);
+    if (caller !== null) {
+      throw new Refusal(
+        `a member at ${caller} runs, which the copies do not know, so it has newer data: start the member here instead`,
+      );
+    }
+  }
+
+  if (old !== null) say(`Now ${arithmetic(seatsOf(old, running))}.`);
+  say(`The copies, the best first:\n${order.map((copy) => `  ${copyText(copy)}`).join("\n")}`);
+  const seenIds = [
+    ...copies.flatMap(({ roster }) => roster?.memberId ?? []),
+    ...running.map(({ member }) => member.id),
+  ];
+  const missing =
+    old === null
+      ? null
+      : missingText(
+          old,
+          seenIds,
+          best,
+          salvaged.every(({ loss }) => loss === null),
+        );
+  if (missing !== null) say(missing);
+  const newer = newerObserverText(running, best);
+  if (newer !== null) say(newer);
+  await carryOut(here, founding, async () => {
+    // The operator may have thought about it for long.
+    const now = old === null ? [] : await site.look(old);
+    if (old !== null && hasMajority(seatsOf(old, now)))
+      throw new Refusal("most members run again, so nothing was changed");
+    refuseBetter(now, best);
+    // Before the new cluster is in place, so that no crash leaves one whose password nobody has seen.
+    if (chosen?.rootPassword) {
+      say(`The new password of root, which is shown only now:  ${chosen.rootPassword}`);
+      say(
+        `If the cluster had no authentication, turn it off once it serves:  ${ownCommand()} ctl --user root auth disable`,
+      );
+    }
+  });
+}
+
+interface Copies {
+  /** That of the directory here; null if there is none. */
+  readonly own: Copy | null;
+  readonly copies: Copy[];
+  /** All that are made of corrupt directories. */
+  readonly salvaged: SalvagedCopy[];
+  /** Salvages that have lost something, while another member's copy is as new and has lost less. */
+  readonly leftOut: readonly Copy[];
+}
+
+/** Rejects with {@link Refusal}. */
+async function readCopies(here: Here, otherPaths: readonly string[]): Promise<Copies> {
+  const { site } = here;
+  // Only here: completing a command in a shell loads this file.
+  const { corruptDirectoryAt, salvageAndTell } = await import("./corruption-salvage.ts");
+  const intact: Copy[] = [];
+  const corrupt: CorruptDirectory[] = [];
+  const unreadPaths: string[] = [];
+  for (const path of [...(site.hasMember ? [undefined] : []), ...otherPaths]) {
+    if (path !== undefined && !existsSync(path)) throw new Refusal(`there is no ${path}`);
+    const directory = await corruptDirectoryAt(here, path);
+    const copy = directory === null ? await readOrTell(site, path) : null;
+    if (directory !== null) corrupt.push(directory);
+    else if (copy !== null) intact.push(copy);
+    else if (path !== undefined) unreadPaths.push(path);
+    else if (here.isRunning) say("To salvage it, stop its member and run this command again.");
+  }
+  const { salvaged, leftOut } = await salvageAndTell(here, corrupt, intact, unreadPaths);
+  const copies = [...intact, ...salvaged];
+  const own = copies.find(({ path }) => path === site.config.dataDirectory) ?? null;
+  return { own, copies, salvaged, leftOut };
+}
+
+function hasWholeDatabase({ report }: Sighting): boolean {
+  return report?.lastEntry !== undefined && report.damage === undefined && report.isObserver !== true;
+}
+
+/**
+ * Says so if the cluster works. Rejects with {@link Refusal} if it could: enough members run, or would with the one here, if that
+ * `canStart`.
+ */
+async function hasLeaderStill(
+  { site }: Here,
+  roster: Roster,
+  canStart: (running: readonly Sighting[]) => boolean = () => false,
+): Promise<boolean> {
+  for (const endMs = performance.now() + LEADERLESS_WITHIN_MS; ; await pause(LOOK_EVERY_MS)) {
+    const running = await site.look(roster);
+    const seats = seatsOf(roster, running);
+    const isLed = running.some(({ report }) => report !== null && report.leader !== null);
+    if (isLed && hasMajority(seats) && running.some(({ report }) => report !== null && report.leader === report.id)) {
+      if (running.every(({ report }) => report?.damage !== undefined)) {
+        const stop = running.length === 1 ? "stop the member" : "stop the members";
+        throw new Refusal(
+          `the cluster runs, but has no intact database: to salvage the one here, ${stop} and run this command again`,
+        );
+      }
+      say(`There is nothing to rescue: ${arithmetic(seats)}. "${ownCommand()} cluster replace" is for single members.`);
+      return true;
+    }
+    if ((isLed || hasMajority(seats)) && performance.now() < endMs) continue;
+    if (hasMajority(seats))
+      throw new Refusal(`${arithmetic(seats)}: "${ownCommand()} cluster status" tells what else is wrong`);
+    const withOwn = seats.map((seat) => ({ ...seat, answers: seat.answers || seat.id === roster.memberId }));
+    if (canStart(running) && hasMajority(withOwn))
+      throw new Refusal(`start the member here instead: with it ${arithmetic(withOwn)}`);
+    return false;
+  }
+}
+
+/** Throws {@link Refusal} if most members of a local cluster have whole data in their own directories: they are only stopped. */
+function refuseIfStartable(local: NonNullable<Here["local"]>, { members }: Roster, copies: readonly Copy[]): void {
+  const seats = members.map((each) => {
+    const own = local.members.get(each.peerUrls[0]!)?.dataDirectory;
+    return {
+      ...each,
+      answers: copies.some(({ path, roster }) => resolve(path) === own && roster?.memberId === each.id),
+    };
+  });
+  if (!hasMajority(seats)) return;
+  const start = `${ownCommand()} cluster ${local.control === null ? "up" : "start"}${directoryFlag(local.directory)}`;
+  const whole = seats
+    .filter(({ answers }) => answers)
+    .map(memberName)
+    .sort();
+  throw new Refusal(
+    `the data of ${whole.join(", ")} is whole, and with that ${arithmetic(seats)}. Start the cluster instead: ${start}`,
+  );
+}
+
+function seatsOf({ members }: Roster, running: readonly Sighting[]): (Member & { readonly answers: boolean })[] {
+  return members.map((each) => ({ ...each, answers: running.some(({ member }) => member.id === each.id) }));
+}

@@ -1,0 +1,116 @@
+import { lacksSpace } from "@quorate/platform";
+import { asRefusal, CONSENT_OPTIONS, Refusal } from "../confirmation-prompt.ts";
+import { type OptionTable, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
+import { restore } from "./backup-restore.ts";
+import { rescue } from "./quorum-loss-recovery.ts";
+import { type Here, openHere } from "./recovery-context.ts";
+
+export const RECOVERY_OPTIONS: OptionTable = {
+  ...CONSENT_OPTIONS,
+  "data-dir": {
+    type: "string",
+    value: "DIR",
+    help: "The data directory of the member on this machine, or that of cluster up. Default: $ETCD_DATA_DIR, or the one that is found.",
+  },
+  "wal-dir": { type: "string", value: "DIR", help: "Where its log is, if it was started with --wal-dir." },
+  address: { type: "string", value: "ADDRESS", help: "On a machine without a member: as for quorate serve." },
+  "peer-url": {
+    type: "string",
+    value: "URL",
+    help: "On a machine without a member, instead: where other members will find it.",
+  },
+  cacert: {
+    type: "string",
+    value: "FILE",
+    help: "With certificates of your own: the authority of the members' peer ports.",
+  },
+  cert: { type: "string", value: "FILE", help: "A certificate that these ports let in." },
+  key: { type: "string", value: "FILE", help: "The key of that certificate." },
+  help: { type: "boolean", short: "h" },
+};
+
+export const RESTORE_OPTIONS: OptionTable = {
+  from: {
+    type: "string",
+    value: "PLACE",
+    help: "The folder or s3://BUCKET/PREFIX that has a BACKUP of that name. Default: the --backup-to of the member here.",
+  },
+  ...RECOVERY_OPTIONS,
+};
+
+const restOf = (
+  options: OptionTable,
+): string => `    Run it on the machine of one member, which may go on running. Other members that run come along by themselves, and every
+    member keeps its old files in aside/ of its data directory. Revisions are raised, so that clients' watches read anew.
+
+Flags:
+${optionsText(options)}
+Exit codes: 0 the new cluster serves, or is ready to be started; 1 it is not, and it says why; 2 arguments that make no sense.
+`;
+
+const RESCUE_HELP = `Usage:
+
+  quorate cluster rescue [COPY...] [flags]
+    Go on after most members are gone for good, with the newest of the data here and the COPYs: data directories of other
+    members, and snapshots. Members that return later end, and keep their data.
+    Also salvages a corrupt data directory whose member is stopped: it keeps all that is intact, takes the rest from the WAL, the
+    COPYs and the member's backups where it can, and names what is lost.
+${restOf(RECOVERY_OPTIONS)}`;
+
+const RESTORE_HELP = `Usage:
+
+  quorate cluster restore BACKUP [flags]
+    Put a new cluster with the contents of BACKUP in the place of the one that is there. BACKUP is a name from
+    "quorate backup list", an s3:// URL (with the AWS_* variables), a snapshot file, or a data directory.
+${restOf(RESTORE_OPTIONS)}`;
+
+/** Both resolve with the exit code, and reject with {@link UsageError} or Refusal. */
+export function rescueCommand(args: readonly string[]): Promise<number> {
+  return run(args, RECOVERY_OPTIONS, RESCUE_HELP, () => rescue);
+}
+
+export function restoreCommand(args: readonly string[]): Promise<number> {
+  return run(args, RESTORE_OPTIONS, RESTORE_HELP, (names) => {
+    if (names.length !== 1) throw new UsageError("name one backup");
+    return restore;
+  });
+}
+
+type Work = (here: Here, names: readonly string[]) => Promise<void>;
+
+async function run(
+  args: readonly string[],
+  options: OptionTable,
+  help: string,
+  workFor: (names: readonly string[]) => Work,
+): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, options);
+  if (values.help === true) {
+    process.stdout.write(help);
+    return 0;
+  }
+  const work = workFor(names);
+  const here = await openHere(values).catch(refuse);
+  // What was offered to a running member is taken back, so that it does not happen later, when nobody expects it.
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
+    process.once(signal, () => {
+      here.site.close();
+      process.exit(1);
+    });
+  }
+  try {
+    await work(here, names).catch(refuse);
+    return 0;
+  } finally {
+    here.site.close();
+  }
+}
+
+function refuse(error: Error): never {
+  if (!lacksSpace(error)) return asRefusal(error);
+  throw new Refusal(
+    "the volume of the data directory is full. This command needs free space for up to five copies of the database and one of the WAL, " +
+      `and more if other copies are named: make room, and run it again (${error.message})`,
+    { cause: error },
+  );
+}

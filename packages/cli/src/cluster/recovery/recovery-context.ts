@@ -1,0 +1,113 @@
+/** Finds the member in whose data directory `quorate cluster rescue` and `restore` work, and reads its files. */
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { lacksSpace, throwIfBroken } from "@quorate/platform";
+import { directoryWithData } from "@quorate/server/authority";
+import type { Copy, Roster, Site } from "@quorate/server/recovery";
+import { Refusal, say } from "../confirmation-prompt.ts";
+import { givenDirectory } from "../connection/connection-options.ts";
+import { peerUrl as peerUrlOf, readPlan } from "../local/cluster-config.ts";
+import { type ControlClient, controlOf } from "../local/control-api.ts";
+import { type OptionValues, textOf, UsageError } from "../option-parser.ts";
+import { DIRECTORY_DEFAULT } from "../suggested-commands.ts";
+
+/** Where a command works. */
+export interface Here {
+  readonly site: Site;
+  readonly values: OptionValues;
+  readonly isRunning: boolean;
+  /** What the member here last wrote down; null if there is none. */
+  readonly roster: Roster | null;
+  /** For a cluster of `cluster up`: its folder, and the data directories of all its members by their peer URLs. */
+  readonly local: {
+    readonly directory: string;
+    readonly members: ReadonlyMap<string, LocalMember>;
+    /** Null if `cluster up` does not run. */
+    readonly control: ControlClient | null;
+  } | null;
+}
+
+interface LocalMember {
+  readonly name: string;
+  readonly dataDirectory: string;
+}
+
+/** Close its site after use. Rejects with an Error for people. */
+export async function openHere(values: OptionValues): Promise<Here> {
+  // Only here: it loads the database, and completing a command in a shell loads this file.
+  const { isRunningIn, readRoster, Site } = await import("@quorate/server/recovery");
+  const [caFile, certFile, keyFile] = ["cacert", "cert", "key"].map((name) => textOf(values, name));
+  const tls =
+    caFile === undefined || certFile === undefined || keyFile === undefined ? null : { caFile, certFile, keyFile };
+  if (tls === null && (caFile ?? certFile ?? keyFile) !== undefined)
+    throw new UsageError("--cacert, --cert and --key belong together");
+  const given = givenDirectory(values);
+  const address = textOf(values, "address");
+  const found = given ?? (address === undefined ? directoryWithData(process.cwd()) : undefined);
+  const local = await localCluster(found ?? (address === undefined ? DIRECTORY_DEFAULT : undefined));
+  // The directory of a local cluster that does not run may be left from a trial.
+  if (given === undefined && found !== undefined && (await controlOf(resolve(DIRECTORY_DEFAULT))) !== null) {
+    throw new Refusal(
+      `there are several data directories, of which --data-dir has to name one: ${found}, ${DIRECTORY_DEFAULT}`,
+    );
+  }
+  let dataDirectory = found;
+  let peerUrl = textOf(values, "peer-url");
+  if (local !== null) {
+    // One that runs, or else one that has data.
+    const members = [...local.members];
+    const runs = await Promise.all(members.map(([, member]) => isRunningIn(member.dataDirectory)));
+    const withData = members.find(([, member]) => existsSync(join(member.dataDirectory, "member")));
+    [peerUrl, { dataDirectory }] = members[runs.indexOf(true)] ?? withData ?? members[0]!;
+  }
+  const walDirectory = textOf(values, "wal-dir") ?? (process.env.ETCD_WAL_DIR || undefined);
+  const name = local?.members.get(peerUrl!)?.name;
+  const settings = {
+    name,
+    address,
+    "data-dir": dataDirectory,
+    "wal-dir": walDirectory,
+    "initial-advertise-peer-urls": peerUrl,
+  };
+  const defined = Object.entries(settings).filter((each): each is [string, string] => each[1] !== undefined);
+  const site = await Site.open({ settings: new Map(defined), tls });
+  const isRunning = await isRunningIn(site.config.dataDirectory);
+  return { site, values, isRunning, roster: readRoster(site.config.dataDirectory), local };
+}
+
+/** Throws PlanRefused. */
+async function localCluster(given: string | undefined): Promise<Here["local"]> {
+  if (given === undefined || !existsSync(join(given, "cluster.json"))) return null;
+  const directory = resolve(given);
+  const members = readPlan(directory)!.members.map(
+    (each) => [peerUrlOf(each), { name: each.name, dataDirectory: join(directory, each.name) }] as const,
+  );
+  return { directory, members: new Map(members), control: await controlOf(directory) };
+}
+
+/**
+ * Null, and a line that says why, if it cannot be read.
+ * Rejects with {@link Refusal} if it lacks only its WAL, and as {@link throwUnlessAboutCopy} does.
+ */
+export function readOrTell(site: Site, path?: string): Promise<Copy | null> {
+  return site.read(path).catch((error: Error) => {
+    throwUnlessAboutCopy(error);
+    const { dataDirectory, walDirectory } = site.config;
+    if (path === undefined && !existsSync(walDirectory)) {
+      throw new Refusal(
+        `${dataDirectory} has no log: if its member was started with --wal-dir, give that. If the log is lost for good, create the empty directory ${walDirectory}, and run this command again`,
+        {
+          cause: error,
+        },
+      );
+    }
+    say(`${path ?? dataDirectory} is left out, because it cannot be read: ${error.message}`);
+    return null;
+  });
+}
+
+/** Throws a bug or a lack of space. Neither is a reason to go on without a copy: the others may be older, and lack acknowledged writes. */
+export function throwUnlessAboutCopy(error: unknown): void {
+  throwIfBroken(error);
+  if (error instanceof TypeError || lacksSpace(error)) throw error;
+}

@@ -1,0 +1,157 @@
+/** `quorate cluster rejoin`: ends a split on the machine that runs a cluster of its own. The member's process does the work. */
+import { switchProblem, switchRequestIn } from "@quorate/lifecycle/join/cluster-switch";
+import { idText } from "@quorate/membership";
+import { directoryWithAuthority, directoryWithData } from "@quorate/server/authority";
+import type { Roster } from "@quorate/server/recovery";
+import { asRefusal, CONSENT_OPTIONS, isToBeDone, pause, Refusal, say, stepsText } from "../confirmation-prompt.ts";
+import { ACCESS_OPTIONS, accessOf, givenDirectory } from "../connection/connection-options.ts";
+import { HERE_OPTIONS } from "../connection/member-on-this-host.ts";
+import { Reshaping, seatsIn } from "../membership/change-executor.ts";
+import { replacing } from "../membership/member-arguments.ts";
+import { type OptionTable, type OptionValues, optionsText, readOptionsAndNames, UsageError } from "../option-parser.ts";
+import type { SurveyReport } from "../status/status-report.ts";
+import { ownCommand } from "../suggested-commands.ts";
+
+export const REJOIN_OPTIONS: OptionTable = {
+  ...CONSENT_OPTIONS,
+  "data-dir": HERE_OPTIONS["data-dir"]!,
+  ...ACCESS_OPTIONS,
+  endpoints: {
+    type: "string",
+    value: "URLS",
+    help: "With etcd's flags: client URLs of the other cluster, separated by commas.",
+  },
+  help: { type: "boolean", short: "h" },
+};
+
+const HELP = `Usage:
+
+  quorate cluster rejoin TOKEN|PEER-URLS|--endpoints=URLS [flags]
+    End a split. The member on this machine, which has to be the only one of its cluster, quarantines its data and joins the other
+    cluster. It may be running, and keeps its flags. The other cluster admits it in place of its old member by one of these:
+
+      TOKEN        a join token, which "quorate cluster replace" prints on the other cluster
+      PEER-URLS    the join secret that both have; with etcd's flags, a "quorate cluster replace" that waits there
+      --endpoints  with etcd's flags: your credentials for the other cluster, with which this command replaces the member
+
+Flags:
+${optionsText(REJOIN_OPTIONS)}
+Exit codes: 0 the member has left its cluster, or will at its next start; 1 it has not; 2 arguments that make no sense.
+`;
+
+const LOOK_EVERY_MS = 100;
+/** A member looks for a request twice a second. */
+const TAKEN_WITHIN_MS = 30_000;
+const DONE_WITHIN_MS = 300_000;
+const CAUGHT_UP_WITHIN_MS = 3_600_000;
+
+/** Resolves with the exit code, and rejects with {@link UsageError} or {@link Refusal}. */
+export async function rejoinCommand(args: readonly string[]): Promise<number> {
+  const { values, names } = readOptionsAndNames(args, REJOIN_OPTIONS);
+  if (values.help === true) {
+    process.stdout.write(HELP);
+    return 0;
+  }
+  if ((names.length === 0) === (values.endpoints === undefined))
+    throw new UsageError(
+      'give a join token, peer URLs or --endpoints, as "cluster status" or "cluster replace" has printed',
+    );
+  await rejoin(names.length === 0 ? null : names.join(), values).catch(asRefusal);
+  return 0;
+}
+
+/** `text`: the join token or the peer URLs; null with --endpoints. */
+async function rejoin(text: string | null, values: OptionValues): Promise<void> {
+  const request = text === null ? { peerUrls: [] } : requestIn(text);
+  // Only here: it loads much of the server, and completing a command in a shell loads this file.
+  const { readRoster, switchOutcomeIn } = await import("@quorate/server/recovery");
+  const directory = givenDirectory(values) ?? directoryWithData(process.cwd());
+  const roster = directory === undefined ? null : readRoster(directory);
+  if (directory === undefined || roster === null) {
+    const place = directory === undefined ? "here" : `in ${directory}`;
+    throw new Refusal(
+      `no member was found ${place}: run this as the member's user, and name its directory with --data-dir`,
+    );
+  }
+  if (roster.members.length > 1 && switchOutcomeIn(directory)?.isDone === true) {
+    throw new Refusal(
+      `the member of ${directory} has rejoined already: "${ownCommand()} cluster status" on a voter's machine names what is left to do`,
+    );
+  }
+  // Only the member's process knows whether it has a join secret, and it checks the request again.
+  const problem = switchProblem(roster, request, directoryWithAuthority(directory, "") !== null, text !== null);
+  if (problem !== null) throw new Refusal(`the member of ${directory} stays, because ${problem}`);
+  const steps = [
+    `End the cluster of ${directory}, and quarantine its data. Nothing is deleted.`,
+    "Join the other cluster, and get its data.",
+  ];
+  if (text === null) return replaceAndSwitch(directory, roster, steps, values);
+  say(stepsText(steps));
+  if (await isToBeDone(values)) await switchMember(directory, text);
+}
+
+/** Does the work of `cluster replace` on the other cluster, and switches the member when that cluster awaits it. */
+async function replaceAndSwitch(
+  directory: string,
+  own: Roster,
+  steps: readonly string[],
+  values: OptionValues,
+): Promise<void> {
+  const reshaping = new Reshaping(await accessOf(values));
+  const report = await reshaping.look();
+  if (report.clusterId === idText(own.clusterId)) throw new Refusal("--endpoints names this member's own cluster");
+  const ownUrls = own.members.flatMap(({ peerUrls }) => peerUrls);
+  const seats = seatsIn(report);
+  const seat = seats.find(({ peerUrls }) => ownUrls.includes(peerUrls[0]!));
+  // Otherwise this may be an unrelated cluster, or one whose members have the same URLs on other machines.
+  if (seat === undefined) throw new Refusal(`nothing was changed: that cluster has no member at ${ownUrls.join()}`);
+  if (seat.answers) throw new Refusal(`nothing was changed: that cluster's member at ${seat.peerUrls[0]} runs`);
+  const start = async (peerUrl: string, { members }: SurveyReport): Promise<void> => {
+    if (!ownUrls.includes(peerUrl)) return;
+    const voters = members.filter(({ id, isLearner }) => !isLearner && id !== seat.id);
+    await switchMember(directory, voters.flatMap(({ peerUrls }) => peerUrls).join());
+  };
+  const arrivals = {
+    areInvited: false,
+    remarks: ["Before the learner starts:", ...steps.map((each) => `  ${each}`)],
+    start,
+  };
+  await reshaping.make(replacing(seats, seat.id, undefined, []), report, arrivals, values, CAUGHT_UP_WITHIN_MS);
+}
+
+async function switchMember(directory: string, text: string): Promise<void> {
+  const { isRunningIn, requestSwitch, switchOutcomeIn, withdrawSwitch } = await import("@quorate/server/recovery");
+  const isRunning = await isRunningIn(directory);
+  requestSwitch(directory, text);
+  if (!isRunning) {
+    return say(
+      "The member does not run. Start it as usual: it joins the other cluster then, and logs where its data is quarantined.",
+    );
+  }
+  for (const sinceMs = performance.now(); ; await pause(LOOK_EVERY_MS)) {
+    const outcome = switchOutcomeIn(directory);
+    if (outcome?.isDone === false) throw new Refusal(`nothing was changed here: ${outcome.text}`);
+    if (outcome !== null) {
+      say(outcome.text.replace(": quorate cluster ", `: ${ownCommand()} cluster `));
+      return say("Done: the split has ended, and this member catches up with the other cluster.");
+    }
+    const waitedMs = performance.now() - sinceMs;
+    if (waitedMs > TAKEN_WITHIN_MS && withdrawSwitch(directory)) {
+      throw new Refusal(
+        "nothing was changed here: the member has not taken the request. If it runs an earlier release, upgrade it",
+      );
+    }
+    if (waitedMs > DONE_WITHIN_MS)
+      throw new Refusal("the member has taken the request and has not finished: see its log");
+  }
+}
+
+function requestIn(text: string): ReturnType<typeof switchRequestIn> {
+  try {
+    return switchRequestIn(text);
+  } catch (error) {
+    throw new UsageError(`that is neither a list of peer URLs nor a join token: ${(error as Error).message}`, {
+      cause: error,
+    });
+  }
+}

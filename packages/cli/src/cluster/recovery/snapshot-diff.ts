@@ -1,0 +1,146 @@
+/**
+ * Compares two snapshot files for `quorate cluster merge`: that of a copy, and that of the running cluster. lifecycle's merge-plan.ts
+ * decides on each key. Memory grows with the number of keys that differ, and not with the databases.
+ */
+import { createHash } from "node:crypto";
+import type { KeyValue } from "@quorate/api/messages";
+import {
+  commonRevision,
+  emptyHistory,
+  type Fork,
+  type KeyHistory,
+  type KeyVersion,
+  type MergeStep,
+  mergeStepOf,
+  withVersion,
+} from "@quorate/lifecycle/disaster-recovery/merge-plan";
+import { NO_BYTES } from "@quorate/platform";
+import { type SnapshotOutline, visitSnapshotRecords } from "@quorate/server/offline";
+import { foldedByKey, SortedRows } from "../../operating/history/sorted-rows.ts";
+
+type Side = "copy" | "cluster";
+export type Sides<Thing> = Readonly<Record<Side, Thing>>;
+
+export interface Snapshot extends SnapshotOutline {
+  readonly path: string;
+}
+
+export interface Change extends MergeStep {
+  readonly key: Uint8Array;
+  /** Empty for a delete. */
+  readonly value: Uint8Array;
+  readonly lease: bigint;
+  /** The key's mod revision in the cluster's snapshot; 0 if the key does not exist there. */
+  readonly clusterRevision: number;
+}
+
+/** Bounds the memory of the digests. */
+const COMPARED_REVISIONS_MAX = 2_000_000;
+const DIGEST_BYTES = 6;
+
+/** The last revision that both histories have in common; null if that cannot be known. Rejects as `visitSnapshotRecords` does. */
+export async function findCommonRevision({ copy, cluster }: Sides<Snapshot>): Promise<number | null> {
+  const lastRevision = Math.min(copy.revision, cluster.revision);
+  const oldest = lastRevision - COMPARED_REVISIONS_MAX;
+  const compactRevision = Math.max(1, copy.compactRevision, cluster.compactRevision, oldest);
+  const digestsOf = async (snapshot: Snapshot): Promise<Map<number, number>> => {
+    const digests = new Map<number, number>();
+    await visit(snapshot, ({ key, value, version, lease, modRevision }) => {
+      if (modRevision <= compactRevision || modRevision > lastRevision) return;
+      const hash = createHash("sha256").update(`${digests.get(modRevision)} ${version} ${lease} ${key.length} `);
+      digests.set(modRevision, hash.update(key).update(value).digest().readUIntBE(0, DIGEST_BYTES));
+    });
+    return digests;
+  };
+  return commonRevision(await digestsOf(copy), await digestsOf(cluster), { compactRevision, lastRevision });
+}
+
+/** A record with its position in the snapshot, which orders even the records of one revision. */
+type NumberedVersion = KeyVersion & { readonly position: number };
+
+type Planned = Omit<Change, "key" | "value"> & { readonly position: number | undefined; isDeletedSince: boolean };
+
+/** The changes of the copy that the cluster lacks, in the copy's order. May be iterated more than once. */
+export class Changes implements Iterable<Change> {
+  readonly #planned = new Map<string, Planned>();
+  readonly #rows = new SortedRows<"">((a, b) => a.modRevision - b.modRevision || Buffer.compare(a.key, b.key));
+
+  /** Call once, and `close` afterwards. Rejects as `visitSnapshotRecords` does, or with CommandError if a temporary file fails. */
+  async find(snapshots: Sides<Snapshot>, fork: Fork | null): Promise<void> {
+    await visitHistories(snapshots, fork, (key, { copy, cluster }) => {
+      const step = mergeStepOf(copy, cluster, fork);
+      if (step === null) return;
+      const { modRevision = 0, lease = 0n, position } = (copy.last as NumberedVersion | undefined) ?? {};
+      const clusterRevision = cluster.last?.createRevision ? cluster.last.modRevision : 0;
+      this.#planned.set(nameOf(key), { ...step, lease, position, clusterRevision, isDeletedSince: false });
+      if (step.change === "delete") this.#rows.add({ key, value: NO_BYTES, modRevision, createRevision: 0, lease }, "");
+    });
+    let position = 0;
+    await visit(snapshots.copy, (record) => {
+      const planned = this.#planned.get(nameOf(record.key));
+      if (planned?.change === "put" && planned.position === position) this.#rows.add(record, "");
+      position++;
+    });
+  }
+
+  /** The cluster has deleted the key since its snapshot. */
+  noteDeletion(key: Uint8Array): void {
+    const planned = this.#planned.get(nameOf(key));
+    if (planned !== undefined) planned.isDeletedSince = true;
+  }
+
+  isDeletedSince(key: Uint8Array): boolean {
+    return this.#planned.get(nameOf(key))!.isDeletedSince;
+  }
+
+  *[Symbol.iterator](): Iterator<Change> {
+    for (const { key, value } of this.#rows) yield { ...this.#planned.get(nameOf(key))!, key, value };
+  }
+
+  close(): void {
+    this.#rows.close();
+  }
+}
+
+const POSITION_BYTES = 6;
+
+/** Visits each key of either snapshot. Its versions are {@link NumberedVersion}s, with digests in place of the values. */
+async function visitHistories(
+  snapshots: Sides<Snapshot>,
+  fork: Fork | null,
+  visitKey: (key: Uint8Array, histories: Sides<KeyHistory>) => void,
+): Promise<void> {
+  // A row's value is the record's position, and then the digest.
+  const rows = new SortedRows<Side>((a, b) => Buffer.compare(a.key, b.key) || Buffer.compare(a.value, b.value));
+  try {
+    for (const side of ["copy", "cluster"] as const) {
+      const prefix = Buffer.alloc(POSITION_BYTES);
+      let position = 0;
+      await visit(snapshots[side], (record) => {
+        prefix.writeUIntBE(position++, 0, POSITION_BYTES);
+        const value = Buffer.concat([prefix, createHash("sha256").update(record.value).digest()]);
+        rows.add({ ...record, value }, side);
+      });
+    }
+    const copy = emptyHistory(snapshots.copy.compactRevision);
+    const cluster = emptyHistory(snapshots.cluster.compactRevision);
+    const keys = foldedByKey<Side, Sides<KeyHistory> & { key: Uint8Array }>(rows, (before, row) => {
+      const histories = before ?? { key: row.key, copy, cluster };
+      const position = Buffer.from(row.value).readUIntBE(0, POSITION_BYTES);
+      const version: NumberedVersion = { ...row, position, value: row.value.subarray(POSITION_BYTES) };
+      return { ...histories, [row.note]: withVersion(histories[row.note], version, fork) };
+    });
+    for (const histories of keys) visitKey(histories.key, histories);
+  } finally {
+    rows.close();
+  }
+}
+
+async function visit({ path }: Snapshot, visitRecord: (record: KeyValue) => void): Promise<void> {
+  await visitSnapshotRecords(path, visitRecord, () => {});
+}
+
+/** A key as a string with one character for each byte. */
+function nameOf(key: Uint8Array): string {
+  return Buffer.from(key).toString("latin1");
+}

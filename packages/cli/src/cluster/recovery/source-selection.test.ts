@@ -1,0 +1,98 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Copy, Sighting } from "@quorate/server/recovery";
+import { missingText, newerObserverText, ranked, refuseBetter } from "./source-selection.ts";
+
+const member = (n: number) => ({ id: BigInt(n), name: "_abcde"[n]!, peerUrls: [], clientUrls: [], isLearner: false });
+const roster = (count: number, clusterId = 7n) => ({
+  clusterId,
+  memberId: 1n,
+  replaces: [],
+  members: [1, 2, 3, 4, 5].slice(0, count).map(member),
+});
+const copy = (path: string, term: number, index: number, more: Partial<Copy> = {}): Copy => {
+  return {
+    path,
+    snapshotPath: path,
+    foundedAs: null,
+    committedAuthVersion: 2,
+    isAuthEnabled: false,
+    roster: roster(3),
+    memberIds: [1n, 2n, 3n],
+    lastEntry: { term, index },
+    revision: index,
+    writtenMs: 0,
+    ...more,
+  };
+};
+
+test("a later term goes before a longer log, whose last writes nobody may have acknowledged", () => {
+  const copies = [copy("deposed", 2, 900), copy("older", 3, 50), copy("newest", 3, 60)];
+  assert.deepEqual(
+    ranked(copies, copies[0]!).map(({ path }) => path),
+    ["newest", "older", "deposed"],
+  );
+});
+
+test("a copy of another cluster is not compared", () => {
+  const own = copy("own", 1, 1);
+  assert.throws(
+    () => ranked([own, copy("x", 9, 9, { roster: roster(3, 8n) })], own),
+    /x is of another cluster than own/,
+  );
+  assert.throws(
+    () => ranked([own, copy("y", 9, 9, { roster: null, memberIds: [9n] })], own),
+    /y is of another cluster/,
+  );
+});
+
+test("a backup from before a restore is not taken for newer, although its log was longer", () => {
+  const backup = copy("backup", 4, 48, { roster: null });
+  const restored = copy("own", 2, 17, { revision: 1_000_000_051 });
+  for (const own of [restored, { ...restored, revision: 20, foundedAs: "8" }]) {
+    assert.throws(() => ranked([own, backup], own), /backup is of another cluster than own, or from before a restore/);
+  }
+  const behind = copy("own", 4, 30);
+  assert.equal(ranked([behind, backup], behind)[0], backup);
+});
+
+test("no copy is taken while a member runs that has more, may have more, or follows a leader", () => {
+  const best = copy("own", 3, 60);
+  const running = (report: object | null) => [{ member: member(2), url: "http://b:2380", report } as Sighting];
+  refuseBetter(running({ leader: null, lastEntry: { term: 3, index: 60 } }), best);
+  assert.throws(
+    () => refuseBetter(running({ leader: null, lastEntry: { term: 3, index: 61 } }), best),
+    /b at .* has newer data/,
+  );
+  assert.throws(() => refuseBetter(running(null), best), /does not tell how far/);
+  assert.throws(() => refuseBetter(running({ leader: null }), best), /does not tell how far/);
+  assert.throws(
+    () => refuseBetter(running({ leader: "3", lastEntry: { term: 1, index: 1 } }), best),
+    /follows a leader/,
+  );
+});
+
+test("something could be missing exactly if those that were not read are a majority", () => {
+  const best = copy("own", 3, 60);
+  assert.match(missingText(roster(3), [1n], best)!, /^What b and c acknowledged .* after revision 60/);
+  assert.match(missingText(roster(5), [1n, 2n], best)!, /could be missing/);
+  for (const [count, seen] of [
+    [3, [1n, 2n]],
+    [2, [1n]],
+    [4, [1n, 2n]],
+    [5, [1n, 2n, 3n]],
+  ] as const) {
+    assert.match(missingText(roster(count), seen, best)!, /no acknowledged write is missing/);
+  }
+});
+
+test("an observer that has applied more than the best copy holds is named", () => {
+  const listed = [
+    { name: "near", appliedIndex: 50 },
+    { name: "far", appliedIndex: 60 },
+  ];
+  const running = [{ member: member(1), url: "", report: { observers: { listed } } }] as unknown as Sighting[];
+  assert.match(newerObserverText(running, copy("own", 3, 55))!, /^The observer "far" has applied entry 60/);
+  assert.equal(newerObserverText(running, copy("own", 3, 60)), null);
+  assert.equal(newerObserverText([], copy("own", 3, 55)), null);
+});

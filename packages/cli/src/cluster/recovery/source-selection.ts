@@ -1,0 +1,85 @@
+/** Puts into words which copy a rescue goes on with, and what could be missing. lifecycle/src/disaster-recovery/rescue-copy.ts decides. */
+import { nameOf, shortened } from "@quorate/health";
+import { objectionOf, rankCopies, unseenQuorum } from "@quorate/lifecycle/disaster-recovery/rescue-copy";
+import { idText, type Member } from "@quorate/membership";
+import type { Copy, Roster, Sighting } from "@quorate/server/recovery";
+import { forScreen } from "../../ctl/terminal.ts";
+import { Refusal } from "../confirmation-prompt.ts";
+
+/** The best first. Throws {@link Refusal} for a copy of another cluster than `own`. */
+export function ranked(copies: readonly Copy[], own: Copy): Copy[] {
+  const { order, foreign } = rankCopies(copies, own);
+  if (foreign === undefined) return order;
+  throw new Refusal(
+    `${foreign.path} is of another cluster than ${own.path}, or from before a restore of it: leave it out, or take it by "cluster restore"`,
+  );
+}
+
+/** Throws {@link Refusal} if a member that runs has, or may have, more than `best`. */
+export function refuseBetter(running: readonly Sighting[], best: Copy): void {
+  for (const { member, url, report } of running) {
+    const name = `${memberName(member)} at ${url}`;
+    const objection = objectionOf(report, best);
+    if (objection === "unknownLog") throw new Refusal(`${name} runs, and does not tell how far its data goes: ${MUTE}`);
+    if (objection === "hasLeader") {
+      throw new Refusal(`${name} still follows a leader: if the others have failed just now, try again in a moment`);
+    }
+    if (objection === "newerLog") {
+      const advice =
+        report?.isObserver === true ? "give a copy of its data directory" : "run this command on its machine";
+      throw new Refusal(`${name} runs, and has newer data than ${best.path}: ${advice}`);
+    }
+  }
+}
+
+export const MUTE: string =
+  "stop it, and give a copy of its data directory. If it is a member of this release with certificates of your own, " +
+  "--cacert, --cert and --key with those of a member let it tell";
+
+/**
+ * `seenIds`: the members whose logs are known, from a copy or because they run. Null if all that matter are known, but not `isAllRead`:
+ * a salvage has then said what is missing.
+ */
+export function missingText(
+  { members }: Roster,
+  seenIds: readonly bigint[],
+  best: Copy,
+  isAllRead = true,
+): string | null {
+  const unseen = unseenQuorum(members, seenIds);
+  if (unseen === null) {
+    if (!isAllRead) return null;
+    return "Every majority includes a member whose data was read, so no acknowledged write is missing, unless a copy is an old one.";
+  }
+  return (
+    `What ${unseen.map(memberName).join(" and ")} acknowledged without the others after revision ${best.revision} could be ` +
+    "missing. If a disk of theirs can be read, give a copy of its data directory."
+  );
+}
+
+/**
+ * Names the observer that has applied most, if that is more than `best` has; else null. Observers have only committed entries, so it holds
+ * acknowledged writes that would be lost. Members know this by what the observer has said, and nobody can ask it.
+ */
+export function newerObserverText(running: readonly Sighting[], best: Copy): string | null {
+  const [newest] = running
+    .flatMap(({ report }) => report?.observers?.listed ?? [])
+    .sort((a, b) => b.appliedIndex - a.appliedIndex);
+  if (newest === undefined || newest.appliedIndex <= best.lastEntry.index) return null;
+  return (
+    `The observer ${forScreen(Buffer.from(JSON.stringify(shortened(newest.name))))} has applied entry ${newest.appliedIndex}, so it has writes that this copy lacks. ` +
+    "To keep them, stop it and give a copy of its data directory."
+  );
+}
+
+export function copyText({ path, roster, revision, writtenMs, lastEntry, isObservers }: Copy): string {
+  const member = roster?.members.find(({ id }) => id === roster.memberId);
+  const stranger = isObservers === true ? "an observer" : "a member that was removed";
+  const what = roster === null ? "a snapshot" : member === undefined ? stranger : memberName(member);
+  const written = `${new Date(writtenMs).toISOString().slice(0, 19).replace("T", " ")} UTC`;
+  return `${path} (${what}): up to revision ${revision}, files dated ${written}, entry ${lastEntry.index} of term ${lastEntry.term}`;
+}
+
+export function memberName({ id, name }: Pick<Member, "id" | "name">): string {
+  return nameOf({ id: idText(id), name });
+}

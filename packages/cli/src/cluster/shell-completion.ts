@@ -1,0 +1,86 @@
+/** Completes `quorate cluster`, by the options of its commands. */
+
+import { type Output, TERMINAL } from "../commands/command-tree.ts";
+import type { Flag } from "../commands/flags.ts";
+import { answersShell, type Offered } from "../completion/offers.ts";
+import { offerForServe } from "../completion/serve.ts";
+import { OFFER } from "../parts.ts";
+import { CERTIFICATES_OPTIONS } from "./certificates/certificates-command.ts";
+import { CLIENT_OPTIONS } from "./certificates/client-credentials-command.ts";
+import { ADD_OPTIONS, REMOVE_OPTIONS, START_OPTIONS, STOP_OPTIONS } from "./local/member-commands.ts";
+import { REFUSED_FLAGS, UP_OPTIONS } from "./local/up-command.ts";
+import { INVITE_OPTIONS } from "./membership/join-token-command.ts";
+import { REPLACE_OPTIONS, RESIZE_OPTIONS } from "./membership/membership-commands.ts";
+import { ROLL_OPTIONS } from "./membership/rolling-restart-command.ts";
+import type { OptionTable } from "./option-parser.ts";
+import { MERGE_OPTIONS } from "./recovery/merge-command.ts";
+import { RECOVERY_OPTIONS, RESTORE_OPTIONS } from "./recovery/recovery-commands.ts";
+import { REJOIN_OPTIONS } from "./recovery/rejoin-command.ts";
+import { STATUS_OPTIONS } from "./status/status-command.ts";
+
+export type ClusterCommand =
+  | "up"
+  | "start"
+  | "stop"
+  | "add"
+  | "remove"
+  | "status"
+  | "invite"
+  | "client"
+  | "certificates"
+  | "replace"
+  | "resize"
+  | "rescue"
+  | "restore"
+  | "merge"
+  | "rejoin"
+  | "roll";
+
+const OPTIONS: Readonly<Record<ClusterCommand, OptionTable>> = {
+  up: UP_OPTIONS,
+  start: START_OPTIONS,
+  stop: STOP_OPTIONS,
+  add: ADD_OPTIONS,
+  remove: REMOVE_OPTIONS,
+  status: STATUS_OPTIONS,
+  invite: INVITE_OPTIONS,
+  client: CLIENT_OPTIONS,
+  certificates: CERTIFICATES_OPTIONS,
+  replace: REPLACE_OPTIONS,
+  resize: RESIZE_OPTIONS,
+  rescue: RECOVERY_OPTIONS,
+  restore: RESTORE_OPTIONS,
+  merge: MERGE_OPTIONS,
+  rejoin: REJOIN_OPTIONS,
+  roll: ROLL_OPTIONS,
+};
+
+/** `words`: what is typed behind `cluster`. `summaryOf`: what a command does. */
+export function offerForCluster(
+  words: readonly string[],
+  summaryOf: (name: ClusterCommand) => string,
+  output: Output = TERMINAL,
+): void {
+  const dashes = words.slice(0, -1).indexOf("--");
+  if (words[0] === "up" && dashes >= 0) {
+    offerForServe(words.slice(dashes + 1), REFUSED_FLAGS, output);
+    return;
+  }
+  const commands = (Object.keys(OPTIONS) as ClusterCommand[]).map(
+    (name): Offered => ({ name, summary: summaryOf(name), flags: flagsOf(OPTIONS[name]), operands: "" }),
+  );
+  answersShell({ name: "cluster", summary: "", commands }, [], [OFFER, ...words], output);
+}
+
+function flagsOf(options: OptionTable): Flag[] {
+  return Object.entries(options)
+    .filter(([, { help }]) => help !== undefined)
+    .map(([name, { type, short, help, choices }]) => ({
+      name,
+      type: type === "boolean" ? "bool" : "string",
+      default: "",
+      help: help!.split(/(?<=\.) /)[0]!,
+      ...(short === undefined ? {} : { short }),
+      ...(choices === undefined ? {} : { choices }),
+    }));
+}

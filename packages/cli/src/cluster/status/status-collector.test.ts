@@ -1,0 +1,267 @@
+import assert from "node:assert/strict";
+import { type AddressInfo, createServer } from "node:net";
+import { type TestContext, test } from "node:test";
+import {
+  AuthenticateResponse,
+  type Init,
+  type Member,
+  MemberListResponse,
+  StatusResponse,
+} from "@quorate/api/messages";
+import { entriesBehind } from "@quorate/health";
+import { type Method, RpcServer, StatusCode } from "@quorate/rpc";
+import { ClientTls } from "@quorate/server/client-tls";
+import { LOG_IN_UNANSWERED, parseAddress } from "../connection/endpoint-client.ts";
+import { diagnoseSurvey, type Survey, type SurveyOptions, survey } from "./status-collector.ts";
+
+const NO_FILES = { certFile: null, keyFile: null, caFile: null };
+const CREDENTIALS = { tls: new ClientTls({ ...NO_FILES, checksServer: true, wallMs: Date.now }), user: undefined };
+const CLUSTER_ID = 7n;
+
+/** What a member would answer; a function is asked anew for each call. Undefined: refused. */
+interface Played {
+  id: bigint;
+  clusterId?: bigint;
+  status?: (call: number) => Init<StatusResponse> | "silence";
+  members?: () => readonly Init<Member>[];
+  /** With this, calls need the last of the tokens; a log-in adds one. */
+  tokens?: string[];
+}
+
+/** A member that answers Status and MemberList as it is told; resolves with its port. */
+async function play(t: TestContext, member: Played): Promise<number> {
+  const header = { clusterId: member.clusterId ?? CLUSTER_ID, memberId: member.id };
+  let statusCalls = 0;
+  const answering = (encode: () => Uint8Array | "silence" | undefined): Method => ({
+    kind: "unary",
+    handle(call) {
+      if (member.tokens !== undefined && call.metadata("token") !== member.tokens.at(-1)) {
+        return call.fail(StatusCode.Unauthenticated, "etcdserver: invalid auth token");
+      }
+      const answer = encode();
+      if (answer === undefined) call.fail(StatusCode.Unavailable, "etcdserver: rpc not supported for learner");
+      else if (answer !== "silence") call.respond(answer, 0, answer.length);
+    },
+  });
+  const status = answering(() => {
+    const given = member.status?.(statusCalls++);
+    return given === undefined || given === "silence" ? given : StatusResponse.encode({ header, ...given });
+  });
+  const members = answering(() => member.members && MemberListResponse.encode({ header, members: member.members() }));
+  const logIn: Method = {
+    kind: "unary",
+    handle(call) {
+      member.tokens!.push(`t${member.tokens!.length}`);
+      const answer = AuthenticateResponse.encode({ token: member.tokens!.at(-1)! });
+      call.respond(answer, 0, answer.length);
+    },
+  };
+  const server = new RpcServer({
+    methods: new Map([
+      ["/etcdserverpb.Auth/Authenticate", logIn],
+      ["/etcdserverpb.Maintenance/Status", status],
+      ["/etcdserverpb.Cluster/MemberList", members],
+    ]),
+    clock: { monotonicMs: () => performance.now(), wallMs: () => Date.now() },
+    timers: {
+      after(delayMs, fire) {
+        const handle = setTimeout(fire, delayMs).unref();
+        return { cancel: () => clearTimeout(handle) };
+      },
+      nextTurn: (run) => void setImmediate(run),
+    },
+  });
+  const listener = createServer((socket) => {
+    t.after(() => socket.destroy());
+    server.accept(socket);
+  });
+  t.after(() => listener.close());
+  await new Promise<void>((resolve) => listener.listen(0, "127.0.0.1", resolve));
+  return (listener.address() as AddressInfo).port;
+}
+
+function ask(ports: readonly number[], options: Partial<SurveyOptions> = {}): Promise<Survey> {
+  const addresses = ports.map((port) => parseAddress(`127.0.0.1:${port}`, false));
+  return survey({ addresses, credentials: CREDENTIALS, limitMs: 5000, secondLookMs: 1, ...options });
+}
+
+function listed(ID: bigint, port: number, rest: Init<Member> = {}): Init<Member> {
+  return { ID, name: `m${ID}`, clientURLs: [`http://127.0.0.1:${port}`], ...rest };
+}
+
+test("one endpoint is enough to find the others", async (t) => {
+  const second = await play(t, { id: 2n, status: () => ({ leader: 1n, raftIndex: 5, raftAppliedIndex: 5 }) });
+  const members: Init<Member>[] = [listed(2n, second)];
+  const first = await play(t, { id: 1n, status: () => ({ leader: 1n, raftIndex: 9 }), members: () => members });
+  // Advertised where nobody can go from here; it answered at the endpoint that was given.
+  members.push(listed(1n, 1));
+  const report = (await ask([first])).report!;
+  assert.deepEqual(
+    report.members.map((each) => [each.name, each.endpoint, entriesBehind(each, report)]),
+    [
+      ["m1", `127.0.0.1:${first}`, 9],
+      ["m2", `127.0.0.1:${second}`, 4],
+    ],
+  );
+  assert.equal(report.clusterId, CLUSTER_ID.toString(16));
+});
+
+test("the list of the member that has applied the most entries counts, and endpoints that differ are named", async (t) => {
+  const old = await play(t, { id: 1n, status: () => ({ raftAppliedIndex: 5 }), members: () => [listed(1n, 1)] });
+  const members: Init<Member>[] = [listed(1n, old)];
+  const recent = await play(t, { id: 2n, status: () => ({ raftAppliedIndex: 6 }), members: () => members });
+  members.push(listed(2n, recent));
+  const seen = await ask([old, recent]);
+  assert.deepEqual(seen.differing, [`127.0.0.1:${old}`]);
+  assert.equal(seen.report!.members.length, 2);
+});
+
+test("the next survey keeps the log-in, and makes a new one when that has ended", async (t) => {
+  const [members, tokens]: [Init<Member>[], string[]] = [[], []];
+  const port = await play(t, { id: 1n, status: () => ({ leader: 1n }), members: () => members, tokens });
+  members.push(listed(1n, port));
+  const credentials = { ...CREDENTIALS, user: { name: "u", password: "p" } };
+  const { session } = await ask([port], { credentials });
+  assert.deepEqual([(await ask([port], { credentials, session })).silent, tokens], [[], ["t0"]]);
+  tokens.push("another");
+  assert.deepEqual([(await ask([port], { credentials, session })).silent, tokens.length], [[], 3]);
+});
+
+test("an endpoint of another cluster is left out and named", async (t) => {
+  const members: Init<Member>[] = [];
+  const own = await play(t, { id: 1n, status: () => ({ raftAppliedIndex: 9 }), members: () => members });
+  members.push(listed(1n, own));
+  const other = await play(t, { id: 2n, clusterId: 8n, status: () => ({}), members: () => [listed(2n, 1)] });
+  const seen = await ask([own, other]);
+  assert.deepEqual(seen.foreign, [`127.0.0.1:${other}`]);
+  assert.deepEqual(seen.differing, []);
+  assert.equal(seen.report!.members.length, 1);
+});
+
+test("a member that is behind twice is left behind; one that has moved on is not", async (t) => {
+  const slow = (later: number) => (call: number) => ({ leader: 1n, raftAppliedIndex: call === 0 ? 1000 : later });
+  const stuck = await play(t, { id: 2n, status: slow(4999) });
+  const busy = await play(t, { id: 3n, status: slow(5000) });
+  const members = [listed(2n, stuck), listed(3n, busy)];
+  const leader = await play(t, {
+    id: 1n,
+    status: () => ({ leader: 1n, raftIndex: 5000, raftAppliedIndex: 5000 }),
+    members: () => members,
+  });
+  members.push(listed(1n, leader));
+  const seen = await ask([leader]);
+  const report = seen.report!;
+  assert.deepEqual(
+    report.members.map((each) => entriesBehind(each, report)),
+    [0, 4000, 4000],
+  );
+  const titles = diagnoseSurvey(seen, Date.now()).findings.map(({ title }) => title);
+  assert.match(titles.join(" "), /^m2 was 4,000 entries behind [^.]*\. The cluster has no safety margin: without m2,/);
+});
+
+test("a member that does not answer in time is asked only once, and named with the reason", async (t) => {
+  let calls = 0;
+  const silent = await play(t, {
+    id: 2n,
+    status: () => {
+      calls++;
+      return "silence";
+    },
+  });
+  const members = [listed(2n, silent)];
+  const first = await play(t, { id: 1n, status: () => ({}), members: () => members });
+  members.push(listed(1n, first));
+  const seen = await ask([first, silent], { limitMs: 1000 });
+  const [, member] = seen.report!.members;
+  assert.deepEqual([member!.kind, member!.problem], ["silent", "no answer within 1 s"]);
+  assert.deepEqual(seen.silent, [{ endpoint: `127.0.0.1:${silent}`, problem: "no answer within 1 s" }]);
+  assert.equal(calls, 1);
+});
+
+test("an address that another member answers is no answer of this one", async (t) => {
+  const members: Init<Member>[] = [];
+  const first = await play(t, { id: 1n, status: () => ({}), members: () => members });
+  const impostor = await play(t, { id: 9n, status: () => ({}) });
+  members.push(listed(1n, first), listed(2n, impostor));
+  const seen = await ask([first]);
+  assert.match(seen.report!.members[1]!.problem!, /is answered by member 9/);
+});
+
+test("a member that never started is not asked, and a lone learner cannot say who is there", async (t) => {
+  const members: Init<Member>[] = [{ ID: 2n, peerURLs: ["http://127.0.0.1:1"] }];
+  const first = await play(t, { id: 1n, status: () => ({}), members: () => members });
+  members.push(listed(1n, first));
+  const [added] = (await ask([first])).report!.members;
+  assert.deepEqual([added!.kind, added!.endpoint], ["silent", "127.0.0.1:1"]);
+  const learner = await play(t, { id: 3n, status: () => ({ isLearner: true }) });
+  const seen = await ask([learner]);
+  assert.deepEqual([seen.report, seen.silent], [null, []]);
+  assert.match(diagnoseSurvey(seen, Date.now()).findings[0]!.advice!, /learner/);
+});
+
+test("an alarm that every member tells counts once, and names its member", async (t) => {
+  // Go's protobuf prints one or two spaces, by chance, and leaves out an id that is 0.
+  const told = (errors: readonly string[]) => () => ({ leader: 1n, errors });
+  const members: Init<Member>[] = [];
+  const first = await play(t, {
+    id: 1n,
+    status: told(["memberID:2  alarm:NOSPACE ", "alarm:CORRUPT", "etcdserver: no leader"]),
+    members: () => members,
+  });
+  const second = await play(t, { id: 2n, status: told(["memberID:2 alarm:NOSPACE"]) });
+  members.push(listed(1n, first), listed(2n, second));
+  assert.deepEqual((await ask([first])).report!.alarms, [
+    { memberId: "2", type: "NOSPACE" },
+    { memberId: "0", type: "CORRUPT" },
+  ]);
+});
+
+test("endpoints that are silent, or of another cluster, or know other members, are findings", async (t) => {
+  const members: Init<Member>[] = [];
+  const first = await play(t, { id: 1n, status: () => ({ leader: 1n }), members: () => members });
+  members.push(listed(1n, first), listed(2n, 2));
+  const seen = await ask([first]);
+  const { findings } = diagnoseSurvey(
+    {
+      ...seen,
+      // The second is m2's own address: told as m2's silence.
+      silent: [
+        { endpoint: "other:1", problem: "x" },
+        { endpoint: "127.0.0.1:2", problem: "x" },
+      ],
+      foreign: ["foreign:1"],
+      differing: ["127.0.0.1:2"],
+    },
+    Date.now(),
+  );
+  assert.deepEqual(
+    findings.map(({ kind }) => kind),
+    ["no-quorum", "unreachable", "silent-endpoint", "foreign-endpoint", "membership-differs", "even-voters"],
+  );
+});
+
+test("if no endpoint lists the members, the finding says whether they are down or refuse us, and what to do", () => {
+  const cases: readonly (readonly [problem: string, health: string, advice: RegExp])[] = [
+    ["connect ECONNREFUSED", "down", /^$/],
+    [LOG_IN_UNANSWERED, "down", /takes a majority/],
+    ["etcdserver: user name is empty", "unknown", /--user NAME:PASSWORD/],
+    ["etcdserver: authentication failed, invalid user ID or password", "unknown", /not known/],
+    ["connection closed", "unknown", /https:/],
+    ["tls: failed to verify certificate: x509: certificate signed by unknown authority", "unknown", /--cacert/],
+    ["tls: failed to verify certificate: x509: certificate is valid for a.test, not b.test", "unknown", /must name/],
+    [
+      "x509: certificate has expired or is not yet valid: current time 2030 is before 2031",
+      "unknown",
+      /not yet valid: check the clock/,
+    ],
+    ["ssl/tls alert certificate required: SSL alert number 116", "unknown", /--cert FILE and --key/],
+  ];
+  for (const [problem, expected, expectedAdvice] of cases) {
+    const silent = [{ endpoint: "a:1", problem }];
+    const { health, findings } = diagnoseSurvey({ report: null, silent, foreign: [], differing: [] }, Date.now());
+    const { title, advice = "" } = findings[0]!;
+    assert.equal(health, expected, problem);
+    assert.match(title, /^No endpoint .*: a:1 \(/);
+    assert.match(advice, expectedAdvice);
+  }
+});

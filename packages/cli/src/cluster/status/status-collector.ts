@@ -1,0 +1,394 @@
+/**
+ * Asks the members of a cluster for their state: first every given endpoint for its status and its list of members, then every
+ * member that has not answered yet, at the addresses that it advertises. Calls run at the same time, each with a time limit. An
+ * endpoint that does not answer is part of the result, not an error.
+ *
+ * A member answers these calls (Status, a serializable MemberList, and Report if it is one of Quorate) without the others, so they work in a cluster without a
+ * quorum, too. Alarms are taken from Status, because listing them is a write in etcd.
+ *
+ * Members tell of the observers. Only those among the given endpoints are asked, and one of them for the members that cannot be reached.
+ */
+import {
+  type Member,
+  MemberListRequest,
+  MemberListResponse,
+  StatusRequest,
+  StatusResponse,
+} from "@quorate/api/messages";
+import {
+  type Alarm,
+  type Diagnosis,
+  damageIn,
+  diagnose,
+  entriesBehind,
+  FAR_BEHIND_ENTRIES,
+  type Finding,
+  type SelfReport,
+  withClosedClientPorts,
+  withDisplaced,
+} from "@quorate/health";
+import { idText, VERSIONS } from "@quorate/membership";
+import type { Metadata } from "@quorate/rpc";
+import {
+  type Address,
+  addressText,
+  adviceFor,
+  type Credentials,
+  Endpoint,
+  LOG_IN_UNANSWERED,
+  parseAddress,
+} from "../connection/endpoint-client.ts";
+import type { SurveyedMember, SurveyReport } from "./status-report.ts";
+import { aboutRelayed, ownReportAt, withObservers } from "./status-via-observer.ts";
+
+export interface Survey {
+  /** Null if no endpoint could list the members. */
+  readonly report: SurveyReport | null;
+  /** Given endpoints that did not answer, and why. */
+  readonly silent: readonly { readonly endpoint: string; readonly problem: string }[];
+  /** Given endpoints that belong to another cluster. */
+  readonly foreign: readonly string[];
+  /** Given endpoints whose list of members differs from the report's. */
+  readonly differing: readonly string[];
+  /** The log-in with which the members were listed, for the next survey. */
+  readonly session?: Metadata | undefined;
+}
+
+export interface SurveyOptions {
+  /** At least one. */
+  readonly addresses: readonly Address[];
+  readonly credentials: Credentials;
+  /** Time limit of each call. */
+  readonly limitMs: number;
+  /** The pause before a member that seems far behind is asked again. */
+  readonly secondLookMs: number;
+  /** That of an earlier survey. A log-in is an entry of the log and a password's hash, which a watch should not cost at each look. */
+  readonly session?: Metadata | undefined;
+  /** An observer among the endpoints may ask for us. That is of no use to commands that go on to call the members. Default false. */
+  readonly relays?: boolean;
+}
+
+/** A given endpoint and its answers. */
+interface Voice {
+  readonly endpoint: Endpoint;
+  readonly status: StatusResponse | null;
+  readonly members: MemberListResponse | null;
+  readonly problem: string | null;
+}
+
+export async function survey(options: SurveyOptions): Promise<Survey> {
+  const seen = await surveyOnce(options);
+  const problems = [...seen.silent, ...(seen.report?.members ?? [])].map(({ problem }) => problem ?? "");
+  const hasEnded = options.session !== undefined && problems.some((problem) => SESSION_ENDED.test(problem));
+  return hasEnded ? surveyOnce({ ...options, session: undefined }) : seen;
+}
+
+const SESSION_ENDED = /invalid auth token|revision of auth store is old/;
+
+async function surveyOnce(options: SurveyOptions): Promise<Survey> {
+  const session = options.session === undefined ? null : Promise.resolve(options.session);
+  const open: Endpoint[] = [];
+  const reach = (address: Address, like?: Endpoint): Endpoint => {
+    const endpoint = new Endpoint(address, options.credentials, options.limitMs, like?.session() ?? session);
+    open.push(endpoint);
+    return endpoint;
+  };
+  try {
+    const voices = await Promise.all(options.addresses.map((address) => listen(reach(address))));
+    const silent = voices
+      .filter((voice) => voice.problem !== null)
+      .map(({ endpoint, problem }) => ({ endpoint: endpoint.text, problem: problem! }));
+    const best = bestInformed(voices);
+    if (best === undefined) return { report: null, silent, foreign: [], differing: [] };
+    const own = voices.filter((voice) => clusterIdOf(voice) === clusterIdOf(best));
+    const [looks, observers] = await Promise.all([
+      Promise.all(
+        best.members!.members.map((member) =>
+          look(member, clusterIdOf(best), voices, (address) => reach(address, best.endpoint)).then(withReport),
+        ),
+      ),
+      observersAmong(own, best.members!.members),
+    ]);
+    const direct = await reportOf(best, looks, options.secondLookMs);
+    const observing = looks.flatMap(({ answer, own }) => (own?.isObserver && "at" in answer ? answer.at : []));
+    const relay = options.relays ? (observers[0]?.endpoint ?? observing[0]) : undefined;
+    const askedObservers = observers.map(({ report }) => report);
+    const differs = (voice: Voice): boolean =>
+      voice.members !== null &&
+      idsOf(voice) !== idsOf(best) &&
+      !observers.some(({ endpoint }) => endpoint === voice.endpoint);
+    return {
+      report: await withObservers(direct, askedObservers, relay),
+      session: await best.endpoint.session().catch(() => undefined),
+      silent,
+      foreign: voices.filter((voice) => clusterIdOf(voice) !== null && !own.includes(voice)).map(textOf),
+      differing: own.filter(differs).map(textOf),
+    };
+  } finally {
+    for (const endpoint of open) endpoint.close();
+  }
+}
+
+async function listen(endpoint: Endpoint): Promise<Voice> {
+  const [status, members] = await Promise.allSettled([statusOf(endpoint), membersOf(endpoint)]);
+  return {
+    endpoint,
+    status: status.status === "fulfilled" ? status.value : null,
+    // A learner answers nothing but Status.
+    members: members.status === "fulfilled" ? members.value : null,
+    problem: status.status === "rejected" ? (status.reason as Error).message : null,
+  };
+}
+
+/** The answer of the member that has applied the most entries: others may not know the latest change of members. */
+function bestInformed(voices: readonly Voice[]): Voice | undefined {
+  return voices
+    .filter((voice) => voice.members !== null)
+    .sort((a, b) => (b.status?.raftAppliedIndex ?? 0) - (a.status?.raftAppliedIndex ?? 0))[0];
+}
+
+/** A listed member, and where it answered with what, or why it did not. */
+interface Look {
+  readonly member: Member;
+  readonly answer: { readonly at: Endpoint; readonly status: StatusResponse } | { readonly problem: string };
+  /** What it has told beyond its status. */
+  readonly own?: SelfReport;
+}
+
+/** A member that does not know the method, or fails at it, is judged by its status. */
+async function withReport(look: Look): Promise<Look> {
+  if (!("at" in look.answer)) return look;
+  const own = await ownReportAt(look.answer.at);
+  // Behind a load balancer another member may have answered.
+  return own?.id === idText(look.member.ID) ? { ...look, own } : look;
+}
+
+/** An endpoint that answers and is not in the list of members is an observer, or a member that was removed. */
+async function observersAmong(
+  voices: readonly Voice[],
+  members: readonly Member[],
+): Promise<{ readonly endpoint: Endpoint; readonly report: SelfReport }[]> {
+  const unlisted = voices.filter(
+    ({ status }) => status !== null && members.every(({ ID }) => ID !== status.header?.memberId),
+  );
+  const reports = await Promise.all(unlisted.map(({ endpoint }) => ownReportAt(endpoint)));
+  return reports.flatMap((report, i) =>
+    report?.upstream === undefined ? [] : { endpoint: unlisted[i]!.endpoint, report },
+  );
+}
+
+/** Takes the answer of a given endpoint if the member answered there, or else asks at the addresses that it advertises. */
+async function look(
+  member: Member,
+  clusterId: bigint | null,
+  voices: readonly Voice[],
+  reach: (address: Address) => Endpoint,
+): Promise<Look> {
+  // With etcd's flags a member's ID follows from its peer URL, so a member of another cluster at the same address may have it too.
+  const known = voices.find(
+    (voice) => voice.status?.header?.memberId === member.ID && clusterIdOf(voice) === clusterId,
+  );
+  if (known !== undefined) return { member, answer: { at: known.endpoint, status: known.status! } };
+  if (member.clientURLs.length === 0) return { member, answer: { problem: "it has never started" } };
+  const problems: string[] = [];
+  const tries = member.clientURLs.map(async (url): Promise<Look> => {
+    try {
+      const address = parseAddress(url, false);
+      // This address was among the given ones and did not answer. The user should not wait for it twice.
+      const silent = voices.find(({ endpoint, status }) => status === null && endpoint.text === addressText(address));
+      if (silent !== undefined) throw new Error(silent.problem!);
+      const at = reach(address);
+      const status = await statusOf(at);
+      const answered = status.header?.memberId ?? 0n;
+      if (answered !== member.ID) throw new Error(`${url} is answered by member ${idText(answered)}`);
+      if (status.header?.clusterId !== clusterId) throw new Error(`${url} is answered by a member of another cluster`);
+      return { member, answer: { at, status } };
+    } catch (error) {
+      problems.push((error as Error).message);
+      throw error;
+    }
+  });
+  return Promise.any(tries).catch(() => ({ member, answer: { problem: problems.join("; ") } }));
+}
+
+/** A member that seems far behind is asked once more: in a busy cluster the indexes of any two answers differ. */
+async function reportOf(best: Voice, looks: readonly Look[], secondLookMs: number): Promise<SurveyReport> {
+  const { clusterId = 0n, memberId = 0n } = best.members!.header ?? {};
+  const statuses = looks.flatMap(({ answer }) => ("status" in answer ? [answer.status] : []));
+  const report = {
+    clusterId: idText(clusterId),
+    askedId: idText(memberId),
+    revision: Math.max(0, ...statuses.map(({ header }) => header?.revision ?? 0)),
+    members: membersIn(looks).sort(byName),
+    alarms: alarmsOf(statuses),
+  };
+  const isLate = ({ member }: Look): boolean => {
+    const reported = report.members.find(({ id }) => id === idText(member.ID))!;
+    return (entriesBehind(reported, report) ?? 0) >= FAR_BEHIND_ENTRIES;
+  };
+  if (!looks.some(isLate)) return { ...report, later: report };
+  await new Promise((resolve) => setTimeout(resolve, secondLookMs));
+  const again = looks.map(async (each) => {
+    if (!("at" in each.answer) || !isLate(each)) return each;
+    const { at, status } = each.answer;
+    return { ...each, answer: { at, status: await statusOf(at).catch(() => status) } };
+  });
+  return { ...report, later: { ...report, members: membersIn(await Promise.all(again)) } };
+}
+
+/** What members report of each other corrects what a failed call seems to show. */
+function membersIn(looks: readonly Look[]): SurveyedMember[] {
+  return [...withDisplaced(withClosedClientPorts(looks.map(memberOf)))];
+}
+
+function memberOf({ member, answer, own }: Look): SurveyedMember {
+  const { ID, name, isLearner, peerURLs, clientURLs } = member;
+  const listed = { id: idText(ID), name, isLearner, peerUrls: peerURLs, clientUrls: clientURLs };
+  const unknown = { etcdVersion: null, roundTripMs: null };
+  if ("problem" in answer) {
+    const { problem } = answer;
+    const kind = adviceFor(problem) === undefined ? "silent" : "refusing";
+    const endpoint = (clientURLs[0] ?? peerURLs[0] ?? "").replace(/^https?:\/\//, "");
+    return {
+      ...listed,
+      ...unknown,
+      kind,
+      report: null,
+      problem,
+      endpoint,
+      errors: [],
+      apiVersion: null,
+      isBrief: false,
+    };
+  }
+  const { at, status } = answer;
+  const report = { id: listed.id, ...(own ?? briefReportOf(status, at)), ...figuresOf(status) };
+  const told = { endpoint: at.text, errors: status.errors, apiVersion: status.version, isBrief: own === undefined };
+  return { ...listed, ...unknown, ...told, kind: "reported", report, problem: null };
+}
+
+type Brief = Pick<SelfReport, "certificates" | "followers" | "isDefragmenting" | "version">;
+
+/** What stands in for the report of a member that gives none. Its certificate is the one that it has shown to us. */
+function briefReportOf({ version }: StatusResponse, { certificateUntilMs: untilMs }: Endpoint): Brief {
+  return {
+    version: `etcd ${version}${version === VERSIONS.etcd ? " or an earlier Quorate" : ""}`,
+    isDefragmenting: false,
+    certificates: untilMs === null ? [] : [{ shownTo: "clients", untilMs }],
+    followers: [],
+  };
+}
+
+/** These are taken from the status of every member, so that those of Quorate and of etcd mean the same. */
+function figuresOf(status: StatusResponse): Omit<SelfReport, keyof Brief | "id"> {
+  const damage = damageIn(status.errors.join("\n"));
+  return {
+    leader: status.leader === 0n ? null : idText(status.leader),
+    term: status.raftTerm,
+    committedIndex: status.raftIndex,
+    appliedIndex: status.raftAppliedIndex,
+    ...(status.header === undefined ? {} : { revision: status.header.revision }),
+    databaseBytes: status.dbSize,
+    databaseBytesInUse: status.dbSizeInUse,
+    quotaBytes: status.dbSizeQuota,
+    ...(damage === undefined ? {} : { damage }),
+  };
+}
+
+/** Every member lists the alarms of all members, so each alarm appears several times. */
+function alarmsOf(statuses: readonly StatusResponse[]): readonly Alarm[] {
+  const alarms = new Map<string, Alarm>();
+  for (const error of statuses.flatMap(({ errors }) => errors)) {
+    // The text has no id if that is 0.
+    const [, id = "0", type] = /(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)/.exec(error) ?? [];
+    if (type !== undefined) alarms.set(`${id} ${type}`, { memberId: idText(BigInt(id)), type });
+  }
+  return [...alarms.values()];
+}
+
+/** The findings about the cluster, and those about the endpoints that were given. `local`: those about files on this machine. */
+export function diagnoseSurvey(seen: Survey, nowMs: number, local: readonly Finding[] = []): Diagnosis {
+  const { report } = seen;
+  if (report === null) {
+    const finding = nobodyAnswered(seen);
+    const quorum = { voters: 0, needed: 0, reachable: 0, survives: 0 };
+    return { health: finding.severity, findings: [finding, ...local], quorum, leadership: "" };
+  }
+  const members = report.later.members.map((member) => {
+    const advice = adviceFor(member.problem ?? "");
+    return advice === undefined ? member : { ...member, problem: `${member.problem}. ${advice}` };
+  });
+  const others = [...endpointFindings(seen, report), ...aboutRelayed(report), ...local];
+  const hasLookedTwice = report.later.members !== report.members;
+  return diagnose({ ...report.later, members }, nowMs, hasLookedTwice ? { earlier: report, others } : { others });
+}
+
+function nobodyAnswered({ silent }: Survey): Finding & { readonly severity: "unknown" | "down" } {
+  if (silent.length === 0) {
+    const advice = "Only a learner answers like this: ask a voting member with --endpoints.";
+    return { kind: "no-answer", severity: "down", title: "No endpoint could say who is in the cluster.", advice };
+  }
+  const places = silent.map(({ endpoint, problem }) => `${endpoint} (${problem})`).join(", ");
+  if (silent.some(({ problem }) => problem === LOG_IN_UNANSWERED)) {
+    const advice = "That takes a majority of the members: start those that are down.";
+    return { kind: "no-answer", severity: "down", title: `No endpoint can log us in: ${places}.`, advice };
+  }
+  // A single member may have closed the connection because it is ending.
+  const plain = silent.some(({ problem }) => problem === "connection closed") ? PLAIN_ADVICE : undefined;
+  const advice = silent.map(({ problem }) => adviceFor(problem)).find((each) => each !== undefined) ?? plain;
+  if (advice === undefined) return { kind: "no-answer", severity: "down", title: `No endpoint answers: ${places}.` };
+  const title = `No endpoint tells us anything: ${places}.`;
+  return { kind: "not-admitted", severity: "unknown", title, advice: `${advice}.` };
+}
+
+const PLAIN_ADVICE = "If it speaks TLS, begin the endpoint with https:// or give --cacert FILE";
+
+function endpointFindings({ silent, foreign, differing }: Survey, { members }: SurveyReport): readonly Finding[] {
+  const degraded = (kind: Finding["kind"], title: string, advice = ""): Finding => {
+    return { kind, severity: "degraded", title, advice };
+  };
+  return [
+    // If this is a member's own address, there is a finding about the member already.
+    ...silent
+      .filter(({ endpoint }) => !members.some((member) => member.endpoint === endpoint))
+      .map(({ endpoint, problem }) =>
+        degraded("silent-endpoint", `The endpoint ${endpoint} does not answer: ${problem}.`),
+      ),
+    ...foreign.map((endpoint) => {
+      const title = `The endpoint ${endpoint} belongs to another cluster; it is left out here.`;
+      return degraded("foreign-endpoint", title, "A client given both would see two truths.");
+    }),
+    ...differing.map((endpoint) => {
+      const title = `The member at ${endpoint} knows other members than the list above: it is behind, or was removed.`;
+      return degraded("membership-differs", title);
+    }),
+  ];
+}
+
+export function statusOf(endpoint: Endpoint): Promise<StatusResponse> {
+  return endpoint.call("/etcdserverpb.Maintenance/Status", StatusRequest, StatusResponse, {});
+}
+
+function membersOf(endpoint: Endpoint): Promise<MemberListResponse> {
+  const request = { linearizable: false };
+  return endpoint.call("/etcdserverpb.Cluster/MemberList", MemberListRequest, MemberListResponse, request);
+}
+
+function clusterIdOf({ members, status }: Voice): bigint | null {
+  return members?.header?.clusterId ?? status?.header?.clusterId ?? null;
+}
+
+function idsOf({ members }: Voice): string {
+  return members!.members
+    .map(({ ID }) => ID.toString(16))
+    .sort()
+    .join();
+}
+
+function textOf({ endpoint }: Voice): string {
+  return endpoint.text;
+}
+
+function byName(a: SurveyedMember, b: SurveyedMember): number {
+  return a.name.localeCompare(b.name, "en", { numeric: true }) || (a.id < b.id ? -1 : 1);
+}

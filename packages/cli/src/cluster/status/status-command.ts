@@ -1,0 +1,218 @@
+/** `quorate cluster status`: reads the flags, and prints the survey and its diagnosis. */
+
+import {
+  backupsText,
+  type Diagnosis,
+  entriesBehind,
+  type Health,
+  leaderOf,
+  medianOf,
+  nameOf,
+  observersOf,
+  sentencesOf,
+} from "@quorate/health";
+import { forScreen } from "../../ctl/terminal.ts";
+import { ACCESS_OPTIONS, ASKING, accessOf, authorityFileOf } from "../connection/connection-options.ts";
+import { type Address, addressText, parseAddress } from "../connection/endpoint-client.ts";
+import { HERE_OPTIONS } from "../connection/member-on-this-host.ts";
+import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
+import { accessFlags, followUp, ownCommand, shellWord } from "../suggested-commands.ts";
+import { aboutTrustedCa } from "./ca-validity-check.ts";
+import { diagnoseSurvey, type Survey, survey } from "./status-collector.ts";
+import type { SurveyReport } from "./status-report.ts";
+import { printable, roleOf, tablesOf } from "./status-tables.ts";
+import { keepShown, type Shown } from "./watch-mode.ts";
+
+export const STATUS_OPTIONS: OptionTable = {
+  ...ACCESS_OPTIONS,
+  "data-dir": HERE_OPTIONS["data-dir"]!,
+  "write-out": { type: "string", short: "w", value: "table", help: "table or json.", choices: ["table", "json"] },
+  watch: {
+    type: "boolean",
+    help: "Look again every two seconds, until Ctrl-C. Without a terminal, print each change of the findings.",
+  },
+  help: { type: "boolean", short: "h" },
+};
+
+const HELP = `Usage:
+
+  quorate cluster status [flags]
+    Show every member of a running cluster, Quorate's or etcd's, and say what is wrong with it and which command mends it:
+    members that are down or behind, slow disks, certificates that end within 30 days, clocks that differ, slow networks,
+    alarms, a full database, memory, descriptors, clients that ask too much, backups, observers.
+
+Flags:
+${optionsText(STATUS_OPTIONS)}
+Each member has two seconds to answer, and two to log the user in.
+
+Exit codes: 0 everything is well; 1 the cluster works but something is wrong; 2 nothing can be written, or nobody
+answers or tells us anything, or arguments that make no sense.
+`;
+
+const EXIT_CODES: Readonly<Record<Health, number>> = { healthy: 0, degraded: 1, unknown: 2, down: 2 };
+
+/** Resolves with the exit code. Throws {@link UsageError}. */
+export async function statusCommand(args: readonly string[]): Promise<number> {
+  const values = readOptions(args, STATUS_OPTIONS);
+  if (values.help === true) {
+    process.stdout.write(HELP);
+    return 0;
+  }
+  const format = textOf(values, "write-out") ?? "table";
+  if (format !== "table" && format !== "json") {
+    throw new UsageError(`--write-out must be table or json, not ${JSON.stringify(format)}`);
+  }
+  const { addresses, credentials, local } = await accessOf(values);
+  const isWatching = values.watch === true;
+  let others: readonly Address[] = [];
+  let session: Survey["session"];
+  const look = async (): Promise<Shown & { readonly health: Health }> => {
+    const seen = await survey({ addresses: [...addresses, ...others], credentials, session, relays: true, ...ASKING });
+    const { report } = seen;
+    session = seen.session;
+    // A watch goes on through the others when the members that were given are down, and so must the commands that it advises.
+    if (report !== null) others = othersOf(report, addresses);
+    const areDown = addresses.every((each) => seen.silent.some(({ endpoint }) => endpoint === addressText(each)));
+    const endpoints = others.map((each) => `${each.isTls ? "https" : "http"}://${addressText(each)}`).join();
+    const typed = typedWith(areDown && endpoints !== "" ? { ...values, endpoints } : values, local);
+    const diagnosis = diagnoseSurvey(seen, Date.now(), aboutTrustedCa(authorityFileOf(values), Date.now()));
+    const { health, findings } = diagnosis;
+    const observerIds =
+      report === null
+        ? []
+        : observersOf(report)
+            .map(({ id }) => id)
+            .sort();
+    const gist = [
+      report && leaderOf(report)?.id,
+      observerIds,
+      ...findings.map((each) => [each.kind, each.severity, each.memberId]),
+    ];
+    const shown =
+      format === "json"
+        ? `${JSON.stringify(jsonOf(report, diagnosis, typed), null, isWatching ? 0 : 2)}\n`
+        : text(report, diagnosis, typed);
+    return { health, text: shown, gist: JSON.stringify(gist) };
+  };
+  if (isWatching) return EXIT_CODES[(await keepShown(look, format === "json")).health];
+  const shown = await look();
+  process.stdout.write(shown.text);
+  return EXIT_CODES[shown.health];
+}
+
+/** Where the voters have answered that are not at one of the `given` addresses. */
+function othersOf({ members }: SurveyReport, given: readonly Address[]): Address[] {
+  return members.flatMap(({ kind, isLearner, endpoint, clientUrls, relayedFor }) => {
+    if (
+      kind !== "reported" ||
+      relayedFor !== undefined ||
+      isLearner ||
+      given.some((each) => addressText(each) === endpoint)
+    )
+      return [];
+    return [parseAddress(endpoint, clientUrls.includes(`https://${endpoint}`))];
+  });
+}
+
+/** What has to be typed for a command of `quorate` itself, of `quorate ctl`, and of `quorate cluster`. */
+type Typed = Readonly<Record<"own" | "ctl" | "cluster", (words: string) => string>>;
+
+function typedWith(values: OptionValues, local: string | null): Typed {
+  // Not every command takes --data-dir, but each finds a member's certificates by the variable.
+  const directory = textOf(values, "data-dir");
+  const prefix = directory === undefined ? "" : `env ETCD_DATA_DIR=${shellWord(directory)} `;
+  return {
+    own: (words) => prefix + [ownCommand(), words, ...accessFlags(values, null)].join(" "),
+    ctl: (words) => prefix + followUp(words, values, local),
+    cluster: (words) => prefix + clusterFollowUp(words, values),
+  };
+}
+
+/** A rescue works on the files of its machine, and takes no endpoints. The commands of `quorate cluster` ask for no password. */
+function clusterFollowUp(words: string, values: OptionValues): string {
+  const flags = words === "rescue" ? [] : accessFlags(values, null);
+  const lacksPassword = flags.some((flag) => flag.startsWith("--user=")) && !process.env.ETCDCTL_PASSWORD;
+  return [ownCommand(), "cluster", words, ...flags, ...(lacksPassword ? ["--password=PASSWORD"] : [])].join(" ");
+}
+
+function text(report: SurveyReport | null, { health, findings, leadership }: Diagnosis, typed: Typed): string {
+  const lines = report === null ? [] : tablesOf(report);
+  for (const [i, finding] of findings.entries()) {
+    const { severity, ownCommands = [], commands = [], clusterCommand } = finding;
+    const next = findings[i + 1];
+    lines.push(`${SEVERITIES[severity]}: ${printable(sentencesOf(finding))}`);
+    // What helps several members is said once, after the last of them.
+    if (String(ownCommands) !== String(next?.ownCommands))
+      lines.push(...ownCommands.map((words) => `  ${typed.own(words)}`));
+    if (clusterCommand !== undefined) lines.push(`  ${typed.cluster(clusterCommand)}`);
+    if (String(commands) === String(next?.commands)) continue;
+    if (clusterCommand !== undefined && commands.length > 0) lines.push("Or by hand:");
+    lines.push(...commands.map((command) => `  ${typed.ctl(command)}`));
+  }
+  const brief = report?.members.filter(({ isBrief }) => isBrief).map(nameOf) ?? [];
+  if (brief.length > 0) lines.push(`${UNSEEN} ${printable(brief.join(", "))}.`);
+  const backups = backupsText(report?.members ?? []);
+  if (backups !== "") lines.push(printable(backups));
+  if (health === "healthy") lines.push(`Everything is well: ${leadership}`);
+  return `${forScreen(Buffer.from(lines.join("\n")))}\n`;
+}
+
+const UNSEEN = "Members of etcd and of earlier releases tell nothing of their disks, memory and clients:";
+
+const SEVERITIES = { note: "Note", degraded: "Degraded", unknown: "Unknown", down: "DOWN" } as const;
+
+function jsonOf(report: SurveyReport | null, { health, quorum, findings }: Diagnosis, typed: Typed): object {
+  const members = report?.members.map((member) => ({
+    name: member.name,
+    id: member.id,
+    endpoint: member.endpoint,
+    role: roleOf(member),
+    isLearner: member.isLearner,
+    isReachable: member.report !== null || member.kind === "foreign",
+    problem: member.problem,
+    lag: member.report === null ? null : entriesBehind(member, report),
+    ...(member.report === null
+      ? {}
+      : {
+          version: member.apiVersion,
+          leader: member.report.leader ?? "0",
+          raftTerm: member.report.term,
+          raftIndex: member.report.committedIndex,
+          raftAppliedIndex: member.report.appliedIndex,
+          dbSizeBytes: member.report.databaseBytes,
+          dbSizeInUseBytes: member.report.databaseBytesInUse,
+          dbSizeQuotaBytes: member.report.quotaBytes,
+          errors: member.errors,
+          backups: member.report.backups,
+          logWriteMs: medianOf(member.report.writes?.log.lastMs ?? []) ?? null,
+          databaseWriteMs: medianOf(member.report.writes?.database.lastMs ?? []) ?? null,
+        }),
+  }));
+  const observers = (report === null ? [] : observersOf(report)).map((observer) => ({
+    name: observer.name,
+    id: observer.id,
+    clientUrls: observer.clientUrls,
+    version: observer.version,
+    condition: observer.condition,
+    follows: observer.source,
+    raftAppliedIndex: observer.appliedIndex,
+    lag: observer.entriesBehind,
+    unreached: observer.unreached,
+    silentMs: observer.silentMs,
+  }));
+  return {
+    health,
+    clusterId: report?.clusterId ?? null,
+    leader: (report && leaderOf(report)?.id) ?? null,
+    quorum,
+    members: members ?? [],
+    ...(observers.length === 0 ? {} : { observers }),
+    findings: findings.map((finding) => ({
+      kind: finding.kind,
+      severity: finding.severity,
+      text: sentencesOf(finding),
+      commands: [...(finding.ownCommands ?? []).map(typed.own), ...(finding.commands ?? []).map(typed.ctl)],
+      clusterCommand: finding.clusterCommand === undefined ? null : typed.cluster(finding.clusterCommand),
+    })),
+  };
+}

@@ -1,0 +1,34 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { SeenObserver } from "@quorate/health";
+import type { SurveyedMember } from "./status-report.ts";
+import { tablesOf } from "./status-tables.ts";
+
+/** The lines below the table of the members, for a leader whose observers have been silent for these times. */
+function linesFor(silencesMs: readonly number[]): string[] {
+  const listed = silencesMs.map((silentMs, i): SeenObserver => {
+    const state = { source: "a", appliedIndex: 90, entriesBehind: 0, behindMs: 0, isFetching: false, unreached: [] };
+    return { id: `b${i}`, name: `o${i}`, clientUrls: [], version: "1.0.0", line: "open", silentMs, ...state };
+  });
+  const observers = { connectedCount: listed.length, listed };
+  const report = { id: "a", leader: "a", committedIndex: 100, databaseBytes: 0, followers: [], observers };
+  const member = { id: "a", name: "m1", endpoint: "", clientUrls: [], errors: [], report } as unknown as SurveyedMember;
+  const cluster = { clusterId: "c", askedId: "a", revision: 1, members: [member], alarms: [] };
+  return tablesOf({ ...cluster, later: cluster })
+    .slice(2)
+    .flatMap((text) => text.split("\n"))
+    .filter((line) => !line.startsWith("+"));
+}
+
+test("a cluster without observers has no second table", () => {
+  assert.deepEqual(linesFor([]), []);
+});
+
+test("of many observers only those in trouble have rows, and a line counts all", () => {
+  assert.deepEqual(linesFor([...Array<number>(40).fill(0), 5000]), [
+    "| OBSERVER | ID  | ENDPOINT | VERSION | FOLLOWS | APPLIED | LAG | STATE  |",
+    "| o40      | b40 |          | 1.0.0   |         | 90      | 10  | silent |",
+    "41 observers (up to date: 40, silent: 1); m1 feeds 40. -w json lists all.",
+    "",
+  ]);
+});

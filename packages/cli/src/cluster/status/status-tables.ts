@@ -1,0 +1,114 @@
+/** The tables of `quorate cluster status`: one of the members, and one of the observers if there are any. */
+import {
+  conditionText,
+  entriesBehind,
+  isObserving,
+  nameOf,
+  type Observer,
+  observersOf,
+  observersText,
+  shortened,
+  unlistedCount,
+} from "@quorate/health";
+import { sizeText } from "../../commands/printer.ts";
+import { forScreen } from "../../ctl/terminal.ts";
+import type { SurveyedMember, SurveyReport } from "./status-report.ts";
+
+const COLUMNS = [
+  "NAME",
+  "ID",
+  "ENDPOINT",
+  "VERSION",
+  "ROLE",
+  "TERM",
+  "INDEX",
+  "APPLIED",
+  "LAG",
+  "DB SIZE",
+  "IN USE",
+  "ERRORS",
+] as const;
+const OBSERVER_COLUMNS = ["OBSERVER", "ID", "ENDPOINT", "VERSION", "FOLLOWS", "APPLIED", "LAG", "STATE"] as const;
+/** Beyond so many observers the table has only those in trouble, and no more of them. */
+const OBSERVER_ROWS_MAX = 10;
+
+/** Lines, with an empty one at the end. */
+export function tablesOf(report: SurveyReport): string[] {
+  const members = tableText(
+    COLUMNS,
+    report.members.map((member) => rowOf(member, report)),
+  );
+  return [members, "", ...observerLines(report)];
+}
+
+function observerLines(report: SurveyReport): string[] {
+  const all = observersOf(report);
+  const isMany = all.length > OBSERVER_ROWS_MAX;
+  const shown = isMany ? all.filter(({ condition }) => condition !== "well").slice(0, OBSERVER_ROWS_MAX) : all;
+  const unlisted = unlistedCount(report, all);
+  const rest = unlisted === 0 ? "-w json lists all." : `${unlisted} more are connected, which a member would list.`;
+  const lines = [
+    ...(shown.length === 0
+      ? []
+      : [
+          tableText(
+            OBSERVER_COLUMNS,
+            shown.map((each) => observerRowOf(each, report)),
+          ),
+        ]),
+    ...(isMany || unlisted > 0 ? [printable(`${observersText(all, report)} ${rest}`)] : []),
+  ];
+  return lines.length === 0 ? [] : [...lines, ""];
+}
+
+function observerRowOf(observer: Observer, { members }: SurveyReport): string[] {
+  const { name, id, clientUrls, version, source, appliedIndex, entriesBehind: lag } = observer;
+  const followed =
+    source === null ? "" : nameOf(members.find((each) => each.id === source) ?? { id: source, name: "" });
+  const endpoint = (clientUrls[0] ?? "").replace(/^https?:\/\//, "");
+  return [name, id, endpoint, version, followed, String(appliedIndex), String(lag), conditionText(observer)].map(
+    (cell) => forScreen(Buffer.from(printable(shortened(cell)))),
+  );
+}
+
+/** Names of members, users and keys are any text. None may begin a line of its own. */
+export function printable(text: string): string {
+  return text.replaceAll("\n", "\\n");
+}
+
+/** In plain text, with a frame like that of etcdctl 3.6 and before. Each column is as wide as its widest cell. */
+function tableText(columns: readonly string[], rows: readonly (readonly string[])[]): string {
+  const widths = columns.map((column, i) => Math.max(column.length, ...rows.map((row) => row[i]!.length)));
+  const rule = `+${widths.map((width) => "-".repeat(width + 2)).join("+")}+`;
+  const line = (cells: readonly string[]): string =>
+    `|${cells.map((cell, i) => ` ${cell.padEnd(widths[i]!)} `).join("|")}|`;
+  return [rule, line(columns), rule, ...rows.map(line), rule].join("\n");
+}
+
+function rowOf(member: SurveyedMember, survey: SurveyReport): string[] {
+  const { report } = member;
+  const start = [member.name || "(not started)", member.id, member.endpoint];
+  if (report === null) return [...start, "", roleOf(member), "", "", "", "", "", "", member.problem ?? ""];
+  const { databaseBytes, databaseBytesInUse } = report;
+  return [
+    ...start,
+    member.apiVersion ?? "",
+    roleOf(member),
+    String(report.term),
+    String(report.committedIndex),
+    String(report.appliedIndex),
+    String(entriesBehind(member, survey)),
+    sizeText(databaseBytes),
+    databaseBytes === 0 ? "" : `${Math.round((100 * databaseBytesInUse) / databaseBytes)} %`,
+    member.errors.join("; "),
+  ];
+}
+
+export function roleOf(member: SurveyedMember): string {
+  const { id, clientUrls, kind, isLearner, report } = member;
+  if (kind === "foreign") return isLearner ? "learner" : "voter";
+  const trouble = clientUrls.length === 0 ? "never started" : kind === "refusing" ? "refuses us" : "unreachable";
+  if (report === null) return isLearner ? `learner, ${trouble}` : trouble;
+  if (isLearner) return isObserving(member) ? "observer" : "learner";
+  return report.leader === id ? "leader" : "follower";
+}

@@ -1,0 +1,76 @@
+/**
+ * Completes a survey (status-collector.ts) by an observer. Its clients often cannot reach the members' client ports, while it reaches their peer
+ * ports, where it gets the same reports.
+ */
+import { ReportRequest, ReportResponse } from "@quorate/api/messages";
+import {
+  type ClusterReport,
+  type Finding,
+  isObserving,
+  nameOf,
+  type ReportedMember,
+  type SelfReport,
+} from "@quorate/health";
+import type { Endpoint } from "../connection/endpoint-client.ts";
+import type { SurveyedMember, SurveyReport } from "./status-report.ts";
+
+/** Null if it does not know the method, or fails at it. */
+export function ownReportAt(endpoint: Endpoint): Promise<SelfReport | null> {
+  return reportAt(endpoint, false);
+}
+
+async function reportAt<Report>(endpoint: Endpoint, ofCluster: boolean): Promise<Report | null> {
+  try {
+    const { json } = await endpoint.call("/quorate.Diagnosis/Report", ReportRequest, ReportResponse, { ofCluster });
+    return JSON.parse(json) as Report;
+  } catch {
+    return null;
+  }
+}
+
+/** `relay`: the observer that is asked about the members that have told us nothing; undefined: none is. */
+export async function withObservers(
+  direct: SurveyReport,
+  askedObservers: readonly SelfReport[],
+  relay: Endpoint | undefined,
+): Promise<SurveyReport> {
+  if (askedObservers.length === 0 && relay === undefined) return direct;
+  const isMissing = ({ report }: ReportedMember): boolean => report === null;
+  const relayed =
+    relay !== undefined && direct.members.some(isMissing) ? await reportAt<ClusterReport>(relay, true) : null;
+  const members = direct.members.map((member) => {
+    const told = isMissing(member) ? relayed?.members.find(({ id }) => id === member.id) : undefined;
+    return told === undefined || told.kind === "silent" ? member : withRelayed(member, told);
+  });
+  const more = {
+    askedObservers,
+    isSeenByObserver: relay !== undefined && direct.members.every((member) => isMissing(member) || isObserving(member)),
+    alarms: direct.members.every(isMissing) ? (relayed?.alarms ?? []) : direct.alarms,
+    revision: Math.max(direct.revision, relayed?.revision ?? 0),
+  };
+  // There is no second look through an observer.
+  const isRelayed = members.some(({ relayedFor }) => relayedFor !== undefined);
+  const later = { ...direct.later, ...more, members: isRelayed ? members : direct.later.members };
+  return { ...direct, ...more, members, later };
+}
+
+function withRelayed(member: SurveyedMember, { kind, report, etcdVersion }: ReportedMember): SurveyedMember {
+  return {
+    ...member,
+    kind,
+    report,
+    etcdVersion,
+    apiVersion: etcdVersion,
+    problem: null,
+    relayedFor: member.problem ?? "",
+  };
+}
+
+export function aboutRelayed({ members }: SurveyReport): Finding[] {
+  const relayed = members.filter(({ relayedFor }) => relayedFor !== undefined);
+  if (relayed.length === 0) return [];
+  const places = relayed.map((each) => `${nameOf(each)} at ${each.endpoint} (${each.relayedFor})`).join(", ");
+  const title = `An observer has told how these members are, which do not answer from here: ${places}.`;
+  const advice = "Run commands that change members where their client ports can be reached.";
+  return [{ kind: "relayed", severity: "note", title, advice }];
+}

@@ -1,0 +1,82 @@
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { followUp, ownCommand, shellWord } from "./suggested-commands.ts";
+
+/** A fresh directory; `add` puts an empty file there, or a link to `target`. */
+function place(t: TestContext): { directory: string; add(path: string, target?: string): string } {
+  const directory = realpathSync(mkdtempSync(join(tmpdir(), "own-command-")));
+  t.after(() => rmSync(directory, { recursive: true }));
+  return {
+    directory,
+    add(path, target) {
+      const file = join(directory, path);
+      mkdirSync(dirname(file), { recursive: true });
+      if (target === undefined) writeFileSync(file, "");
+      else symlinkSync(target, file);
+      return file;
+    },
+  };
+}
+
+test("in a checkout the command is npm's script, if that was used", (t) => {
+  const { directory, add } = place(t);
+  const script = add("dist/quorate.js");
+  const environment = { npm_lifecycle_event: "quorate", npm_package_json: join(directory, "package.json") };
+  assert.equal(ownCommand({ script, directory, environment }), "npm run quorate --");
+  assert.equal(ownCommand({ script, directory, environment: {} }), "node dist/quorate.js");
+  assert.equal(ownCommand({ script, directory: "/", environment: {} }), `node ${script.slice(1)}`);
+  const elsewhere = { ...environment, npm_package_json: "/elsewhere/package.json" };
+  assert.equal(ownCommand({ script, directory, environment: elsewhere }), "node dist/quorate.js");
+});
+
+test("a command on PATH goes by its name, unless it is another installation's", (t) => {
+  const { directory, add } = place(t);
+  const script = add("lib/quorate/dist/quorate.js");
+  add("bin/quorate", script);
+  add("other/quorate");
+  const withPath = (PATH: string) => ownCommand({ script, directory, environment: { PATH } });
+  assert.equal(withPath(`/nowhere:${directory}/bin:${directory}/other`), "quorate");
+  assert.equal(withPath(`${directory}/other:${directory}/bin`), "node lib/quorate/dist/quorate.js");
+});
+
+test("a project's dependency is run by npx, from its folders too", (t) => {
+  const { directory, add } = place(t);
+  const script = add("node_modules/quorate/dist/quorate.js");
+  add("node_modules/.bin/quorate", script);
+  const environment = { PATH: join(directory, "node_modules/.bin") };
+  assert.equal(ownCommand({ script, directory: join(directory, "src"), environment }), "npx quorate");
+});
+
+test("a folder with its own Node is run by its launcher", (t) => {
+  const { directory, add } = place(t);
+  const script = add("q/lib/dist/quorate.js");
+  add("q/bin/quorate");
+  assert.equal(ownCommand({ script, directory, environment: {} }), "./q/bin/quorate");
+  assert.equal(ownCommand({ script, directory, environment: { PATH: join(directory, "q/bin") } }), "quorate");
+});
+
+test("a word is quoted if a shell would read it as something else", () => {
+  assert.deepEqual(["./a-b_c.etcd", "my data", "it's"].map(shellWord), ["./a-b_c.etcd", "'my data'", "'it'\\''s'"]);
+});
+
+test("a command that is advised has the flags of the one that was typed, and no password", () => {
+  const defragment = (values: Parameters<typeof followUp>[1], endpoints: string | null = null) =>
+    followUp("defrag --cluster", values, endpoints, "quorate");
+  assert.equal(defragment({}), "quorate ctl defrag --cluster");
+  assert.equal(defragment({}, "127.0.0.1:1"), "quorate ctl --endpoints=127.0.0.1:1 defrag --cluster");
+  const typed = { endpoints: "https://a:1,https://b:1", cacert: "my ca.pem", user: "root:secret", password: "secret" };
+  assert.equal(
+    defragment({ ...typed, "insecure-skip-tls-verify": true }),
+    "quorate ctl --endpoints=https://a:1,https://b:1 --cacert='my ca.pem' --user=root --insecure-skip-tls-verify defrag --cluster",
+  );
+});
+
+test("a command that names its own endpoint gets no other, from a flag or from the variable", () => {
+  const words = "move-leader a2 --endpoints=https://a:1";
+  assert.equal(followUp(words, { endpoints: "b:1" }, null, "quorate", {}), `quorate ctl ${words}`);
+  const environment = { ETCDCTL_ENDPOINTS: "b:1" };
+  assert.equal(followUp(words, {}, null, "quorate", environment), `env -u ETCDCTL_ENDPOINTS quorate ctl ${words}`);
+});

@@ -1,0 +1,325 @@
+/**
+ * The process that runs a test cluster: does what the test's process asks (supervisor-client.ts), and when that has ended, by whatever
+ * means, kills all members, paused ones too, removes their folder and ends.
+ *
+ *   quorate-cluster-XXXXXX/
+ *     m1/                  where the process of m1 runs
+ *       data/              what it stores
+ *       own.peers          the socket on which it listens for other members
+ *       m2.peers m3.peers  the sockets on which it finds them (partition-proxy.ts)
+ *     m2/ m3/ o1/          likewise
+ */
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { freePort } from "./free-ports.ts";
+import { flagAmong, initialClusterOf, PLACE_FLAGS, placeFlags } from "./member-flags.ts";
+import { type Following, followingOf, follows, leaderOf } from "./member-probes.ts";
+import { MemberProcess } from "./member-process.ts";
+import { PeerLinks } from "./partition-proxy.ts";
+import type { Answer, ClusterPlan, Leftovers, MemberAddress, Question, Request, Result } from "./supervisor-client.ts";
+
+/** The command: a compiled file beside this one, or the repository's source. */
+const QUORATE = join(
+  dirname(import.meta.filename),
+  import.meta.filename.endsWith(".ts") ? "../../cli/src/main.ts" : "quorate.js",
+);
+
+const LOOK_EVERY_MS = 10;
+/** How long a new leader or a member that comes back may take; the machine may be very busy. */
+const PATIENCE_MS = 60_000;
+const SHOWN_LOG_CHARACTERS = 2000;
+
+/** Flags that the cluster itself gives its members. */
+const OWN_FLAGS: readonly string[] = [...PLACE_FLAGS, "listen-client-http-urls", "config-file"];
+
+/**
+ * Another leader is found within a second, and a start does not wait for the disk: what members acknowledge survives their end,
+ * though not the machine's.
+ */
+const TEST_FLAGS: readonly string[] = ["--heartbeat-interval=50", "--election-timeout=500", "--unsafe-no-fsync"];
+
+class Member extends MemberProcess {
+  readonly clientUrl: string;
+  readonly flags: readonly string[];
+
+  constructor({ name, clientUrl }: MemberAddress, flags: readonly string[]) {
+    super(name);
+    this.clientUrl = clientUrl;
+    this.flags = flags;
+  }
+}
+
+class KeptCluster {
+  readonly #plan: ClusterPlan;
+  readonly #tellLeftovers: (leftovers: Leftovers | null) => void;
+  readonly #members: Member[] = [];
+  readonly #observers: Member[] = [];
+  #directory: string | null = null;
+  #links: PeerLinks | null = null;
+  #disposed: Promise<void> | null = null;
+
+  /** `tellLeftovers` is called with what has to be removed if this process ends. */
+  constructor(plan: ClusterPlan, tellLeftovers: (leftovers: Leftovers | null) => void) {
+    this.#plan = plan;
+    this.#tellLeftovers = tellLeftovers;
+  }
+
+  /** Resolves when all members serve. Rejects with an Error for people; {@link dispose} has to follow in any case. */
+  async start(): Promise<readonly MemberAddress[]> {
+    const { memberCount, observerCount, flags, startLimitMs } = this.#plan;
+    const refused = flagAmong(OWN_FLAGS, flags);
+    if (refused !== undefined) throw new Error(`a test cluster chooses --${refused} itself; leave it out of the flags`);
+    const names = Array.from({ length: memberCount }, (_, i) => `m${i + 1}`);
+    const observerNames = Array.from({ length: observerCount }, (_, i) => `o${i + 1}`);
+    const directory = makeDirectory([...names, ...observerNames]);
+    this.#directory = directory;
+    // Paths of sockets are short that way, wherever the folder is.
+    process.chdir(directory);
+    this.#links = new PeerLinks([...names, ...observerNames]);
+    await this.#links.listen();
+    const initialCluster = initialClusterOf(names.map((name) => ({ name, peerUrl: `unix://${name}.peers` })));
+    const begin = async (name: string, among: Member[], ownFlags: readonly string[]): Promise<void> => {
+      const place = {
+        name,
+        dataDirectory: join(directory, name, "data"),
+        clientUrl: `http://127.0.0.1:${await freePort()}`,
+        peerUrl: `unix://${name}.peers`,
+        peerListenUrl: "unix://own.peers",
+      };
+      const member = new Member(place, [...placeFlags(place, initialCluster), ...ownFlags, ...TEST_FLAGS, ...flags]);
+      among.push(member);
+      this.#begin(member);
+    };
+    for (const name of names) await begin(name, this.#members, []);
+    await this.#untilServing(startLimitMs, this.#members);
+    for (const name of observerNames) await begin(name, this.#observers, ["--observer"]);
+    if (observerCount > 0) await this.#untilServing(startLimitMs, this.#observers);
+    return this.#all.map(({ name, clientUrl }) => ({ name, clientUrl }));
+  }
+
+  member(name: string): Member {
+    return this.#all.find((member) => member.name === name)!;
+  }
+
+  async resume(member: Member): Promise<void> {
+    member.resume();
+    await this.#untilServing(PATIENCE_MS);
+  }
+
+  async restart(member: Member): Promise<void> {
+    await member.end("SIGKILL");
+    this.#begin(member);
+    await this.#untilServing(PATIENCE_MS, [member]);
+  }
+
+  partition(groups: readonly (readonly string[])[]): void {
+    this.#links!.partition(groups);
+  }
+
+  async heal(): Promise<void> {
+    this.#links!.heal();
+    await this.#untilServing(PATIENCE_MS);
+  }
+
+  /** The name of the member that a majority follows. */
+  async leader(): Promise<string> {
+    const deadline = performance.now() + PATIENCE_MS;
+    for (;;) {
+      this.#refuseMinority();
+      const leader = leaderOf(await this.#look(), this.#majority, this.#connects);
+      if (leader !== undefined) return leader.name;
+      if (performance.now() > deadline) throw new Error(this.#complaint("no leader was elected", PATIENCE_MS));
+      await sleep(LOOK_EVERY_MS);
+    }
+  }
+
+  /** Kills all members, paused ones too, and removes everything. */
+  dispose(): Promise<void> {
+    this.#disposed ??= this.#dispose();
+    return this.#disposed;
+  }
+
+  async #dispose(): Promise<void> {
+    await Promise.all(this.#all.map((member) => member.end("SIGKILL")));
+    this.#links?.close();
+    if (this.#directory !== null) {
+      process.chdir("/");
+      rmSync(this.#directory, { recursive: true, force: true, maxRetries: 10 });
+    }
+    this.#tellLeftovers(null);
+  }
+
+  #begin(member: Member): void {
+    if (this.#disposed !== null) throw new Error("the test cluster is closed");
+    // It ends when its standard input does, should this process be killed.
+    const args = [QUORATE, "cluster", "member", ...member.flags];
+    member.launch({ program: process.execPath, args, directory: join(this.#directory!, member.name) });
+    const pids = this.#all.flatMap(({ pid }) => (pid === undefined ? [] : [pid]));
+    this.#tellLeftovers({ directory: this.#directory!, pids });
+  }
+
+  get #all(): readonly Member[] {
+    return [...this.#members, ...this.#observers];
+  }
+
+  get #majority(): number {
+    return Math.floor(this.#members.length / 2) + 1;
+  }
+
+  readonly #connects = (a: string, b: string): boolean => this.#links!.connects(a, b);
+
+  /** The members that run and are not paused. */
+  get #awake(): readonly Member[] {
+    return this.#members.filter((member) => member.state === "running");
+  }
+
+  /** Asks every running member which leader it follows. Members that do not answer are left out. */
+  async #look(): Promise<readonly Following[]> {
+    const all = await Promise.all(this.#awake.map(followingOf));
+    return all.filter((status) => status !== null);
+  }
+
+  /** Those among which a leader can be elected: the ones that reach a majority. */
+  #electors(): readonly Member[] {
+    const awake = this.#awake;
+    return awake.filter(
+      (member) => awake.filter((other) => this.#connects(member.name, other.name)).length >= this.#majority,
+    );
+  }
+
+  /**
+   * Resolves when all members that can have a leader follow the same one, or at once if there are none. Rejects if one of those
+   * that were just `begun` has ended by itself.
+   */
+  async #untilServing(limitMs: number, begun: readonly Member[] = []): Promise<void> {
+    const deadline = performance.now() + limitMs;
+    for (;;) {
+      const fallen = begun.find((member) => member.state === "fallen");
+      if (fallen !== undefined) throw new Error(`${fallen.name} ended: ${fallen.lastWords}\n${logOf(fallen)}`);
+      const electors = this.#electors();
+      if (electors.length === 0 || this.#disposed !== null) return;
+      const seen = await this.#look();
+      const leader = leaderOf(seen, this.#majority, this.#connects);
+      const followers = leader === undefined ? [] : seen.filter((each) => follows(each, leader));
+      if (leader !== undefined && electors.every(({ name }) => followers.some((each) => each.name === name))) {
+        if (await this.#areObserving(leader, followers)) return;
+      }
+      if (performance.now() > deadline) throw new Error(this.#complaint("the test cluster was not ready", limitMs));
+      await sleep(LOOK_EVERY_MS);
+    }
+  }
+
+  /** Whether every running observer that reaches one of these followers knows their leader. */
+  async #areObserving(leader: Following, followers: readonly Following[]): Promise<boolean> {
+    const able = this.#observers.filter(
+      ({ name, state }) => state === "running" && followers.some((each) => this.#connects(name, each.name)),
+    );
+    return (await Promise.all(able.map(followingOf))).every((each) => each !== null && follows(each, leader));
+  }
+
+  #refuseMinority(): void {
+    if (this.#electors().length > 0) return;
+    const states = this.#members.map(({ name, state }) => `${name} ${state === "fallen" ? "ended by itself" : state}`);
+    const isCut = this.#links!.isPartitioned ? ", and there is a partition" : "";
+    throw new Error(
+      `no leader can be elected: ${this.#majority} members that reach each other are needed (${states.join(", ")}${isCut})`,
+    );
+  }
+
+  #complaint(problem: string, limitMs: number): string {
+    return [`${problem} within ${limitMs / 1000} s`, ...this.#all.map(logOf)].join("\n");
+  }
+}
+
+class Keeper {
+  /** Null until the first question, which asks for it. */
+  #cluster: KeptCluster | null = null;
+
+  listen(): void {
+    process.on("message", (question: Question) => void this.#reply(question));
+    process.on("disconnect", () => this.#end());
+    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => this.#end());
+  }
+
+  async #reply({ id, request }: Question): Promise<void> {
+    try {
+      const result = await this.#answer(request);
+      send({ id, result }, () => {
+        if (request.kind === "close") process.exit();
+      });
+    } catch (error) {
+      send({ id, error: (error as Error).message });
+    }
+  }
+
+  async #answer(request: Request): Promise<Result> {
+    if (request.kind === "start") {
+      this.#cluster = new KeptCluster(request.plan, (leftovers) => send({ leftovers }));
+      return this.#cluster.start();
+    }
+    const cluster = this.#cluster!;
+    switch (request.kind) {
+      case "leader":
+        return cluster.leader();
+      case "log":
+        return cluster.member(request.member).log;
+      case "pause":
+        cluster.member(request.member).pause();
+        return null;
+      case "kill":
+        await cluster.member(request.member).end("SIGKILL");
+        return null;
+      case "stop":
+        await cluster.member(request.member).stop();
+        return null;
+      case "resume":
+      case "restart":
+        await cluster[request.kind](cluster.member(request.member));
+        return null;
+      case "partition":
+        cluster.partition(request.groups);
+        return null;
+      case "heal":
+        await cluster.heal();
+        return null;
+      case "close":
+        await cluster.dispose();
+        return null;
+      default:
+        return request satisfies never;
+    }
+  }
+
+  async #end(): Promise<void> {
+    await this.#cluster?.dispose();
+    process.exit();
+  }
+}
+
+/** The test's process may end at any time; "disconnect" tells of it. */
+function send(message: Answer, sent: () => void = () => {}): void {
+  if (process.connected) process.send!(message, sent);
+  else sent();
+}
+
+function makeDirectory(names: readonly string[]): string {
+  try {
+    const directory = mkdtempSync(join(tmpdir(), "quorate-cluster-"));
+    for (const name of names) mkdirSync(join(directory, name));
+    return directory;
+  } catch (error) {
+    const problem = (error as Error).message;
+    throw new Error(`a test cluster needs a temporary folder; set TMPDIR to a place for one (${problem})`);
+  }
+}
+
+function logOf({ name, log }: Member): string {
+  return `--- the log of ${name} ends:\n${log.slice(-SHOWN_LOG_CHARACTERS)}`;
+}
+
+function sleep(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
+new Keeper().listen();
