@@ -26,7 +26,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   summaries: "lifecycle/src/identity/split-detector.test.ts",
   // Bytes from disks.
   wal: "wal/src/damage.property.test.ts",
-  "storage-files": "mvcc/src/storage/rot.property.test.ts",
+  "storage-files": "mvcc/src/storage/corruption.property.test.ts",
   "storage-crashes": "mvcc/src/storage/crash.test.ts",
   "storage-compression": "mvcc/src/storage/compression.test.ts",
   "storage-restarts": "mvcc/src/store/store.test.ts",

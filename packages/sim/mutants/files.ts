@@ -1,7 +1,7 @@
 /** Puts back faults in how the database keeps its files: what it syncs, when it deletes, and how it gives space back. */
 import { HARD_SECONDS, type KnownFault } from "./mutant.ts";
 
-const DIRECTORY = "mvcc/src/storage/directory.ts";
+const DIRECTORY = "mvcc/src/storage/database-directory.ts";
 const FILE_WRITER = "mvcc/src/storage/file-writer.ts";
 const STORAGE_WRITER = "mvcc/src/storage/storage-writer.ts";
 

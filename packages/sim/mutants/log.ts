@@ -109,7 +109,11 @@ export const LOG: readonly KnownFault[] = [
       "A start leaves the half-written file of a commit that a full disk or a crash broke off, and the next commit fails on it.",
     losesData: false,
     edits: [
-      { file: "mvcc/src/storage/directory.ts", find: " || (isRevisionFileName(name) && !used.has(name))", put: "" },
+      {
+        file: "mvcc/src/storage/database-directory.ts",
+        find: " || (isRevisionFileName(name) && !used.has(name))",
+        put: "",
+      },
     ],
   },
   {

@@ -12,7 +12,7 @@ export const SNAPSHOTS: readonly KnownFault[] = [
     losesData: true,
     edits: [
       {
-        file: "mvcc/src/storage/directory.ts",
+        file: "mvcc/src/storage/database-directory.ts",
         find: "try {\n    disk.syncDirectory(parentOf(directory));",
         put: "try {",
       },

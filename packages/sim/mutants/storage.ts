@@ -27,7 +27,7 @@ export const STORAGE: readonly KnownFault[] = [
     losesData: false,
     edits: [
       {
-        file: "mvcc/src/key-index/past-nodes.ts",
+        file: "mvcc/src/key-index/old-revision-cache.ts",
         find: "if (main < this.#revision) return",
         put: "if (main <= this.#revision) return",
       },
@@ -122,7 +122,7 @@ export const STORAGE: readonly KnownFault[] = [
     losesData: true,
     edits: [
       {
-        file: "mvcc/src/store/restore.ts",
+        file: "mvcc/src/store/index-restore.ts",
         find: "this.#left = budget;",
         put: "this.#left = budget;\n    this.#state.index.portionAfter = this.lastMain;",
       },
@@ -139,12 +139,12 @@ export const STORAGE: readonly KnownFault[] = [
     losesData: false,
     edits: [
       {
-        file: "mvcc/src/watch/range-tree.ts",
+        file: "mvcc/src/watch/interval-tree.ts",
         find: "  top.left = node;\n  refresh(node);\n  refresh(top);",
         put: "  top.left = node;\n  refresh(node);\n  top.height = 1 + Math.max(node.height, heightOf(top.right));",
       },
       {
-        file: "mvcc/src/watch/range-tree.ts",
+        file: "mvcc/src/watch/interval-tree.ts",
         find: "  top.right = node;\n  refresh(node);\n  refresh(top);",
         put: "  top.right = node;\n  refresh(node);\n  top.height = 1 + Math.max(node.height, heightOf(top.left));",
       },
@@ -206,7 +206,9 @@ export const STORAGE: readonly KnownFault[] = [
     id: "stamp-not-flushed",
     fault: "Stamps reach the database only when their row is full, so a crash loses the newest.",
     losesData: false,
-    edits: [{ file: "mvcc/src/backend/stamps.ts", find: "if (this.#hasOpenChanged) {", put: "if (false) {" }],
+    edits: [
+      { file: "mvcc/src/backend/revision-metadata.ts", find: "if (this.#hasOpenChanged) {", put: "if (false) {" },
+    ],
   },
   {
     id: "uninstalled-database-used",

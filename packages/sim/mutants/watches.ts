@@ -2,7 +2,7 @@
 import type { Edit, KnownFault } from "./mutant.ts";
 
 const HUB = "mvcc/src/watch/watch-hub.ts";
-const ROSTER = "mvcc/src/watch/roster.ts";
+const ROSTER = "mvcc/src/watch/watcher-registry.ts";
 
 const MAY_MOVE_BACK: Edit = {
   file: ROSTER,
@@ -27,7 +27,7 @@ export const WATCHES: readonly KnownFault[] = [
     losesData: false,
     edits: [
       {
-        file: "mvcc/src/watch/replay-run.ts",
+        file: "mvcc/src/watch/unsynced-replay.ts",
         find: "roster.compacted(watcher);\n          stream.sink.compacted(watcher, compactRevision);",
         put: "watcher.next = revision + 1;\n          roster.sync(watcher);",
       },
@@ -61,7 +61,7 @@ export const WATCHES: readonly KnownFault[] = [
     losesData: false,
     edits: [
       {
-        file: "mvcc/src/watch/live-run.ts",
+        file: "mvcc/src/watch/synced-delivery.ts",
         find: "Math.max(watcher.next, this.settled + 1)",
         put: "Math.max(watcher.next - 1, watcher.startRevision)",
       },

@@ -4,7 +4,7 @@ import { Backend } from "./backend.ts";
 import { MemoryStorage } from "./memory-storage.ts";
 import { RecordSpan, StorageFailedError, TABLE_KEY_BYTES_MAX, type Table, TableKeySizeError } from "./storage.ts";
 import { collect, put, Rng, recordBytes, revisionName } from "./testing/records.ts";
-import { Twin } from "./testing/twin.ts";
+import { Twin } from "./testing/reference-backend.ts";
 
 test("a record is readable at once, while its batch is in flight, and after it is only in storage", () => {
   const storage = new MemoryStorage();

@@ -17,9 +17,9 @@
  *    full has not failed in this sense: its batch is sealed again, and is part of the next one.
  */
 import { assert, copyBytes } from "@quorate/platform";
-import { DropList } from "./drop-list.ts";
-import { RecordLog } from "./record-log.ts";
-import { Stamps } from "./stamps.ts";
+import { DropList } from "./compacted-revision-list.ts";
+import { RecordLog } from "./record-buffer.ts";
+import { Stamps } from "./revision-metadata.ts";
 import {
   RecordSpan,
   type RecordVisitor,

@@ -5,7 +5,7 @@
  */
 import { BboltDamagedError, BboltReader, type BboltSource } from "@quorate/bbolt";
 import { assert } from "@quorate/platform";
-import { HISTORY_KEY_BYTES, isHistoryKey, type Revision, readHistoryKey, writeHistoryKey } from "./history-key.ts";
+import { HISTORY_KEY_BYTES, isHistoryKey, type Revision, readHistoryKey, writeHistoryKey } from "./revision-key.ts";
 import {
   type RecordSpan,
   type RecordVisitor,

@@ -1,13 +1,13 @@
 /** Records and small tables: readable at once, durable a little later. See backend.ts. */
 export { Backend, type BackendOptions } from "./backend.ts";
 export { BboltStorage } from "./bbolt-storage.ts";
-export { type Revision, readHistoryKey } from "./history-key.ts";
+export { rowKeyOfName } from "./long-auth-name-key.ts";
 export { MemoryImage, MemoryStorage, type MemoryStorageOptions } from "./memory-storage.ts";
-export { rowKeyOfName } from "./name-key.ts";
+export { type Revision, readHistoryKey } from "./revision-key.ts";
+export type { Stamps } from "./revision-metadata.ts";
+export type { Stamp, StampedRequest } from "./revision-metadata-row.ts";
 export type { SnapshotTarget } from "./snapshot-file.ts";
 export { SnapshotKeyError, type SnapshotStatus, statusOfSnapshot } from "./snapshot-status.ts";
-export type { Stamp, StampedRequest } from "./stamp-row.ts";
-export type { Stamps } from "./stamps.ts";
 export {
   type DatabaseCut,
   DefragmentError,

@@ -25,9 +25,9 @@ import {
 import { NO_BYTES } from "@quorate/platform";
 import { MalformedMessage } from "@quorate/protobuf";
 import { RecordCorruptError, RecordView } from "../store/key-value.ts";
-import { HISTORY_KEY_BYTES, isHistoryKey, type Revision, readHistoryKey, writeHistoryKey } from "./history-key.ts";
-import { isNamed, isStandIn, nameInRecord, rowKeyOfName } from "./name-key.ts";
+import { isNamed, isStandIn, nameInRecord, rowKeyOfName } from "./long-auth-name-key.ts";
 import { SUB_MAX } from "./record-frame.ts";
+import { HISTORY_KEY_BYTES, isHistoryKey, type Revision, readHistoryKey, writeHistoryKey } from "./revision-key.ts";
 import {
   type DatabaseCut,
   type RecordVisitor,
@@ -138,7 +138,7 @@ class DatabaseWriter implements RecordVisitor {
   }
 
   /**
-   * Writes a small table. Rows with stand-ins for long names (name-key.ts) are written under their names, in the
+   * Writes a small table. Rows with stand-ins for long names (long-auth-name-key.ts) are written under their names, in the
    * order of those. Where a name is too long for the file as well, its row is written under the stand-in, which sorts
    * after all names.
    */

@@ -7,7 +7,7 @@
 import { BboltReader, type BboltSource } from "@quorate/bbolt";
 import { crc32c } from "@quorate/crc32c";
 import { RecordView } from "../store/key-value.ts";
-import { isHistoryKey, type Revision, readHistoryKey } from "./history-key.ts";
+import { isHistoryKey, type Revision, readHistoryKey } from "./revision-key.ts";
 
 export interface SnapshotStatus {
   readonly hash: number;

@@ -26,12 +26,12 @@ export const TABLES = [
   "cluster",
 ] as const;
 
-/** The table "stamps" (stamps.ts) is Quorate's own. No bbolt file has it, and it counts neither in sizes nor in hashes. */
+/** The table "stamps" (revision-metadata.ts) is Quorate's own. No bbolt file has it, and it counts neither in sizes nor in hashes. */
 export type Table = (typeof TABLES)[number] | "stamps";
 
 /**
  * The longest key a small table takes. The only keys whose length a client chooses are user and role names; for longer
- * ones see name-key.ts.
+ * ones see long-auth-name-key.ts.
  */
 export const TABLE_KEY_BYTES_MAX = 1024;
 
@@ -118,7 +118,7 @@ export type SnapshotLifetime = "durable" | "process";
 
 /**
  * "bbolt" is a file that etcd would open as its database (snapshot-file.ts). "files" packs the storage's own, as they are
- * (../storage/packed-files.ts): only a storage of the same format reads it.
+ * (../storage/native-snapshot.ts): only a storage of the same format reads it.
  */
 export type SnapshotForm = "bbolt" | "files";
 

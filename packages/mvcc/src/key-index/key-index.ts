@@ -26,7 +26,7 @@ import { CheckpointReader, CheckpointSave } from "./checkpoint.ts";
 import { KeySlab } from "./key-slab.ts";
 import { KeyTree } from "./key-tree.ts";
 import { NONE } from "./limits.ts";
-import { type ChainWalk, KeptAt, oldestKept, PastNodes } from "./past-nodes.ts";
+import { type ChainWalk, KeptAt, oldestKept, PastNodes } from "./old-revision-cache.ts";
 import { LongChains, leaseFlag, RevisionNodes, TOMBSTONE } from "./revision-nodes.ts";
 
 /** Called with each key in order; returning false ends the walk. Must not modify the index. */

@@ -1,5 +1,5 @@
 /**
- * Reads the directory of a database that may be corrupt (storage/directory.ts), and changes nothing in it.
+ * Reads the directory of a database that may be corrupt (storage/database-directory.ts), and changes nothing in it.
  *
  *     manifest   commit │ commit │ commit │ unreadable │ commit │ commit
  *                └── the catalog: {@link DatabaseFiles.state} ─┘  └── rows of the tables
@@ -12,16 +12,16 @@
  */
 import { type Corruption, type Disk, NO_BYTES } from "@quorate/platform";
 import { comparePositions, type RecordPosition, type RecordRange, StorageVersionError } from "../backend/storage.ts";
-import { Catalog } from "../storage/catalog.ts";
 import { DICTIONARY_BYTES_MAX } from "../storage/compression.ts";
-import { ANY_FORMAT, FORMAT, formatOf } from "../storage/directory.ts";
+import { ANY_FORMAT, FORMAT, formatOf } from "../storage/database-directory.ts";
+import { Catalog } from "../storage/file-catalog.ts";
+import { Tables } from "../storage/metadata-tables.ts";
 import { isRevisionFileName, RevisionFile } from "../storage/revision-file.ts";
-import { Tables } from "../storage/tables.ts";
 import { storedCompactions } from "../store/compactor.ts";
 import { FIRST_REVISION } from "../store/state.ts";
-import { type Commit, readManifestCommits } from "./manifest-reading.ts";
-import { joined, type StoredRecord } from "./records.ts";
-import { type Report, RevisionFileReading } from "./revision-file-reading.ts";
+import { type Commit, readManifestCommits } from "./manifest-reader.ts";
+import { joined, type StoredRecord } from "./record-streams.ts";
+import { type Report, RevisionFileReading } from "./revision-file-reader.ts";
 
 /** A database as it was at one commit. */
 export interface DatabaseState {

@@ -1,6 +1,6 @@
 /** Reads what is left of a corrupt database, and joins it with other copies. Begin with database-files.ts. */
-export { Tables } from "../storage/tables.ts";
+export { Tables } from "../storage/metadata-tables.ts";
 export { DatabaseFiles, type DatabaseState, type Hole } from "./database-files.ts";
-export type { Commit } from "./manifest-reading.ts";
+export type { Commit } from "./manifest-reader.ts";
 export { type KeyLoss, type MergedKeys, mergeKeys, readIndexCheckpoint, type UnnamedLoss } from "./merged-keys.ts";
-export { copySnapshot, differ, joined, overlap, type StoredRecord, writeRecords } from "./records.ts";
+export { copySnapshot, differ, joined, overlap, type StoredRecord, writeRecords } from "./record-streams.ts";

@@ -3,7 +3,7 @@
  *
  *     a complete state   a backup, or what the WAL has made of one: all keys with their values, as of its revision
  *     the checkpoint     of the key index: all keys without their values, as of its revision
- *     a donor            another member's corrupt database (donors.ts): the records outside its own holes
+ *     a donor            another member's corrupt database (donor-database.ts): the records outside its own holes
  *
  * Each key gets its newest change that any of them has. A rescue compacts the history, so older changes are left out. The newest of
  * the first two names everything in the holes up to its revision. What later holes have is unknown unless a donor has it, and is reported
@@ -24,11 +24,11 @@ import {
 import { KeyIndexCheckpointError } from "../key-index/checkpoint.ts";
 import { withFile } from "../storage/manifest.ts";
 import { storedCompactions } from "../store/compactor.ts";
+import { type Checkpoint, CheckpointMismatchError, readCheckpointAlone } from "../store/index-restore.ts";
 import { RecordView } from "../store/key-value.ts";
-import { type Checkpoint, CheckpointMismatchError, readCheckpointAlone } from "../store/restore.ts";
 import type { DatabaseFiles, DatabaseState, Hole } from "./database-files.ts";
-import { Donor } from "./donors.ts";
-import { joined, type StoredRecord } from "./records.ts";
+import { Donor } from "./donor-database.ts";
+import { joined, type StoredRecord } from "./record-streams.ts";
 
 /** What is wrong with one key. Keys are latin1 text here, one character for each byte. */
 export type KeyLoss =

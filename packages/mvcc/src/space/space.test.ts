@@ -5,10 +5,10 @@ import { KeyIndex } from "../key-index/key-index.ts";
 import { seededBelow } from "../key-index/testing/naive-index.ts";
 import type { Store } from "../store/store.ts";
 import { bytes, decodeAll, range, TestStore, text } from "../store/testing/harness.ts";
-import { HistoryByAge } from "./history-by-age.ts";
-import { PrefixSurvey } from "./prefix-survey.ts";
-import { HEAVIEST_COUNT, PrefixWeights, Weight } from "./prefix-weights.ts";
-import type { RecordWalk } from "./record-walk.ts";
+import { HistoryByAge } from "./compaction-estimator.ts";
+import { HEAVIEST_COUNT, PrefixWeights, Weight } from "./prefix-usage.ts";
+import { PrefixSurvey } from "./prefix-usage-scan.ts";
+import type { RecordWalk } from "./record-size-scan.ts";
 
 /** Puts and deletes among few keys, some of which begin with others. */
 function churn(store: TestStore, below: (bound: number) => number, count: number): void {

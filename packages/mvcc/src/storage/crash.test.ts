@@ -7,7 +7,7 @@ import { type Storage, type StorageBatch, StorageFailedError } from "../backend/
 import { collect } from "../backend/testing/records.ts";
 import { record, writeSnapshot } from "../backend/testing/snapshot-suite.ts";
 import { batchOf, close, commit, defragment, dropsOf } from "../backend/testing/storage-suite.ts";
-import { removeDirectory } from "./directory.ts";
+import { removeDirectory } from "./database-directory.ts";
 import { DIRECTORY, SimulatedStorages } from "./testing/simulated-storages.ts";
 
 const CHANGING: readonly SimDiskCall[] = [

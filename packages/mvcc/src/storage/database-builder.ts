@@ -2,11 +2,11 @@
 import type { Disk } from "@quorate/platform";
 import type { SnapshotTarget } from "../backend/snapshot-file.ts";
 import { TABLES } from "../backend/storage.ts";
-import type { Fill } from "./directory.ts";
+import type { Fill } from "./database-directory.ts";
 import { Appender, FILE_BYTES } from "./file-writer.ts";
 import { recoverManifest } from "./manifest.ts";
+import { SectionWriter, Tables } from "./metadata-tables.ts";
 import { RecordReader } from "./record-reader.ts";
-import { SectionWriter, Tables } from "./tables.ts";
 
 /**
  * For `buildDirectory` and `fillDirectory`: `read` gives the target all records, ascending, and the rows of the tables in any order.

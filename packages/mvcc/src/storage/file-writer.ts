@@ -3,8 +3,8 @@ import { crc32 } from "node:zlib";
 import { type Disk, type DiskFile, NO_BYTES } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
 import { appendChecksum, isFull, writeContents } from "./block.ts";
-import type { Catalog } from "./catalog.ts";
 import { Compressor } from "./compression.ts";
+import type { Catalog } from "./file-catalog.ts";
 import type { RevisionFile } from "./revision-file.ts";
 
 /**

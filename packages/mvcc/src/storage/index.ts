@@ -1,6 +1,8 @@
 /** The storage on disk: files of consecutive revisions, in compressed and checked blocks. Begin with revision-storage.ts. */
 export { fillFrom } from "./database-builder.ts";
-export { ANY_FORMAT, FORMAT, fillDirectory, formatOf, removeDirectory, writeFormat } from "./directory.ts";
+export { ANY_FORMAT, FORMAT, fillDirectory, formatOf, removeDirectory, writeFormat } from "./database-directory.ts";
+export { RevisionStorage, type RevisionStorageOptions } from "./revision-storage.ts";
+export { inOneThread } from "./single-thread-platform.ts";
 export type {
   Problem,
   StorageDisk,
@@ -11,6 +13,4 @@ export type {
   WriterRequest,
   WriterSetup,
   WriterThread,
-} from "./machine.ts";
-export { inOneThread } from "./one-thread.ts";
-export { RevisionStorage, type RevisionStorageOptions } from "./revision-storage.ts";
+} from "./thread-protocol.ts";

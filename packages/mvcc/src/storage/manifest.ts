@@ -1,5 +1,5 @@
 /**
- * The file that says what a database holds: the edits of its catalog (catalog.ts). A commit has happened when its edit is durable
+ * The file that says what a database holds: the edits of its catalog (file-catalog.ts). A commit has happened when its edit is durable
  * here. The first edit is a whole catalog; when many have been appended, a new file with only that one takes the name.
  *
  *     0                                       4096
@@ -18,8 +18,8 @@ import { type Disk, type DiskFile, isNoSpace } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
 import { StorageDamagedError } from "../backend/storage.ts";
 import { appendChecksum, isIntact } from "./block.ts";
-import { Catalog } from "./catalog.ts";
-import { unlessFull } from "./machine.ts";
+import { Catalog } from "./file-catalog.ts";
+import { unlessFull } from "./thread-protocol.ts";
 
 export const MANIFEST = "manifest";
 /** A manifest that is being written. Where there is no other, the whole database is unfinished. */

@@ -11,11 +11,11 @@ import { crc32 } from "node:zlib";
 import { type Clock, type Disk, type DiskFile, NO_BYTES } from "@quorate/platform";
 import type { RecordSpan, RecordVisitor } from "../backend/storage.ts";
 import { BlockCursor, isIntact } from "./block.ts";
-import type { Catalog } from "./catalog.ts";
 import { Expander } from "./compression.ts";
-import { DiskWaits } from "./disk-waits.ts";
+import type { Catalog } from "./file-catalog.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import type { RevisionFile } from "./revision-file.ts";
+import { DiskWaits } from "./slow-read-detector.ts";
 
 export interface RecordReaderOptions {
   readonly disk: Disk;

@@ -1,5 +1,5 @@
 /**
- * Storage in files of consecutive revisions (directory.ts). The caller's thread reads them; a writer in another makes all changes
+ * Storage in files of consecutive revisions (database-directory.ts). The caller's thread reads them; a writer in another makes all changes
  * (storage-writer.ts), and answers each with the edit that it has made durable.
  *
  *     this thread                               writer
@@ -8,7 +8,7 @@
  *     done(null)
  *     tidy ───────────────────────────────────▶ one short step, between commits, until nothing is left
  *
- *     writeSnapshot ──────────────────────────▶ a thread of its own (tasks.ts); commits go on, tidying waits
+ *     writeSnapshot ──────────────────────────▶ a thread of its own (snapshot-tasks.ts); commits go on, tidying waits
  *
  * Invariants:
  *  - the catalog here names only bytes that are durable and never change, so reads need no lock;
@@ -33,9 +33,12 @@ import {
   StorageFullError,
   type Table,
 } from "../backend/storage.ts";
-import type { Catalog } from "./catalog.ts";
-import { openDirectory } from "./directory.ts";
+import { openDirectory } from "./database-directory.ts";
+import type { Catalog } from "./file-catalog.ts";
 import { FILE_BYTES } from "./file-writer.ts";
+import { MANIFEST, putNewManifestInPlace, writeNewManifest } from "./manifest.ts";
+import { Tables } from "./metadata-tables.ts";
+import { RecordReader } from "./record-reader.ts";
 import {
   OutOfSpace,
   type Problem,
@@ -45,10 +48,7 @@ import {
   type WriterReport,
   type WriterRequest,
   type WriterThread,
-} from "./machine.ts";
-import { MANIFEST, putNewManifestInPlace, writeNewManifest } from "./manifest.ts";
-import { RecordReader } from "./record-reader.ts";
-import { Tables } from "./tables.ts";
+} from "./thread-protocol.ts";
 
 export interface RevisionStorageOptions {
   readonly machine: StorageMachine;

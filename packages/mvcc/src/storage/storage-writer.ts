@@ -5,7 +5,7 @@
  *     tidy     delete files that the manifest has given up, and then
  *              the first that applies:  copy some more of the files being rewritten; at the end exchange them in the manifest
  *                                       give up files in which nothing lives
- *                                       begin to rewrite files in which little lives (rewrite.ts)
+ *                                       begin to rewrite files in which little lives (file-rewrite.ts)
  *                                       replace a manifest that has grown long
  *
  * Invariants:
@@ -18,12 +18,24 @@
  *    reads its catalog from the manifest again, as after a crash, so a later commit writes every byte of its batch.
  */
 import type { DiskFile } from "@quorate/platform";
-import { DropList } from "../backend/drop-list.ts";
+import { DropList } from "../backend/compacted-revision-list.ts";
 import { FRAME_HEADER_BYTES, FrameView } from "../backend/record-frame.ts";
 import { isInRange, type StorageBatch, StorageDamagedError, type UnreadableDrop } from "../backend/storage.ts";
-import type { Catalog } from "./catalog.ts";
-import { removeUncommitted } from "./directory.ts";
+import { removeUncommitted } from "./database-directory.ts";
+import type { Catalog } from "./file-catalog.ts";
+import { emptiestOf, isWasteful, neededBytesOf, Rewrite, withNeighbours } from "./file-rewrite.ts";
 import { Appender, sealedBytesOf } from "./file-writer.ts";
+import {
+  appendEdit,
+  MANIFEST,
+  NEW_MANIFEST,
+  putNewManifestInPlace,
+  readManifest,
+  writeNewManifest,
+} from "./manifest.ts";
+import { sectionOf, Tables } from "./metadata-tables.ts";
+import { RecordReader } from "./record-reader.ts";
+import type { RevisionFile } from "./revision-file.ts";
 import {
   checkSpace,
   OutOfSpace,
@@ -35,19 +47,7 @@ import {
   type WriterReport,
   type WriterRequest,
   type WriterSetup,
-} from "./machine.ts";
-import {
-  appendEdit,
-  MANIFEST,
-  NEW_MANIFEST,
-  putNewManifestInPlace,
-  readManifest,
-  writeNewManifest,
-} from "./manifest.ts";
-import { RecordReader } from "./record-reader.ts";
-import type { RevisionFile } from "./revision-file.ts";
-import { emptiestOf, isWasteful, neededBytesOf, Rewrite, withNeighbours } from "./rewrite.ts";
-import { sectionOf, Tables } from "./tables.ts";
+} from "./thread-protocol.ts";
 
 /** These three are shares of a full file: 2 MiB, 256 KiB and 4 MiB unless that is made smaller. */
 const STEP_SHARE = 1 / 64;

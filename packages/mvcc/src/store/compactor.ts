@@ -23,11 +23,11 @@
  * backend the applied index again, so they must come between entries.
  */
 import { assert, quoted } from "@quorate/platform";
-import { HISTORY_KEY_BYTES, type Revision, readHistoryKey, writeHistoryKey } from "../backend/history-key.ts";
-import type { StampSweep } from "../backend/stamps.ts";
+import { HISTORY_KEY_BYTES, type Revision, readHistoryKey, writeHistoryKey } from "../backend/revision-key.ts";
+import type { StampSweep } from "../backend/revision-metadata.ts";
 import { type RecordVisitor, type Storage, StorageDamagedError } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
-import type { KeptAt } from "../key-index/past-nodes.ts";
+import type { KeptAt } from "../key-index/old-revision-cache.ts";
 import { NeededRecordSearch } from "./corrupt-records.ts";
 import { type CompactionHashes, KvHashing } from "./hash.ts";
 import { RecordView } from "./key-value.ts";

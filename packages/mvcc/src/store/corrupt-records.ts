@@ -4,7 +4,7 @@
  */
 import { isInRange, type RecordRange } from "../backend/storage.ts";
 import { NONE } from "../key-index/limits.ts";
-import type { KeptAt } from "../key-index/past-nodes.ts";
+import type { KeptAt } from "../key-index/old-revision-cache.ts";
 import type { StoreState } from "./state.ts";
 
 /** So many keys are named in the log. */

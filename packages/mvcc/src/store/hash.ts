@@ -20,11 +20,11 @@
  * looks at keys until it finds one that is kept, and may pass millions of deleted ones.
  */
 import { crc32c } from "@quorate/crc32c";
-import { HISTORY_KEY_BYTES, writeHistoryKey } from "../backend/history-key.ts";
+import { HISTORY_KEY_BYTES, writeHistoryKey } from "../backend/revision-key.ts";
 import { type RecordVisitor, type Storage, TABLES, type Table } from "../backend/storage.ts";
 import type { KeyIndex } from "../key-index/key-index.ts";
 import { NONE } from "../key-index/limits.ts";
-import type { ChainWalk } from "../key-index/past-nodes.ts";
+import type { ChainWalk } from "../key-index/old-revision-cache.ts";
 import { RecordView } from "./key-value.ts";
 import { RangeWalk } from "./range-walk.ts";
 import type { StoreState } from "./state.ts";

@@ -1,6 +1,7 @@
 /** The replicated key-value state. See store.ts. */
 export type { CompactionWaiter } from "./compactor.ts";
 export type { KvHash, TablesHashing } from "./hash.ts";
+export type { CheckpointReader, CheckpointTask, CheckpointWriter } from "./index-restore.ts";
 export { RecordCorruptError, RecordView } from "./key-value.ts";
 export type { KeyVersion, KeyVersions, RangeResult, RangeScan, VersionsInput } from "./range.ts";
 export type { ReadTxn } from "./read-txn.ts";
@@ -20,7 +21,6 @@ export {
   KeyNotFoundError,
   LeaseNotFoundError,
 } from "./requests.ts";
-export type { CheckpointReader, CheckpointTask, CheckpointWriter } from "./restore.ts";
 export { type LeaseBook, noLeases } from "./state.ts";
 export { type HashTask, Store, type StoreOpening, type StoreOptions } from "./store.ts";
 export { type DeleteRangeResult, isShortTxn, type OpResult, type PutResult, type TxnResult } from "./txn.ts";

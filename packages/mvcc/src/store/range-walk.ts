@@ -6,7 +6,7 @@
 import { NO_BYTES } from "@quorate/platform";
 import type { KeyIndex, SlotVisitor } from "../key-index/key-index.ts";
 import { NONE } from "../key-index/limits.ts";
-import type { ChainWalk } from "../key-index/past-nodes.ts";
+import type { ChainWalk } from "../key-index/old-revision-cache.ts";
 import { compareKeys, isSingleKey, upperBound } from "./requests.ts";
 
 /** A budget that no walk uses up in one step. It is a small integer, because V8 counts those fastest. */

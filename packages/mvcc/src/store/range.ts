@@ -7,7 +7,7 @@
  * The order of steps is etcd's: fetch limit, revision filters, sort, limit; `count` is of the whole range, whatever the
  * filters and the limit leave. The index answers the filters and all sort targets but VALUE. A request for the oldest
  * or the newest key of many under a prefix, which every client in a queue for a lock sends, is answered without a walk
- * (creation-orders.ts).
+ * (create-revision-cache.ts).
  *
  * A range may cover ten million keys, so a long one is answered in slices. Between two slices the store may change in
  * any way, but the answer does not: the caller pins the revision that is read (`Store.pin`).
@@ -16,11 +16,11 @@ import { SortOrder, SortTarget } from "@quorate/api";
 import { NONE } from "../key-index/limits.ts";
 import { NodeList } from "../key-index/revision-nodes.ts";
 import { readingCost } from "./compare.ts";
-import { isForOrder, LEARNT_MIN } from "./creation-orders.ts";
+import { isForOrder, LEARNT_MIN } from "./create-revision-cache.ts";
+import { RowOrder } from "./range-sorter.ts";
 import { ENDLESS, RangeWalk } from "./range-walk.ts";
 import { NODE_BYTES, RecordList } from "./record-list.ts";
 import { CompactedError, FutureRevisionError, isSingleKey, type RangeInput } from "./requests.ts";
-import { RowOrder } from "./row-order.ts";
 import type { StoreState } from "./state.ts";
 
 export class RangeResult {

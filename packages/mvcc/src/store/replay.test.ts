@@ -5,11 +5,11 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { HISTORY_KEY_BYTES, writeHistoryKey } from "../backend/history-key.ts";
 import { MemoryImage } from "../backend/memory-storage.ts";
+import { HISTORY_KEY_BYTES, writeHistoryKey } from "../backend/revision-key.ts";
 import { Rng } from "../backend/testing/records.ts";
+import type { CheckpointTask } from "./index-restore.ts";
 import type { DeleteRangeInput, PutInput, TxnInput } from "./requests.ts";
-import type { CheckpointTask } from "./restore.ts";
 import type { HashTask, Store } from "./store.ts";
 import { decodeAll, deleteRange, type KeyValue, op, put, range, TestStore, txn } from "./testing/harness.ts";
 import { NaiveStore, outcome } from "./testing/naive-store.ts";

@@ -12,7 +12,7 @@ import { assert, copyBytes, type Log } from "@quorate/platform";
 import type { Backend } from "../backend/backend.ts";
 import { RecordSpan } from "../backend/storage.ts";
 import type { KeyIndex } from "../key-index/key-index.ts";
-import { CreationOrders } from "./creation-orders.ts";
+import { CreationOrders } from "./create-revision-cache.ts";
 import { RecordView } from "./key-value.ts";
 import { CompactedError, FutureRevisionError } from "./requests.ts";
 

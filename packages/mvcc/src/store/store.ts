@@ -30,6 +30,18 @@ import { NONE } from "../key-index/limits.ts";
 import { type CompactionWaiter, Compactor } from "./compactor.ts";
 import { CompactionHashes, type KvHash, KvHashing, TablesHashing } from "./hash.ts";
 import {
+  type Checkpoint,
+  CheckpointMismatchError,
+  type CheckpointReader,
+  CheckpointTask,
+  type CheckpointWriter,
+  checkpointHeader,
+  IndexRestore,
+  LeaseAttachment,
+  RESTORE_CHUNK_RECORDS,
+  readCheckpoint,
+} from "./index-restore.ts";
+import {
   evaluateRange,
   type KeyVersions,
   type RangeResult,
@@ -41,18 +53,6 @@ import {
 import { ReadTxn } from "./read-txn.ts";
 import type { DeleteRangeInput, PutInput, RangeInput, TxnInput } from "./requests.ts";
 import { CompactedError, FutureRevisionError } from "./requests.ts";
-import {
-  type Checkpoint,
-  CheckpointMismatchError,
-  type CheckpointReader,
-  CheckpointTask,
-  type CheckpointWriter,
-  checkpointHeader,
-  IndexRestore,
-  LeaseAttachment,
-  RESTORE_CHUNK_RECORDS,
-  readCheckpoint,
-} from "./restore.ts";
 import type { LeaseBook } from "./state.ts";
 import { type OperationCounts, StoreState } from "./state.ts";
 import { type DeleteRangeResult, Executor, type PutResult, type TxnResult } from "./txn.ts";

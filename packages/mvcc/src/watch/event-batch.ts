@@ -23,7 +23,7 @@ import {
   VARIANT_COUNT,
   wantsPrevious,
 } from "./shared-events.ts";
-import type { WatchSource } from "./source.ts";
+import type { WatchSource } from "./store-interface.ts";
 
 /** Usually there is one event, and very many ranges may match it: they share it, instead of each having a batch. */
 export type FoundEvents = ChangeEvent | EventBatch;

@@ -10,7 +10,7 @@ export {
   writeEventsHead,
 } from "./response.ts";
 export type { SharedEvents } from "./shared-events.ts";
-export type { CommittedChanges, WatchSource } from "./source.ts";
+export type { CommittedChanges, WatchSource } from "./store-interface.ts";
 export {
   DuplicateWatchIdError,
   EmptyWatcherRangeError,

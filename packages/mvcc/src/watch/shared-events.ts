@@ -17,7 +17,7 @@ import { Reader, varintSize, writeVarint } from "@quorate/protobuf";
 import { RecordSpan } from "../backend/storage.ts";
 import { KeyView } from "./key-bytes.ts";
 import { BLOCK_BYTES } from "./limits.ts";
-import type { WatchSource } from "./source.ts";
+import type { WatchSource } from "./store-interface.ts";
 
 /**
  * The form in which a watcher wants its events, as a small number, so that watchers with the same variant can share

@@ -32,12 +32,12 @@ import {
   WATCHER_COUNT,
   Work,
 } from "./limits.ts";
-import { LiveRun } from "./live-run.ts";
-import { ReplayRun } from "./replay-run.ts";
-import { Roster } from "./roster.ts";
 import { variantOf } from "./shared-events.ts";
-import type { CommittedChanges, WatchSource } from "./source.ts";
+import type { CommittedChanges, WatchSource } from "./store-interface.ts";
+import { LiveRun } from "./synced-delivery.ts";
+import { ReplayRun } from "./unsynced-replay.ts";
 import { Watcher, type WatcherOptions, type WatchSink, WatchStream } from "./watcher.ts";
+import { Roster } from "./watcher-registry.ts";
 
 /** `untoldRevisions` looks at this many watchers that are behind, and takes the others to be like them. */
 const COUNTED_WATCHERS_MAX = 10_000;

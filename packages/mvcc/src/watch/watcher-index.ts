@@ -3,11 +3,11 @@
  * nothing while it is empty.
  */
 import { SpreadMap } from "@quorate/platform";
+import { RangeTree } from "./interval-tree.ts";
 import { KeyView, keyText } from "./key-bytes.ts";
 import { FOUND_WORK, FRESH_BYTES_PER_WORK, GROUPS_AT_ONCE, type Work } from "./limits.ts";
-import { RangeTree } from "./range-tree.ts";
 import { ChangeEvent } from "./shared-events.ts";
-import type { WatchedFilter } from "./watched-filter.ts";
+import type { WatchedFilter } from "./watched-key-bloom-filter.ts";
 import { WatchGroup } from "./watcher.ts";
 
 export class WatcherIndex {

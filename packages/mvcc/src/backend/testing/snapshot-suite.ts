@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BboltReader, type BboltSource, BboltWriter } from "@quorate/bbolt";
-import { rowKeyOfName } from "../name-key.ts";
+import { rowKeyOfName } from "../long-auth-name-key.ts";
 import {
   type DatabaseCut,
   RecordSpan,

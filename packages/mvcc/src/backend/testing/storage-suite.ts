@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { RecordLog } from "../record-log.ts";
+import { RecordLog } from "../record-buffer.ts";
 import { RecordSpan, type Storage, type StorageBatch, TABLES, type TableChange } from "../storage.ts";
 import { collect, Rng, recordBytes } from "./records.ts";
 

@@ -5,8 +5,8 @@ import { SeededRandom } from "@quorate/platform/simulated";
 import { SimDisk } from "@quorate/wal/testing";
 import type { StorageDamagedError } from "../../backend/storage.ts";
 import { readingOf } from "../../backend/testing/snapshot-suite.ts";
-import { inOneThread } from "../one-thread.ts";
 import { RevisionStorage, type RevisionStorageOptions } from "../revision-storage.ts";
+import { inOneThread } from "../single-thread-platform.ts";
 
 export const DIRECTORY = "/db";
 

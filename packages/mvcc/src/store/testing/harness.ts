@@ -7,10 +7,10 @@ import { silentLog } from "@quorate/platform";
 import { Backend } from "../../backend/backend.ts";
 import { MemoryImage, MemoryStorage } from "../../backend/memory-storage.ts";
 import { RecordSpan } from "../../backend/storage.ts";
+import type { CheckpointReader } from "../index-restore.ts";
 import { RecordView } from "../key-value.ts";
 import type { RecordList } from "../record-list.ts";
 import type { CompareInput, DeleteRangeInput, OpInput, PutInput, RangeInput, TxnInput } from "../requests.ts";
-import type { CheckpointReader } from "../restore.ts";
 import type { LeaseBook } from "../state.ts";
 import { Store } from "../store.ts";
 

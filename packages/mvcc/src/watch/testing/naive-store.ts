@@ -6,7 +6,7 @@
 
 import type { RecordSpan, RecordVisitor } from "../../backend/storage.ts";
 import { recordSize, tombstoneSize, writeRecord, writeTombstone } from "../../store/key-value.ts";
-import type { CommittedChanges, WatchSource } from "../source.ts";
+import type { CommittedChanges, WatchSource } from "../store-interface.ts";
 import type { WatchHub } from "../watch-hub.ts";
 
 export type Write = { key: string; value: string } | { key: string };

@@ -1,0 +1,129 @@
+/**
+ * Reads whatever can be read of a manifest (storage/manifest.ts), and changes nothing. A commit's checksum depends on its offset, so the
+ * commits behind an unreadable one can be found. They cannot be applied to a catalog, because each edit builds on the one before; but
+ * their rows of the tables and their checksums of dictionaries stand by themselves.
+ */
+
+import { type Corruption, type Disk, flippedBitText, readOrZeroes } from "@quorate/platform";
+import { Reader } from "@quorate/protobuf";
+import { CHECKSUM_BYTES, correctFlippedBit, isIntact } from "../storage/block.ts";
+import { END_BYTES, HEAD_BYTES, LENGTH_BYTES, MANIFEST, withFile } from "../storage/manifest.ts";
+
+export interface Commit {
+  /** In the manifest. */
+  readonly offset: number;
+  readonly edit: Uint8Array;
+  /** An earlier commit cannot be read. */
+  readonly isBehindGap: boolean;
+  readonly removedFileIds: readonly number[];
+  /** The files that it adds or changes, as they are after it. */
+  readonly files: readonly CommittedFile[];
+  /** The rows that it changes (storage/metadata-tables.ts). */
+  readonly section: Uint8Array;
+}
+
+export interface CommittedFile {
+  readonly id: number;
+  readonly dictionaryBytes: number;
+  readonly dictionaryChecksum: number;
+  readonly lastMain: number;
+  readonly newBlockCount: number;
+}
+
+export interface ManifestReading {
+  readonly commits: readonly Commit[];
+  /** No commit is lost. */
+  readonly isComplete: boolean;
+  readonly corruptions: readonly Corruption[];
+}
+
+/** Throws the disk's error for what is not a loss of bytes. */
+export function readManifestCommits(disk: Disk, directory: string): ManifestReading {
+  const path = `${directory}/${MANIFEST}`;
+  const corruptions: Corruption[] = [];
+  const report = (offset: number, detail: string, severity: Corruption["severity"]): void => {
+    corruptions.push({ path, offset, detail, severity });
+  };
+  if (!disk.exists(path)) {
+    report(0, "the file is missing", "unreadable");
+    return { commits: [], isComplete: false, corruptions };
+  }
+  const bytes = withFile(disk.open(path, "read"), (file) => readOrZeroes(file, 0, file.sizeBytes()));
+  const hasEnd = bytes.length >= END_BYTES && isIntact(bytes.subarray(0, END_BYTES), 0, 0);
+  const confirmedEnd = hasEnd ? bytes.readDoubleLE(0) : bytes.length;
+  if (!hasEnd) report(0, "the note of where the commits end is corrupt", "harmless");
+  const commits: Commit[] = [];
+  let isComplete = true;
+  let at = HEAD_BYTES;
+  while (at < bytes.length) {
+    let end = intactEnd(bytes, at);
+    // What lies beyond the confirmed end may be torn by a crash, and was never reported as committed.
+    if (end < 0 && at >= confirmedEnd) break;
+    if (end < 0) {
+      end = correctedEnd(bytes, at);
+      if (end >= 0) report(at, flippedBitText("a commit", end - at - CHECKSUM_BYTES), "recoverable");
+    }
+    if (end >= 0) {
+      commits.push(commitOf(bytes.subarray(at + LENGTH_BYTES, end - CHECKSUM_BYTES), at, !isComplete));
+      at = end;
+      continue;
+    }
+    isComplete = false;
+    if (bytes.length >= confirmedEnd) report(at, "a commit does not have its checksum", "unreadable");
+    do at++;
+    while (at < bytes.length && intactEnd(bytes, at) < 0);
+  }
+  if (bytes.length < confirmedEnd || (commits.length === 0 && isComplete)) {
+    isComplete = false;
+    report(bytes.length, "the file is cut short", "unreadable");
+  }
+  return { commits, isComplete, corruptions };
+}
+
+/** Where the commit at `at` ends; -1 if there is none that passes its checksum. */
+function intactEnd(bytes: Buffer, at: number): number {
+  const end = statedEnd(bytes, at);
+  return end >= 0 && isIntact(bytes.subarray(at, end), 0, at) ? end : -1;
+}
+
+function statedEnd(bytes: Buffer, at: number): number {
+  const length = at + LENGTH_BYTES <= bytes.length ? bytes.readUInt32LE(at) : 0;
+  const end = at + LENGTH_BYTES + length + CHECKSUM_BYTES;
+  return length > 0 && end <= bytes.length ? end : -1;
+}
+
+/** {@link intactEnd} after one flipped bit was corrected in `bytes`. */
+function correctedEnd(bytes: Buffer, at: number): number {
+  if (at + LENGTH_BYTES > bytes.length) return -1;
+  const length = bytes.readUInt32LE(at);
+  for (let bit = 0; bit < 32; bit++) {
+    bytes.writeUInt32LE((length ^ (1 << bit)) >>> 0, at);
+    if (intactEnd(bytes, at) >= 0) return statedEnd(bytes, at);
+  }
+  bytes.writeUInt32LE(length, at);
+  const end = statedEnd(bytes, at);
+  return end >= 0 && correctFlippedBit(bytes.subarray(at, end), 0, at) ? end : -1;
+}
+
+/** The format is that of storage/file-catalog.ts and storage/revision-file.ts. */
+function commitOf(edit: Uint8Array, offset: number, isBehindGap: boolean): Commit {
+  const reader = new Reader();
+  reader.reset(edit, 0, edit.length);
+  const skip = (count: number): void => {
+    for (let left = count; left > 0; left--) reader.uint64();
+  };
+  skip(1);
+  const removedFileIds: number[] = [];
+  for (let left = reader.uint64(); left > 0; left--) removedFileIds.push(reader.uint64());
+  const files: CommittedFile[] = [];
+  for (let left = reader.uint64(); left > 0; left--) {
+    const [id, dictionaryBytes, dictionaryChecksum] = [reader.uint64(), reader.uint64(), reader.uint64()];
+    const lastMain = reader.uint64();
+    skip(3);
+    const newBlockCount = reader.uint64();
+    skip(4 * newBlockCount + 1);
+    reader.bytes();
+    files.push({ id, dictionaryBytes, dictionaryChecksum, lastMain, newBlockCount });
+  }
+  return { offset, edit, isBehindGap, removedFileIds, files, section: reader.bytes() };
+}

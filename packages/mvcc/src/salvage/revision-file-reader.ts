@@ -1,0 +1,177 @@
+/**
+ * Reads whatever can be read of one revision file (storage/revision-file.ts), and changes nothing. A block counts if it passes its
+ * checksum, if need be after one bit is corrected. A compressed record also needs the part of the dictionary that it refers to.
+ */
+import { crc32 } from "node:zlib";
+import {
+  type Corruption,
+  type Disk,
+  type DiskFile,
+  findFlippedBit,
+  flipBit,
+  flippedBitText,
+  readOrZeroes,
+} from "@quorate/platform";
+import { BLOCK_RECORDS_MAX, BlockCursor, CHECKSUM_BYTES, correctFlippedBit, isIntact } from "../storage/block.ts";
+import { DICTIONARY_BYTES_MAX, Expander } from "../storage/compression.ts";
+import { RecordCorruptError, RecordView } from "../store/key-value.ts";
+import type { CommittedFile } from "./manifest-reader.ts";
+import type { StoredRecord } from "./record-streams.ts";
+
+export type Report = (corruption: Corruption) => void;
+
+/** A record of a block that has passed its checksum. `bytes` is null if it needs a corrupt part of the dictionary. */
+export interface BlockRecord extends Omit<StoredRecord, "bytes"> {
+  readonly bytes: Uint8Array | null;
+  /** The key as the corrupt dictionary gives it, which may be wrong; null if `bytes` is not, or if there is no such key. */
+  readonly likelyKey: Uint8Array | null;
+}
+
+/** The first byte of every record that is not empty: the tag of its key. */
+const KEY_TAG = 0x0a;
+
+export class RevisionFileReading {
+  readonly path: string;
+  readonly sizeBytes: number;
+  readonly #id: number;
+  readonly #file: DiskFile;
+  readonly #report: Report;
+  readonly #asStored: Expander;
+  /**
+   * Null if the dictionary is taken as it is stored. Otherwise two that have its verified start and differ in every byte behind
+   * that: a record that both expand alike needs only the start.
+   */
+  readonly #verified: readonly [Expander, Expander] | null = null;
+
+  /**
+   * `states`: what commits have said of the file, oldest first. If the manifest has lost commits, the dictionary may have grown
+   * since, and that part is taken without a checksum. Call {@link close} after use.
+   */
+  constructor(disk: Disk, path: string, id: number, states: readonly CommittedFile[], report: Report) {
+    this.path = path;
+    this.#id = id;
+    this.#report = report;
+    this.#file = disk.open(path, "read");
+    this.sizeBytes = this.#file.sizeBytes();
+    const dictionary = readOrZeroes(this.#file, 0, DICTIONARY_BYTES_MAX);
+    const verifiedBytes = this.#verify(dictionary, states);
+    this.#asStored = new Expander(dictionary);
+    if (verifiedBytes === (states.at(-1)?.dictionaryBytes ?? 0)) return;
+    this.#verified = [
+      new Expander(dictionary.fill(0, verifiedBytes)),
+      new Expander(dictionary.fill(0xff, verifiedBytes)),
+    ];
+  }
+
+  /** The records of the block `[offset, end)`; null if it cannot be read. */
+  blockAt(offset: number, end: number): BlockRecord[] | null {
+    const bytes = readOrZeroes(this.#file, offset, end - offset);
+    if (isIntact(bytes, this.#id, offset)) return this.#recordsIn(bytes);
+    if (!correctFlippedBit(bytes, this.#id, offset)) return null;
+    this.#report({ path: this.path, offset, detail: flippedBitText("a block", bytes.length), severity: "recoverable" });
+    return this.#recordsIn(bytes);
+  }
+
+  /** The keys that the bytes of an unreadable block seem to have. Any of them may be wrong, and some may be missing. */
+  likelyKeysAt(offset: number, end: number): (Uint8Array | null)[] {
+    const cursor = new BlockCursor();
+    const bytes = readOrZeroes(this.#file, offset, end - offset);
+    cursor.open(bytes, 0, bytes.length, 0);
+    const keys: (Uint8Array | null)[] = [];
+    while (keys.length < BLOCK_RECORDS_MAX && cursor.next()) keys.push(this.#likelyKey(cursor));
+    return keys;
+  }
+
+  /**
+   * Finds the blocks from `start` on without a catalog: a block ends where its records are followed by their checksum. Returns the
+   * offset and the end of each.
+   */
+  findBlocks(start: number): [offset: number, end: number][] {
+    const bytes = readOrZeroes(this.#file, 0, this.sizeBytes);
+    const blocks: [number, number][] = [];
+    const cursor = new BlockCursor();
+    const endOfBlockAt = (offset: number): number => {
+      cursor.open(bytes, offset, bytes.length, 0);
+      for (let count = 0; count < BLOCK_RECORDS_MAX && cursor.next() && this.#isPlausible(cursor); count++) {
+        const end = cursor.end + CHECKSUM_BYTES;
+        if (isIntact(bytes.subarray(offset, end), this.#id, offset)) return end;
+      }
+      return -1;
+    };
+    for (let offset = start; offset < bytes.length; ) {
+      const end = bytes[offset] === 0 ? -1 : endOfBlockAt(offset);
+      if (end >= 0) blocks.push([offset, end]);
+      offset = end >= 0 ? end : offset + 1;
+    }
+    return blocks;
+  }
+
+  close(): void {
+    this.#file.close();
+  }
+
+  /** Returns how many bytes at the start of the dictionary have their checksum. Corrects one flipped bit. */
+  #verify(dictionary: Buffer, states: readonly CommittedFile[]): number {
+    const differenceOf = (state: CommittedFile): number =>
+      crc32(dictionary.subarray(0, state.dictionaryBytes)) ^ state.dictionaryChecksum;
+    const last = states.at(-1);
+    if (last === undefined || differenceOf(last) === 0) return last?.dictionaryBytes ?? 0;
+    const { path } = this;
+    const bit = findFlippedBit(differenceOf(last), last.dictionaryBytes);
+    if (bit >= 0 && bit < last.dictionaryBytes * 8) {
+      flipBit(dictionary, bit);
+      const detail = flippedBitText("the dictionary", last.dictionaryBytes);
+      this.#report({ path, offset: bit >>> 3, detail, severity: "recoverable" });
+      return last.dictionaryBytes;
+    }
+    const offset = states.findLast((state) => differenceOf(state) === 0)?.dictionaryBytes ?? 0;
+    this.#report({ path, offset, detail: "the dictionary does not have its checksum", severity: "unreadable" });
+    return offset;
+  }
+
+  #recordsIn(block: Buffer): BlockRecord[] {
+    const cursor = new BlockCursor();
+    cursor.open(block, 0, block.length, 0);
+    const records: BlockRecord[] = [];
+    while (cursor.next()) {
+      const { main, sub, isTombstone } = cursor;
+      const bytes = cursor.isCompressed ? this.#expanded(cursor) : block.subarray(cursor.start, cursor.end);
+      records.push({ main, sub, isTombstone, bytes, likelyKey: bytes === null ? this.#likelyKey(cursor) : null });
+    }
+    return records;
+  }
+
+  #expanded(cursor: BlockCursor): Uint8Array | null {
+    const one = expand(this.#verified?.[0] ?? this.#asStored, cursor);
+    const other = this.#verified === null ? one : expand(this.#verified[1], cursor);
+    return one !== null && other !== null && one.equals(other) ? Buffer.from(one) : null;
+  }
+
+  #likelyKey(cursor: BlockCursor): Uint8Array | null {
+    const bytes = cursor.isCompressed
+      ? expand(this.#asStored, cursor)
+      : cursor.bytes.subarray(cursor.start, cursor.end);
+    if (bytes === null) return null;
+    const view = new RecordView();
+    try {
+      view.parse(bytes, 0, bytes.length, cursor.main, cursor.sub);
+    } catch (error) {
+      if (error instanceof RecordCorruptError) return null;
+      throw error;
+    }
+    return cursor.isTombstone || view.modRevision === cursor.main ? view.copyKey() : null;
+  }
+
+  /** Keeps {@link findBlocks} from computing a checksum over megabytes at each offset of a corrupt stretch. */
+  #isPlausible(cursor: BlockCursor): boolean {
+    if (cursor.main === 0 || !Number.isSafeInteger(cursor.main) || cursor.end < cursor.start) return false;
+    if (cursor.isCompressed) return expand(this.#asStored, cursor) !== null;
+    return cursor.sizeBytes === 0 || cursor.bytes[cursor.start] === KEY_TAG;
+  }
+}
+
+/** The result is borrowed until the expander is used again. */
+function expand(expander: Expander, { bytes, start, end, sizeBytes }: BlockCursor): Buffer | null {
+  const { recordStart } = expander;
+  return expander.expand(bytes, start, end, sizeBytes)?.subarray(recordStart, recordStart + sizeBytes) ?? null;
+}

@@ -1,0 +1,165 @@
+/**
+ * Opens, builds and removes the directory of a database, so that a crash at any moment leaves a whole database or an empty one.
+ *
+ *     version        "quorate-storage 2": the format of the rest
+ *     manifest       what the database holds (manifest.ts)
+ *     <id>.rev       records of consecutive revisions (revision-file.ts); those that the manifest does not name are left over
+ *     manifest.new   a manifest that is being written. Without a manifest beside it, it marks a database that is being built or
+ *                    removed. Revision files with neither are a database that has lost its manifest
+ */
+import type { Disk } from "@quorate/platform";
+import { StorageDamagedError, StorageVersionError } from "../backend/storage.ts";
+import { Catalog } from "./file-catalog.ts";
+import {
+  MANIFEST,
+  type ManifestContents,
+  NEW_MANIFEST,
+  recoverManifest,
+  replaceManifest,
+  withFile,
+} from "./manifest.ts";
+import { isRevisionFileName, type RevisionFile } from "./revision-file.ts";
+
+export const FORMAT = "quorate-storage 2";
+
+/** What every release, earlier or later, writes into `version`. Any other text is corrupt. */
+export const ANY_FORMAT: RegExp = /^quorate-storage [1-9]\d*$/;
+
+const VERSION = "version";
+const NEW_VERSION = "version.new";
+/** The database of format 1. */
+const OLDER_DATABASE = "db";
+/** No more than this is read of a version, or shown in an error. */
+const VERSION_BYTES_MAX = 100;
+
+/**
+ * Makes the directory ready for use: creates what is missing, and removes what crashes left behind. Its parent must exist.
+ * @throws StorageVersionError or StorageDamagedError, having removed nothing.
+ */
+export function openDirectory(disk: Disk, directory: string): ManifestContents {
+  if (!disk.exists(directory)) disk.makeDirectory(directory);
+  const names = disk.readDirectory(directory);
+  const hasData = names.some((name) => name === MANIFEST || name === OLDER_DATABASE || isRevisionFileName(name));
+  const format = formatOf(disk, directory);
+  if (format === null ? hasData : format !== FORMAT) throw new StorageVersionError(directory, format ?? "", FORMAT);
+  if (!names.includes(MANIFEST)) {
+    if (names.some(isRevisionFileName) && !names.includes(NEW_MANIFEST)) {
+      throw new StorageDamagedError(`${directory}/${MANIFEST}`, 0, "the file is missing");
+    }
+    disk.syncDirectory(parentOf(directory));
+    if (format === null) writeFormat(disk, directory);
+    fillDirectory(disk, directory, () => new Uint8Array(0));
+  } else {
+    // A process may have ended between renaming a manifest and syncing its name. The one before needs files that this one does not.
+    disk.syncDirectory(directory);
+  }
+  const contents = recoverManifest(disk, directory);
+  for (const file of contents.catalog.files) checkLength(disk, directory, file);
+  removeUncommitted(disk, directory, contents.catalog);
+  return contents;
+}
+
+/** Gives back the space of everything that was written for a commit or a rewrite which the manifest, read as `catalog`, does not have. */
+export function removeUncommitted(disk: Disk, directory: string, { files }: Catalog): void {
+  const used = new Set(files.map((file) => file.name));
+  removeFiles(disk, directory, (name) => name === NEW_MANIFEST || (isRevisionFileName(name) && !used.has(name)));
+  // Commits append to the last file only.
+  const last = files.at(-1);
+  if (last === undefined) return;
+  const path = `${directory}/${last.name}`;
+  if (withFile(disk.open(path, "read"), (file) => file.sizeBytes()) <= last.endOffset) return;
+  withFile(disk.open(path, "write"), (file) => file.truncate(last.endOffset));
+}
+
+/** The format that a directory states; null if it states none. */
+export function formatOf(disk: Disk, directory: string): string | null {
+  if (!disk.exists(`${directory}/${VERSION}`)) return null;
+  return withFile(disk.open(`${directory}/${VERSION}`, "read"), (file) => {
+    const bytes = Buffer.alloc(VERSION_BYTES_MAX);
+    return bytes.toString("utf8", 0, file.read(bytes, bytes.length, 0)).trim();
+  });
+}
+
+/** States {@link FORMAT} for the directory, durably and in one step. */
+export function writeFormat(disk: Disk, directory: string): void {
+  removeFiles(disk, directory, (name) => name === NEW_VERSION);
+  withFile(disk.open(`${directory}/${NEW_VERSION}`, "create"), (file) => {
+    const bytes = Buffer.from(`${FORMAT}\n`);
+    file.write(bytes, 0, bytes.length, 0);
+    file.sync();
+  });
+  disk.rename(`${directory}/${NEW_VERSION}`, `${directory}/${VERSION}`);
+  disk.syncDirectory(directory);
+}
+
+/** Writes and syncs revision files, puts them into the catalog, and returns the tables as a first section (metadata-tables.ts). */
+export type Fill = (catalog: Catalog) => Uint8Array;
+
+/** Builds a database in a directory that must not exist. After an error it is removed again. */
+export function buildDirectory(disk: Disk, directory: string, fill: Fill): void {
+  disk.makeDirectory(directory);
+  try {
+    disk.syncDirectory(parentOf(directory));
+    writeFormat(disk, directory);
+    fillDirectory(disk, directory, fill);
+  } catch (error) {
+    removeDirectory(disk, directory);
+    throw error;
+  }
+}
+
+/** Makes a database in place of whatever manifest and revision files the directory has. Other files stay. */
+export function fillDirectory(disk: Disk, directory: string, fill: Fill): void {
+  emptyDirectory(disk, directory);
+  if (!disk.exists(`${directory}/${NEW_MANIFEST}`)) {
+    disk.open(`${directory}/${NEW_MANIFEST}`, "create").close();
+    disk.syncDirectory(directory);
+  }
+  const catalog = new Catalog();
+  const section = fill(catalog);
+  if (catalog.files.length > 0) disk.syncDirectory(directory);
+  replaceManifest(disk, directory, catalog.toEdit(section));
+}
+
+/** Removes the revision files and leaves the database marked as unfinished. That needs no room on the disk. */
+function emptyDirectory(disk: Disk, directory: string): void {
+  if (disk.exists(`${directory}/${MANIFEST}`)) {
+    disk.rename(`${directory}/${MANIFEST}`, `${directory}/${NEW_MANIFEST}`);
+  }
+  if (!disk.exists(`${directory}/${NEW_MANIFEST}`)) return;
+  disk.syncDirectory(directory);
+  removeFiles(disk, directory, isRevisionFileName);
+  disk.syncDirectory(directory);
+}
+
+/** Removes a database that is not open, durably; does nothing if there is none. */
+export function removeDirectory(disk: Disk, directory: string): void {
+  if (!disk.exists(directory)) return;
+  emptyDirectory(disk, directory);
+  removeFiles(disk, directory, (name) => name !== VERSION);
+  disk.syncDirectory(directory);
+  removeFiles(disk, directory, () => true);
+  disk.remove(directory);
+  disk.syncDirectory(parentOf(directory));
+}
+
+/** Whether the file is one that {@link fillDirectory} makes. */
+export function isDatabaseFile(name: string): boolean {
+  return name === MANIFEST || name === NEW_MANIFEST || isRevisionFileName(name);
+}
+
+export function parentOf(path: string): string {
+  const end = path.lastIndexOf("/");
+  return end < 0 ? "." : path.slice(0, Math.max(end, 1));
+}
+
+function checkLength(disk: Disk, directory: string, file: RevisionFile): void {
+  const path = `${directory}/${file.name}`;
+  if (!disk.exists(path)) throw file.damage(directory, "the file is missing");
+  const sizeBytes = withFile(disk.open(path, "read"), (open) => open.sizeBytes());
+  if (sizeBytes < file.endOffset) throw file.damage(directory, `the file has ${sizeBytes} of ${file.endOffset} bytes`);
+}
+
+function removeFiles(disk: Disk, directory: string, isUnwanted: (name: string) => boolean): void {
+  for (const name of disk.readDirectory(directory)) if (isUnwanted(name)) disk.remove(`${directory}/${name}`);
+}

@@ -1,0 +1,50 @@
+/** The machine of a storage whose writer and tasks run in the caller's thread, when the caller says: for the simulator and for tests. */
+import type { Disk } from "@quorate/platform";
+import { runTask } from "./snapshot-tasks.ts";
+import { StorageWriter } from "./storage-writer.ts";
+import type { StorageMachine } from "./thread-protocol.ts";
+
+export interface OneThreadOptions {
+  readonly disk: Disk;
+  /** Calls `run` later, or never if the simulated process ends first. */
+  readonly schedule: (run: () => void) => void;
+  /** Default: there is always room. */
+  readonly freeBytes?: () => number;
+  /** Default: reads take no time. */
+  readonly clock?: StorageMachine["clock"];
+}
+
+/** Work and its answer are scheduled apart, so that a crash can come between them. */
+export function inOneThread({ disk, schedule, freeBytes, clock }: OneThreadOptions): StorageMachine {
+  const machine: StorageMachine = {
+    disk,
+    freeBytes: freeBytes ?? (() => Number.POSITIVE_INFINITY),
+    clock: clock ?? { monotonicMs: () => 0 },
+    fetch: (_path, _offset, _sizeBytes, done) => schedule(done),
+    openFilesMax: 3,
+    later: schedule,
+    startWriter: (setup) => {
+      const writer = new StorageWriter(machine, setup);
+      return {
+        ask: (request, answered) => inSteps(() => writer.answer(request), answered),
+        end: (done) => inSteps(() => writer.close(), done),
+      };
+    },
+    startTask: (task, done) => {
+      let isCancelled = false;
+      inSteps(() => runTask(machine, task, () => isCancelled), done);
+      return {
+        cancel: () => {
+          isCancelled = true;
+        },
+      };
+    },
+  };
+  function inSteps<Result>(work: () => Result, done: (result: Result) => void): void {
+    schedule(() => {
+      const result = work();
+      schedule(() => done(result));
+    });
+  }
+  return machine;
+}

@@ -1,0 +1,144 @@
+/**
+ * Writes a snapshot of a database, or builds a database from one. It is synchronous, and meant for a thread of its own, so that neither
+ * the event loop nor commits wait for gigabytes.
+ *
+ * A snapshot has the state of the manifest at a given length. Commits only append, and the storage does not tidy meanwhile, so that
+ * state stays as it is. Both tasks give up while there is still room on the disk, and leave nothing behind when they fail.
+ */
+import type { DiskFile } from "@quorate/platform";
+import {
+  cutOf,
+  type ProgressCheck,
+  readDatabase,
+  SnapshotCancelled,
+  type SnapshotContents,
+  writeDatabase,
+} from "../backend/snapshot-file.ts";
+import type { DatabaseCut } from "../backend/storage.ts";
+import { fillFrom } from "./database-builder.ts";
+import { buildDirectory, parentOf } from "./database-directory.ts";
+import { readManifest, withFile } from "./manifest.ts";
+import { isPacked, packFiles, unpackFiles } from "./native-snapshot.ts";
+import { RecordReader } from "./record-reader.ts";
+import { checkSpace, problemOf, type StorageDisk, type Task, type TaskOutcome } from "./thread-protocol.ts";
+
+type TaskOf<Kind extends Task["kind"]> = Extract<Task, { kind: Kind }>;
+
+/** Bytes between two looks at the free space, and between two syncs of a durable snapshot, which keep the disk's queue short. */
+const STRETCH_BYTES = 8 * 1024 * 1024;
+/** Bytes to leave free while a snapshot is written, and while a database is built. Volumes below 2 GiB leave less, in proportion. */
+const SNAPSHOT_RESERVE_BYTES = 256 * 1024 * 1024;
+const BUILDING_RESERVE_BYTES = 32 * 1024 * 1024;
+const LARGE_VOLUME_BYTES = 2 * 1024 ** 3;
+
+/** Asks `isCancelled` about each millisecond. Throws only broken invariants. */
+export function runTask(machine: StorageDisk, task: Task, isCancelled: () => boolean): TaskOutcome {
+  const checkCancelled = (): void => {
+    if (isCancelled()) throw new SnapshotCancelled();
+  };
+  try {
+    checkCancelled();
+    if (task.kind === "write") return { kind: "done", cut: writeSnapshot(machine, task, checkCancelled) };
+    readSnapshot(machine, task, checkCancelled);
+    return { kind: "done", cut: null };
+  } catch (error) {
+    return { kind: "failed", problem: problemOf(error) };
+  }
+}
+
+function writeSnapshot(machine: StorageDisk, task: TaskOf<"write">, checkCancelled: () => void): DatabaseCut {
+  const { disk } = machine;
+  const file = disk.open(task.path, "create");
+  try {
+    const cut = withFile(file, () => writeInto(file, machine, task, checkCancelled));
+    if (task.lifetime === "durable") disk.syncDirectory(parentOf(task.path));
+    return cut;
+  } catch (error) {
+    disk.remove(task.path);
+    throw error;
+  }
+}
+
+function writeInto(
+  file: DiskFile,
+  machine: StorageDisk,
+  task: TaskOf<"write">,
+  checkCancelled: () => void,
+): DatabaseCut {
+  const { disk } = machine;
+  const { directory, form, lifetime } = task;
+  const reserveBytes = task.reserveBytes ?? SNAPSHOT_RESERVE_BYTES * shareOf(machine, parentOf(task.path));
+  const { catalog } = readManifest(disk, directory, task.manifestBytes);
+  const checkRoom = (neededBytes: number): void =>
+    checkSpace(machine, parentOf(task.path), { purpose: "a snapshot", neededBytes, reserveBytes });
+  const liveBytes = catalog.total("sizeBytes") - catalog.total("droppedBytes");
+  checkRoom(catalog.tables.sizeBytes + (form === "files" ? catalog.total("diskBytes") : liveBytes));
+  const check = inStretches(checkCancelled, () => {
+    if (lifetime === "durable") file.sync();
+    checkRoom(STRETCH_BYTES);
+  });
+  const reader = new RecordReader({ disk, directory, catalog });
+  const contents: SnapshotContents = {
+    scan(table, visit) {
+      const added = (task.rows ?? []).filter((row) => row.table === table).sort((a, b) => Buffer.compare(a.key, b.key));
+      catalog.tables.scan(table, (key, value) => {
+        while (added.length > 0 && Buffer.compare(added[0]!.key, key) <= 0) {
+          const row = added.shift()!;
+          visit(row.key, row.value);
+          if (Buffer.compare(row.key, key) === 0) return;
+        }
+        visit(key, value);
+      });
+      for (const row of added) visit(row.key, row.value);
+    },
+    scanRecords: (main, sub, visitor) => reader.scan(main, sub, visitor),
+  };
+  try {
+    const cut =
+      form === "files"
+        ? cutOf(contents, catalog.files.at(-1)?.lastMain ?? 0, packFiles(catalog, reader, file, check))
+        : writeDatabase(contents, file, check);
+    if (lifetime === "durable") file.sync();
+    return cut;
+  } finally {
+    reader.close();
+  }
+}
+
+function readSnapshot(machine: StorageDisk, task: TaskOf<"read">, checkCancelled: () => void): void {
+  const { disk } = machine;
+  const { path, directory, fileBytes } = task;
+  const reserveBytes = BUILDING_RESERVE_BYTES * shareOf(machine, parentOf(directory));
+  const room = { purpose: "the database", neededBytes: STRETCH_BYTES, reserveBytes };
+  const check = inStretches(checkCancelled, () => checkSpace(machine, directory, room));
+  withFile(disk.open(path, "read"), (file) => {
+    if (isPacked(file)) return buildDirectory(disk, directory, unpackFiles(disk, directory, file, check));
+    let doneBytes = 0;
+    const source = {
+      sizeBytes: (): number => file.sizeBytes(),
+      read: (into: Uint8Array, length: number, position: number): number => {
+        doneBytes += length;
+        check(doneBytes);
+        return file.read(into, length, position);
+      },
+    };
+    const fill = fillFrom(disk, directory, (target) => readDatabase(path, source, target), fileBytes);
+    buildDirectory(disk, directory, fill);
+  });
+}
+
+/** The share of a reserve that the volume of this directory keeps. */
+function shareOf({ disk }: StorageDisk, directory: string): number {
+  return Math.min(1, disk.spaceOf(directory).totalBytes / LARGE_VOLUME_BYTES);
+}
+
+/** A check that calls `always` each time, and `sometimes` after each stretch. */
+function inStretches(always: () => void, sometimes: () => void): ProgressCheck {
+  let lastBytes = 0;
+  return (doneBytes) => {
+    always();
+    if (doneBytes - lastBytes < STRETCH_BYTES) return;
+    lastBytes = doneBytes;
+    sometimes();
+  };
+}

@@ -1,0 +1,53 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Rng } from "../backend/testing/records.ts";
+import { RowSort, Rows } from "./incremental-merge-sort.ts";
+
+const SHAPES: { name: string; orderOf: (i: number, rng: Rng) => number }[] = [
+  { name: "many that sort alike", orderOf: (_i, rng) => rng.below(9) },
+  { name: "all different, at random", orderOf: (_i, rng) => rng.below(2 ** 32) - 2 ** 31 },
+  { name: "already in order", orderOf: (i) => i >> 1 },
+  { name: "the other way round", orderOf: (i) => -i },
+  { name: "nearly the other way round", orderOf: (i) => -(i >> 1) },
+];
+
+for (const { name, orderOf } of SHAPES) {
+  test(`rows are sorted in slices, and those that sort alike stay as they were: ${name}`, () => {
+    const rng = new Rng(5);
+    for (const length of [0, 1, 2, 16, 17, 100, 1000, 5000]) {
+      const rows = new Rows();
+      for (let i = 0; i < length + 4; i++) rows.add(orderOf(i, rng), i, i + 7);
+      // Rows before and after the sorted ones must stay as they are.
+      const [from, to] = [2, length + 2];
+      const expected = [...rows.nodes.slice(0, from), ...sorted(rows, from, to), to, to + 1];
+      const sort = new RowSort(rows);
+      sort.begin(from, to);
+      while (sort.step(1 + rng.below(length + 1))) {
+        // Until it is done.
+      }
+      assert.deepEqual([...rows.nodes.slice(0, rows.length)], expected);
+      assert.deepEqual(
+        [...rows.slots.slice(0, rows.length)],
+        expected.map((node) => node + 7),
+      );
+    }
+  });
+}
+
+function sorted({ orders, nodes }: Rows, from: number, to: number): number[] {
+  const places = Array.from({ length: to - from }, (_, i) => from + i);
+  places.sort((a, b) => orders[a]! - orders[b]!);
+  return places.map((place) => nodes[place]!);
+}
+
+test("a slice of the sort does as much as its budget says, and little more", () => {
+  const rng = new Rng(1);
+  const rows = new Rows();
+  for (let i = 0; i < 20_000; i++) rows.add(rng.below(1000), i, i);
+  const sort = new RowSort(rows);
+  sort.begin(0, rows.length);
+  let steps = 1;
+  while (sort.step(1000)) steps++;
+  // Blocks, then eleven merges of half the rows copied and all of them moved.
+  assert.ok(steps > 200 && steps < 500, `${steps} steps`);
+});

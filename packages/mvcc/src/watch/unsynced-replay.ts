@@ -1,0 +1,159 @@
+/**
+ * Delivers history to watchers that are behind: chooses some that need the same stretch of it, reads that once for all
+ * of them, and moves them on. Events that a stream refuses are not kept: the watcher stays where it is, and when the
+ * stream has drained the events are read again.
+ */
+import { withEvent } from "./event-batch.ts";
+import type { Work } from "./limits.ts";
+import { BYTES_PER_WORK } from "./limits.ts";
+import { type ChangeEvent, NO_EVENTS, type SharedEvents, wantsPrevious } from "./shared-events.ts";
+import type { WatchSource } from "./store-interface.ts";
+import type { LiveRun } from "./synced-delivery.ts";
+import { HistoryScan, type ScanLimits } from "./synced-delivery.ts";
+import type { Watcher, WatchGroup } from "./watcher.ts";
+import type { MatchOwner } from "./watcher-index.ts";
+import { WatcherIndex } from "./watcher-index.ts";
+import type { Roster } from "./watcher-registry.ts";
+
+interface ReplayLimits extends ScanLimits {
+  /** Watchers that one run serves. */
+  readonly watcherCount: number;
+}
+
+export class ReplayRun implements MatchOwner {
+  readonly #roster: Roster;
+  readonly #live: LiveRun;
+  readonly #limits: ReplayLimits;
+  readonly #work: Work;
+  /** The keys and ranges of the watchers that this run serves. */
+  readonly #index = new WatcherIndex(null);
+  readonly #scan: HistoryScan;
+  #isReading = false;
+  /** The watchers that this run serves, and how many of them have been served. */
+  readonly #chosen: Watcher[] = [];
+  #at = 0;
+
+  constructor(roster: Roster, live: LiveRun, limits: ReplayLimits, work: Work) {
+    this.#roster = roster;
+    this.#live = live;
+    this.#limits = limits;
+    this.#work = work;
+    this.#scan = new HistoryScan(this.#index, limits, work, this);
+  }
+
+  /** Goes on with the run under way, or makes one, until the work is spent or the run is over. */
+  step(source: WatchSource): void {
+    if (this.#chosen.length === 0) this.#choose(source);
+    if (this.#chosen.length === 0) return;
+    if (this.#isReading) {
+      if (this.#scan.position < source.compactRevision) {
+        // The watchers that still need it are told when the next run looks at them.
+        this.abandon();
+        return;
+      }
+      if (!this.#scan.read(source)) return;
+      this.#isReading = false;
+    }
+    this.#serve(source);
+  }
+
+  /** Gives the run up; its watchers stay where they are. */
+  abandon(): void {
+    for (const { group } of this.#chosen) {
+      group.replay = null;
+      group.replayFrom = 0;
+    }
+    this.#index.clear();
+    this.#chosen.length = 0;
+    this.#at = 0;
+    this.#isReading = false;
+  }
+
+  wants(group: WatchGroup, revision: number): boolean {
+    return revision >= group.replayFrom;
+  }
+
+  found(group: WatchGroup, event: ChangeEvent): void {
+    group.replay = withEvent(group.replay, event);
+  }
+
+  /**
+   * Looks at the first watchers in line. Those that need nothing from history, or can no longer have it, leave the
+   * line; the others are served if they need the same stretch as the first.
+   */
+  #choose({ compactRevision }: WatchSource): void {
+    const { revisionCount, watcherCount } = this.#limits;
+    const { settled, revision } = this.#live;
+    const roster = this.#roster;
+    let lookedAt = 0;
+    let first = 0;
+    let last = 0;
+    for (let stream = roster.ready.first; stream !== null && lookedAt < watcherCount; ) {
+      const nextStream = stream.after;
+      for (let watcher = stream.unsynced.first; watcher !== null && lookedAt < watcherCount; lookedAt++) {
+        const nextWatcher = watcher.after;
+        if (watcher.next < compactRevision) {
+          roster.compacted(watcher);
+          stream.sink.compacted(watcher, compactRevision);
+        } else if (watcher.next > revision) {
+          roster.sync(watcher);
+        } else if (watcher.next <= settled) {
+          if (first === 0) {
+            first = watcher.next;
+            last = Math.min(settled, first + revisionCount - 1);
+          }
+          if (watcher.next >= first && watcher.next <= last) this.#enlist(watcher);
+        }
+        watcher = nextWatcher;
+      }
+      stream = nextStream;
+    }
+    this.#work.spend(lookedAt);
+    if (first === 0) return;
+    this.#scan.begin(first, last);
+    this.#isReading = true;
+  }
+
+  #enlist(watcher: Watcher): void {
+    const { group } = watcher;
+    if (group.replayFrom === 0) {
+      group.replayFrom = watcher.next;
+      this.#index.add(group);
+    } else group.replayFrom = Math.min(group.replayFrom, watcher.next);
+    this.#chosen.push(watcher);
+  }
+
+  #serve(source: WatchSource): void {
+    const roster = this.#roster;
+    const chosen = this.#chosen;
+    const { reached } = this.#scan;
+    let composed: SharedEvents | null = null;
+    while (this.#at < chosen.length) {
+      if (this.#work.isSpent) return;
+      const watcher = chosen[this.#at]!;
+      // Not served: a watcher that was cancelled meanwhile, whose stream is full, or that starts after the point where
+      // the run was cut.
+      const isServed = watcher.state === "unsynced" && !watcher.stream.isBlocked && watcher.next <= reached;
+      // Nor one whose previous values have been compacted meanwhile: the next run tells it so, which is better than
+      // deletes without prev_kv.
+      if (!isServed || (watcher.next < source.compactRevision && wantsPrevious(watcher.variant))) {
+        this.#at++;
+        continue;
+      }
+      const { replay } = watcher.group;
+      const events = replay === null ? NO_EVENTS : replay.compose(watcher.next, watcher.variant, source, this.#work);
+      if (events === null) return;
+      this.#at++;
+      if (events !== composed) {
+        composed = events;
+        this.#work.spend(events.sizeBytes / BYTES_PER_WORK);
+      }
+      // The header states the current revision although older events may still follow, as etcd's does.
+      if (events.count > 0 && !roster.offer(watcher, this.#live.newest, events)) continue;
+      watcher.next = reached + 1;
+      if (watcher.next > this.#live.revision) roster.sync(watcher);
+      else roster.toEnd(watcher);
+    }
+    this.abandon();
+  }
+}
