@@ -1,5 +1,5 @@
 /**
- * Checks that what docs and comments point to exists: files (`kv.ts`, `raft/src/codec.ts`), folders (`member/src/turn`),
+ * Checks that what docs and comments point to exists: files (`kv.ts`, `raft/src/codec.ts`), folders (`member/src/consensus`),
  * decisions ("decision 0004"), and in Markdown also relative links and the headings they lead to.
  *
  * A path may be shortened: its first folders and `src/` can be left out. Only file names in .ts, .md and .json are checked,

@@ -3,6 +3,9 @@
  * clients and other members in, and ends the process when it must. The simulator does the same with made-up ones.
  */
 export { FairQueue } from "./answers/fair-queue.ts";
+export type { Consensus } from "./consensus/consensus.ts";
+export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "./consensus/peer-network.ts";
+export type { StoredLog } from "./consensus/raft-log-storage.ts";
 export { CorruptionMonitor, checkBeforeServing } from "./corruption/corruption-monitor.ts";
 export { type AskHash, type HashAnswer, hashKv } from "./corruption/hashes.ts";
 export {
@@ -15,38 +18,14 @@ export {
   SNAPSHOT_BOUNDS,
 } from "./counters/instruments.ts";
 export type { AdmissionOptions } from "./front/admission.ts";
-export type { AskVersions } from "./leading/leader-duties.ts";
+export type { AskVersions } from "./leader/leader-tasks.ts";
 export { Member, type MemberOwner } from "./member.ts";
 export type { AutoCompaction, MemberOptions, MemberSettings } from "./member-options.ts";
 export type { MemberView } from "./member-view.ts";
 export { type ConnectedObserver, OBSERVERS_MAX } from "./observing/feeds.ts";
 export type { FetchedDatabase, Line, LineOwner, UpstreamLink } from "./observing/line.ts";
 export { ObserverCloned, ObserverDiverged, type UpstreamLine } from "./observing/upstream.ts";
-export {
-  type Bootstrap,
-  BootstrapError,
-  bootstrapEntries,
-  bootstrapHardState,
-  DiscoveryError,
-  type LogIdentity,
-} from "./opening/bootstrap.ts";
-export { DatabaseSet, databasesIn, removeSnapshotFiles } from "./opening/database-set.ts";
-export { type FindSurvivors, ForcedMark, type Forcing, type Survivor } from "./opening/forced-start.ts";
-export { LogOfMember } from "./opening/log-of-member.ts";
-export { type DatabaseOffer, type Giver, isMendingUnfinished, Mending, mayStopToMend } from "./opening/mending.ts";
-export {
-  createLog,
-  DataDirectoryError,
-  decodeIdentity,
-  isDatabaseDamage,
-  type MemberParts,
-  membersAtLogEnd,
-  type OpeningSettings,
-  openMember,
-  type Platform,
-} from "./opening/open-member.ts";
-export { OwnerFile } from "./opening/owner-file.ts";
-export { askAll } from "./peers/ask-all.ts";
+export { askAll } from "./peers/fan-out.ts";
 export {
   type DatabaseOutcome,
   type DatabaseWish,
@@ -85,11 +64,38 @@ export {
   SEEN_BYTES,
   seenByBcrypt,
 } from "./services/users/passwords.ts";
-export { AppliedState, CONF_STATE_KEY, confStateJson } from "./state/applied-state.ts";
-export { damageText, MemberHalted } from "./state/damage.ts";
-export type { Databases, OutgoingFile } from "./state/databases.ts";
+export {
+  type Bootstrap,
+  BootstrapError,
+  bootstrapEntries,
+  bootstrapHardState,
+  DiscoveryError,
+  type LogIdentity,
+} from "./startup/bootstrap.ts";
+export {
+  type DatabaseOffer,
+  type Giver,
+  isMendingUnfinished,
+  Mending,
+  mayStopToMend,
+} from "./startup/database-repair.ts";
+export { DatabaseSet, databasesIn, removeSnapshotFiles } from "./startup/database-set.ts";
+export { type FindSurvivors, ForcedMark, type Forcing, type Survivor } from "./startup/force-new-cluster.ts";
+export { OwnerFile } from "./startup/member-id-file.ts";
+export { LogOfMember } from "./startup/offline-wal.ts";
+export {
+  createLog,
+  DataDirectoryError,
+  decodeIdentity,
+  isDatabaseDamage,
+  type MemberParts,
+  membersAtLogEnd,
+  type OpeningSettings,
+  openMember,
+  type Platform,
+} from "./startup/open-member.ts";
+export { AppliedState, CONF_STATE_KEY, confStateJson } from "./state-machine/applied-state.ts";
+export { damageText, MemberHalted } from "./state-machine/corruption-tracker.ts";
+export type { Databases, OutgoingFile } from "./state-machine/databases.ts";
 export { Traffic } from "./traffic/traffic.ts";
-export type { Consensus } from "./turn/consensus.ts";
-export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "./turn/peer-network.ts";
-export type { StoredLog } from "./turn/stored-log.ts";
 export { makeRoomForStart } from "./volumes/reserve-file.ts";

@@ -10,7 +10,7 @@ export type EtcdCompaction =
   | { readonly mode: "periodic"; readonly retentionMs: number }
   | { readonly mode: "revision"; readonly retention: number };
 
-/** "recent": by the times of revisions, and sooner if space is short (leading/recent-history.ts). null: no automatic compaction. */
+/** "recent": by the times of revisions, and sooner if space is short (leader/retention-compactor.ts). null: no automatic compaction. */
 export type AutoCompaction = EtcdCompaction | { readonly mode: "recent"; readonly retentionMs: number } | null;
 
 /** What an operator decides about a member. The server reads it from flags, which say more about most of it. */

@@ -22,7 +22,7 @@ import {
 import { collect } from "@quorate/mvcc/testing";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { systemError } from "@quorate/wal/testing";
-import { createLog } from "./opening/open-member.ts";
+import { createLog } from "./startup/open-member.ts";
 import type { FakeCall } from "./testing/fake-call.ts";
 import { MEMBER_DIRECTORY, SimulatedMember } from "./testing/simulated-member.ts";
 

@@ -27,38 +27,38 @@ import { assert, Intervals, Slices } from "@quorate/platform";
 import { type Entry, NO_NODE, type NodeId, Role } from "@quorate/raft";
 import { LongReads } from "./answers/long-reads.ts";
 import { RequestTurns } from "./answers/request-turns.ts";
+import { Consensus, type ConsensusOwner } from "./consensus/consensus.ts";
+import type { PeerNetwork, PeerNetworkOwner } from "./consensus/peer-network.ts";
+import type { RequestIds } from "./consensus/request-ids.ts";
+import { LogWriter } from "./consensus/wal-writer.ts";
 import { MemberCounters } from "./counters/member-counters.ts";
 import { Freshness } from "./front/freshness.ts";
 import { LeaderWaits } from "./front/leader-waits.ts";
 import { RightsReview } from "./front/rights-review.ts";
-import { AutoCompactor } from "./leading/auto-compactor.ts";
-import { LeaderCertainty } from "./leading/leader-certainty.ts";
-import { type AskVersions, LeaderDuties } from "./leading/leader-duties.ts";
-import { Leadership, Succession, type TimeoutReason } from "./leading/leadership.ts";
-import { RecentHistory } from "./leading/recent-history.ts";
-import { SpaceGate } from "./leading/space-gate.ts";
+import { AutoCompactor } from "./leader/auto-compactor.ts";
+import { SpaceGate } from "./leader/disk-space-guard.ts";
+import { LeaderCertainty } from "./leader/leader-lease.ts";
+import { type AskVersions, LeaderDuties } from "./leader/leader-tasks.ts";
+import { Leadership, Succession, type TimeoutReason } from "./leader/leadership-transfer.ts";
+import { RecentHistory } from "./leader/retention-compactor.ts";
 import type { MemberOptions } from "./member-options.ts";
 import type { MemberView } from "./member-view.ts";
 import { Feeds } from "./observing/feeds.ts";
 import type { UpstreamLink } from "./observing/line.ts";
 import { Upstream } from "./observing/upstream.ts";
-import type { MemberParts } from "./opening/open-member.ts";
-import { OtherMembers, Publisher } from "./other-members.ts";
-import { AppliedWaits } from "./proposals/applied-waits.ts";
+import { OtherMembers, Publisher } from "./peer-manager.ts";
+import { AppliedWaits } from "./proposals/applied-index-waiters.ts";
 import { Proposals } from "./proposals/proposals.ts";
-import { Space } from "./proposals/space.ts";
+import { Space } from "./proposals/space-quota.ts";
 import { ClientSnapshots } from "./snapshots/client-snapshots.ts";
 import { OutgoingSnapshots } from "./snapshots/outgoing-snapshots.ts";
 import { SnapshotInstallation } from "./snapshots/snapshot-installation.ts";
-import { noSpaceRequest } from "./state/alarms.ts";
-import { MemberHalted } from "./state/damage.ts";
-import { HeaviestPrefixes } from "./state/heaviest-prefixes.ts";
-import { StateMachine, type StateMachineOwner } from "./state/state-machine.ts";
-import { Consensus, type ConsensusOwner } from "./turn/consensus.ts";
-import { LogWriter } from "./turn/log-writer.ts";
-import type { PeerNetwork, PeerNetworkOwner } from "./turn/peer-network.ts";
-import type { RequestIds } from "./turn/request-ids.ts";
-import { Volumes } from "./volumes/volumes.ts";
+import type { MemberParts } from "./startup/open-member.ts";
+import { noSpaceRequest } from "./state-machine/alarms.ts";
+import { MemberHalted } from "./state-machine/corruption-tracker.ts";
+import { HeaviestPrefixes } from "./state-machine/largest-prefixes.ts";
+import { StateMachine, type StateMachineOwner } from "./state-machine/state-machine.ts";
+import { Volumes } from "./volumes/volume-monitor.ts";
 
 export interface MemberOwner {
   /** Sends the answers that were given since the last call. */
@@ -68,7 +68,7 @@ export interface MemberOwner {
    * ObserverCloned it is enough to cut all connections at once and to stop the member.
    */
   failed(error: Error): void;
-  /** The database is damaged; the member goes on if it can (state/damage.ts). Must not call the member. Default: nothing. */
+  /** The database is damaged; the member goes on if it can (state-machine/corruption-tracker.ts). Must not call the member. Default: nothing. */
   damaged?(error: StorageDamagedError): void;
   /** The leader's snapshot has replaced the damaged database, or a compaction has repaired it. Must not call the member. Default: nothing. */
   damageGone?(): void;

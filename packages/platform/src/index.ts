@@ -3,7 +3,7 @@
  * `assert`; durations as people write them; and a few data structures. Packages below the server get these interfaces as
  * constructor arguments, so that the simulator can run the real code in a simulated world. This package imports no other.
  */
-export { plainAddress } from "./address.ts";
+
 export { Backoff } from "./backoff.ts";
 export { compareBytes, copyBytes, NO_BYTES } from "./bytes.ts";
 export {
@@ -14,10 +14,10 @@ export {
   isLostBytesError,
   readOrZeroes,
 } from "./corruption.ts";
-export { crowdOf, type HolderOf, Tally } from "./crowd.ts";
 export { formatDuration, MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs, SPAN_UNIT_MS } from "./duration.ts";
 export { assert, BrokenInvariant, isNoSpace, lacksSpace, Refusal, throwIfBroken } from "./errors.ts";
-export { escaped, keptText, quoted } from "./go-text.ts";
+export { crowdOf, type HolderOf, Tally } from "./fair-share.ts";
+export { escaped, keptText, quoted } from "./go-quoting.ts";
 export { Intervals } from "./intervals.ts";
 export type {
   Clock,
@@ -33,8 +33,9 @@ export type {
   VolumeSpace,
 } from "./io-interfaces.ts";
 export { HIDDEN, silentLog, sleep, UNLIMITED_VOLUME, withoutUrlPasswords } from "./io-interfaces.ts";
-export { endlessPace, finish, Pace, type Paced, Slices } from "./pace.ts";
-export { shellWord } from "./shell-word.ts";
-export { type Ascending, SortedTexts } from "./sorted-texts.ts";
-export { SpreadMap } from "./spread-map.ts";
+export { plainAddress } from "./ip-address.ts";
+export { SpreadMap } from "./sharded-map.ts";
+export { shellWord } from "./shell-quoting.ts";
+export { type Ascending, SortedTexts } from "./sorted-string-set.ts";
 export { NOT_ON_WINDOWS } from "./supported-platforms.ts";
+export { endlessPace, finish, Pace, type Paced, Slices } from "./work-budget.ts";

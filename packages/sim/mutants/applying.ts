@@ -1,9 +1,9 @@
 /** Puts back the known faults of applying entries. */
 import type { Edit, KnownFault } from "./mutant.ts";
 
-const APPLIER = "member/src/state/applier.ts";
+const APPLIER = "member/src/state-machine/applier.ts";
 const BACKEND = "mvcc/src/backend/backend.ts";
-const CONSENSUS = "member/src/turn/consensus.ts";
+const CONSENSUS = "member/src/consensus/consensus.ts";
 const LOG = "raft/src/log.ts";
 const TXN = "mvcc/src/store/txn.ts";
 
@@ -38,7 +38,7 @@ export const APPLYING: readonly KnownFault[] = [
       INDEX_MAY_GO_BACK,
       TERM_MAY_GO_BACK,
       {
-        file: "member/src/state/state-machine.ts",
+        file: "member/src/state-machine/state-machine.ts",
         find: "databases.discard(old.backend.storage);",
         put: "state.backend.applied(old.backend.appliedIndex, old.backend.appliedTerm);\n    databases.discard(old.backend.storage);",
       },
@@ -184,7 +184,7 @@ export const APPLYING: readonly KnownFault[] = [
     losesData: true,
     edits: [
       {
-        file: "member/src/opening/open-member.ts",
+        file: "member/src/startup/open-member.ts",
         find: "applied: index(flushedIndex),",
         put: "applied: index(Math.max(logStorage.firstIndex() - 1, flushedIndex - 1)),",
       },

@@ -2,12 +2,12 @@
 import type { Edit, KnownFault } from "./mutant.ts";
 
 const LESSOR = "lease/src/lessor.ts";
-const DUTIES = "member/src/leading/leader-duties.ts";
-const CERTAINTY = "member/src/leading/leader-certainty.ts";
+const DUTIES = "member/src/leader/leader-tasks.ts";
+const CERTAINTY = "member/src/leader/leader-lease.ts";
 const KEEP_ALIVE = "member/src/services/lease/keep-alive.ts";
 const LEASE_SERVICE = "member/src/services/lease/lease.ts";
 const QUEUE_WAIT = "member/src/services/locks/queue-wait.ts";
-const APPLIER = "member/src/state/applier.ts";
+const APPLIER = "member/src/state-machine/applier.ts";
 const PROPOSALS = "member/src/proposals/proposals.ts";
 const MEMBER = "member/src/member.ts";
 const AUTH_STORE = "auth/src/auth-store.ts";

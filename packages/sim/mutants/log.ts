@@ -5,7 +5,7 @@ const WAL = "wal/src/wal.ts";
 const OPEN = "wal/src/open.ts";
 const READER = "wal/src/segment-reader.ts";
 const MANIFEST = "mvcc/src/storage/manifest.ts";
-const CONSENSUS = "member/src/turn/consensus.ts";
+const CONSENSUS = "member/src/consensus/consensus.ts";
 
 const CHECKSUM_MISMATCH = 'throw this.corrupt(start, "checksum mismatch in a batch that was written completely");';
 
@@ -185,7 +185,11 @@ export const LOG: readonly KnownFault[] = [
     fault: "The log keeps its segments although the database has their entries.",
     losesData: false,
     edits: [
-      { file: "member/src/turn/log-writer.ts", find: "this.#attempt(() => this.#wal.release(mark.index));", put: "" },
+      {
+        file: "member/src/consensus/wal-writer.ts",
+        find: "this.#attempt(() => this.#wal.release(mark.index));",
+        put: "",
+      },
     ],
   },
   {
@@ -194,7 +198,7 @@ export const LOG: readonly KnownFault[] = [
     losesData: true,
     edits: [
       {
-        file: "member/src/opening/mending.ts",
+        file: "member/src/startup/database-repair.ts",
         find: "const open = new Set(givers);",
         put: "for (const path of [...databasesIn(this.#disk, this.#member), this.#member + '/wal']) removeTree(this.#disk, path);\n    return false;\n    const open = new Set(givers);",
       },
@@ -206,7 +210,7 @@ export const LOG: readonly KnownFault[] = [
     losesData: true,
     edits: [
       {
-        file: "member/src/opening/log-of-member.ts",
+        file: "member/src/startup/offline-wal.ts",
         find: "if (termAt(this.#replay, last.index) === last.term) return;",
         put: "if (last.index <= (this.#replay.hardState?.commit ?? 0)) return;",
       },

@@ -2,7 +2,7 @@
 import type { KnownFault } from "./mutant.ts";
 
 const CORE = "raft/src/raft.ts";
-const OTHERS = "member/src/other-members.ts";
+const OTHERS = "member/src/peer-manager.ts";
 const CHANGE = "membership/src/change.ts";
 const MEMBERSHIP = "membership/src/membership.ts";
 const SERVICE = "member/src/services/members/cluster.ts";
@@ -31,7 +31,7 @@ export const MEMBERS: readonly KnownFault[] = [
     losesData: true,
     edits: [
       {
-        file: "member/src/state/applier.ts",
+        file: "member/src/state-machine/applier.ts",
         find: "refusal === null ? wire : { ...wire, nodeId: NO_NODE }",
         put: "wire",
       },
@@ -46,7 +46,9 @@ export const MEMBERS: readonly KnownFault[] = [
     id: "MB-04b",
     fault: "A restart loses the part of the configuration that names the learners.",
     losesData: false,
-    edits: [{ file: "member/src/state/applied-state.ts", find: 'learners: ids("learners"),', put: "learners: []," }],
+    edits: [
+      { file: "member/src/state-machine/applied-state.ts", find: 'learners: ids("learners"),', put: "learners: []," },
+    ],
   },
   {
     id: "MB-05",

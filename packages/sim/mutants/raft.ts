@@ -4,10 +4,10 @@ import { type Edit, HARD_SECONDS, type KnownFault } from "./mutant.ts";
 const CORE = "raft/src/raft.ts";
 const LOG = "raft/src/log.ts";
 const PROGRESS = "raft/src/progress.ts";
-const CONSENSUS = "member/src/turn/consensus.ts";
-const LOG_WRITER = "member/src/turn/log-writer.ts";
-const READ_ROUNDS = "member/src/turn/read-rounds.ts";
-const OPEN_MEMBER = "member/src/opening/open-member.ts";
+const CONSENSUS = "member/src/consensus/consensus.ts";
+const LOG_WRITER = "member/src/consensus/wal-writer.ts";
+const READ_ROUNDS = "member/src/consensus/read-index-batcher.ts";
+const OPEN_MEMBER = "member/src/startup/open-member.ts";
 const MEMBER = "member/src/member.ts";
 
 const NO_PRE_VOTE: Edit = { file: CORE, find: "this.#preVote = config.preVote;", put: "this.#preVote = false;" };
@@ -228,7 +228,7 @@ const REPLICATION: readonly KnownFault[] = [
     allowedSeconds: HARD_SECONDS,
     edits: [
       {
-        file: "member/src/state/write-behind.ts",
+        file: "member/src/state-machine/write-behind.ts",
         find: "else if (backend.appliedIndex > backend.flushedIndex || backend.unflushedCount > 0) this.#flushLater();",
         put: "",
       },

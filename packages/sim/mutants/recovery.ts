@@ -2,7 +2,7 @@
 import type { Edit, KnownFault } from "./mutant.ts";
 
 const RESTORED = "lifecycle/src/disaster-recovery/restored-member.ts";
-const FORCED = "member/src/opening/forced-start.ts";
+const FORCED = "member/src/startup/force-new-cluster.ts";
 const LINEAGE = "lifecycle/src/disaster-recovery/lineage.ts";
 const WHOLE_LOG = "lifecycle/src/disaster-recovery/wal-replay.ts";
 const RECEPTION = "lifecycle/src/join/join-service.ts";

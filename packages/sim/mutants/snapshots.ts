@@ -1,7 +1,7 @@
 /** Puts back the known faults of snapshots. */
 import type { KnownFault } from "./mutant.ts";
 
-const DATABASE_SET = "member/src/opening/database-set.ts";
+const DATABASE_SET = "member/src/startup/database-set.ts";
 const REPLICATION = "raft/src/replication.ts";
 const STORAGE = "mvcc/src/storage/revision-storage.ts";
 
@@ -52,9 +52,9 @@ export const SNAPSHOTS: readonly KnownFault[] = [
     fault: "A leader gives up the entries behind a snapshot that is still on its way.",
     losesData: false,
     edits: [
-      { file: "member/src/other-members.ts", find: "let needed = outgoing.heldIndex;", put: "let needed = Infinity;" },
+      { file: "member/src/peer-manager.ts", find: "let needed = outgoing.heldIndex;", put: "let needed = Infinity;" },
       {
-        file: "member/src/other-members.ts",
+        file: "member/src/peer-manager.ts",
         find: "id === memberId || !recentActive) continue;",
         put: "id === memberId || !recentActive || pendingSnapshot > 0) continue;",
       },

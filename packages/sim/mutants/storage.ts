@@ -216,7 +216,7 @@ export const STORAGE: readonly KnownFault[] = [
     losesData: false,
     found: "816",
     edits: [
-      { file: "member/src/opening/open-member.ts", find: "if (used !== least && termAt(", put: "if (false && termAt(" },
+      { file: "member/src/startup/open-member.ts", find: "if (used !== least && termAt(", put: "if (false && termAt(" },
     ],
   },
 ];

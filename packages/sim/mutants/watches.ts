@@ -94,7 +94,7 @@ export const WATCHES: readonly KnownFault[] = [
     losesData: false,
     edits: [
       {
-        file: "member/src/state/damage.ts",
+        file: "member/src/state-machine/corruption-tracker.ts",
         find: "store.changesFrom(revision, visitor, sub);",
         put: "const visit = (...record) => (record[2] && record[0] === store.compactRevision) || visitor.visit(...record);\n          store.changesFrom(revision, { visit }, sub);",
       },

@@ -7,7 +7,7 @@ import {
   BootstrapError,
   bootstrapEntries,
   bootstrapHardState,
-} from "../../../member/src/opening/bootstrap.ts";
+} from "../../../member/src/startup/bootstrap.ts";
 import { type Config, configOf } from "../../../server/src/config/config.ts";
 import { discoverAgain, discoverCluster } from "./discover-cluster.ts";
 import { FakeDiscoveryWorld } from "./testing/fake-discovery-world.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { DiscoveryError } from "../../../member/src/opening/bootstrap.ts";
+import { DiscoveryError } from "../../../member/src/startup/bootstrap.ts";
 import type { ClusterMember } from "./initial-cluster.ts";
 import { joinRegistry } from "./registry-discovery.ts";
 import { FakeDiscoveryWorld } from "./testing/fake-discovery-world.ts";

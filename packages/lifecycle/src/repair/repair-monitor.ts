@@ -1,6 +1,6 @@
 /**
  * Decides when a member that serves with a corrupt database stops for a repair: after its backoff, and as soon as the answers of the
- * other members allow it (mayStopToMend in member/src/opening/mending.ts).
+ * other members allow it (mayStopToMend in member/src/startup/database-repair.ts).
  */
 import { askAll, type DatabaseOffer, type Member, mayStopToMend } from "@quorate/member";
 import type { Member as Peer } from "@quorate/membership";

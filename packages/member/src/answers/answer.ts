@@ -3,7 +3,7 @@ import { ERRORS, type ErrorKind, RequestRefusal, StatusCode } from "@quorate/api
 import { StorageDamagedError } from "@quorate/mvcc";
 import { MalformedMessage, MESSAGE_SIZE_MAX, TooManyValues, Writer } from "@quorate/protobuf";
 import type { ServerCall } from "@quorate/rpc";
-import { damageText } from "../state/damage.ts";
+import { damageText } from "../state-machine/corruption-tracker.ts";
 
 /** Shared by all services: reset it, encode an answer and send it without returning in between. Sending copies the bytes. */
 export const answerWriter: Writer = new Writer(64 * 1024);

@@ -26,9 +26,9 @@ import {
   TxnResponse,
 } from "@quorate/api/messages";
 import type { RecordList } from "@quorate/mvcc";
+import { callWith, Users } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
-import { callWith, Users } from "../testing/users.ts";
 import { LISTED_AT_ONCE, respondRecords } from "./long-answer.ts";
 import { SLICE_KEYS } from "./long-reads.ts";
 

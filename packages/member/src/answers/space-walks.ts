@@ -1,7 +1,7 @@
 /** Runs a walk over the sizes of records (mvcc/src/space) as a long read, and holds compactions back meanwhile. */
 import type { RecordWalk } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
-import type { StateMachine } from "../state/state-machine.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
 import { type LongReads, SLICE_KEYS } from "./long-reads.ts";
 
 export interface WalkParts {

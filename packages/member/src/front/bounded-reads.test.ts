@@ -12,9 +12,9 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import { parseDurationMs } from "@quorate/platform";
+import { Users } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
-import { Users } from "../testing/users.ts";
 
 const RANGE = "/etcdserverpb.KV/Range";
 const TXN = "/etcdserverpb.KV/Txn";

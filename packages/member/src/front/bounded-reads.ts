@@ -31,7 +31,7 @@ import { MalformedMessage, TooManyValues } from "@quorate/protobuf";
 import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
 import { failWith } from "../answers/answer.ts";
 import type { MemberView } from "../member-view.ts";
-import { refusalOfRead, refusalOfReadTxn, refusalOfWatch } from "../state/key-permissions.ts";
+import { refusalOfRead, refusalOfReadTxn, refusalOfWatch } from "../state-machine/key-permissions.ts";
 import { type Gate, REFUSED, refuseTooMany } from "./gate.ts";
 import { type Stay, WaitingRoom } from "./waiting-room.ts";
 

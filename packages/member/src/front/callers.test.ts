@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ERRORS, PermissionType } from "@quorate/api";
 import * as messages from "@quorate/api/messages";
+import { callWith, Users } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type FakeStream, SimulatedMember } from "../testing/simulated-member.ts";
-import { callWith, Users } from "../testing/users.ts";
 import { REQUIRE_RIGHTS } from "./callers.ts";
 
 const WATCH = "/etcdserverpb.Watch/Watch";

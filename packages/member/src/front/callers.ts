@@ -15,7 +15,7 @@ import type { ErrorKind } from "@quorate/api";
 import { Access, type Identity, type Resolved } from "@quorate/auth";
 import type { ServerCall } from "@quorate/rpc";
 import type { MemberView } from "../member-view.ts";
-import { refusalOfRange } from "../state/key-permissions.ts";
+import { refusalOfRange } from "../state-machine/key-permissions.ts";
 import { type Caller, callerOf, isStranger, rememberCaller } from "./caller.ts";
 
 const TOKEN = "token";

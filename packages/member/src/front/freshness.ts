@@ -17,11 +17,11 @@ import { ageText, BEHIND, type Bound, StatusCode } from "@quorate/api";
 import { formatDuration } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
 import { failWith } from "../answers/answer.ts";
+import type { Consensus } from "../consensus/consensus.ts";
+import { type ReadWaiter, ReadWaiters, type RoundStart } from "../consensus/read-index-batcher.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { StateMachine } from "../state/state-machine.ts";
-import type { Consensus } from "../turn/consensus.ts";
-import { type ReadWaiter, ReadWaiters, type RoundStart } from "../turn/read-rounds.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
 
 export interface FreshnessParts {
   readonly consensus: Pick<Consensus, "mayReadNow" | "read" | "readRounds">;

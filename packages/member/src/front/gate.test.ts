@@ -8,9 +8,9 @@ import * as messages from "@quorate/api/messages";
 import { type Init, LeaseKeepAliveRequest, PutRequest, WatchRequest } from "@quorate/api/messages";
 import { Access } from "@quorate/auth";
 import fc from "fast-check";
+import { callWith, Users } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
-import { callWith, Users } from "../testing/users.ts";
 import { Gate } from "./gate.ts";
 import { WaitingRoom } from "./waiting-room.ts";
 

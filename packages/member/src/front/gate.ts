@@ -2,7 +2,7 @@
  * Checks, while auth is on, who makes a call and whether that user may call the method. The method's row in the table of methods
  * (`permission` in packages/api/src/methods.ts) says who may; a method without a row can't be served. Only the method itself
  * knows which keys a request touches. So rows that speak of keys let every user in, and the method or the applier checks each key
- * (state/key-permissions.ts).
+ * (state-machine/key-permissions.ts).
  *
  *   unary, server stream   call ─▶ caller known? ─┬─ yes ─▶ allowed? ─▶ the method
  *                                                 └─ no: a copy of the request waits until the caller is known

@@ -1,7 +1,7 @@
 /**
  * Lets calls and health checks that require a leader wait out an election.
  *
- * A follower forgets its leader as soon as it sees that the leader's process has exited (leading/leadership.ts), and is then without
+ * A follower forgets its leader as soon as it sees that the leader's process has exited (leader/leadership-transfer.ts), and is then without
  * one until the election is over. If it rejected calls at once, each failover would show as "no leader", for which Kubernetes' API
  * server drops its watch caches and all their watchers.
  *
@@ -13,8 +13,8 @@
  */
 import { NO_NODE } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
+import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { Consensus } from "../turn/consensus.ts";
 import { WaitingRoom } from "./waiting-room.ts";
 
 /** Raft begins another election within this many election timeouts, if the first has failed. */

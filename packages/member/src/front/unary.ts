@@ -7,7 +7,7 @@ import type { Init, MessageType } from "@quorate/api/messages";
 import type { Method, ServerCall } from "@quorate/rpc";
 import { answerWriter, failThrown, failWith, respondWith } from "../answers/answer.ts";
 import type { MemberView } from "../member-view.ts";
-import type { Outcome } from "../state/outcome.ts";
+import type { Outcome } from "../state-machine/apply-result.ts";
 
 /** Makes a unary method. `handle` gets the decoded request and may throw errors of the API. */
 export function unary<Request extends object>(

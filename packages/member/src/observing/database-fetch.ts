@@ -5,15 +5,15 @@
  *   begin ─▶ the file arrives ─▶ it is read, and raft takes it up ─▶ ended
  *                 └─ failed ─────────────┴─▶ ended: the next attempt waits, and asks another member
  *
- * A repair (opening/mending.ts) uses the same transfer, with other retries: its member is closed, so it polls for offers, drops a donor that
+ * A repair (startup/database-repair.ts) uses the same transfer, with other retries: its member is closed, so it polls for offers, drops a donor that
  * has failed, and gives up in favour of a rejoin. An observer runs, knows the members' positions from its streams, and never gives up.
  */
 import { idText } from "@quorate/membership";
 import { Backoff, NO_BYTES } from "@quorate/platform";
 import { Message, MessageType, NO_NODE, term } from "@quorate/raft";
+import type { Consensus } from "../consensus/consensus.ts";
+import type { PeerNetworkOwner } from "../consensus/peer-network.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { Consensus } from "../turn/consensus.ts";
-import type { PeerNetworkOwner } from "../turn/peer-network.ts";
 import type { FetchedDatabase, UpstreamLink } from "./line.ts";
 import type { MemberLine } from "./member-line.ts";
 

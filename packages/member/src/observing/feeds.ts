@@ -31,12 +31,12 @@ import {
   type NodeId,
   nextIndex,
 } from "@quorate/raft";
+import type { Consensus } from "../consensus/consensus.ts";
+import type { PeerNetwork } from "../consensus/peer-network.ts";
 import type { LineLimits, MemberOptions } from "../member-options.ts";
 import { checkForwarded } from "../proposals/forwarded-proposals.ts";
-import type { Space } from "../proposals/space.ts";
-import type { StateMachine } from "../state/state-machine.ts";
-import type { Consensus } from "../turn/consensus.ts";
-import type { PeerNetwork } from "../turn/peer-network.ts";
+import type { Space } from "../proposals/space-quota.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
 import { Departures, type ObserverWords } from "./departures.ts";
 import {
   FrameKind,

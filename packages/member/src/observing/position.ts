@@ -7,7 +7,7 @@ import type { LogPosition } from "@quorate/api/messages";
 import type { Store } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import { type EntryId, index, type LogStorage, nextIndex } from "@quorate/raft";
-import type { StateMachine } from "../state/state-machine.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
 
 export interface History {
   readonly logStorage: Pick<LogStorage, "entries" | "firstIndex" | "lastIndex" | "term">;

@@ -36,9 +36,9 @@ import {
   type NodeId,
   term,
 } from "@quorate/raft";
+import type { Consensus } from "../consensus/consensus.ts";
+import type { PeerNetwork } from "../consensus/peer-network.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { Consensus } from "../turn/consensus.ts";
-import type { PeerNetwork } from "../turn/peer-network.ts";
 import { type Leader, leaderAmong, sourceAmong } from "./choice.ts";
 import { DatabaseFetch, type DatabaseFetchParts } from "./database-fetch.ts";
 import { FrameKind, frameOf, LINE_LIMITS, raftFrameOf, type UpstreamLink, windowBytesOf, wordTicksOf } from "./line.ts";

@@ -11,9 +11,9 @@ import type { Member } from "@quorate/membership";
 import type { SnapshotForm } from "@quorate/mvcc";
 import type { Timer } from "@quorate/platform";
 import { NO_NODE, type NodeId } from "@quorate/raft";
+import type { OutgoingSnapshot } from "../consensus/peer-network.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Feeds } from "../observing/feeds.ts";
-import type { OutgoingSnapshot } from "../turn/peer-network.ts";
 
 /** What the peer port asks its own member on behalf of others. Every `done` is called once, now or later. */
 export interface PeerRequests {

@@ -17,8 +17,8 @@ import { decodeChange, MalformedMember, parseVersion } from "@quorate/membership
 import { type OpVisitor, walkOps } from "@quorate/mvcc";
 import { MalformedMessage as MalformedWire } from "@quorate/protobuf";
 import { decodeConfChange, EntryType, MalformedMessage, type Message, MessageType } from "@quorate/raft";
-import { decodeAuthOperation } from "../state/auth-applier.ts";
-import { ENTRY_BYTES } from "../turn/peer-network.ts";
+import { ENTRY_BYTES } from "../consensus/peer-network.ts";
+import { decodeAuthOperation } from "../state-machine/auth-applier.ts";
 
 const request = new RaftRequestView();
 const put = new PutView();

@@ -15,12 +15,12 @@ import {
 } from "@quorate/api/messages";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { MessageType } from "@quorate/raft";
+import { RequestIds } from "../consensus/request-ids.ts";
 import { MemberCounters } from "../counters/member-counters.ts";
-import { Outcome } from "../state/outcome.ts";
+import { Outcome } from "../state-machine/apply-result.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../testing/simulated-cluster.ts";
-import { RequestIds } from "../turn/request-ids.ts";
-import type { Pending, ProposalHandler } from "./pending.ts";
+import type { Pending, ProposalHandler } from "./pending-proposals.ts";
 import { Proposals } from "./proposals.ts";
 
 /** etcd's. */

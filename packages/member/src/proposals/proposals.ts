@@ -23,15 +23,15 @@ import { encodeChange, type MembershipChange } from "@quorate/membership";
 import { NO_BYTES } from "@quorate/platform";
 import type { ConfChange } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
+import type { Consensus, Proposal } from "../consensus/consensus.ts";
+import { ENTRY_BYTES } from "../consensus/peer-network.ts";
+import type { RequestIds } from "../consensus/request-ids.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import { addressOf, callerOf } from "../front/caller.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { Outcome } from "../state/outcome.ts";
-import type { StateMachine } from "../state/state-machine.ts";
-import type { Consensus, Proposal } from "../turn/consensus.ts";
-import { ENTRY_BYTES } from "../turn/peer-network.ts";
-import type { RequestIds } from "../turn/request-ids.ts";
-import { LastPlaces, Pending, PendingProposals, type ProposalHandler } from "./pending.ts";
+import type { Outcome } from "../state-machine/apply-result.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
+import { LastPlaces, Pending, PendingProposals, type ProposalHandler } from "./pending-proposals.ts";
 
 export interface ProposalsParts {
   readonly ids: RequestIds;

@@ -2,9 +2,9 @@
 import { DatabaseFiles, readIndexCheckpoint } from "@quorate/mvcc/salvage";
 import { type Corruption, type Disk, silentLog } from "@quorate/platform";
 import { type LogReading, readLog } from "@quorate/wal/log-reading";
-import { databasesIn } from "../opening/database-set.ts";
-import { decodeIdentity, refuseOthersLog } from "../opening/open-member.ts";
-import { OwnerFile } from "../opening/owner-file.ts";
+import { databasesIn } from "../startup/database-set.ts";
+import { OwnerFile } from "../startup/member-id-file.ts";
+import { decodeIdentity, refuseOthersLog } from "../startup/open-member.ts";
 
 export interface MemberFiles {
   readonly database: DatabaseFiles;

@@ -4,7 +4,7 @@ import { SeededRandom } from "@quorate/platform/simulated";
 import { property } from "@quorate/platform/testing";
 import { WalVersionError } from "@quorate/wal";
 import type { MemberFiles } from "./member-files.ts";
-import { SalvageScene } from "./testing/salvage-scene.ts";
+import { SalvageScene } from "./testing/salvage-fixture.ts";
 
 function contentsOf({ database, log }: MemberFiles): string[] {
   const records = [...database.state.records(), ...database.foundRecords()];

@@ -9,7 +9,7 @@ import { CompactionRequest } from "@quorate/api/messages";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { MEMBER_DIRECTORY } from "../testing/simulated-member.ts";
 import type { Loss } from "./salvage.ts";
-import { type Contents, SalvageScene } from "./testing/salvage-scene.ts";
+import { type Contents, SalvageScene } from "./testing/salvage-fixture.ts";
 
 const [FIRST_SEED, LAST_SEED] = (process.env.SALVAGE_SEEDS ?? "1-8").split("-").map(Number) as [number, number];
 const ROUNDS = 12;

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { test } from "node:test";
 import * as messages from "@quorate/api/messages";
 import type { MemberFiles } from "./member-files.ts";
-import { SalvageScene } from "./testing/salvage-scene.ts";
+import { SalvageScene } from "./testing/salvage-fixture.ts";
 
 const FIRST_BLOCK = 128 * 1024;
 const MANIFEST = "/data/member/db/manifest";

@@ -4,16 +4,16 @@
  *
  *   1. A complete state, and the WAL from there on. The state is the database, the database at a commit before its first hole, a backup,
  *      or the empty one. If the WAL reaches from there to its end, nothing is lost.
- *   2. Otherwise each key gets its newest known value (hole-replay.ts, mvcc/src/salvage/merged-keys.ts), the tables are brought to the same
- *      entry, and the rest of the WAL is applied to both (doubtful-replay.ts).
+ *   2. Otherwise each key gets its newest known value (missing-revision-replay.ts, mvcc/src/salvage/merged-keys.ts), the tables are brought to the same
+ *      entry, and the rest of the WAL is applied to both (taint-tracking-replay.ts).
  *
- * Other members' corrupt files, the donors, add their entries to the WAL (donated-entries.ts) and their records to step 2.
+ * Other members' corrupt files, the donors, add their entries to the WAL (donor-wal-merge.ts) and their records to step 2.
  *
  * As in every rescue, entries that the member did not know to be committed are applied too.
  *
  * Invariants:
  *  - a key that is not as the member's files would have made it is covered by the {@link Loss};
- *  - nobody has access to the result who would have had none to the member (lost-rows.ts);
+ *  - nobody has access to the result who would have had none to the member (lost-auth-and-leases.ts);
  *  - a backup or a donor is used only if nothing in the member's files contradicts it.
  */
 import { RaftOp } from "@quorate/api";
@@ -34,15 +34,15 @@ import {
 } from "@quorate/mvcc/salvage";
 import type { Entry } from "@quorate/raft";
 import type { LogGap } from "@quorate/wal/log-reading";
-import { decodeIdentity } from "../opening/open-member.ts";
-import { areOfDifferentClusters, shareRequest, withDonatedEntries } from "./donated-entries.ts";
-import { DoubtfulReplay } from "./doubtful-replay.ts";
+import { decodeIdentity } from "../startup/open-member.ts";
+import { areOfDifferentClusters, shareRequest, withDonatedEntries } from "./donor-wal-merge.ts";
 import { effectsOf } from "./entry-effects.ts";
-import { fillHoles } from "./hole-replay.ts";
-import { contradicts, gapsBehind, possibleAuthors, runBehind } from "./log-alignment.ts";
-import { keysWithoutLease, lockDown, type RevokedRoles } from "./lost-rows.ts";
+import { keysWithoutLease, lockDown, type RevokedRoles } from "./lost-auth-and-leases.ts";
 import type { MemberFiles } from "./member-files.ts";
+import { fillHoles } from "./missing-revision-replay.ts";
 import { ScratchState, type ScratchWorld } from "./scratch-state.ts";
+import { DoubtfulReplay } from "./taint-tracking-replay.ts";
+import { contradicts, gapsBehind, possibleAuthors, runBehind } from "./wal-alignment.ts";
 
 export interface SalvageOptions extends ScratchWorld {
   readonly files: MemberFiles;
@@ -88,9 +88,9 @@ export interface Loss {
   readonly isManifestIncomplete: boolean;
   /** Changes of leases, users, roles or members may be lost. */
   readonly areRowsLost: boolean;
-  /** Leases that keys are attached to and whose rows are lost. They were granted again (lost-rows.ts). */
+  /** Leases that keys are attached to and whose rows are lost. They were granted again (lost-auth-and-leases.ts). */
   readonly recreatedLeases: readonly bigint[];
-  /** Null unless the state was locked down (lost-rows.ts). */
+  /** Null unless the state was locked down (lost-auth-and-leases.ts). */
   readonly revokedRoles: RevokedRoles | null;
 }
 

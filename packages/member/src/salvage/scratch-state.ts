@@ -5,8 +5,8 @@ import { DatabaseFiles, type DatabaseState, type StoredRecord, type Tables, writ
 import { assert, type Clock, type Disk, Pace, silentLog } from "@quorate/platform";
 import type { Entry } from "@quorate/raft";
 import { MemberCounters } from "../counters/member-counters.ts";
-import { AppliedState } from "../state/applied-state.ts";
-import { Applier } from "../state/applier.ts";
+import { AppliedState } from "../state-machine/applied-state.ts";
+import { Applier } from "../state-machine/applier.ts";
 
 export interface ScratchWorld {
   readonly disk: Disk;

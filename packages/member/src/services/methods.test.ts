@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ERRORS, KEY_VERSIONS, PermissionType } from "@quorate/api";
 import { DeleteRangeRequest, PutRequest, PutResponse, RangeRequest, RangeResponse } from "@quorate/api/messages";
+import { callWith, Users } from "../testing/auth-client.ts";
 import type { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
-import { callWith, Users } from "../testing/users.ts";
 import { gatewayMethods } from "./methods.ts";
 
 const PUT = "/etcdserverpb.KV/Put";

@@ -16,8 +16,8 @@ import { RequestRefusal } from "@quorate/api";
 import type { DatabaseCut, SnapshotTask } from "@quorate/mvcc";
 import { assert, type Clock, throwIfBroken } from "@quorate/platform";
 import type { MemberOptions } from "../member-options.ts";
-import type { AppliedState } from "../state/applied-state.ts";
-import type { Databases, OutgoingFile } from "../state/databases.ts";
+import type { AppliedState } from "../state-machine/applied-state.ts";
+import type { Databases, OutgoingFile } from "../state-machine/databases.ts";
 
 /** The most files at a time. Each takes a file descriptor of those that are kept back from connections (server/src/http/connection-limiter.ts). */
 export const CLIENT_SNAPSHOT_FILES_MAX = 16;

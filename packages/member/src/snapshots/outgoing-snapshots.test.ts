@@ -3,10 +3,10 @@ import { test } from "node:test";
 import type { DatabaseCut } from "@quorate/mvcc";
 import { ManualPlatform } from "@quorate/platform/simulated";
 import { EMPTY_CONF_STATE, index, Message, MessageType, term } from "@quorate/raft";
+import type { OutgoingSnapshot } from "../consensus/peer-network.ts";
 import { Histogram } from "../counters/instruments.ts";
-import type { OutgoingSnapshot } from "../turn/peer-network.ts";
 import { OutgoingSnapshots } from "./outgoing-snapshots.ts";
-import { behind, install } from "./testing/follower-behind.ts";
+import { behind, install } from "./testing/lagging-follower.ts";
 
 /** Snapshots from a storage that writes its files when told. */
 class Bench {

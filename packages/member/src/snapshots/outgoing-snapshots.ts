@@ -15,11 +15,11 @@ import { encodeV2Store } from "@quorate/membership";
 import type { DatabaseCut, SnapshotForm } from "@quorate/mvcc";
 import { Backoff, type Clock, type Timer, type Timers } from "@quorate/platform";
 import { type ConfState, EMPTY_CONF_STATE, index, Message, MessageType, NO_NODE, type Term } from "@quorate/raft";
+import type { OutgoingSnapshot } from "../consensus/peer-network.ts";
 import type { Histogram } from "../counters/instruments.ts";
-import { parseConfState } from "../state/applied-state.ts";
-import type { Databases } from "../state/databases.ts";
-import type { StateMachine } from "../state/state-machine.ts";
-import type { OutgoingSnapshot } from "../turn/peer-network.ts";
+import { parseConfState } from "../state-machine/applied-state.ts";
+import type { Databases } from "../state-machine/databases.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
 
 /** A file for another member could not be written. */
 export class SnapshotNotWritten extends Error {

@@ -16,7 +16,7 @@ import {
   term,
 } from "@quorate/raft";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
-import { behind, install, put, type Received } from "./testing/follower-behind.ts";
+import { behind, install, put, type Received } from "./testing/lagging-follower.ts";
 
 /** As if it had arrived once more. */
 function receiveAgain({ message, file }: Received, follower: ClusterMachine, heard: (string | null)[]): void {

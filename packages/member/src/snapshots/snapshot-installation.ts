@@ -5,19 +5,19 @@
  *   leader ~~file~~▶ receive ─▶ a database beside ours ─▶ the state over it ─▶ raft ─▶ install: log, then state ─▶ serving
  *
  *  1. server/src/peers/snapshot-receiver.ts writes what arrives into a file and, once that is complete, calls {@link receive}.
- *  2. The file becomes a database of its own, beside the one in use (state/databases.ts). It is refused unless it is exactly
+ *  2. The file becomes a database of its own, beside the one in use (state-machine/databases.ts). It is refused unless it is exactly
  *     at the index that the message names, and its members are those of the message's configuration.
  *  3. Key index, leases, users and everything else are read from it, a millisecond's worth in each turn of the loop. All this
  *     time the old state goes on serving, and a file that turns out to be useless has changed nothing.
  *  4. Raft is shown the message. It takes the snapshot up unless the log has reached that index meanwhile, in which case the
  *     database is removed. From here on no entry is applied to the old state.
- *  5. When the write of the log under way has ended, turn/log-writer.ts calls {@link install}. Nothing of the old state is
+ *  5. When the write of the log under way has ended, consensus/wal-writer.ts calls {@link install}. Nothing of the old state is
  *     written any more, and the log begins anew at the snapshot's index.
  *  6. Once that is durable, the new state takes the old one's place within one step of the loop, so that nobody sees half of
  *     it. The owner tells everybody who keeps something of the old state, and the old database is removed.
  *
  * A process that ends before the log has begun anew starts with the old state, afterwards with the new one: the log decides
- * which of the two databases counts (opening/open-member.ts).
+ * which of the two databases counts (startup/open-member.ts).
  */
 
 import { ascending, type Membership } from "@quorate/membership";
@@ -30,15 +30,15 @@ import {
   type Snapshot,
   type SnapshotMetadata,
 } from "@quorate/raft";
+import type { Consensus } from "../consensus/consensus.ts";
+import type { LogWriter } from "../consensus/wal-writer.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
-import { AppliedState, type AppliedStateOptions, confStateJson } from "../state/applied-state.ts";
-import type { Databases } from "../state/databases.ts";
-import { readerOver } from "../state/index-file.ts";
-import type { StateMachine } from "../state/state-machine.ts";
-import type { Consensus } from "../turn/consensus.ts";
-import type { LogWriter } from "../turn/log-writer.ts";
-import { lacksWritesOf } from "./shared-history.ts";
+import { AppliedState, type AppliedStateOptions, confStateJson } from "../state-machine/applied-state.ts";
+import type { Databases } from "../state-machine/databases.ts";
+import { readerOver } from "../state-machine/index-checkpoint.ts";
+import type { StateMachine } from "../state-machine/state-machine.ts";
+import { lacksWritesOf } from "./snapshot-divergence.ts";
 
 /** A snapshot from the leader is of no use to this member. */
 export class UselessSnapshot extends Error {

@@ -1,15 +1,15 @@
 /** For tests of other rooms and the simulator: a simulated machine with a member, and calls without a connection. */
 
+export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../consensus/peer-network.ts";
 export type { Member } from "../member.ts";
 export type { LineLimits, WatchLimits } from "../member-options.ts";
 export type { FetchedDatabase, Line, LineOwner, UpstreamLink } from "../observing/line.ts";
-export type { Bootstrap } from "../opening/bootstrap.ts";
-export type { MemberParts, RaftLimits } from "../opening/open-member.ts";
 export { type LeaderLink, type PeerRequests, renewInTurn } from "../peers/peer-requests.ts";
 export { peerRequestsOf } from "../services/members/peer-answers.ts";
-export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
+export type { Bootstrap } from "../startup/bootstrap.ts";
+export type { MemberParts, RaftLimits } from "../startup/open-member.ts";
 export { FakeCall } from "./fake-call.ts";
-export { type Carry, MemoryLine } from "./memory-line.ts";
+export { type Carry, MemoryLine } from "./memory-replication-stream.ts";
 export {
   FakeStream,
   identityOf,

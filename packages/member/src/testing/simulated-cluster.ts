@@ -10,16 +10,16 @@ import { memberIdOf } from "@quorate/membership";
 import { assert, silentLog } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import { type Message, NO_NODE } from "@quorate/raft";
+import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../consensus/peer-network.ts";
 import { CorruptionMonitor } from "../corruption/corruption-monitor.ts";
 import type { AskHash } from "../corruption/hashes.ts";
 import type { Outward } from "../member.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { UpstreamLink } from "../observing/line.ts";
-import type { Bootstrap } from "../opening/bootstrap.ts";
 import { type LeaderLink, type PeerRequests, renewInTurn } from "../peers/peer-requests.ts";
 import { peerRequestsOf } from "../services/members/peer-answers.ts";
-import type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "../turn/peer-network.ts";
-import { MemoryLine, slowly } from "./memory-line.ts";
+import type { Bootstrap } from "../startup/bootstrap.ts";
+import { MemoryLine, slowly } from "./memory-replication-stream.ts";
 import {
   identityOf,
   type MachineSettings,

@@ -12,8 +12,8 @@ import {
 } from "@quorate/mvcc";
 import { assert, silentLog } from "@quorate/platform";
 import type { SimDisk } from "@quorate/wal/testing";
-import { DatabaseSet, databasesIn, removeSnapshotFiles } from "../opening/database-set.ts";
-import type { Databases, OutgoingFile } from "../state/databases.ts";
+import { DatabaseSet, databasesIn, removeSnapshotFiles } from "../startup/database-set.ts";
+import type { Databases, OutgoingFile } from "../state-machine/databases.ts";
 
 type Schedule = (run: () => void) => void;
 

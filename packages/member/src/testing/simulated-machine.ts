@@ -16,12 +16,16 @@ import type { Method, StreamHandler } from "@quorate/rpc";
 import { Wal } from "@quorate/wal";
 import { SimDisk } from "@quorate/wal/testing";
 import { VERSIONS } from "../../../membership/src/versions.ts";
+import type { PeerNetwork } from "../consensus/peer-network.ts";
 import type { CorruptionMonitorOptions } from "../corruption/corruption-monitor.ts";
 import { Counter } from "../counters/instruments.ts";
 import { Member, type MemberOwner, type Outward } from "../member.ts";
 import type { MemberOptions, MemberSettings, RecordMemory } from "../member-options.ts";
-import type { Bootstrap, LogIdentity } from "../opening/bootstrap.ts";
-import type { Forcing, Survivor } from "../opening/forced-start.ts";
+import { type LeaderLink, NO_LEADER_LINK } from "../peers/peer-requests.ts";
+import { allMethods } from "../services/methods.ts";
+import type { PasswordHasher } from "../services/users/passwords.ts";
+import type { Bootstrap, LogIdentity } from "../startup/bootstrap.ts";
+import type { Forcing, Survivor } from "../startup/force-new-cluster.ts";
 import {
   createLog,
   type MemberParts,
@@ -29,11 +33,7 @@ import {
   openMember,
   type Platform,
   type RaftLimits,
-} from "../opening/open-member.ts";
-import { type LeaderLink, NO_LEADER_LINK } from "../peers/peer-requests.ts";
-import { allMethods } from "../services/methods.ts";
-import type { PasswordHasher } from "../services/users/passwords.ts";
-import type { PeerNetwork } from "../turn/peer-network.ts";
+} from "../startup/open-member.ts";
 import { makeRoomForStart } from "../volumes/reserve-file.ts";
 import { FakeCall } from "./fake-call.ts";
 import { SimulatedDatabases } from "./simulated-databases.ts";

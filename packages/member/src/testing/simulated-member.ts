@@ -10,7 +10,7 @@ import type { Init, MessageType } from "@quorate/api/messages";
 import { assert } from "@quorate/platform";
 import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
 import type { MemberOptions } from "../member-options.ts";
-import type { Platform } from "../opening/open-member.ts";
+import type { Platform } from "../startup/open-member.ts";
 import { type MachineSettings, type MachineSizes, SimulatedMachine } from "./simulated-machine.ts";
 
 export { FakeStream, MEMBER_DIRECTORY } from "./simulated-machine.ts";

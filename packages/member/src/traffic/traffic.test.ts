@@ -17,9 +17,9 @@ import {
 } from "@quorate/api/messages";
 import type { ObservedCall, RpcHooks } from "@quorate/rpc";
 import { LocalCall, LocalMethods } from "../services/locks/local-methods.ts";
+import { Users } from "../testing/auth-client.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { SimulatedMember } from "../testing/simulated-member.ts";
-import { Users } from "../testing/users.ts";
 import { GREED_MS } from "./greed.ts";
 import { Traffic } from "./traffic.ts";
 

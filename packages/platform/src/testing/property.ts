@@ -10,7 +10,7 @@ import assert from "node:assert/strict";
 import { appendFileSync } from "node:fs";
 import { test } from "node:test";
 import { getHeapStatistics } from "node:v8";
-import { Chance } from "./chance.ts";
+import { Chance } from "./fuzz-random.ts";
 
 const FIRST_SEED = Number(process.env.FUZZ_SEED ?? 1);
 const FILE_MS = 1000 * Number(process.env.FUZZ_SECONDS ?? 0);

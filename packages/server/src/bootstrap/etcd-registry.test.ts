@@ -17,7 +17,7 @@ import type { Registry } from "@quorate/lifecycle/bootstrap/discovery-world";
 import type { Clock, Timers } from "@quorate/platform";
 import { type Method, RpcServer, type ServerCall } from "@quorate/rpc";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
-import { BootstrapError } from "../../../member/src/opening/bootstrap.ts";
+import { BootstrapError } from "../../../member/src/startup/bootstrap.ts";
 import { configOf } from "../config/config.ts";
 import { openRegistry } from "./etcd-registry.ts";
 

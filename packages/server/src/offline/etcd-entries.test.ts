@@ -9,7 +9,7 @@ import { endlessPace, NO_BYTES } from "@quorate/platform";
 import { Writer } from "@quorate/protobuf";
 import { Entry, EntryType, encodeConfChange, index, term } from "@quorate/raft";
 import { MemberCounters } from "../../../member/src/counters/member-counters.ts";
-import { Applier, type ApplierOwner } from "../../../member/src/state/applier.ts";
+import { Applier, type ApplierOwner } from "../../../member/src/state-machine/applier.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
 import { lastUnknownIndex, withoutLegacy } from "./etcd-entries.ts";
 

@@ -12,7 +12,7 @@ import { encodeMember, type Member } from "@quorate/membership";
 import { TABLES, type Table } from "@quorate/mvcc";
 import { NO_BYTES, silentLog } from "@quorate/platform";
 import { EMPTY_CONF_STATE, Entry, EntryType, type HardState, index, term } from "@quorate/raft";
-import type { MemberParts, Platform } from "../../../member/src/opening/open-member.ts";
+import type { MemberParts, Platform } from "../../../member/src/startup/open-member.ts";
 import { openDataDirectory } from "../opening/data-directory.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { exportEtcd } from "./export-etcd.ts";

@@ -16,7 +16,7 @@ import { after, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { PutRequest, SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
 import { silentLog } from "@quorate/platform";
-import type { MemberParts } from "../../../member/src/opening/open-member.ts";
+import type { MemberParts } from "../../../member/src/startup/open-member.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
 import { openDataDirectory } from "../opening/data-directory.ts";
 import { readCopy } from "./copies.ts";

@@ -1,6 +1,6 @@
 /**
  * Locks a data directory, makes what is missing in it, and opens the member that it holds, in an order that survives a crash at
- * any point. member/src/opening/open-member.ts opens the parts themselves.
+ * any point. member/src/startup/open-member.ts opens the parts themselves.
  *
  *   <data-dir>/authority/    certificates of a member with --address or --join (pki/authority.ts)
  *   <data-dir>/observer.json the directory is an observer's (opening/observer-note.ts)

@@ -1,5 +1,5 @@
 /**
- * A member's databases (member/src/opening/database-set.ts) on the real disk, with the snapshot files that are made of them. A start
+ * A member's databases (member/src/startup/database-set.ts) on the real disk, with the snapshot files that are made of them. A start
  * converts those of an earlier release, and removes the snapshot files that a crash has left.
  */
 import { close, mkdirSync, openSync, read, readdirSync, rmSync } from "node:fs";

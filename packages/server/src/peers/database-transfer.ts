@@ -9,7 +9,7 @@
  * have applied. The file is bbolt, unless X-Quorate-Format names the format of the giver's own files. The answer's
  * X-Quorate-Snapshot has raft's description of it, in base64.
  *
- * A new observer also asks for the member's checkpoint of the key index (member/src/state/index-file.ts). It then reads only the newer
+ * A new observer also asks for the member's checkpoint of the key index (member/src/state-machine/index-checkpoint.ts). It then reads only the newer
  * records, as the member itself would at a start. A checkpoint is a cache with checksums of its own, and its reader checks it against the
  * database, so no failure of this request is more than a slower start.
  *

@@ -1,4 +1,4 @@
-/** Mends a damaged database (member/src/opening/mending.ts) on this machine: with its locks, and over the other members' sockets. */
+/** Mends a damaged database (member/src/startup/database-repair.ts) on this machine: with its locks, and over the other members' sockets. */
 import { donorsOf, waitsForDonors } from "@quorate/lifecycle/repair/donors";
 import { type Giver, LogOfMember, Mending, type Platform } from "@quorate/member";
 import { VERSIONS } from "@quorate/membership";

@@ -6,8 +6,8 @@ import type { ClusterReport } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import { LocalMethods } from "../../../member/src/services/locks/local-methods.ts";
 import { selfReportOf } from "../../../member/src/services/upkeep/self-report.ts";
+import { Users } from "../../../member/src/testing/auth-client.ts";
 import { SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
-import { Users } from "../../../member/src/testing/users.ts";
 import type { ReportOutcome } from "../peers/peer-client.ts";
 import { ClusterReports } from "./cluster-report.ts";
 

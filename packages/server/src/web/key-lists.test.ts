@@ -16,8 +16,8 @@ import { FakeExchange } from "@quorate/gateway/testing";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { LocalMethods } from "../../../member/src/services/locks/local-methods.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
+import { Users } from "../../../member/src/testing/auth-client.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
-import { Users } from "../../../member/src/testing/users.ts";
 
 const JSON_WANTED = { accept: "application/json" };
 

@@ -23,9 +23,9 @@ import { MessageType } from "@quorate/raft";
 import fc from "fast-check";
 import { LocalMethods } from "../../../member/src/services/locks/local-methods.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
+import { Users } from "../../../member/src/testing/auth-client.ts";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 import type { MachineSettings } from "../../../member/src/testing/simulated-machine.ts";
-import { Users } from "../../../member/src/testing/users.ts";
 
 const REQUEST_BYTES_MAX = 1000;
 

@@ -24,9 +24,9 @@ import { KeyUrls } from "@quorate/gateway";
 import { FakeExchange } from "@quorate/gateway/testing";
 import { LocalMethods } from "../../../member/src/services/locks/local-methods.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
+import { callWith, Users } from "../../../member/src/testing/auth-client.ts";
 import { type ClusterMachine, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 import type { MachineSettings } from "../../../member/src/testing/simulated-machine.ts";
-import { callWith, Users } from "../../../member/src/testing/users.ts";
 
 const WATCH = "/etcdserverpb.Watch/Watch";
 

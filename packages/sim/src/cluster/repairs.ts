@@ -1,4 +1,4 @@
-/** Runs the product's repair of a database (member/src/opening/mending.ts) over the simulated network, for the hosts of a cluster. */
+/** Runs the product's repair of a database (member/src/startup/database-repair.ts) over the simulated network, for the hosts of a cluster. */
 import {
   type DatabaseOffer,
   type DatabaseOutcome,

@@ -15,8 +15,8 @@ import {
   StampsResponse,
   TxnRequest,
 } from "@quorate/api/messages";
+import { callWith, Users } from "../../testing/auth-client.ts";
 import { SimulatedMember } from "../../testing/simulated-member.ts";
-import { callWith, Users } from "../../testing/users.ts";
 
 const key = (text: string): Buffer => Buffer.from(text);
 

@@ -15,7 +15,7 @@ import { failWith } from "../../answers/answer.ts";
 import { callerOf } from "../../front/caller.ts";
 import { afterRead, answer, headerOf, inTurn, unary } from "../../front/unary.ts";
 import type { MemberView } from "../../member-view.ts";
-import { refusalOfWatch } from "../../state/key-permissions.ts";
+import { refusalOfWatch } from "../../state-machine/key-permissions.ts";
 
 type Parts = Pick<MemberView, "consensus" | "id" | "requestTurns" | "state">;
 

@@ -29,11 +29,11 @@ import { answerWriter, failStreamThrown, failThrown, failWith, respondWith } fro
 import { scanLater } from "../../answers/long-answer.ts";
 import { SLICE_KEYS } from "../../answers/long-reads.ts";
 import type { WaitingRequest } from "../../answers/request-turns.ts";
+import type { ReadFailure, ReadWaiter } from "../../consensus/read-index-batcher.ts";
 import { callerOf } from "../../front/caller.ts";
 import { Callers } from "../../front/callers.ts";
 import type { MemberView } from "../../member-view.ts";
-import { refusalOfRead, refusalOfReadTxn } from "../../state/key-permissions.ts";
-import type { ReadFailure, ReadWaiter } from "../../turn/read-rounds.ts";
+import { refusalOfRead, refusalOfReadTxn } from "../../state-machine/key-permissions.ts";
 import { respondRange, respondTxn } from "./kv-answers.ts";
 import { streamRange } from "./range-stream.ts";
 

@@ -36,8 +36,8 @@ import type { Method, ServerCall } from "@quorate/rpc";
 import { answerWriter, failThrown, failWith, respondWith } from "../../answers/answer.ts";
 import { callerOf } from "../../front/caller.ts";
 import type { MemberView } from "../../member-view.ts";
-import type { Pending, ProposalHandler } from "../../proposals/pending.ts";
-import type { Outcome } from "../../state/outcome.ts";
+import type { Pending, ProposalHandler } from "../../proposals/pending-proposals.ts";
+import type { Outcome } from "../../state-machine/apply-result.ts";
 import { respondAppliedTxn, respondDeleted } from "./kv-answers.ts";
 import { KvReads } from "./kv-reads.ts";
 

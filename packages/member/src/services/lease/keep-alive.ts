@@ -23,8 +23,8 @@ import {
   type LeaderLink,
   RENEWALS_AT_ONCE_MAX,
 } from "../../peers/peer-requests.ts";
-import type { Pending, ProposalHandler } from "../../proposals/pending.ts";
-import { refusalOfLease } from "../../state/key-permissions.ts";
+import type { Pending, ProposalHandler } from "../../proposals/pending-proposals.ts";
+import { refusalOfLease } from "../../state-machine/key-permissions.ts";
 
 /** The stream is paused while this many requests wait on it. They fill the next two requests to the leader. */
 const WAITING_RENEWALS_MAX: number = 2 * RENEWALS_AT_ONCE_MAX;

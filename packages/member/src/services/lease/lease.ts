@@ -22,7 +22,7 @@ import { callerOf } from "../../front/caller.ts";
 import { afterRead, answer, headerOf, proposeFor, unary } from "../../front/unary.ts";
 import type { MemberView } from "../../member-view.ts";
 import { LeaderInquiry, type LeaderLink, type TimeToLiveOutcome } from "../../peers/peer-requests.ts";
-import { refusalOfKeys, refusalOfLease } from "../../state/key-permissions.ts";
+import { refusalOfKeys, refusalOfLease } from "../../state-machine/key-permissions.ts";
 import { KeepAliveStream } from "./keep-alive.ts";
 
 /** etcd's estimate of what a lease adds to the database. */

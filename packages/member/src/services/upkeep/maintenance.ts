@@ -36,8 +36,8 @@ import { hashKv, hashTables } from "../../corruption/hashes.ts";
 import { afterRead, answer, headerOf, proposeFor, unary } from "../../front/unary.ts";
 import type { MemberView } from "../../member-view.ts";
 import type { HashKv } from "../../peers/peer-requests.ts";
-import type { ProposalHandler } from "../../proposals/pending.ts";
-import { operatorRequest } from "../../state/alarms.ts";
+import type { ProposalHandler } from "../../proposals/pending-proposals.ts";
+import { operatorRequest } from "../../state-machine/alarms.ts";
 import type { Health } from "./health.ts";
 import { snapshotMethod } from "./snapshot.ts";
 
@@ -156,7 +156,7 @@ type ServedMember = Pick<MemberView, "consensus" | "id" | "options" | "proposals
 
 /**
  * Maintenance.Downgrade: checks whether the cluster can be downgraded to a version, begins that, or cancels it. The call only
- * puts the decision into the log. The leader then lowers the cluster's version (leading/leader-duties.ts), every member's
+ * puts the decision into the log. The leader then lowers the cluster's version (leader/leader-tasks.ts), every member's
  * database follows, and the operator restarts the members with the older server.
  *
  *   VALIDATE   well-formed? ─▶ cluster version known? ─▶ read round ─▶ one minor version lower? none under way? ─▶ answer

@@ -3,8 +3,8 @@
 import { AlarmType, ERRORS } from "@quorate/api";
 import { VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
+import type { ReadWaiter } from "../../consensus/read-index-batcher.ts";
 import type { MemberView } from "../../member-view.ts";
-import type { ReadWaiter } from "../../turn/read-rounds.ts";
 
 /** What the endpoints need to know of the member. */
 export interface Condition {

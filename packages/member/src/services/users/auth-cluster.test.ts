@@ -11,10 +11,10 @@ import {
   PutRequest,
   RangeRequest,
 } from "@quorate/api/messages";
+import { callWith, Users } from "../../testing/auth-client.ts";
 import type { FakeCall } from "../../testing/fake-call.ts";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../../testing/simulated-cluster.ts";
 import type { MachineSettings } from "../../testing/simulated-machine.ts";
-import { callWith, Users } from "../../testing/users.ts";
 
 const RANGE = "/etcdserverpb.KV/Range";
 const PUT = "/etcdserverpb.KV/Put";

@@ -40,10 +40,10 @@ import { type Identity, type Resolved, SimpleTokens } from "@quorate/auth";
 import { type LogFields, silentLog } from "@quorate/platform";
 import { SeededRandom } from "@quorate/platform/simulated";
 import type { MemberOptions } from "../../member-options.ts";
+import { callWith, Users } from "../../testing/auth-client.ts";
 import { FakeCall } from "../../testing/fake-call.ts";
 import { plainPasswords } from "../../testing/simulated-machine.ts";
 import { SimulatedMember } from "../../testing/simulated-member.ts";
-import { callWith, Users } from "../../testing/users.ts";
 import type { PasswordFailure, PasswordHasher } from "./passwords.ts";
 
 const RANGE = "/etcdserverpb.KV/Range";

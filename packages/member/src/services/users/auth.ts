@@ -1,7 +1,7 @@
 /**
  * The service etcdserverpb.Auth. All of its operations go through the log, even those that only read, so that an
  * answer reflects everything that was asked for before. Whether an operation is refused is decided when it is
- * applied (state/auth-applier.ts).
+ * applied (state-machine/auth-applier.ts).
  *
  *   Authenticate   read round ─▶ password checked, off the loop ─▶ log ─▶ auth revision still the one it was checked at?
  *                                        ▲                                   │ yes: token      │ no
@@ -57,7 +57,7 @@ import { failWith } from "../../answers/answer.ts";
 import { LISTED_AT_ONCE, respondList } from "../../answers/long-answer.ts";
 import { afterRead, answer, headerOf, proposeFor, unary } from "../../front/unary.ts";
 import type { MemberView } from "../../member-view.ts";
-import type { Outcome } from "../../state/outcome.ts";
+import type { Outcome } from "../../state-machine/apply-result.ts";
 import { beginningOf, decoyHash, isEmptyForBcrypt, seenByBcrypt } from "./passwords.ts";
 
 export function authMethods(member: MemberView): [string, Method][] {

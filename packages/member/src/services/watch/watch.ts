@@ -43,8 +43,8 @@ import { answerWriter, failDamaged, failStreamThrown, failTooLarge, failWith, se
 import { requiresRights, StandingCaller } from "../../front/callers.ts";
 import type { Reviewed } from "../../front/rights-review.ts";
 import type { MemberView } from "../../member-view.ts";
-import type { HistoryReader } from "../../state/damage.ts";
-import { refusalOfWatch } from "../../state/key-permissions.ts";
+import type { HistoryReader } from "../../state-machine/corruption-tracker.ts";
+import { refusalOfWatch } from "../../state-machine/key-permissions.ts";
 import {
   HAD_EVENTS,
   ProgressNotifications,

@@ -1,0 +1,264 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MemberRemoveRequest } from "@quorate/api/messages";
+import { silentLog } from "@quorate/platform";
+import { ManualPlatform } from "@quorate/platform/simulated";
+import { NO_NODE, type NodeId, Role } from "@quorate/raft";
+import { put } from "../snapshots/testing/lagging-follower.ts";
+import { SimulatedCluster } from "../testing/simulated-cluster.ts";
+import { Leadership, Succession } from "./leadership-transfer.ts";
+
+function make(): { world: ManualPlatform; leadership: Leadership; asked: bigint[]; heard: string[] } {
+  const world = new ManualPlatform();
+  const asked: bigint[] = [];
+  const leadership = new Leadership(
+    { transferLeadership: (to) => asked.push(to) },
+    { clock: world, heartbeatMs: 100, electionTicks: 10 },
+  );
+  return { world, leadership, asked, heard: [] };
+}
+
+// covers: RA-22
+test("a transfer ends when the target leads, and not before", () => {
+  const { leadership, asked, heard } = make();
+  leadership.changed(1n, true);
+  leadership.transfer(2n, 1000, (error) => heard.push(error?.kind ?? "done"));
+  leadership.changed(0n, false);
+  leadership.tick();
+  assert.deepEqual([asked, heard], [[2n], []]);
+  leadership.changed(2n, false);
+  assert.deepEqual(heard, ["done"]);
+});
+
+test("a transfer that takes too long is given up", () => {
+  const { world, leadership, heard } = make();
+  leadership.changed(1n, true);
+  leadership.transfer(2n, 1000, (error) => heard.push(error?.kind ?? "done"));
+  world.nowMs += 999;
+  leadership.tick();
+  assert.deepEqual(heard, []);
+  world.nowMs += 1;
+  leadership.tick();
+  assert.deepEqual(heard, ["TransferFailed"]);
+});
+
+test("times without a leader, and of our own elections, are remembered", () => {
+  const { world, leadership } = make();
+  assert.equal(leadership.leaderlessSinceMs, world.nowMs);
+  leadership.changed(2n, false);
+  assert.equal(leadership.leaderlessSinceMs, null);
+  assert.equal(leadership.lastElectedMs, null);
+  world.nowMs += 50;
+  leadership.changed(0n, false);
+  world.nowMs += 50;
+  leadership.changed(0n, false);
+  assert.equal(leadership.leaderlessSinceMs, world.nowMs - 50);
+  leadership.changed(1n, true);
+  assert.equal(leadership.lastElectedMs, world.nowMs);
+});
+
+test("a proposal that ran out of time is told the likeliest reason", () => {
+  const table: {
+    name: string;
+    leader: bigint;
+    elections?: number;
+    connected: Record<string, number>;
+    reason: string;
+  }[] = [
+    { name: "no leader", leader: 0n, connected: {}, reason: "Timeout" },
+    { name: "leader reached all the time", leader: 2n, connected: { 2: 4999 }, reason: "Timeout" },
+    { name: "leader reached since it began", leader: 2n, connected: { 2: 5000 }, reason: "TimeoutConnectionLost" },
+    { name: "leader not reached", leader: 2n, connected: { 3: 0 }, reason: "TimeoutConnectionLost" },
+    { name: "we lead a quorum", leader: 1n, elections: 1000, connected: { 3: 0 }, reason: "Timeout" },
+    { name: "we lead, cut off", leader: 1n, elections: 1000, connected: { 3: 5000 }, reason: "TimeoutConnectionLost" },
+    { name: "we were elected meanwhile", leader: 1n, elections: 6999, connected: {}, reason: "TimeoutLeaderFailure" },
+    { name: "... long after", leader: 1n, elections: 7000, connected: { 2: 0 }, reason: "Timeout" },
+    { name: "... before", leader: 1n, elections: 5000, connected: { 2: 0 }, reason: "Timeout" },
+    { name: "... and lost it again", leader: 2n, elections: 5001, connected: {}, reason: "TimeoutLeaderFailure" },
+  ];
+  for (const { name, leader, elections, connected, reason } of table) {
+    const { world, leadership } = make();
+    if (elections !== undefined) {
+      world.nowMs = elections;
+      leadership.changed(1n, true);
+    }
+    leadership.changed(leader, leader === 1n);
+    const reach = {
+      memberId: 1n,
+      memberIds: [1n, 2n, 3n],
+      activeSinceMs: (id: bigint) => connected[String(id)] ?? null,
+    };
+    assert.equal(leadership.timeoutOf(5000, reach), reason, name);
+  }
+});
+
+/** One of five members, the last of which leads. */
+class Scene {
+  readonly consensus = {
+    role: Role.Follower as Role,
+    leader: 5n as NodeId,
+    electionsSeen: 3,
+    campaigns: 0,
+    forgetLeader(): void {
+      this.leader = NO_NODE;
+    },
+    campaign(): void {
+      this.campaigns++;
+    },
+  };
+  readonly timers: { readonly delayMs: number; readonly fire: () => void }[] = [];
+  readonly succession: Succession;
+
+  constructor(memberId: bigint, chance = 0) {
+    const members = [1n, 2n, 3n, 4n, 5n].map((id) => ({ id, isLearner: false }));
+    const membership = { voters: () => members, member: (id: bigint) => members.find((each) => each.id === id) };
+    this.succession = new Succession(
+      { memberId, state: { membership }, consensus: this.consensus, leadership: {}, network: {} } as never,
+      {
+        preVote: true,
+        random: { below: (limit: number) => Math.floor(limit * chance) } as never,
+        timers: { after: (delayMs: number, fire: () => void) => this.timers.push({ delayMs, fire }) } as never,
+        log: silentLog,
+      },
+    );
+  }
+
+  /** The leader ends; `meanwhile` happens before our turn comes. Whether we stand for election then. */
+  standsAfter(meanwhile: (consensus: Scene["consensus"]) => void): boolean {
+    this.succession.memberGone(5n, "has ended");
+    meanwhile(this.consensus);
+    this.timers[0]!.fire();
+    return this.consensus.campaigns > 0;
+  }
+}
+
+test("a leader that has handed over follows for a moment before it stops; one that could not stops at once", () => {
+  for (const error of [null, new Error("not in time")]) {
+    const timers: (() => void)[] = [];
+    const succession = new Succession(
+      {
+        memberId: 1n,
+        state: { membership: { voters: () => [{ id: 1n }, { id: 2n }] } },
+        consensus: { role: Role.Leader },
+        leadership: { transfer: (_to: bigint, _ms: number, done: (error: Error | null) => void) => done(error) },
+        network: { activeSinceMs: () => 0 },
+      } as never,
+      { timers: { after: (_ms: number, fire: () => void) => timers.push(fire) }, log: silentLog } as never,
+    );
+    let stops = 0;
+    succession.handOver(1000, () => stops++);
+    assert.equal(stops, error === null ? 0 : 1);
+    for (const fire of timers) fire();
+    assert.equal(stops, 1);
+  }
+});
+
+test("a follower stands for election when the leader has ended, unless there has been an election or a leader since", () => {
+  assert.equal(
+    new Scene(1n).standsAfter(() => {}),
+    true,
+  );
+  assert.equal(
+    new Scene(1n).standsAfter((consensus) => consensus.electionsSeen++),
+    false,
+  );
+  assert.equal(
+    new Scene(1n).standsAfter((consensus) => {
+      consensus.leader = 2n;
+    }),
+    false,
+  );
+});
+
+test("no two followers stand for election at the same moment, however chance has it", () => {
+  const span = (id: bigint): [number, number] => {
+    const [least, most] = [new Scene(id, 0), new Scene(id, 0.999)];
+    for (const scene of [least, most]) scene.succession.memberGone(5n, "has ended");
+    return [least.timers[0]!.delayMs, most.timers[0]!.delayMs];
+  };
+  const spans = [1n, 2n, 3n, 4n].map(span);
+  for (let i = 1; i < spans.length; i++) assert.ok(spans[i - 1]![1] + 20 < spans[i]![0], `${spans[i - 1]} ${spans[i]}`);
+  assert.ok(spans[3]![1] < 200);
+});
+
+test("a leader's end is one reason to stand for election, however often it is told", () => {
+  const scene = new Scene(1n);
+  scene.succession.memberGone(5n, "has ended");
+  scene.consensus.leader = 5n;
+  scene.succession.memberGone(5n, "has ended");
+  assert.equal(scene.timers.length, 1);
+  // The next leader ends before our turn has come.
+  scene.consensus.electionsSeen++;
+  scene.consensus.leader = 4n;
+  scene.succession.memberGone(4n, "has ended");
+  assert.equal(scene.timers.length, 2);
+  for (const { fire } of scene.timers) fire();
+  assert.equal(scene.consensus.campaigns, 1);
+});
+
+test("who is no voter has no turn", () => {
+  const scene = new Scene(7n);
+  scene.succession.memberGone(5n, "has ended");
+  assert.equal(scene.timers.length, 0);
+});
+
+test("who is not the leader may end without an election", () => {
+  const scene = new Scene(1n);
+  scene.succession.memberGone(2n, "has ended");
+  assert.equal(scene.timers.length, 0);
+});
+
+test("five members that lose their leader again and again elect the next one at once, and leave it in peace", async () => {
+  const cluster = await SimulatedCluster.serving(5);
+  cluster.latencyMs = 12;
+  cluster.advance(1000);
+  for (let round = 0; round < 50; round++) {
+    const old = cluster.leader;
+    const others = cluster.followers;
+    const { term } = old.member.consensus;
+    cluster.cutOff(old);
+    // Both streams from it say so, and not to all at the same time.
+    for (const [i, { owner }] of others.entries()) {
+      for (const delayMs of [i, 2 * i]) cluster.world.after(delayMs, () => owner!.peerGone(old.id));
+    }
+    cluster.advance(400);
+    const { leader } = cluster;
+    cluster.advance(400);
+    assert.equal(cluster.leader, leader);
+    for (const { member } of others)
+      assert.deepEqual([member.consensus.term, member.consensus.leader], [term + 1, leader.id], `round ${round}`);
+    cluster.reconnect(old);
+    cluster.advance(1000);
+  }
+});
+
+test("five members that remove their leader elect the next one at once, and leave it in peace", async () => {
+  const cluster = await SimulatedCluster.serving(5, { strictReconfigCheck: false });
+  cluster.latencyMs = 12;
+  cluster.advance(1000);
+  const old = cluster.leader;
+  const others = cluster.followers;
+  const { term } = old.member.consensus;
+  others[0]!.send("/etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, { ID: old.id });
+  cluster.advance(1500);
+  const leaders = new Set(others.map(({ member }) => member.consensus.leader));
+  assert.equal(leaders.size, 1);
+  assert.ok(!leaders.has(old.id) && !leaders.has(0n));
+  for (const { member } of others) assert.equal(member.consensus.term, term + 1);
+});
+
+test("a follower that connects again catches up without waiting for the next heartbeat", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const { leader } = cluster;
+  const [away, other] = cluster.followers;
+  cluster.cutOff(away!);
+  put(cluster, "missed");
+  cluster.advance(300);
+  cluster.reconnect(away!);
+  other!.owner!.peerConnected(away!.id);
+  cluster.settle();
+  assert.ok(away!.member.state.store.revision < leader.member.state.store.revision, "only the leader greets");
+  leader.owner!.peerConnected(away!.id);
+  cluster.settle();
+  assert.equal(away!.member.state.store.revision, leader.member.state.store.revision);
+});

@@ -1,0 +1,129 @@
+/**
+ * The automatic compaction of clusters that were made by --address: the leader keeps the history of the retention, a day, and less if
+ * space is short. Followers count the time as well, so that one that becomes leader goes on where the other has stopped.
+ *
+ *   by age      at most once an hour, compact what is older than the retention (revision-ages.ts)
+ *   for space   when the history has 8/10 of its limit, weigh it by age, and compact the oldest until half of the limit is left
+ *
+ * Writes go on meanwhile: proposals/space-quota.ts lets the history borrow what the quota has left. A compaction that was refused or lost is
+ * tried again. One that others have done already counts as done.
+ */
+import { type ErrorKind, RaftOp } from "@quorate/api";
+import { CompactionRequest } from "@quorate/api/messages";
+import { HistoryByAge } from "@quorate/mvcc";
+import { Intervals } from "@quorate/platform";
+import { runWalk } from "../answers/space-walks.ts";
+import type { MemberOptions } from "../member-options.ts";
+import type { MemberView } from "../member-view.ts";
+import type { Proposals } from "../proposals/proposals.ts";
+import type { Space } from "../proposals/space-quota.ts";
+import { RevisionAges } from "./revision-ages.ts";
+
+export interface RecentHistoryParts extends Pick<MemberView, "consensus" | "longReads" | "state"> {
+  readonly proposals: Pick<Proposals, "proposeOwn">;
+  readonly space: Pick<Space, "historyLimitBytes">;
+}
+
+export interface RecentHistoryOptions extends Pick<MemberOptions, "clock" | "log" | "timers"> {
+  readonly retentionMs: number;
+}
+
+/** Every six minutes, for a retention of a day. */
+const LOOKS_PER_RETENTION = 240;
+/** A compaction reads all live records, so those by age come at no more than every tenth look. */
+const LOOKS_PER_COMPACTION = 10;
+const SHORT_SHARE = 0.8;
+const LEFT_SHARE = 0.5;
+/** The pause before a compaction for space is tried again. */
+const RETRY_MS = 1000;
+
+export class RecentHistory {
+  readonly #parts: RecentHistoryParts;
+  readonly #options: RecentHistoryOptions;
+  readonly #ages: RevisionAges;
+  readonly #intervals: Intervals;
+  #looksToSkip = 0;
+  /** The history is being weighed, or a compaction is on its way into the log. */
+  #isBusy = false;
+  #retryAtMs = 0;
+
+  constructor(parts: RecentHistoryParts, options: RecentHistoryOptions) {
+    this.#parts = parts;
+    this.#options = options;
+    this.#ages = new RevisionAges(options.clock, options.retentionMs);
+    this.#intervals = new Intervals(options.timers);
+  }
+
+  start(): void {
+    const { retentionMs, log } = this.#options;
+    log.info("old history is compacted, and sooner if space is short; --auto-compaction-retention=0 keeps all", {
+      "compact-period-ms": retentionMs,
+    });
+    this.#note();
+    this.#intervals.every(retentionMs / LOOKS_PER_RETENTION, () => this.#look());
+  }
+
+  stop(): void {
+    this.#intervals.stop();
+    this.#retryAtMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Begins to make room if the history nears its limit. Hot: call after each turn, and now and then without one. */
+  checkSpace(): void {
+    const { state, space, consensus } = this.#parts;
+    const { store } = state;
+    if (store.index.historyBytes < SHORT_SHARE * space.historyLimitBytes || this.#isBusy || !consensus.isLeader) return;
+    if (store.pendingCompactions > 0 || store.isWriting || this.#options.clock.monotonicMs() < this.#retryAtMs) return;
+    this.#isBusy = true;
+    const walk = new HistoryByAge(store);
+    runWalk(this.#parts, walk, null, (obstacle) => {
+      const { historyBytes } = store.index;
+      // The figures are of no use if somebody else has compacted meanwhile.
+      if (obstacle !== null || store.compactRevision !== walk.compactRevision) return this.#pause();
+      const revision = walk.revisionThatFrees(historyBytes - LEFT_SHARE * space.historyLimitBytes);
+      const figures = { "history-bytes": historyBytes, "history-limit-bytes": space.historyLimitBytes };
+      this.#compact(revision, "compacting history that nears its limit", figures);
+    });
+  }
+
+  #look(): void {
+    const { state, consensus } = this.#parts;
+    this.#note();
+    if (--this.#looksToSkip > 0 || this.#isBusy || !consensus.isLeader) return;
+    const revision = this.#ages.expiredRevision(state.backend.stamps);
+    if (revision <= Math.max(1, state.store.compactRevision)) return;
+    this.#compact(revision, "compacting old history", { "compact-period-ms": this.#options.retentionMs });
+  }
+
+  #note(): void {
+    const { store, backend } = this.#parts.state;
+    this.#ages.note(store.revision, backend.stamps);
+  }
+
+  #compact(revision: number, message: string, figures: Record<string, number>): void {
+    const { proposals, consensus } = this.#parts;
+    const { log } = this.#options;
+    const ended = (error: ErrorKind | null): void => {
+      if (error === null) {
+        this.#isBusy = false;
+        this.#looksToSkip = LOOKS_PER_COMPACTION;
+        return;
+      }
+      if (error !== "Compacted") log.warn("failed auto compaction", { revision, error });
+      this.#pause();
+    };
+    this.#isBusy = true;
+    log.info(message, { revision, ...figures });
+    proposals.proposeOwn(
+      RaftOp.Compaction,
+      CompactionRequest.encode({ revision }),
+      { applied: (_pending, { error }) => ended(error), failed: (_pending, error) => ended(error) },
+      consensus.term,
+    );
+  }
+
+  #pause(): void {
+    this.#isBusy = false;
+    this.#retryAtMs = Math.max(this.#retryAtMs, this.#options.clock.monotonicMs() + RETRY_MS);
+  }
+}

@@ -1,0 +1,132 @@
+import assert from "node:assert/strict";
+import { beforeEach, test } from "node:test";
+import type { Member as ClusterMember } from "@quorate/membership";
+import { silentLog } from "@quorate/platform";
+import { ManualPlatform } from "@quorate/platform/simulated";
+import type { PeerNetworkOwner } from "./consensus/peer-network.ts";
+import { OtherMembers, Publisher } from "./peer-manager.ts";
+import type { Pending, ProposalHandler } from "./proposals/pending-proposals.ts";
+import type { Outcome } from "./state-machine/apply-result.ts";
+
+const SELF = {
+  id: 1n,
+  name: "m1",
+  clientUrls: ["http://m1:2379"],
+  peerUrls: ["http://m1:2380"],
+  isLearner: false,
+} satisfies ClusterMember;
+
+let proposals: ProposalHandler[];
+let publishedCount: number;
+let publisher: Publisher;
+
+beforeEach(() => {
+  proposals = [];
+  publishedCount = 0;
+  publisher = new Publisher(
+    { memberId: SELF.id, name: SELF.name, advertiseClientUrls: SELF.clientUrls, log: silentLog },
+    {
+      propose: (_op, _bytes, handler) => proposals.push(handler),
+      mayPropose: () => true,
+      published: () => publishedCount++,
+    },
+  );
+  publisher.begin();
+});
+
+test("what is lost is proposed again until it is applied", () => {
+  proposals[0]!.failed({} as Pending, "Timeout");
+  assert.equal(proposals.length, 2);
+  proposals[1]!.applied({} as Pending, {} as Outcome);
+  assert.equal(publishedCount, 1);
+});
+
+test("an entry that was passed over with a snapshot is not waited for", () => {
+  publisher.replaced(SELF);
+  assert.equal(publishedCount, 1);
+  proposals[0]!.failed({} as Pending, "Timeout");
+  assert.deepEqual([publishedCount, proposals.length], [1, 1]);
+});
+
+test("a snapshot in which the member has another address, or is not yet started, says nothing", () => {
+  publisher.replaced({ ...SELF, clientUrls: ["http://elsewhere:2379"] });
+  publisher.replaced({ ...SELF, name: "", clientUrls: [] });
+  publisher.replaced(undefined);
+  assert.equal(publishedCount, 0);
+});
+
+// covers: MB-19
+test("one of several others is not believed that this member was removed, most of them are", () => {
+  const removalOf = (
+    voterIds: readonly bigint[],
+    learnerIds: readonly bigint[],
+    removers: readonly bigint[],
+  ): boolean => {
+    const world = new ManualPlatform();
+    const members = [...voterIds, ...learnerIds].map((id) => ({ ...SELF, id, isLearner: learnerIds.includes(id) }));
+    let isRemoved = false;
+    let network: PeerNetworkOwner;
+    const parts = {
+      memberId: SELF.id,
+      state: { membership: { members: () => members } },
+      network: (owner: PeerNetworkOwner) => {
+        network = owner;
+      },
+    };
+    const owner = { removed: () => (isRemoved = true) };
+    new OtherMembers(parts as never, { log: silentLog, timers: world }, owner as never);
+    for (const id of removers) network!.removedFromCluster(id);
+    world.fireNext(Number.POSITIVE_INFINITY);
+    return isRemoved;
+  };
+  assert.equal(removalOf([1n, 2n, 3n], [], [2n]), false);
+  assert.equal(removalOf([1n, 2n, 3n], [], [2n, 2n]), false);
+  assert.equal(removalOf([1n, 2n, 3n], [], [2n, 3n]), true);
+  assert.equal(removalOf([1n, 2n, 3n, 4n, 5n], [], [2n, 3n]), false);
+  assert.equal(removalOf([1n, 2n, 3n, 4n, 5n], [], [2n, 3n, 5n]), true);
+  // What was acknowledged by two voters both have.
+  assert.equal(removalOf([1n, 2n], [], [2n]), true);
+  assert.equal(removalOf([2n, 3n], [1n, 4n], [2n, 4n]), false);
+  assert.equal(removalOf([2n, 3n], [1n, 4n], [2n, 3n]), true);
+  // The only voter acknowledges writes before its learners have them.
+  assert.equal(removalOf([1n], [2n], [2n]), false);
+  // The log has not named anybody yet, so there is nothing to lose.
+  assert.equal(removalOf([], [], [2n]), true);
+});
+
+test("a removed learner ends without the last voter's word, unless it was promoted or may have been", () => {
+  const endsAfter = (history: (others: OtherMembers, become: (role: string) => void) => void): boolean => {
+    const world = new ManualPlatform();
+    let role = "learner";
+    let hasEnded = false;
+    const membership = {
+      clusterId: 9n,
+      members: () => [],
+      voters: () => [{ id: 2n }],
+      member: () => (role === "removed" ? undefined : { ...SELF, isLearner: role === "learner" }),
+      isRemoved: () => role === "removed",
+    };
+    const parts = { memberId: SELF.id, state: { membership }, consensus: { trustLogOf: () => {} }, network: () => {} };
+    const owner = { removed: () => (hasEnded = true) };
+    const others = new OtherMembers(parts as never, { log: silentLog, timers: world }, owner as never);
+    others.begin([]);
+    history(others, (next) => (role = next));
+    world.fireNext(Number.POSITIVE_INFINITY);
+    return hasEnded;
+  };
+  const asLearner = endsAfter((others, become) => {
+    become("removed");
+    others.changed({ kind: "remove", id: SELF.id });
+  });
+  const asVoter = endsAfter((others, become) => {
+    become("voter");
+    others.changed({ kind: "promote", id: SELF.id });
+    become("removed");
+    others.changed({ kind: "remove", id: SELF.id });
+  });
+  const bySnapshot = endsAfter((others, become) => {
+    become("removed");
+    others.replaced({ members: () => [] } as never);
+  });
+  assert.deepEqual([asLearner, asVoter, bySnapshot], [true, false, false]);
+});

@@ -1,0 +1,52 @@
+/** Makes a salvaged state safe to serve when rows of its tables may be lost: nobody gains access, and no key outlives its lease for ever. */
+import { type AuthStore, ROOT } from "@quorate/auth";
+import { RecordSpan, RecordView } from "@quorate/mvcc";
+import { assert, NO_BYTES } from "@quorate/platform";
+import type { AppliedState } from "../state-machine/applied-state.ts";
+import { keyText } from "./entry-effects.ts";
+
+/** The TTL of a lease whose own is lost: time for its holder to come back, and for the operator to save its keys. */
+export const RECREATED_TTL_SECONDS = 3600;
+
+/** The roles that each user had before {@link lockDown}. */
+export type RevokedRoles = ReadonlyMap<string, readonly string[]>;
+
+/**
+ * Turns authentication on, gives root a new password, and takes all roles from the other users: a lost row may have turned it on,
+ * changed a password, or taken a permission away. Users and roles stay, so that the operator can check them and grant the roles again.
+ */
+export function lockDown(auth: AuthStore, rootPasswordHash: Uint8Array): RevokedRoles {
+  auth.disable();
+  auth.deleteUser(ROOT);
+  const revoked = new Map<string, readonly string[]>();
+  for (const user of [...auth.users()]) {
+    const roles = auth.rolesOf(user)!;
+    if (roles.length > 0) revoked.set(user, roles);
+    for (const role of roles) auth.revokeRole(user, role);
+  }
+  auth.addUser(ROOT, rootPasswordHash, undefined);
+  auth.grantRole(ROOT, ROOT);
+  auth.enable();
+  assert(auth.isEnabled, "a state whose auth rows may be lost has authentication on");
+  return revoked;
+}
+
+/** The keys that are attached to a lease which the state lacks, by that lease. */
+export function keysWithoutLease({ store, lessor }: AppliedState): Map<bigint, string[]> {
+  const { index } = store;
+  const [span, view] = [new RecordSpan(), new RecordView()];
+  const orphans = new Map<bigint, string[]>();
+  index.walk(NO_BYTES, null, {
+    visit: (slot) => {
+      if (!index.hasLease(slot)) return true;
+      const node = index.newest(slot);
+      store.read(node, span);
+      view.parse(span.buffer, span.start, span.end, index.main(node), index.sub(node));
+      if (lessor.exists(view.lease)) return true;
+      if (!orphans.has(view.lease)) orphans.set(view.lease, []);
+      orphans.get(view.lease)!.push(keyText(view.copyKey()));
+      return true;
+    },
+  });
+  return orphans;
+}

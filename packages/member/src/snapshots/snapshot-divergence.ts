@@ -1,0 +1,52 @@
+/** Checks that a leader's snapshot continues this member's history of keys, before it replaces that history. */
+import { type RecordVisitor, StorageDamagedError } from "@quorate/mvcc";
+import { compareBytes } from "@quorate/platform";
+import type { AppliedState } from "../state-machine/applied-state.ts";
+
+type History = Pick<AppliedState, "backend" | "store">;
+
+/** The comparison runs in one turn, so it covers only the newest revisions. Histories that have diverged differ in those. */
+const REVISIONS_MAX = 1000;
+const RECORDS_MAX = 64;
+
+/**
+ * Whether `received`, which has applied more entries, provably lacks writes that `own` has applied. False if the records that
+ * would show it are compacted or corrupt.
+ */
+export function lacksWritesOf(own: History, received: History): boolean {
+  const { revision, compactRevision } = own.store;
+  if (received.store.revision < revision) return true;
+  try {
+    // The last revision first: in a full history, only that one is certain to lie behind the point of divergence.
+    return [0, RECORDS_MAX - 1, REVISIONS_MAX].some((back) =>
+      differFrom(Math.max(compactRevision + 1, revision - back), own, received),
+    );
+  } catch (error) {
+    if (error instanceof StorageDamagedError) return false;
+    throw error;
+  }
+}
+
+/** `own` has every record from `firstRevision` on. `received` may have compacted some, but cannot have others. */
+function differFrom(firstRevision: number, own: History, received: History): boolean {
+  let count = 0;
+  let differs = false;
+  const visit: RecordVisitor["visit"] = (main, sub, _isTombstone, bytes, start, end) => {
+    if (main > own.store.revision) return false;
+    differs = !hasRecord(own, main, sub, Uint8Array.from(bytes.subarray(start, end)));
+    return !differs && ++count < RECORDS_MAX;
+  };
+  received.backend.scanRecords(firstRevision, 0, { visit });
+  return differs;
+}
+
+function hasRecord({ backend }: History, main: number, sub: number, record: Uint8Array): boolean {
+  let isSame = false;
+  backend.scanRecords(main, sub, {
+    visit(ownMain, ownSub, _isTombstone, bytes, start, end) {
+      isSame = ownMain === main && ownSub === sub && compareBytes(bytes, start, end, record, 0, record.length) === 0;
+      return false;
+    },
+  });
+  return isSame;
+}

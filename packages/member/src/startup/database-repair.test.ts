@@ -1,0 +1,60 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SeededRandom } from "@quorate/platform/simulated";
+import { MEMBER_DIRECTORY, SimulatedMachine } from "../testing/simulated-machine.ts";
+import { SimulatedMember } from "../testing/simulated-member.ts";
+import { isMendingUnfinished, Mending, mayStopToMend } from "./database-repair.ts";
+import { LogOfMember } from "./offline-wal.ts";
+import { createLog } from "./open-member.ts";
+
+const WHOLE = { kind: "offered" } as const;
+const DAMAGED = { kind: "failed", message: "this member's database is damaged at revision 4" } as const;
+const ETCD = { kind: "failed", message: "404 page not found" } as const;
+const THREE = [1n, 2n, 3n];
+type Offer = Parameters<typeof mayStopToMend>[2][number]["offer"];
+
+function stops(memberId: bigint, voters: readonly bigint[], offers: Record<number, Offer>): boolean {
+  return mayStopToMend(
+    memberId,
+    voters,
+    Object.entries(offers).map(([id, offer]) => ({ id: BigInt(id), offer })),
+  );
+}
+
+test("a member stops for mending only if a database is offered and the majority can do without it", () => {
+  assert.equal(stops(1n, THREE, { 2: WHOLE, 3: WHOLE }), true);
+  assert.equal(stops(3n, THREE, { 1: ETCD, 2: WHOLE }), true);
+  assert.equal(stops(1n, THREE, { 2: ETCD, 3: ETCD }), false);
+  assert.equal(stops(1n, THREE, { 2: WHOLE }), false);
+  assert.equal(stops(1n, THREE, { 2: WHOLE, 4: WHOLE }), false, "a learner does not count");
+});
+
+test("of two damaged members among three, one stops at a time", () => {
+  assert.equal(stops(1n, THREE, { 2: DAMAGED, 3: WHOLE }), true);
+  assert.equal(stops(2n, THREE, { 1: DAMAGED, 3: WHOLE }), false);
+});
+
+test("a learner, and one of two voters, wait for no majority", () => {
+  assert.equal(stops(4n, THREE, { 1: WHOLE }), true);
+  assert.equal(stops(1n, [1n, 2n], { 2: WHOLE }), true);
+});
+
+test("a start clears away what a crash has left at the end of a mending, and no power failure brings back a part of mended/", async () => {
+  for (let seed = 0; seed < 20; seed++) {
+    const machine = new SimulatedMachine({ random: new SeededRandom(seed) });
+    const { disk } = machine;
+    const time = new SimulatedMember().directories;
+    const world = machine.worldOf({ clock: time.clock, timers: time.timers });
+    createLog(machine.identity, machine.settings.walDirectory, world);
+    const left = `${MEMBER_DIRECTORY}/${seed % 2 === 0 ? "mending" : "mended"}`;
+    disk.makeDirectory(left);
+    for (const name of ["one", "other"]) disk.open(`${left}/${name}`, "create").close();
+    for (const directory of [left, MEMBER_DIRECTORY]) disk.syncDirectory(directory);
+    assert.ok(isMendingUnfinished(disk, MEMBER_DIRECTORY));
+    const log = new LogOfMember(machine.settings.walDirectory, world);
+    await new Mending({ memberDirectory: MEMBER_DIRECTORY, log, world, databasesAt: () => assert.fail() }).finish();
+    assert.deepEqual(disk.readDirectory(MEMBER_DIRECTORY), ["wal"]);
+    disk.crash();
+    assert.ok(!disk.exists(`${MEMBER_DIRECTORY}/mended`));
+  }
+});

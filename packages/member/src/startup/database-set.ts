@@ -1,0 +1,148 @@
+/**
+ * Keeps a member's databases in directories beside each other, on a real disk or a simulated one:
+ *
+ *   db/                 the first one
+ *   db.<index, hex>/    made of the leader's snapshot at that index; replaces the first one when it is installed
+ *
+ * A start opens all complete ones and lets the log choose (open-member.ts). Those that a crash has left unfinished are removed.
+ */
+import {
+  ANY_FORMAT,
+  Backend,
+  formatOf,
+  RevisionStorage,
+  type RevisionStorageOptions,
+  removeDirectory,
+  type Storage,
+  StorageDamagedError,
+} from "@quorate/mvcc";
+import { assert, type Disk, type Log } from "@quorate/platform";
+import type { Databases } from "../state-machine/databases.ts";
+
+export interface DatabaseSetOptions extends Omit<RevisionStorageOptions, "onDamage"> {
+  /** The member's directory, in which those of the databases lie. */
+  readonly directory: string;
+  readonly log: Log;
+}
+
+const FIRST = "db";
+const NAME = /^db(\.[0-9a-f]{16})?$/;
+
+/** Snapshots on their way out and in. Other files in their directory are somebody else's, and stay. */
+const OWN_SNAPSHOT = /^(outgoing-\d+\.db|tmp\d+-\d+|[0-9a-f]{16}\.snap\.db)$/;
+
+/** Removes the snapshot files that a crash has left in this directory. */
+export function removeSnapshotFiles(disk: Disk, directory: string): void {
+  for (const name of disk.readDirectory(directory))
+    if (OWN_SNAPSHOT.test(name)) removeTree(disk, `${directory}/${name}`);
+}
+
+/** Removes a file, or a directory with everything in it, if it is there. That is not durable yet. */
+export function removeTree(disk: Disk, path: string): void {
+  if (!disk.exists(path)) return;
+  try {
+    disk.remove(path);
+  } catch (error) {
+    const { code } = error as { code?: unknown };
+    if (code !== "ENOTEMPTY" && code !== "EEXIST") throw error;
+    for (const name of disk.readDirectory(path)) removeTree(disk, `${path}/${name}`);
+    disk.remove(path);
+  }
+}
+
+/** The paths of the databases in a member's directory, oldest first; none if it does not exist. */
+export function databasesIn(disk: Disk, directory: string): string[] {
+  if (!disk.exists(directory)) return [];
+  const names = disk.readDirectory(directory).filter((name) => NAME.test(name));
+  return names.sort().map((name) => `${directory}/${name}`);
+}
+
+export class DatabaseSet implements Pick<Databases, "receive" | "discard" | "watchDamage" | "removeFile"> {
+  readonly #options: DatabaseSetOptions;
+  readonly #disk: Disk;
+  /** The directories of the open databases. */
+  readonly #directories = new Map<Storage, string>();
+  #found: (storage: Storage, error: StorageDamagedError) => void = () => {};
+
+  constructor(options: DatabaseSetOptions) {
+    this.#options = options;
+    this.#disk = options.machine.disk;
+  }
+
+  /** Opens all complete databases. Makes the first one if there is none. Throws as RevisionStorage's constructor does. */
+  open(): Storage[] {
+    const first = `${this.#options.directory}/${FIRST}`;
+    const storages: Storage[] = [];
+    for (const directory of databasesIn(this.#disk, this.#options.directory)) {
+      const storage = this.#open(directory);
+      const isUnfinished = directory !== first && new Backend({ storage }).flushedIndex === 0;
+      if (isUnfinished) this.discard(storage);
+      else storages.push(storage);
+    }
+    return storages.length > 0 ? storages : [this.#open(first)];
+  }
+
+  receive(path: string, index: number, done: (error: Error | null, storage: Storage | null) => void): void {
+    const directory = `${this.#options.directory}/${FIRST}.${index.toString(16).padStart(16, "0")}`;
+    if ([...this.#directories.values()].includes(directory)) {
+      // This snapshot came before, when raft had no use for it, and the database made of it is still being closed.
+      this.removeFile(path);
+      this.#options.machine.later(() => done(new Error(`${directory} is still in use`), null));
+      return;
+    }
+    // An earlier transfer may have ended while a database was made of it.
+    removeDirectory(this.#disk, directory);
+    RevisionStorage.readSnapshot({ ...this.#optionsOf(directory), path }, (error, storage) => {
+      this.removeFile(path);
+      if (storage !== null) this.#directories.set(storage, directory);
+      done(error, storage);
+    });
+  }
+
+  discard(storage: Storage): void {
+    const directory = this.#directories.get(storage);
+    assert(directory !== undefined, "a discarded database is one of ours");
+    storage.close((error) => {
+      this.#directories.delete(storage);
+      if (error !== null)
+        this.#options.log.warn("failed to close a database that is not used any more", { directory, error });
+      removeDirectory(this.#disk, directory);
+    });
+  }
+
+  /** Undefined for a database that is closed, or none of these. */
+  directoryOf(storage: Storage): string | undefined {
+    return this.#directories.get(storage);
+  }
+
+  watchDamage(found: (storage: Storage, error: StorageDamagedError) => void): void {
+    this.#found = found;
+  }
+
+  removeFile(path: string): void {
+    if (this.#disk.exists(path)) this.#disk.remove(path);
+  }
+
+  #open(directory: string): Storage {
+    const format = formatOf(this.#disk, directory);
+    if (format !== null && !ANY_FORMAT.test(format)) {
+      throw new StorageDamagedError(`${directory}/version`, 0, `${JSON.stringify(format)} is the format of no release`);
+    }
+    if (format === null && this.#disk.exists(`${directory}/manifest`)) {
+      throw new StorageDamagedError(`${directory}/version`, 0, "the file is missing");
+    }
+    const storage = new RevisionStorage(this.#optionsOf(directory));
+    this.#directories.set(storage, directory);
+    return storage;
+  }
+
+  #optionsOf(directory: string): RevisionStorageOptions {
+    return {
+      ...this.#options,
+      directory,
+      onDamage: (error) => {
+        for (const [storage, each] of this.#directories) if (each === directory) this.#found(storage, error);
+      },
+    };
+  }
+}

@@ -1,0 +1,202 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  MemberAddRequest,
+  MemberAddResponse,
+  MemberRemoveRequest,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+} from "@quorate/api/messages";
+import { ManualPlatform } from "@quorate/platform/simulated";
+import { decodeConfChange, term } from "@quorate/raft";
+import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
+import type { SimulatedMachine } from "../testing/simulated-machine.ts";
+import { SimulatedMember } from "../testing/simulated-member.ts";
+import { forcedEntries, type Survivor } from "./force-new-cluster.ts";
+
+const PUT = "/etcdserverpb.KV/Put";
+const RANGE = "/etcdserverpb.KV/Range";
+const everything = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]) };
+const pair = (key: string): { key: Buffer; value: Buffer } => ({ key: Buffer.from(key), value: Buffer.from("v") });
+
+function force(machine: SimulatedMachine, forceNewCluster = true): void {
+  machine.settings = { ...machine.settings, forceNewCluster };
+}
+
+/** Starts one machine of a cluster again, with a world of its own in which nobody else answers. */
+async function startAlone(machine: SimulatedMachine, survivors: readonly Survivor[] = []): Promise<() => void> {
+  const world = new ManualPlatform();
+  const opening = machine.openOver({ clock: world, timers: world, survivors });
+  opening.catch(() => {});
+  for (let i = 0; i < 100; i++) {
+    machine.disk.runPending();
+    await Promise.resolve();
+  }
+  (await opening)!.start();
+  const settle = (): void => {
+    while (world.runTurn() || machine.disk.pendingCount > 0 || machine.databases.step()) machine.disk.runPending();
+  };
+  settle();
+  return settle;
+}
+
+function memberCount({ member }: SimulatedMachine): number {
+  return member.state.membership.members().length;
+}
+
+// covers: MB-11 (etcd#20339, etcd#20896)
+test("a member whose cluster is gone goes on alone with everything that was acknowledged", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  for (const key of ["a", "b", "c"]) cluster.call(cluster.leader, PUT, PutRequest, pair(key), PutResponse);
+  const [machine] = cluster.followers as [ClusterMachine];
+  machine.crash();
+  force(machine);
+  const settle = await startAlone(machine);
+  assert.deepEqual(
+    machine.member.state.membership.members().map(({ id }) => id),
+    [machine.id],
+  );
+  const put = machine.send(PUT, PutRequest, pair("d"));
+  const range = machine.send(RANGE, RangeRequest, everything);
+  settle();
+  assert.equal(put.status!.code, 0);
+  const { kvs } = RangeResponse.decode(range.messages[0]!, 0, range.messages[0]!.length);
+  assert.deepEqual(kvs.map(({ key }) => String(key)).slice(0, 3), ["a", "b", "c"]);
+});
+
+// covers: MB-11
+test("a lone voter that added a member just before it ended does not find it in its new cluster", async () => {
+  const simulated = await SimulatedMember.serving();
+  const request = { peerURLs: ["http://absent:2380"] };
+  simulated.call("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, request, MemberAddResponse);
+  // It is applied, but neither storage nor the log's commit index says so.
+  simulated.crash();
+  force(simulated);
+  await simulated.boot();
+  assert.deepEqual(
+    simulated.member.state.membership.members().map(({ id }) => id),
+    [simulated.member.id],
+  );
+  simulated.call(PUT, PutRequest, pair("a"), PutResponse);
+});
+
+test("a lone voter loses nothing it acknowledged, also if it had a learner", async () => {
+  const simulated = await SimulatedMember.serving();
+  const request = { peerURLs: ["http://absent:2380"], isLearner: true };
+  simulated.call("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, request, MemberAddResponse);
+  for (const key of ["a", "b"]) simulated.call(PUT, PutRequest, pair(key), PutResponse);
+  simulated.crash();
+  force(simulated);
+  await simulated.boot();
+  const { kvs } = simulated.call(RANGE, RangeRequest, everything, RangeResponse);
+  assert.equal(kvs.length, 2);
+});
+
+test("a member whose log has its own removal is refused, and stays as it was", async () => {
+  const cluster = await SimulatedCluster.serving(3, { strictReconfigCheck: false });
+  const machine = cluster.leader;
+  cluster.cutOff(machine);
+  machine.send("/etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, { ID: machine.id });
+  cluster.settle();
+  machine.crash();
+  force(machine);
+  await assert.rejects(startAlone(machine), /its log has its own removal.*quorate cluster rescue/);
+  force(machine, false);
+  await startAlone(machine);
+  assert.equal(memberCount(machine), 3);
+});
+
+test("a change in the log that every member refuses does not count", async () => {
+  const simulated = await SimulatedMember.serving({ settings: { strictReconfigCheck: false } });
+  const add = (url: string, isLearner: boolean) =>
+    simulated.call(
+      "/etcdserverpb.Cluster/MemberAdd",
+      MemberAddRequest,
+      { peerURLs: [url], isLearner },
+      MemberAddResponse,
+    );
+  add("http://absent:2380", true);
+  // The last voter stays, whatever is asked.
+  simulated.send("/etcdserverpb.Cluster/MemberRemove", MemberRemoveRequest, { ID: simulated.member.id });
+  simulated.settle();
+  simulated.crash();
+  force(simulated);
+  await simulated.boot();
+  assert.equal(memberCount(simulated), 1);
+});
+
+// covers: MB-19
+test("while another member runs nobody is thrown out, and the start is refused", async () => {
+  const cluster = await SimulatedCluster.serving(3);
+  const [machine, other] = cluster.followers as [ClusterMachine, ClusterMachine];
+  // They are in the log, and storage would have them a little later.
+  for (const key of ["a", "b", "c"]) cluster.call(cluster.leader, PUT, PutRequest, pair(key), PutResponse);
+  machine.crash();
+  force(machine);
+  const member = machine.member.state.membership.member(other.id)!;
+  const url = member.peerUrls[0]!;
+  await assert.rejects(startAlone(machine, [{ member, url, revision: 812 }]), (error: Error) => {
+    assert.match(
+      error.message,
+      new RegExp(
+        `there are some: ${member.name} at ${url}, with revision 812 \\(this one has revision between 1 and 8\\)`,
+      ),
+    );
+    return true;
+  });
+  force(machine, false);
+  await startAlone(machine);
+  assert.equal(memberCount(machine), 3);
+});
+
+// covers: MB-19
+test("a flag that stays does its work once, and again only after a start without it", async () => {
+  const simulated = new SimulatedMember();
+  const add = (url: string): void => {
+    const request = { peerURLs: [url], isLearner: true };
+    simulated.call("/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, request, MemberAddResponse);
+    simulated.crash();
+  };
+  force(simulated);
+  // The first start has nobody to throw out. That it had the flag counts.
+  await simulated.boot();
+  add("http://absent:2380");
+  await simulated.boot();
+  assert.equal(memberCount(simulated), 2);
+  simulated.crash();
+
+  force(simulated, false);
+  await simulated.boot();
+  simulated.crash();
+  force(simulated);
+  await simulated.boot();
+  assert.equal(memberCount(simulated), 1);
+  add("http://lost:2380");
+  await simulated.boot();
+  assert.equal(memberCount(simulated), 2);
+});
+
+// covers: MB-11
+test("the new cluster's first entries remove all others, learners too, and add this member if it is missing", () => {
+  const member = (id: bigint, isLearner = false) => ({ id, isLearner, peerUrls: [], name: "", clientUrls: [] });
+  const changes = (...members: ReturnType<typeof member>[]): unknown[] =>
+    forcedEntries({ self: 5n, members, term: term(4), lastIndex: 9 }).map((entry) => {
+      const { type, nodeId, context } = decodeConfChange(entry.data);
+      return [entry.term, entry.index, type, nodeId, Buffer.from(context).toString()];
+    });
+  assert.deepEqual(changes(member(7n), member(5n), member(3n, true)), [
+    [4, 10, 1, 3n, ""],
+    [4, 11, 1, 7n, ""],
+  ]);
+  assert.deepEqual(changes(member(7n)), [
+    [4, 10, 0, 5n, '{"id":5,"peerURLs":["http://localhost:2380"]}'],
+    [4, 11, 1, 7n, ""],
+  ]);
+  assert.deepEqual(changes(member(7n), member(5n, true)), [
+    [4, 10, 0, 5n, '{"id":5,"peerURLs":null,"isPromote":true}'],
+    [4, 11, 1, 7n, ""],
+  ]);
+  assert.deepEqual(changes(member(5n)), []);
+});

@@ -1,0 +1,402 @@
+/**
+ * Opens the parts of a member from its log and its database. The log says which member this is, the database which entries are
+ * applied; the entries after those are applied again when the member runs. A new member's log is created here, too.
+ * server/src/opening/data-directory.ts calls this on the machine's disk, and tests on a simulated one: nothing here knows which.
+ *
+ *   createLog ──▶ an empty log with the identity ── a crash may come here ──▶ openMember writes the entries that begin a new
+ *                                                        cluster; a member that joins one waits for the leader's entries
+ *
+ * Invariants:
+ *  - storage is never ahead of the log: a log that ends before the last entry that storage has applied is refused;
+ *  - there are several databases if a crash came while a snapshot was being installed. The least advanced one that has reached
+ *    the log's newest snapshot mark is used, because a mark is written only after the database that it refers to is durable;
+ *  - a log of another member than the database's is refused, and nothing has changed on disk then;
+ *  - the checkpoint of the key index is a cache: whatever is wrong with it, the member opens.
+ */
+import { type Member as ClusterMember, idText, tooOldComplaint, VERSIONS } from "@quorate/membership";
+import { Backend, type Storage } from "@quorate/mvcc";
+import type { Clock, Disk, Log, Random, Timers } from "@quorate/platform";
+import { type Entry, type HardState, index, type RaftConfig, RawNode, type Term } from "@quorate/raft";
+import { type Replay, Wal, WalSnapshotMissingError } from "@quorate/wal";
+import { StoredLog } from "../consensus/raft-log-storage.ts";
+import { RequestIds } from "../consensus/request-ids.ts";
+import type { MemberSettings, RecordMemory } from "../member-options.ts";
+import { AppliedState } from "../state-machine/applied-state.ts";
+import type { Databases } from "../state-machine/databases.ts";
+import { IndexFile, type IndexFileOptions } from "../state-machine/index-checkpoint.ts";
+import type { VolumePlaces } from "../volumes/volume-monitor.ts";
+import { type Bootstrap, bootstrapEntries, bootstrapHardState, type LogIdentity } from "./bootstrap.ts";
+import { changesAfter, type FindSurvivors, ForcedMark, type Forcing, forceNewCluster } from "./force-new-cluster.ts";
+import { isOwnedBy, OwnerFile } from "./member-id-file.ts";
+
+/** The data directory cannot be used as it is. The message is one line that tells the operator why. */
+export class DataDirectoryError extends Error {
+  readonly kind = "DataDirectory";
+}
+
+/** The machine, real or simulated, that a member runs on. */
+export interface Platform {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly log: Log;
+  /** For raft's own lines, which tools look for under the logger name "raft". */
+  readonly raftLog: Log;
+  /** Size of the log's new segments; default: see packages/wal. */
+  readonly segmentBytes?: number;
+  /** Replace the sizes of raft's messages and windows. The simulator's are tiny, so that they are reached all the time. */
+  readonly raftLimits?: Partial<RaftLimits>;
+  /** Replaces how often and in which slices the checkpoint of the key index is written. */
+  readonly checkpointPace?: CheckpointPace | undefined;
+  /** The simulator's is tiny, so that records are read back from the database's files. */
+  readonly recordMemory?: RecordMemory | undefined;
+}
+
+export type CheckpointPace = Pick<IndexFileOptions, "dueRevisions" | "slice">;
+
+export type RaftLimits = Pick<
+  RaftConfig,
+  "maxSizePerMessageBytes" | "maxUncommittedSizeBytes" | "maxInflightMessages" | "maxInflightBytes"
+>;
+
+/** The opened parts that a member is built from. */
+export interface MemberParts {
+  readonly id: bigint;
+  /** The log is an observer's. */
+  readonly isObserver: boolean;
+  readonly raft: RawNode;
+  readonly logStorage: StoredLog;
+  readonly wal: Wal;
+  readonly state: AppliedState;
+  readonly databases: Databases;
+  readonly places: VolumePlaces;
+  readonly ids: RequestIds;
+  readonly indexFile: IndexFile;
+  /** Index of the newest snapshot mark in the log; 0: none. */
+  readonly markedIndex: number;
+  /** The log had entries before this start. */
+  readonly isInitialized: boolean;
+  /** This start has written the entries that begin a new cluster. */
+  readonly hasBootstrapped: boolean;
+  /** The members to connect to while the log does not name any yet. */
+  readonly firstPeers: readonly ClusterMember[];
+}
+
+/** What an operator decides about how a member is opened. */
+export interface OpeningSettings {
+  readonly walDirectory: string;
+  /** Forget the other members and go on alone, with the data there is (force-new-cluster.ts). */
+  readonly forceNewCluster: boolean;
+  /** The database is defragmented at a start that can free so much; 0: never. */
+  readonly bootstrapDefragBytes: number;
+}
+
+export interface OpenOptions {
+  readonly settings: OpeningSettings &
+    Pick<MemberSettings, "heartbeatMs" | "electionTicks" | "leaseCheckpointMs" | "maxLearners" | "preVote">;
+  /** All databases that were found, each complete. Those that are not used are discarded. */
+  readonly storages: readonly Storage[];
+  readonly databases: Databases;
+  /** Where the database and its companions lie: the checkpoint of the key index, and the note of whose database it is. */
+  readonly memberDirectory: string;
+  readonly world: Platform;
+  /** What the log was created from, if this start did so; null at a restart. */
+  readonly created: Bootstrap | null;
+  /** Finds out who the others are if an earlier start created the log, and ended before there was any entry in it. */
+  readonly identify: (stored: LogIdentity) => Promise<Bootstrap>;
+  /** As in MemberOptions. Default: that of this server. */
+  readonly serverVersion?: string | undefined;
+  /** Called before `forceNewCluster` removes other members. */
+  readonly findSurvivors: FindSurvivors;
+  /** Called when `forceNewCluster` has been allowed, before it changes the log. Default: nothing. */
+  readonly onForcing?: ((forcing: Forcing) => void) | undefined;
+}
+
+const MESSAGE_BYTES_MAX = 1024 * 1024;
+const INFLIGHT_MESSAGES_MAX = 512;
+/** Entries on their way to one follower: more than a fast network holds, and few enough to send again when it breaks. */
+const INFLIGHT_BYTES_MAX = 64 * 1024 * 1024;
+/** Raft refuses proposals while this many bytes of entries are not committed. */
+const UNCOMMITTED_BYTES_MAX = 256 * 1024 * 1024;
+const SMALL_VOLUME_BYTES = 1024 ** 3;
+const SMALL_SEGMENT_BYTES = 4 * 1024 * 1024;
+const IDENTITY_BYTES = 16;
+/** One of these bytes follows the ids in the log of a member that did not begin its cluster. */
+const KIND_BYTES = { join: 1, observer: 2 } as const;
+
+/** Creates an empty log that holds the member's identity. The entries that begin the cluster are written when it is opened. */
+export function createLog(bootstrap: Bootstrap, directory: string, world: Platform): void {
+  Wal.create({
+    disk: world.disk,
+    directory,
+    metadata: encodeIdentity(bootstrap),
+    random: world.random,
+    log: world.log,
+    ...segmentSizeIn(directory, world),
+  }).close();
+  const { memberId, clusterId } = bootstrap;
+  world.log.info("starting local member", { "local-member-id": idText(memberId), "cluster-id": idText(clusterId) });
+}
+
+/**
+ * Takes over the storages. Rejects with {@link DataDirectoryError}, or with the error of the log or the database. After damage
+ * both are closed, so that this process can mend them and open them again.
+ */
+export async function openMember(options: OpenOptions): Promise<MemberParts> {
+  const held: Held = { wal: null, storages: options.storages };
+  try {
+    return await openHolding(options, held);
+  } catch (error) {
+    if (!isDatabaseDamage(error)) throw error;
+    held.wal?.close();
+    await Promise.all(held.storages.map((storage) => new Promise((closed) => storage.close(closed))));
+    throw error;
+  }
+}
+
+/** Whether a start has failed for a reason that a whole database would take away. */
+export function isDatabaseDamage(error: unknown): error is Error {
+  const { kind } = (error ?? {}) as { kind?: unknown };
+  return kind === "StorageDamaged" || kind === "RecordCorrupt" || kind === "WalSnapshotMissing";
+}
+
+/** The term of an entry or of the mark; null if the log has neither at this index. */
+export function termAt({ snapshotMark, entries }: Replay, at: number): number | null {
+  if (snapshotMark?.index === at) return snapshotMark.term;
+  return entries[at - (snapshotMark?.index ?? 0) - 1]?.term ?? null;
+}
+
+/** The log and the databases that an opening has opened so far. */
+interface Held {
+  wal: Wal | null;
+  storages: readonly Storage[];
+}
+
+async function openHolding(options: OpenOptions, held: Held): Promise<MemberParts> {
+  const { settings, databases, memberDirectory, world } = options;
+  const { disk, clock, timers, log, random } = world;
+  const candidates = options.storages
+    .map((storage) => new Backend({ storage }))
+    .sort((a, b) => a.flushedIndex - b.flushedIndex);
+  const least = candidates[0]!;
+  const most = candidates[candidates.length - 1]!;
+  const ownerFile = new OwnerFile({ disk, directory: memberDirectory, log });
+  const owner = ownerFile.read();
+  const { wal, replay } = Wal.open({
+    disk,
+    directory: settings.walDirectory,
+    log,
+    ...segmentSizeIn(settings.walDirectory, world),
+    // What a database has applied was durable in the log first; a log that ends earlier has lost entries.
+    mustReach: index(least.flushedIndex),
+    isUsable: (mark) => mark.index <= most.flushedIndex,
+    accept: (metadata) => refuseOthersLog(owner, metadata, memberDirectory, settings.walDirectory),
+  });
+  const used = candidates.find((each) => (replay.snapshotMark?.index ?? 0) <= each.flushedIndex)!;
+  held.wal = wal;
+  if (used !== least && termAt(replay, used.flushedIndex) !== used.flushedTerm) {
+    // Rot has taken the member's own database back behind the mark, and the other is of a snapshot that the log never took up.
+    throw new WalSnapshotMissingError(settings.walDirectory, least.flushedIndex, replay.snapshotMark!.index);
+  }
+  for (const { storage } of candidates) if (storage !== used.storage) databases.discard(storage);
+  held.storages = [used.storage];
+
+  await defragmentAtStart(used.storage, settings.bootstrapDefragBytes, log);
+  const identity = decodeIdentity(replay.metadata);
+  const { memberId, clusterId } = identity;
+  const isObserver = identity.kind === "observer";
+  if (isObserver && settings.forceNewCluster) {
+    throw new DataDirectoryError(
+      `${memberDirectory} is an observer's, which --force-new-cluster cannot make a member: force one that votes, or restore a snapshot`,
+    );
+  }
+  if (owner !== memberId) ownerFile.write(memberId);
+  if (options.created === null) {
+    log.info("restarting local member", {
+      "local-member-id": idText(memberId),
+      "cluster-id": idText(clusterId),
+      "applied-index": used.flushedIndex,
+      "last-index": replay.lastIndex,
+    });
+  }
+  const indexFile = new IndexFile({ disk, path: `${memberDirectory}/index`, timers, log, ...world.checkpointPace });
+  const stateOptions = { ...settings, clusterId, clock, log, recordMemory: world.recordMemory };
+  const state = AppliedState.open(used.storage, stateOptions, indexFile.reader());
+  if (!state.storageVersion.isSupported) {
+    // A newer server wrote it, with contents that this one may not understand, or the version is damaged.
+    throw new DataDirectoryError(state.storageVersion.complaint);
+  }
+  const tooOld = tooOldComplaint(options.serverVersion ?? VERSIONS.etcd, state.membership.clusterVersion);
+  if (tooOld !== null) throw new DataDirectoryError(tooOld);
+  const { flushedIndex, flushedTerm } = state.backend;
+  const logStorage = new StoredLog({
+    index: index(flushedIndex),
+    term: flushedTerm as Term,
+    confState: state.confState,
+  });
+  const mark = new ForcedMark(memberDirectory, { disk, log });
+  if (!settings.forceNewCluster) mark.remove();
+  let firstPeers: readonly ClusterMember[] = [];
+  if (replay.lastIndex === 0) {
+    // There is nobody to leave yet. A flag that stays must not do it later.
+    if (settings.forceNewCluster) mark.write();
+    const bootstrap = options.created ?? (await options.identify(identity));
+    // The first entries are the same on all members, and name them all. Those of another list would not fit the others' log.
+    if (bootstrap.memberId !== memberId || bootstrap.clusterId !== clusterId) {
+      throw new DataDirectoryError(
+        `${settings.walDirectory} was created for ${describe(identity)}, but the configuration describes ${describe(bootstrap)}: start it with the flags of its first start, or, as it has stored nothing yet, remove ${memberDirectory} and ${settings.walDirectory}`,
+      );
+    }
+    firstPeers = bootstrap.members;
+    if (identity.kind !== "new") {
+      // It may have voted before the leader sent it any entry. Forgetting that, it could vote twice in a term: two leaders.
+      logStorage.restore(replay, flushedIndex);
+    } else {
+      const { entries, hardState } = await beginCluster(bootstrap, wal);
+      logStorage.append(entries);
+      logStorage.setHardState(hardState);
+    }
+  } else {
+    const { findSurvivors, onForcing } = options;
+    const { maxLearners } = settings;
+    const forced = { replay, wal, state, memberId, maxLearners, mark, findSurvivors, onForcing, log };
+    logStorage.restore(settings.forceNewCluster ? await forceNewCluster(forced) : replay, flushedIndex);
+  }
+  const raft = new RawNode({
+    id: memberId,
+    electionTicks: settings.electionTicks,
+    heartbeatTicks: 1,
+    storage: logStorage,
+    applied: index(flushedIndex),
+    maxSizePerMessageBytes: MESSAGE_BYTES_MAX,
+    maxCommittedSizePerReadyBytes: 0,
+    maxUncommittedSizeBytes: UNCOMMITTED_BYTES_MAX,
+    maxInflightMessages: INFLIGHT_MESSAGES_MAX,
+    maxInflightBytes: INFLIGHT_BYTES_MAX,
+    ...world.raftLimits,
+    checkQuorum: true,
+    preVote: settings.preVote,
+    readOnly: "safe",
+    disableProposalForwarding: false,
+    forwardInTerm: true,
+    giveWay: true,
+    isObserver,
+    disableConfChangeValidation: false,
+    stepDownOnRemoval: false,
+    asyncStorageWrites: true,
+    random,
+    log: world.raftLog,
+  });
+  return {
+    id: memberId,
+    isObserver,
+    raft,
+    logStorage,
+    wal,
+    state,
+    databases,
+    places: { disk, memberDirectory, walDirectory: settings.walDirectory },
+    ids: isObserver
+      ? RequestIds.ofObserver(memberId, clock.wallMs(), random)
+      : new RequestIds(memberId, clock.wallMs()),
+    indexFile,
+    markedIndex: replay.snapshotMark?.index ?? 0,
+    isInitialized: replay.lastIndex > 0,
+    hasBootstrapped: replay.lastIndex === 0 && identity.kind === "new",
+    firstPeers,
+  };
+}
+
+/** The members once the whole log is applied. Call before the member starts, when the state lacks the last entries. */
+export function membersAtLogEnd({ state, logStorage }: MemberParts, maxLearners: number): ClusterMember[] {
+  const [first, end] = [logStorage.firstIndex(), index(logStorage.lastIndex() + 1)];
+  const entries = first < end ? logStorage.entries(first, end, Number.MAX_SAFE_INTEGER)! : [];
+  return state.membership.after(changesAfter(state.backend.flushedIndex, entries), maxLearners).members();
+}
+
+/** Throws {@link DataDirectoryError} if the log with this metadata is not that of the database's `owner`. */
+export function refuseOthersLog(
+  owner: bigint | null,
+  metadata: Uint8Array,
+  memberDirectory: string,
+  walDirectory: string,
+): void {
+  const { memberId } = decodeIdentity(metadata);
+  if (isOwnedBy(owner, memberId)) return;
+  throw new DataDirectoryError(
+    `${walDirectory} is the log of member ${idText(memberId)}, but ${memberDirectory} has the database of member ${idText(owner!)}: give each member its own --wal-dir`,
+  );
+}
+
+/** Defragments the database if that can free enough, while no client waits. A failure leaves the database as it was. */
+function defragmentAtStart(storage: Storage, thresholdBytes: number, log: Log): Promise<void> {
+  const sizes = {
+    "current-db-size-bytes": storage.sizeBytes(),
+    "current-db-size-in-use-bytes": storage.sizeInUseBytes(),
+  };
+  if (thresholdBytes === 0) return Promise.resolve();
+  if (storage.sizeBytes() - storage.sizeInUseBytes() < thresholdBytes) {
+    log.info("Skipping defragmentation", { ...sizes, "bootstrap-defrag-threshold-bytes": thresholdBytes });
+    return Promise.resolve();
+  }
+  return new Promise((resolve) => {
+    storage.defragment((error) => {
+      if (error === null) log.info("defragmented at start", { ...sizes, "new-db-size-bytes": storage.sizeBytes() });
+      else log.warn("failed to defragment at start", { ...sizes, error });
+      resolve();
+    });
+  });
+}
+
+/**
+ * Writes the beginning of a new cluster's log, which is the same on every member, as in etcd: one committed entry for each member.
+ * After a crash before that the log has no entries, and the next start writes them.
+ */
+function beginCluster(bootstrap: Bootstrap, wal: Wal): Promise<{ entries: Entry[]; hardState: HardState }> {
+  const entries = bootstrapEntries(bootstrap);
+  const hardState = bootstrapHardState(entries);
+  return new Promise((resolve, reject) => {
+    wal.save(entries, hardState, (error) => {
+      if (error === null) resolve({ entries, hardState });
+      else reject(error);
+    });
+  });
+}
+
+function encodeIdentity({ kind, memberId, clusterId }: Bootstrap): Uint8Array {
+  const bytes = Buffer.alloc(kind === "new" ? IDENTITY_BYTES : IDENTITY_BYTES + 1);
+  bytes.writeBigUInt64BE(memberId, 0);
+  bytes.writeBigUInt64BE(clusterId, 8);
+  if (kind !== "new") bytes[IDENTITY_BYTES] = KIND_BYTES[kind];
+  return bytes;
+}
+
+export function decodeIdentity(metadata: Uint8Array): LogIdentity {
+  const kindByte = metadata.length === IDENTITY_BYTES + 1 ? metadata[IDENTITY_BYTES] : null;
+  const kind = kindByte === KIND_BYTES.join ? "join" : kindByte === KIND_BYTES.observer ? "observer" : "new";
+  if (metadata.length !== IDENTITY_BYTES && kind === "new") {
+    throw new DataDirectoryError(`the log's identity has ${metadata.length} bytes, expected ${IDENTITY_BYTES}`);
+  }
+  const bytes = Buffer.from(metadata);
+  return {
+    kind,
+    memberId: bytes.readBigUInt64BE(0),
+    clusterId: bytes.readBigUInt64BE(8),
+  };
+}
+
+function describe({ memberId, clusterId }: LogIdentity): string {
+  return `member ${idText(memberId)} of cluster ${idText(clusterId)}`;
+}
+
+/** The usual segments would take too much of a small volume. */
+function segmentSizeIn(directory: string, world: Platform): { segmentBytes?: number } {
+  const { disk } = world;
+  if (world.segmentBytes !== undefined || !disk.exists(directory)) return segmentSize(world);
+  return disk.spaceOf(directory).totalBytes < SMALL_VOLUME_BYTES ? { segmentBytes: SMALL_SEGMENT_BYTES } : {};
+}
+
+export function segmentSize(world: Platform): { segmentBytes?: number } {
+  return world.segmentBytes === undefined ? {} : { segmentBytes: world.segmentBytes };
+}

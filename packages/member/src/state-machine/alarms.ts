@@ -1,0 +1,166 @@
+/**
+ * The alarms raised in the cluster, a replicated set of (member, type). They are kept in the table `alarm` in etcd's form: the
+ * key is the encoded AlarmMember {memberID=1, alarm=2}. Raising an alarm again changes nothing but its origin.
+ *
+ * A NOSPACE alarm that a member has raised ends by itself, and one that an operator has raised does not. So each request states its
+ * origin in a field that etcd's AlarmRequest does not have, and the row's value keeps the origin across restarts and snapshots. etcd
+ * and earlier releases skip that field, ignore the value, and write neither. The origin of their alarms is unknown, until the member
+ * whose alarm it is infers it (proposals/space-quota.ts).
+ *
+ * While any member has a NOSPACE alarm, puts and grants of leases are refused; CORRUPT refuses every write.
+ */
+import { AlarmAction, AlarmType } from "@quorate/api";
+import { AlarmRequest, type Init } from "@quorate/api/messages";
+import { NO_BYTES } from "@quorate/platform";
+import { Reader, Writer } from "@quorate/protobuf";
+
+export interface AlarmMember {
+  readonly memberId: bigint;
+  /** A value of AlarmType. */
+  readonly alarm: number;
+}
+
+/** Who has raised a NOSPACE alarm. "unknown": its entry or its row was written by etcd or an earlier release. */
+export type AlarmOrigin = "member" | "operator" | "unknown";
+
+export interface AlarmTable {
+  put(key: Uint8Array, value: Uint8Array | null): void;
+}
+
+const MEMBER_ID = 0x08;
+const ALARM = 0x10;
+/** The tag of the field 1000, a varint, and its values. */
+const ORIGIN = 1000 << 3;
+const BY_MEMBER = 1;
+const BY_OPERATOR = 2;
+
+/** The request by which a member, and not an operator, raises the NOSPACE alarm of this member. */
+export function noSpaceRequest(memberId: bigint): Uint8Array {
+  return withOrigin({ action: AlarmAction.ACTIVATE, memberID: memberId, alarm: AlarmType.NOSPACE }, BY_MEMBER);
+}
+
+/** Encodes a client's request for the log. Only one that raises NOSPACE states its origin. */
+export function operatorRequest(request: Init<AlarmRequest>): Uint8Array {
+  const raisesNoSpace = request.action === AlarmAction.ACTIVATE && request.alarm === AlarmType.NOSPACE;
+  return raisesNoSpace ? withOrigin(request, BY_OPERATOR) : AlarmRequest.encode(request);
+}
+
+function withOrigin(request: Init<AlarmRequest>, origin: number): Uint8Array {
+  const bytes = AlarmRequest.encode(request);
+  const writer = new Writer(32);
+  writer.raw(bytes, 0, bytes.length);
+  writer.varint(ORIGIN);
+  writer.varint(origin);
+  return writer.copy();
+}
+
+/** The origin of the well-formed AlarmRequest in `bytes[start, end)`. */
+export function originOfRequest(bytes: Uint8Array, start: number, end: number): AlarmOrigin {
+  const reader = new Reader();
+  reader.reset(bytes, start, end);
+  while (reader.position < reader.end) {
+    const tag = reader.tag();
+    if (tag === ORIGIN) return reader.int32() === BY_MEMBER ? "member" : "operator";
+    reader.skip(tag);
+  }
+  return "unknown";
+}
+
+export class Alarms {
+  readonly #table: AlarmTable;
+  #raised: AlarmMember[] = [];
+  /** The origins of the NOSPACE alarms, by member. */
+  readonly #origins = new Map<bigint, AlarmOrigin>();
+
+  constructor(table: AlarmTable) {
+    this.#table = table;
+  }
+
+  /** Replaces all alarms with those in the table. */
+  load(scan: (visit: (key: Uint8Array, value: Uint8Array) => void) => void): void {
+    this.#raised = [];
+    this.#origins.clear();
+    scan((key, value) => {
+      const alarm = decode(key);
+      const text = Buffer.from(value).toString();
+      this.#raised.push(alarm);
+      if (alarm.alarm !== AlarmType.NOSPACE) return;
+      this.#origins.set(alarm.memberId, text === "member" || text === "operator" ? text : "unknown");
+    });
+  }
+
+  /** All alarms of a type; AlarmType.NONE stands for every type. */
+  list(type: number): AlarmMember[] {
+    return this.#raised.filter((each) => type === AlarmType.NONE || each.alarm === type);
+  }
+
+  isRaised(type: number): boolean {
+    for (let i = 0; i < this.#raised.length; i++) if (this.#raised[i]!.alarm === type) return true;
+    return false;
+  }
+
+  /** Who has raised the NOSPACE alarm of this member; null if it has none. */
+  originOf(memberId: bigint): AlarmOrigin | null {
+    return this.#origins.get(memberId) ?? null;
+  }
+
+  /**
+   * Raises an alarm and returns it, also if it was raised already. An alarm that an operator has raised stays the operator's, and an
+   * unknown origin does not replace a known one.
+   */
+  activate(alarm: AlarmMember, origin: AlarmOrigin = "unknown"): AlarmMember {
+    if (!this.#raised.some((each) => same(each, alarm))) {
+      this.#raised.push(alarm);
+      this.#table.put(encode(alarm), NO_BYTES);
+    }
+    const before = this.originOf(alarm.memberId);
+    const replaces = origin === "unknown" ? before === null : before !== "operator" && before !== origin;
+    if (alarm.alarm === AlarmType.NOSPACE && replaces) {
+      this.#origins.set(alarm.memberId, origin);
+      if (origin !== "unknown") this.#table.put(encode(alarm), Buffer.from(origin));
+    }
+    return alarm;
+  }
+
+  /** Ends an alarm and returns it; null if exactly this alarm was not raised. */
+  deactivate(alarm: AlarmMember): AlarmMember | null {
+    const at = this.#raised.findIndex((each) => same(each, alarm));
+    if (at < 0) return null;
+    this.#raised.splice(at, 1);
+    if (alarm.alarm === AlarmType.NOSPACE) this.#origins.delete(alarm.memberId);
+    this.#table.put(encode(alarm), null);
+    return alarm;
+  }
+}
+
+function same(a: AlarmMember, b: AlarmMember): boolean {
+  return a.memberId === b.memberId && a.alarm === b.alarm;
+}
+
+/** Never empty, as a table's key must be: no alarm has the type NONE, whose encoding would be. */
+function encode(alarm: AlarmMember): Uint8Array {
+  const writer = new Writer(16);
+  if (alarm.memberId !== 0n) {
+    writer.byte(MEMBER_ID);
+    writer.varintBig(alarm.memberId);
+  }
+  if (alarm.alarm !== 0) {
+    writer.byte(ALARM);
+    writer.varint(alarm.alarm);
+  }
+  return writer.copy();
+}
+
+function decode(bytes: Uint8Array): AlarmMember {
+  const reader = new Reader();
+  reader.reset(bytes, 0, bytes.length);
+  let memberId = 0n;
+  let alarm = 0;
+  while (reader.position < reader.end) {
+    const tag = reader.tag();
+    if (tag === MEMBER_ID) memberId = reader.uint64Big();
+    else if (tag === ALARM) alarm = reader.int32();
+    else reader.skip(tag);
+  }
+  return { memberId, alarm };
+}

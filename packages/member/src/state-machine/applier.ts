@@ -1,0 +1,452 @@
+/**
+ * Applies committed entries to the replicated state, in order, each once. The result depends on the state and the entry alone,
+ * because every member must come to the same state: not on the clock, the configuration, the size of the disk, or whether
+ * a client still waits here. Callers hear of the outcome afterwards.
+ *
+ *   entry ─▶ decode ─▶ alarms ─▶ may the caller? ─▶ operation ─▶ stamp ─▶ backend.applied(index, term) ─▶ outcome to the waiting caller
+ *
+ * An entry that touches very many keys is applied in parts: `apply` returns false, and `goOn` continues in later turns. Until it is
+ * complete the next entry waits, and no reader sees any of it.
+ *
+ * Invariants:
+ *  - every entry, whatever became of it, ends with `backend.applied`. It saves the applied index in the same transaction as the
+ *    entry's effects; otherwise a crash could apply an entry twice, or skip it;
+ *  - an operation either changes nothing and reports an error of the API, or takes effect completely. Any other exception is a bug
+ *    and ends the process: half a transaction must not be served.
+ */
+import {
+  AlarmAction,
+  AlarmType,
+  DeleteRangeView,
+  decodeTxnRequest,
+  type ErrorKind,
+  PutView,
+  RaftOp,
+  RaftRequestView,
+  RequestRefusal,
+} from "@quorate/api";
+import {
+  AlarmRequest,
+  ClusterMemberAttrSetRequest,
+  ClusterVersionSetRequest,
+  CompactionRequest,
+  DowngradeInfoSetRequest,
+  LeaseCheckpointRequest,
+  LeaseGrantRequest,
+  LeaseRevokeRequest,
+} from "@quorate/api/messages";
+import { Access, type Identity } from "@quorate/auth";
+import { compareVersions, decodeChange, type MembershipChange, parseVersion } from "@quorate/membership";
+import {
+  type DeleteRangeInput,
+  isShortTxn,
+  isSingleKey,
+  LONG_VALUE_BYTES,
+  type PutInput,
+  type TxnInput,
+  txnCost,
+} from "@quorate/mvcc";
+import { assert, type Pace, type Paced } from "@quorate/platform";
+import { type ConfChange, type ConfState, decodeConfChange, type Entry, EntryType, NO_NODE } from "@quorate/raft";
+import type { MemberCounters } from "../counters/member-counters.ts";
+import { originOfRequest } from "./alarms.ts";
+import { type AppliedState, CONF_STATE_KEY, confStateJson } from "./applied-state.ts";
+import { Outcome } from "./apply-result.ts";
+import { AuthApplier, type AuthApplierOwner } from "./auth-applier.ts";
+import { refusalOfDelete, refusalOfLease, refusalOfPut, refusalOfTxn } from "./key-permissions.ts";
+import { Stamper } from "./revision-metadata-recorder.ts";
+
+export interface ApplierOwner extends AuthApplierOwner {
+  /** An entry was applied; its request id says which proposal it came from. `outcome` is borrowed until return. */
+  entryApplied(idHigh: number, idLow: number, outcome: Outcome): void;
+  /** Puts a configuration change in force in raft. A change of node 0 changes nothing there. */
+  applyConfChange(change: ConfChange): ConfState;
+  /** A change of the membership was applied. */
+  membershipChanged(change: MembershipChange): void;
+  /** The cluster runs at this version from here on. */
+  clusterVersionSet(version: string): void;
+  /** The first entry of a leader's term was applied. */
+  termBegan(term: number): void;
+}
+
+type AppliedCounters = Pick<MemberCounters, "applied" | "leasesGranted" | "leasesRevoked" | "leaseTtlSeconds">;
+
+/** From this cluster version on a lease's record keeps its remaining time. */
+const CHECKPOINTS_PERSIST_FROM = parseVersion("3.6.0")!;
+
+/** A lease with at most this many keys is revoked within one turn. */
+const REVOKED_AT_ONCE_MAX = 256;
+/** Cost of a revoked lease's key, for the pace: finding, deleting and detaching it takes twice as long as deleting a key of a range. */
+const REVOKED_KEY = 2;
+
+export class Applier {
+  readonly #parts: AppliedState;
+  /** Must be configured alike on every member. */
+  readonly #maxLearners: number;
+  readonly #owner: ApplierOwner;
+  readonly #pace: Pace;
+  /** The rest of the entry that is applied in part; null if there is none. */
+  #work: Paced<void> | null = null;
+  #entry: Entry | null = null;
+  readonly #request = new RaftRequestView();
+  readonly #put = new PutView();
+  readonly #delete = new DeleteRangeView();
+  readonly #outcome = new Outcome();
+  readonly #auth: AuthApplier;
+  readonly #stamper: Stamper;
+  /** The store's revision before the entry that is being applied. */
+  #revision = 0;
+  readonly #counters: AppliedCounters;
+  #term: number;
+
+  /**
+   * `term` is that of the last entry applied before, 0 if it is not known. `pace` bounds the work of one call: the owner sets it
+   * above zero before each {@link apply} and {@link goOn}.
+   */
+  constructor(
+    parts: AppliedState,
+    maxLearners: number,
+    term: number,
+    pace: Pace,
+    counters: AppliedCounters,
+    owner: ApplierOwner,
+  ) {
+    this.#parts = parts;
+    this.#counters = counters;
+    this.#pace = pace;
+    this.#maxLearners = maxLearners;
+    this.#term = term;
+    this.#owner = owner;
+    this.#auth = new AuthApplier(parts.auth, owner);
+    this.#stamper = new Stamper(parts.backend.stamps);
+  }
+
+  /** Term of the last entry applied, 0 before the first one since the start. Response headers show it. */
+  get term(): number {
+    return this.#term;
+  }
+
+  /** An entry is applied in part. Until {@link goOn} has completed it, nothing else may change the state or write it to storage. */
+  get isUnderWay(): boolean {
+    return this.#work !== null;
+  }
+
+  /** Applies an entry. Returns false if the pace allows only a part of it. */
+  apply(entry: Entry): boolean {
+    assert(this.#work === null, "entries are applied one after the other");
+    if (entry.type === EntryType.ConfChange) {
+      this.#applyConfChange(entry);
+      return true;
+    }
+    assert(entry.type === EntryType.Normal, "only changes of one member at a time are ever proposed");
+    if (entry.data.length === 0) {
+      this.#term = entry.term;
+      this.#parts.backend.applied(entry.index, entry.term);
+      this.#owner.termBegan(entry.term);
+      return true;
+    }
+    const request = this.#request;
+    request.decode(entry.data, 0, entry.data.length);
+    const outcome = this.#outcome;
+    outcome.reset();
+    this.#revision = this.#parts.store.revision;
+    try {
+      outcome.error = this.#refusal();
+      if (outcome.error === null) this.#work = this.#operate(entry.index);
+    } catch (error) {
+      outcome.error = errorKindOf(error);
+    }
+    if (this.#work !== null) {
+      this.#entry = entry;
+      return this.goOn();
+    }
+    this.#finish(entry);
+    return true;
+  }
+
+  /** Continues the entry that is applied in part. Returns false if there is still more to do. */
+  goOn(): boolean {
+    try {
+      if (this.#work!.next().done !== true) return false;
+    } catch (error) {
+      this.#outcome.error = errorKindOf(error);
+    }
+    const entry = this.#entry!;
+    this.#work = null;
+    this.#entry = null;
+    this.#finish(entry);
+    return true;
+  }
+
+  #finish({ index, term }: Entry): void {
+    const { store, backend, auth } = this.#parts;
+    const { names, permissions, error } = this.#outcome;
+    // A compaction of something that is compacted already counts as a success.
+    this.#counters.applied.count(this.#request.op, error === null || error === "Compacted");
+    this.#term = term;
+    this.#outcome.revision = store.revision;
+    if (store.revision > this.#revision) this.#stamper.stamp(store.revision, this.#request);
+    // Lists of users and roles go through the log too, and any entry may have caused permissions to be merged.
+    this.#pace.left -= names.length + permissions.length + auth.takeSteps() + store.takeCopied();
+    backend.applied(index, term);
+    this.#owner.entryApplied(this.#request.idHigh, this.#request.idLow, this.#outcome);
+  }
+
+  /** The error by which an alarm refuses this operation; null if none does. */
+  #refusal(): ErrorKind | null {
+    const { alarms } = this.#parts;
+    const { op } = this.#request;
+    if (alarms.isRaised(AlarmType.CORRUPT) && isRefusedWhenCorrupt(op)) return "Corrupt";
+    return alarms.isRaised(AlarmType.NOSPACE) && needsSpace(this.#request) ? "NoSpace" : null;
+  }
+
+  /** Carries the operation out, or returns the work if it may be too much for one turn. */
+  #operate(index: number): Paced<void> | null {
+    const { buffer, start, end, op } = this.#request;
+    switch (op) {
+      case RaftOp.Put:
+        return this.#applyPut(buffer, start, end);
+      case RaftOp.DeleteRange:
+        return this.#applyDeleteRange(buffer, start, end);
+      case RaftOp.Txn: {
+        const { txn } = decodeTxnRequest(buffer, start, end);
+        if (this.#isGuarded && this.#isRefused(refusalOfTxn(this.#parts, this.#caller, txn))) return null;
+        if (!isShortTxn(txn)) return this.#applyLongTxn(txn);
+        this.#outcome.txn = this.#parts.store.txn(txn, true);
+        return null;
+      }
+      case RaftOp.Compaction:
+        this.#parts.store.compact(CompactionRequest.decode(buffer, start, end).revision);
+        return null;
+      case RaftOp.LeaseGrant:
+        this.#applyGrant(buffer, start, end);
+        return null;
+      case RaftOp.LeaseRevoke:
+        return this.#applyRevoke(LeaseRevokeRequest.decode(buffer, start, end).ID);
+      case RaftOp.Alarm:
+        this.#applyAlarm(buffer, start, end);
+        return null;
+      case RaftOp.LeaseCheckpoint:
+        this.#applyCheckpoints(buffer, start, end);
+        return null;
+      case RaftOp.ClusterVersionSet: {
+        const { ver } = ClusterVersionSetRequest.decode(buffer, start, end);
+        this.#parts.membership.setClusterVersion(ver);
+        this.#owner.clusterVersionSet(ver);
+        return null;
+      }
+      case RaftOp.DowngradeInfoSet: {
+        const { enabled, ver } = DowngradeInfoSetRequest.decode(buffer, start, end);
+        this.#parts.membership.setDowngradeTarget(enabled ? ver : null);
+        return null;
+      }
+      case RaftOp.ClusterMemberAttrSet: {
+        const { memberID, memberAttributes } = ClusterMemberAttrSetRequest.decode(buffer, start, end);
+        const { name = "", clientUrls = [] } = memberAttributes ?? {};
+        this.#parts.membership.setAttributes(memberID, name, clientUrls);
+        return null;
+      }
+      case RaftOp.AuthRoleDelete:
+        return this.#auth.deleteRole(this.#request, this.#outcome, this.#pace);
+      case RaftOp.Range:
+      case RaftOp.DowngradeVersionTest:
+        // Reads in the log are answered by the member that proposed them, and the test operation changes nothing.
+        return null;
+      default:
+        if (this.#auth.apply(this.#request, index, this.#outcome)) return null;
+        // Skipping an operation that other members know would make this member's state differ from theirs.
+        assert(false, "every operation in the log is known");
+    }
+  }
+
+  /** Auth is on, so the caller's permissions decide. */
+  get #isGuarded(): boolean {
+    return this.#parts.auth.isEnabled;
+  }
+
+  get #caller(): Identity {
+    return this.#auth.callerOf(this.#request);
+  }
+
+  #isRefused(refusal: ErrorKind | null): boolean {
+    this.#outcome.error = refusal;
+    return refusal !== null;
+  }
+
+  /** Hot: the plain put allocates nothing here. */
+  #applyPut(buffer: Uint8Array, start: number, end: number): Paced<void> | null {
+    const { store, lessor } = this.#parts;
+    const put = this.#put;
+    put.decode(buffer, start, end);
+    if (this.#isGuarded && this.#isRefused(refusalOfPut(this.#parts, this.#caller, put))) return null;
+    const isLong = put.valueEnd - put.valueStart > LONG_VALUE_BYTES;
+    if (isLong || put.prevKv || put.ignoreValue || put.ignoreLease) {
+      const request = {
+        key: buffer.subarray(put.keyStart, put.keyEnd),
+        value: buffer.subarray(put.valueStart, put.valueEnd),
+        lease: put.lease,
+        prevKv: put.prevKv,
+        ignoreValue: put.ignoreValue,
+        ignoreLease: put.ignoreLease,
+      };
+      if (isLong || put.ignoreValue) return this.#applyLongPut(request);
+      this.#outcome.put = store.put(request, true);
+      return null;
+    }
+    if (put.lease !== 0n && !lessor.exists(put.lease)) {
+      this.#outcome.error = "LeaseNotFound";
+      return null;
+    }
+    const write = store.begin();
+    write.put(buffer, put.keyStart, put.keyEnd, buffer, put.valueStart, put.valueEnd, put.lease);
+    write.commit();
+    return null;
+  }
+
+  *#applyLongPut(request: PutInput): Paced<void> {
+    this.#outcome.put = yield* this.#parts.store.pacedPut(request, true, this.#pace);
+  }
+
+  #applyDeleteRange(buffer: Uint8Array, start: number, end: number): Paced<void> | null {
+    const view = this.#delete;
+    view.decode(buffer, start, end);
+    if (this.#isGuarded && this.#isRefused(refusalOfDelete(this.#parts, this.#caller, view))) return null;
+    const request = {
+      key: buffer.subarray(view.keyStart, view.keyEnd),
+      rangeEnd: buffer.subarray(view.rangeEndStart, view.rangeEndEnd),
+      prevKv: view.prevKv,
+    };
+    if (!isSingleKey(request.rangeEnd)) return this.#applyLongDelete(request);
+    this.#outcome.deleteRange = this.#parts.store.deleteRange(request, true);
+    return null;
+  }
+
+  *#applyLongDelete(request: DeleteRangeInput): Paced<void> {
+    this.#outcome.deleteRange = yield* this.#parts.store.pacedDeleteRange(request, true, this.#pace);
+  }
+
+  *#applyLongTxn(txn: TxnInput): Paced<void> {
+    this.#outcome.txn = yield* this.#parts.store.pacedTxn(txn, true, this.#pace);
+  }
+
+  #applyGrant(buffer: Uint8Array, start: number, end: number): void {
+    const { ID, TTL } = LeaseGrantRequest.decode(buffer, start, end);
+    this.#outcome.leaseId = ID;
+    const ttlSeconds = this.#parts.lessor.grant(ID, TTL);
+    this.#outcome.leaseTtlSeconds = ttlSeconds;
+    this.#counters.leasesGranted++;
+    this.#counters.leaseTtlSeconds.observe(ttlSeconds);
+  }
+
+  /** Deletes the lease and its keys in one revision; without keys the revision does not change. */
+  #applyRevoke(id: bigint): Paced<void> | null {
+    if (this.#isGuarded && this.#isRefused(refusalOfLease(this.#parts, this.#caller, id, Access.Write))) return null;
+    const { lessor, store } = this.#parts;
+    if (lessor.keyCount(id) > REVOKED_AT_ONCE_MAX) return this.#revokeLong(id);
+    const keys = lessor.revoke(id);
+    this.#counters.leasesRevoked++;
+    if (keys.length === 0) return null;
+    const write = store.begin();
+    for (const key of keys) write.delete(key, 0, key.length, id);
+    write.commit();
+    return null;
+  }
+
+  /** Removes the lease last, so that no reader sees keys of a lease that does not exist. */
+  *#revokeLong(id: bigint): Paced<void> {
+    const { lessor, store } = this.#parts;
+    const pace = this.#pace;
+    const write = store.begin();
+    for (const text of lessor.keyTexts(id)) {
+      if (pace.left <= 0) yield;
+      const key = Buffer.from(text, "latin1");
+      write.delete(key, 0, key.length, id);
+      pace.left -= REVOKED_KEY;
+    }
+    write.commit();
+    lessor.revoke(id);
+    this.#counters.leasesRevoked++;
+  }
+
+  #applyAlarm(buffer: Uint8Array, start: number, end: number): void {
+    const { action, memberID, alarm } = AlarmRequest.decode(buffer, start, end);
+    const { alarms } = this.#parts;
+    switch (action) {
+      case AlarmAction.GET:
+        this.#outcome.alarms = alarms.list(alarm);
+        return;
+      case AlarmAction.ACTIVATE:
+        if (alarm === AlarmType.NONE) return;
+        this.#outcome.alarms = [alarms.activate({ memberId: memberID, alarm }, originOfRequest(buffer, start, end))];
+        return;
+      case AlarmAction.DEACTIVATE: {
+        const cleared = alarms.deactivate({ memberId: memberID, alarm });
+        if (cleared !== null) this.#outcome.alarms = [cleared];
+        return;
+      }
+      default:
+    }
+  }
+
+  #applyCheckpoints(buffer: Uint8Array, start: number, end: number): void {
+    const { lessor, membership } = this.#parts;
+    const persist = persistsCheckpoints(membership.clusterVersion);
+    for (const { ID, remainingTTL } of LeaseCheckpointRequest.decode(buffer, start, end).checkpoints) {
+      lessor.checkpoint(ID, remainingTTL, persist);
+    }
+  }
+
+  /** Every member refuses an impossible change alike. Raft then gets a change of nothing, because it waits for one. */
+  #applyConfChange(entry: Entry): void {
+    const { membership, backend, store } = this.#parts;
+    this.#term = entry.term;
+    const wire = decodeConfChange(entry.data);
+    const change = decodeChange(wire);
+    const refusal = membership.validate(change, this.#maxLearners);
+    if (refusal === null) membership.apply(change);
+    const confState = this.#owner.applyConfChange(refusal === null ? wire : { ...wire, nodeId: NO_NODE });
+    this.#parts.confState = confState;
+    backend.put("meta", CONF_STATE_KEY, Buffer.from(confStateJson(confState)));
+    backend.applied(entry.index, entry.term);
+    if (refusal === null) this.#owner.membershipChanged(change);
+    const outcome = this.#outcome;
+    outcome.reset();
+    outcome.error = refusal;
+    outcome.revision = store.revision;
+    this.#owner.entryApplied(Number(wire.id >> 48n), Number(wire.id & LOW_48_BITS), outcome);
+  }
+}
+
+/** Whether the alarm NOSPACE refuses this operation. */
+export function needsSpace({ op, buffer, start, end }: RaftRequestView): boolean {
+  if (op === RaftOp.Put || op === RaftOp.LeaseGrant) return true;
+  return op === RaftOp.Txn && txnCost(decodeTxnRequest(buffer, start, end).txn) > 0;
+}
+
+/** Whether a checkpoint that is applied at this cluster version outlasts a start. */
+export function persistsCheckpoints(clusterVersion: string | null): boolean {
+  const version = parseVersion(clusterVersion ?? "");
+  return version !== null && compareVersions(version, CHECKPOINTS_PERSIST_FROM) >= 0;
+}
+
+const LOW_48_BITS = 0xffff_ffff_ffffn;
+
+/** Why the entry was refused. Any error but a refusal is a bug: it is thrown on and ends the process. */
+function errorKindOf(error: unknown): ErrorKind {
+  if (error instanceof RequestRefusal) return error.kind;
+  throw error;
+}
+
+function isRefusedWhenCorrupt(op: RaftOp): boolean {
+  switch (op) {
+    case RaftOp.Put:
+    case RaftOp.DeleteRange:
+    case RaftOp.Txn:
+    case RaftOp.Compaction:
+    case RaftOp.LeaseGrant:
+    case RaftOp.LeaseRevoke:
+      return true;
+    default:
+      return false;
+  }
+}

@@ -1,0 +1,270 @@
+/**
+ * Applies what has to do with users: it finds the caller that an entry names, knows which operations need an administrator, and
+ * carries out those of the Auth service. Like all of applying, this depends on state and entry alone. Entries hold no plain
+ * passwords.
+ *
+ *   entry's header ─▶ caller ─▶ administrator needed? ─▶ operation ─▶ outcome
+ *                                                          ├─▶ loggedIn            every member hears of the new token
+ *                                                          ├─▶ credentialsDropped  tokens end
+ *                                                          └─▶ rightsChanged       streams that stay open are judged again
+ */
+import { type ErrorKind, RaftOp, type RaftRequestView } from "@quorate/api";
+import {
+  AuthDisableRequest,
+  AuthEnableRequest,
+  AuthRoleAddRequest,
+  AuthRoleDeleteRequest,
+  AuthRoleGetRequest,
+  AuthRoleGrantPermissionRequest,
+  AuthRoleListRequest,
+  AuthRoleRevokePermissionRequest,
+  AuthStatusRequest,
+  AuthUserAddRequest,
+  AuthUserChangePasswordRequest,
+  AuthUserDeleteRequest,
+  AuthUserGetRequest,
+  AuthUserGrantRoleRequest,
+  AuthUserListRequest,
+  AuthUserRevokeRoleRequest,
+  InternalAuthenticateRequest,
+  type MessageType,
+} from "@quorate/api/messages";
+import type { AuthStore, Identity, Login } from "@quorate/auth";
+import { NO_BYTES, type Pace, type Paced } from "@quorate/platform";
+import type { Outcome } from "./apply-result.ts";
+
+export interface AuthApplierOwner {
+  /** A user has logged in. Every member hears of it, in the order of the log. */
+  loggedIn(login: Login): void;
+  /** The user's tokens are no longer valid; null stands for all users. */
+  credentialsDropped(user: string | null): void;
+  /** Users, roles or permissions have changed, or authentication was turned on or off. */
+  rightsChanged(): void;
+}
+
+export class AuthApplier {
+  readonly #auth: AuthStore;
+  readonly #owner: AuthApplierOwner;
+  readonly #caller = new EntryCaller();
+
+  constructor(auth: AuthStore, owner: AuthApplierOwner) {
+    this.#auth = auth;
+    this.#owner = owner;
+  }
+
+  /** The user that the entry names, and the auth revision at which it was identified. Borrowed until the next entry. Hot. */
+  callerOf(request: RaftRequestView): Identity {
+    this.#caller.read(request);
+    return this.#caller;
+  }
+
+  /** Deletes a role and takes it from all its users. Apart from {@link apply}, because there may be very many users. */
+  *deleteRole(request: RaftRequestView, outcome: Outcome, pace: Pace): Paced<void> {
+    outcome.error = this.#auth.authoriseAdmin(this.callerOf(request));
+    if (outcome.error !== null) return;
+    const { role } = AuthRoleDeleteRequest.decode(request.buffer, request.start, request.end);
+    outcome.error = yield* this.#auth.deleteRole(role, pace);
+    if (outcome.error === null) this.#owner.rightsChanged();
+  }
+
+  /** Applies any other operation of the Auth service. Returns false if the operation belongs to another service. */
+  apply(request: RaftRequestView, index: number, outcome: Outcome): boolean {
+    const { op } = request;
+    if (!isAuthOp(op) || op === RaftOp.AuthRoleDelete) return false;
+    const { isEnabled, revision } = this.#auth;
+    if (needsAdministrator(op)) outcome.error = this.#auth.authoriseAdmin(this.callerOf(request));
+    if (outcome.error === null) outcome.error = this.#operate(op, request, index, outcome);
+    // Enabling authentication leaves the revision as it is.
+    if (this.#auth.revision !== revision || this.#auth.isEnabled !== isEnabled) this.#owner.rightsChanged();
+    return true;
+  }
+
+  #operate(
+    op: Exclude<AuthOp, typeof RaftOp.AuthRoleDelete>,
+    request: RaftRequestView,
+    index: number,
+    outcome: Outcome,
+  ): ErrorKind | null {
+    const { buffer, start, end } = request;
+    const auth = this.#auth;
+    switch (op) {
+      case RaftOp.AuthEnable:
+        return auth.enable();
+      case RaftOp.AuthDisable:
+        if (auth.disable()) this.#owner.credentialsDropped(null);
+        return null;
+      case RaftOp.AuthStatus:
+        outcome.isAuthEnabled = auth.isEnabled;
+        outcome.authRevision = auth.revision;
+        return null;
+      case RaftOp.Authenticate: {
+        const { name, simpleToken } = InternalAuthenticateRequest.decode(buffer, start, end);
+        return this.#logIn(name, simpleToken, index, outcome);
+      }
+      case RaftOp.AuthUserAdd: {
+        const { name, hashedPassword, options } = AuthUserAddRequest.decode(buffer, start, end);
+        return auth.addUser(name, decodeHash(hashedPassword), options);
+      }
+      case RaftOp.AuthUserDelete: {
+        const { name } = AuthUserDeleteRequest.decode(buffer, start, end);
+        return this.#dropping(name, auth.deleteUser(name));
+      }
+      case RaftOp.AuthUserChangePassword: {
+        const { name, hashedPassword } = AuthUserChangePasswordRequest.decode(buffer, start, end);
+        return this.#dropping(name, auth.changePassword(name, decodeHash(hashedPassword)));
+      }
+      case RaftOp.AuthUserGrantRole: {
+        const { user, role } = AuthUserGrantRoleRequest.decode(buffer, start, end);
+        return auth.grantRole(user, role);
+      }
+      case RaftOp.AuthUserRevokeRole: {
+        const { name, role } = AuthUserRevokeRoleRequest.decode(buffer, start, end);
+        return auth.revokeRole(name, role);
+      }
+      case RaftOp.AuthUserGet:
+        return this.#getUser(request, AuthUserGetRequest.decode(buffer, start, end).name, outcome);
+      case RaftOp.AuthUserList:
+        outcome.names = auth.users();
+        return null;
+      case RaftOp.AuthRoleAdd:
+        return auth.addRole(AuthRoleAddRequest.decode(buffer, start, end).name);
+      case RaftOp.AuthRoleGet:
+        return this.#getRole(request, AuthRoleGetRequest.decode(buffer, start, end).role, outcome);
+      case RaftOp.AuthRoleList:
+        outcome.names = auth.roles();
+        return null;
+      case RaftOp.AuthRoleGrantPermission: {
+        const { name, perm } = AuthRoleGrantPermissionRequest.decode(buffer, start, end);
+        return auth.grantPermission(name, perm);
+      }
+      case RaftOp.AuthRoleRevokePermission: {
+        const { role, key, rangeEnd } = AuthRoleRevokePermissionRequest.decode(buffer, start, end);
+        return auth.revokePermission(role, key, rangeEnd);
+      }
+      default:
+        return op satisfies never;
+    }
+  }
+
+  /** The password was checked before the log-in was proposed. The member that proposed it checks whether it has changed since. */
+  #logIn(user: string, nonce: string, index: number, outcome: Outcome): ErrorKind | null {
+    const refused = this.#auth.checkLogin(user);
+    if (refused !== null) return refused;
+    const login = { user, nonce, revision: this.#auth.revision, index: index - 1 };
+    outcome.login = login;
+    this.#owner.loggedIn(login);
+    return null;
+  }
+
+  #dropping(user: string, refused: ErrorKind | null): ErrorKind | null {
+    if (refused === null) this.#owner.credentialsDropped(user);
+    return refused;
+  }
+
+  #getUser(request: RaftRequestView, name: string, outcome: Outcome): ErrorKind | null {
+    const refused = this.#auth.authoriseUserGet(this.callerOf(request), name);
+    if (refused !== null) return refused;
+    const roles = this.#auth.rolesOf(name);
+    if (roles === null) return "UserNotFound";
+    outcome.names = roles;
+    return null;
+  }
+
+  #getRole(request: RaftRequestView, role: string, outcome: Outcome): ErrorKind | null {
+    const refused = this.#auth.authoriseRoleGet(this.callerOf(request), role);
+    if (refused !== null) return refused;
+    const permissions = this.#auth.permissionsOfRole(role);
+    if (permissions === null) return "RoleNotFound";
+    outcome.permissions = permissions;
+    return null;
+  }
+}
+
+/** The caller that an entry names. One object serves all entries, and its name is decoded only when it changes. */
+class EntryCaller implements Identity {
+  user = "";
+  /** Auth revision of the caller; 0 if the entry names none. */
+  revision = 0;
+  #nameBytes: Uint8Array = NO_BYTES;
+
+  read(request: RaftRequestView): void {
+    const { buffer, usernameStart, usernameEnd, authRevision } = request;
+    this.revision = authRevision;
+    if (isSame(this.#nameBytes, buffer, usernameStart, usernameEnd)) return;
+    this.#nameBytes = Uint8Array.prototype.slice.call(buffer, usernameStart, usernameEnd);
+    this.user = request.username();
+  }
+}
+
+function isSame(bytes: Uint8Array, buffer: Uint8Array, start: number, end: number): boolean {
+  if (bytes.length !== end - start) return false;
+  for (let i = 0; i < bytes.length; i++) if (bytes[i] !== buffer[start + i]) return false;
+  return true;
+}
+
+const ADMINISTRATORS_OPS = [
+  RaftOp.AuthEnable,
+  RaftOp.AuthDisable,
+  RaftOp.AuthUserAdd,
+  RaftOp.AuthUserDelete,
+  RaftOp.AuthUserChangePassword,
+  RaftOp.AuthUserGrantRole,
+  RaftOp.AuthUserRevokeRole,
+  RaftOp.AuthUserList,
+  RaftOp.AuthRoleList,
+  RaftOp.AuthRoleAdd,
+  RaftOp.AuthRoleDelete,
+  RaftOp.AuthRoleGrantPermission,
+  RaftOp.AuthRoleRevokePermission,
+] as const;
+const OTHER_OPS = [RaftOp.Authenticate, RaftOp.AuthStatus, RaftOp.AuthUserGet, RaftOp.AuthRoleGet] as const;
+
+type AuthOp = (typeof ADMINISTRATORS_OPS)[number] | (typeof OTHER_OPS)[number];
+
+const FOR_ADMINISTRATORS: ReadonlySet<RaftOp> = new Set(ADMINISTRATORS_OPS);
+
+const REQUEST_TYPES: Readonly<Record<AuthOp, MessageType<object>>> = {
+  [RaftOp.AuthEnable]: AuthEnableRequest,
+  [RaftOp.AuthDisable]: AuthDisableRequest,
+  [RaftOp.AuthStatus]: AuthStatusRequest,
+  [RaftOp.Authenticate]: InternalAuthenticateRequest,
+  [RaftOp.AuthUserAdd]: AuthUserAddRequest,
+  [RaftOp.AuthUserDelete]: AuthUserDeleteRequest,
+  [RaftOp.AuthUserGet]: AuthUserGetRequest,
+  [RaftOp.AuthUserChangePassword]: AuthUserChangePasswordRequest,
+  [RaftOp.AuthUserGrantRole]: AuthUserGrantRoleRequest,
+  [RaftOp.AuthUserRevokeRole]: AuthUserRevokeRoleRequest,
+  [RaftOp.AuthUserList]: AuthUserListRequest,
+  [RaftOp.AuthRoleList]: AuthRoleListRequest,
+  [RaftOp.AuthRoleAdd]: AuthRoleAddRequest,
+  [RaftOp.AuthRoleDelete]: AuthRoleDeleteRequest,
+  [RaftOp.AuthRoleGet]: AuthRoleGetRequest,
+  [RaftOp.AuthRoleGrantPermission]: AuthRoleGrantPermissionRequest,
+  [RaftOp.AuthRoleRevokePermission]: AuthRoleRevokePermissionRequest,
+};
+
+/** Decodes an operation as {@link AuthApplier.apply} would. False if it belongs to another service. Throws MalformedMessage. */
+export function decodeAuthOperation(op: RaftOp, buffer: Uint8Array, start: number, end: number): boolean {
+  if (!isAuthOp(op)) return false;
+  REQUEST_TYPES[op].decode(buffer, start, end);
+  return true;
+}
+
+function isAuthOp(op: RaftOp): op is AuthOp {
+  return Object.hasOwn(REQUEST_TYPES, op);
+}
+
+function needsAdministrator(op: AuthOp): boolean {
+  return FOR_ADMINISTRATORS.has(op);
+}
+
+/**
+ * Decodes a bcrypt hash from the base64 in which it travels, by Go's rules; null if it is none. Only an etcd before 3.5 wrote
+ * entries with plain passwords. They get an empty hash, with which nobody can log in: hashing here would give every member
+ * another one.
+ */
+function decodeHash(hashedPassword: string): Uint8Array | null {
+  const text = hashedPassword.replace(/[\r\n]/g, "");
+  const isBase64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(text);
+  return isBase64 ? Buffer.from(text, "base64") : null;
+}

@@ -1,0 +1,195 @@
+/** A lone member repairs a corrupt block by itself once the block's keys are overwritten and compacted. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import * as messages from "@quorate/api/messages";
+import { StorageDamagedError } from "@quorate/mvcc";
+import { silentLog } from "@quorate/platform";
+import { SeededRandom } from "@quorate/platform/simulated";
+import { SalvageScene } from "../salvage/testing/salvage-fixture.ts";
+
+const KEYS = Array.from({ length: 60 }, (_, i) => `key/${String(i).padStart(2, "0")}`);
+const FIRST_BLOCK = 128 * 1024;
+const oldValueOf = (key: string): string => `${"the same for all ".repeat(5)}${key}`;
+
+/** A running member with all keys in one transaction, the first few under a lease, whose oldest file is corrupt at `position`. */
+async function corrupted(position: number): Promise<{ scene: SalvageScene; corruptKeys: string[] }> {
+  const scene = await SalvageScene.start(1);
+  scene.call("Lease/LeaseGrant", messages.LeaseGrantRequest, { ID: 7n, TTL: 1000 });
+  const success = KEYS.map((key, i) => ({
+    requestPut: { key: Buffer.from(key), value: Buffer.from(oldValueOf(key)), lease: i < 3 ? 7n : 0n },
+  }));
+  scene.call("KV/Txn", messages.TxnRequest, { success });
+  scene.flush();
+  scene.put("last", "1");
+  await scene.restart();
+  const path = scene.paths().find((each) => each.endsWith(".rev"))!;
+  scene.disk.damage(path, position, Uint8Array.of(1, 2, 3, 4));
+  const { storage } = scene.simulated;
+  assert.throws(() => {
+    storage.verifyDictionaries!();
+    storage.scanRecords(0, 0, { visit: () => true });
+  });
+  scene.flush();
+  // No block has more.
+  const corruptKeys = KEYS.slice(0, 32);
+  return { scene, corruptKeys };
+}
+
+function compact(scene: SalvageScene): void {
+  scene.call("KV/Compact", messages.CompactionRequest, { revision: scene.simulated.member.state.store.revision });
+  scene.flush();
+}
+
+function valueAt(scene: SalvageScene, key: string): string | undefined {
+  const answer = scene.call("KV/Range", messages.RangeRequest, { key: Buffer.from(key) });
+  const [found] = messages.RangeResponse.decode(answer, 0, answer.length).kvs;
+  return found && Buffer.from(found.value).toString();
+}
+
+const damageOf = (scene: SalvageScene): string | null => scene.simulated.member.state.damage.text;
+
+test("a corrupt block is dropped once its keys are overwritten or deleted and compacted, also for a start after a kill", async () => {
+  const { scene, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
+  const [deleted, ...overwritten] = corruptKeys as [string, ...string[]];
+  scene.call("KV/DeleteRange", messages.DeleteRangeRequest, { key: Buffer.from(deleted) });
+  for (const key of overwritten) scene.put(key, "new");
+  assert.notEqual(damageOf(scene), null);
+  compact(scene);
+  assert.equal(damageOf(scene), null);
+  scene.put("later", "1");
+  compact(scene);
+  scene.end("kill");
+  assert.deepEqual(scene.read().corruptions, []);
+  scene.disk.remove("/data/member/index");
+  await scene.simulated.boot();
+  const expected = KEYS.map((key) =>
+    key === deleted ? undefined : overwritten.includes(key) ? "new" : oldValueOf(key),
+  );
+  assert.deepEqual([KEYS.map((key) => valueAt(scene, key)), damageOf(scene)], [expected, null]);
+});
+
+test("a compaction that needs a corrupt record names its key, leaves a member that starts, and the next one tries again", async () => {
+  const { scene, corruptKeys } = await corrupted(FIRST_BLOCK + 5);
+  const kept = corruptKeys[4]!;
+  for (const key of corruptKeys) if (key !== kept) scene.put(key, "new");
+  compact(scene);
+  assert.notEqual(damageOf(scene), null);
+  scene.end("kill");
+  const named: unknown[] = [];
+  const log = {
+    ...silentLog,
+    warn: (_: string, fields?: unknown) => named.push((fields as { keys?: string }).keys ?? []),
+  };
+  const opening = scene.simulated.openOver({ clock: scene.simulated.world, timers: scene.simulated.world, log });
+  (await opening)!.start();
+  scene.flush();
+  assert.deepEqual(named.flat(), [`"${kept}"`]);
+  scene.put(kept, "new");
+  compact(scene);
+  assert.deepEqual(
+    [damageOf(scene), valueAt(scene, kept), valueAt(scene, KEYS[40]!)],
+    [null, "new", oldValueOf(KEYS[40]!)],
+  );
+});
+
+test("a compaction up to a revision before a corrupt block is carried out, and the corruption is not forgotten", async () => {
+  const scene = await SalvageScene.start(1);
+  for (const value of ["1", "2"]) scene.put("early", value);
+  scene.flush();
+  scene.put("late", "1");
+  scene.flush();
+  const path = scene.paths().find((each) => each.endsWith(".rev"))!;
+  scene.disk.damage(path, scene.disk.contents(path).length - 6, Uint8Array.of(1, 2, 3));
+  scene.call("KV/Compact", messages.CompactionRequest, { revision: 3 });
+  scene.flush();
+  assert.deepEqual(
+    [scene.simulated.member.state.store.pendingCompactions, damageOf(scene)],
+    [0, "this member's database is damaged at revision 4"],
+  );
+});
+
+test("a corrupt dictionary is not forgotten while its file has records", async () => {
+  const { scene } = await corrupted(0);
+  compact(scene);
+  assert.notEqual(damageOf(scene), null);
+});
+
+test("a key under a lease can be overwritten although its record cannot be read, and leaves its lease", async () => {
+  const { simulated } = (await corrupted(FIRST_BLOCK + 5)).scene;
+  simulated.storage.readRecord = () => {
+    throw new StorageDamagedError("simulated", 0, "corrupt");
+  };
+  simulated.call("/etcdserverpb.KV/Put", messages.PutRequest, { key: Buffer.from(KEYS[0]!) }, messages.PutResponse);
+  assert.deepEqual([simulated.failure, simulated.member.state.lessor.keyCount(7n)], [null, 2]);
+});
+
+test("with random writes, compactions and kills around a flipped bit, no key is lost and no deleted key comes back", async () => {
+  const [firstSeed, lastSeed] = (process.env.SALVAGE_SEEDS ?? "1-10").split("-").map(Number) as [number, number];
+  let repairCount = 0;
+  for (let seed = firstSeed; seed <= lastSeed; seed++) {
+    const random = new SeededRandom(seed);
+    const scene = await SalvageScene.start(
+      seed,
+      { compactionBatchLimit: 1 + random.below(30) },
+      2 ** (16 + random.below(6)),
+    );
+    const { simulated } = scene;
+    const model = new Map<string, string>();
+    const send = <Request extends object>(
+      method: string,
+      type: messages.MessageType<Request>,
+      request: messages.Init<Request>,
+    ): void => {
+      simulated.send(`/etcdserverpb.KV/${method}`, type, request);
+      simulated.settle();
+    };
+    const write = (key: string): void => {
+      const value = random.below(4) === 0 ? null : `${oldValueOf(key)} ${random.below(1e9)}`;
+      if (value === null) send("DeleteRange", messages.DeleteRangeRequest, { key: Buffer.from(key) });
+      else send("Put", messages.PutRequest, { key: Buffer.from(key), value: Buffer.from(value) });
+      if (value === null) model.delete(key);
+      else model.set(key, value);
+    };
+    const compactBack = (count: number): void =>
+      send("Compact", messages.CompactionRequest, {
+        revision: Math.max(1, simulated.member.state.store.revision - count),
+      });
+    const steps = (count: number): void => {
+      for (let step = 0; step < count; step++) {
+        write(KEYS[random.below(KEYS.length)]!);
+        if (random.below(25) === 0) compactBack(random.below(30));
+        if (random.below(8) === 0) simulated.advance(random.below(2) === 0 ? 15 : 1100);
+      }
+    };
+    steps(120);
+    simulated.advance(1100);
+    const paths = scene.paths().filter((each) => each.endsWith(".rev"));
+    const path = paths[random.below(paths.length)]!;
+    const bytes = scene.disk.contents(path);
+    const position = FIRST_BLOCK + random.below(bytes.length - FIRST_BLOCK);
+    scene.disk.damage(path, position, Uint8Array.of(bytes[position]! ^ 1));
+    steps(random.below(200));
+    const wasFound = damageOf(scene) !== null;
+    if (seed % 2 === 0) {
+      for (const key of KEYS) write(key);
+      compactBack(0);
+      simulated.advance(10_000);
+      assert.deepEqual([damageOf(scene), simulated.member.state.store.pendingCompactions], [null, 0], `seed ${seed}`);
+      repairCount += wasFound ? 1 : 0;
+    }
+    assert.equal(simulated.failure, null, `seed ${seed}`);
+    simulated.kill();
+    // The salvage corrects the bit, so it also reads whatever the compactions have left in the corrupt block.
+    const salvaged = [...scene.salvage().contents.keys].map(([key, { value }]) => [key, value] as const);
+    assert.deepEqual(new Map(salvaged), model, `seed ${seed}`);
+    if (seed % 2 === 1) continue;
+    if (scene.disk.exists("/data/member/index")) scene.disk.remove("/data/member/index");
+    await simulated.boot();
+    assert.deepEqual(
+      KEYS.map((key) => valueAt(scene, key)),
+      KEYS.map((key) => model.get(key)),
+      `seed ${seed}`,
+    );
+  }
+  assert.ok(repairCount > 0);
+});

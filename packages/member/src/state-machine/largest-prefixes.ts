@@ -1,0 +1,70 @@
+/**
+ * Knows which prefix fills a database that is nearly full, so that the member's report can name it without a walk over all keys. A
+ * database with room costs nothing here. One that is nearly full is weighed again whenever it has changed by a twentieth of a limit.
+ */
+import { type Fullness, fullnessOf, type HeavyPrefix, NEARLY_FULL, type SpaceReport } from "@quorate/health";
+import { PrefixSurvey, type PrefixWeight } from "@quorate/mvcc";
+import { NO_BYTES } from "@quorate/platform";
+import { runWalk, type WalkParts } from "../answers/space-walks.ts";
+import type { Space } from "../proposals/space-quota.ts";
+
+export interface HeaviestParts extends WalkParts {
+  readonly space: Pick<Space, "usage">;
+}
+
+const CHANGED_SHARE = 0.05;
+/** A prefix has to fit into a sentence. */
+const TEXT_BYTES_MAX = 120;
+
+export class HeaviestPrefixes {
+  /** Nothing while there is room, or if the weight lies under no prefix in particular. */
+  found: NonNullable<SpaceReport["forRoot"]> = {};
+  readonly #parts: HeaviestParts;
+  /** How full the database was when the last walk began. */
+  #weighed: Fullness | null = null;
+  #isWeighing = false;
+
+  constructor(parts: HeaviestParts) {
+    this.#parts = parts;
+  }
+
+  /** Call about twice a second. */
+  check(): void {
+    if (this.#isWeighing) return;
+    const { space, state } = this.#parts;
+    const now = fullnessOf(space.usage);
+    const before = this.#weighed;
+    if (Math.max(now.live, now.history) < NEARLY_FULL) {
+      if (before !== null) this.found = {};
+      this.#weighed = null;
+      return;
+    }
+    if (before !== null && Math.abs(now.live - before.live) + Math.abs(now.history - before.history) < CHANGED_SHARE)
+      return;
+    const walk = new PrefixSurvey(state.store, NO_BYTES, state.store.revision);
+    this.#isWeighing = true;
+    runWalk(this.#parts, walk, null, (obstacle) => {
+      this.#isWeighing = false;
+      if (obstacle !== null) return;
+      const { total, parts } = walk.finish();
+      this.#weighed = now;
+      const live = heaviestOf(parts, "liveBytes", total.liveBytes);
+      const history = heaviestOf(parts, "historyBytes", total.historyBytes);
+      this.found = { ...(live && { live }), ...(history && { history }) };
+    });
+  }
+}
+
+/** The longest prefix that has most of the bytes; without one, the heaviest that has a tenth. */
+function heaviestOf(
+  parts: readonly PrefixWeight[],
+  measure: "liveBytes" | "historyBytes",
+  totalBytes: number,
+): HeavyPrefix | undefined {
+  const heavy = parts.filter((each) => each[measure] > totalBytes / 10);
+  const part =
+    heavy.findLast((each) => each[measure] > totalBytes / 2) ?? heavy.sort((a, b) => b[measure] - a[measure])[0];
+  if (part === undefined) return undefined;
+  const text = Buffer.from(part.prefix.subarray(0, TEXT_BYTES_MAX)).toString();
+  return { prefix: part.prefix.length > TEXT_BYTES_MAX ? `${text}…` : text, isKey: part.isKey, bytes: part[measure] };
+}

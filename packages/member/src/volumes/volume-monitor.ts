@@ -1,0 +1,280 @@
+/**
+ * Watches the free space of the volumes that hold a member's database and WAL, and keeps the member running when it runs out. disk-headroom.ts
+ * has the arithmetic. The alarm is raised by the leader (leader/disk-space-guard.ts) and by proposals/space-quota.ts, which also ends it.
+ *
+ *   room below 1 GiB     the leader is told of it, and the reserve file is made
+ *   room below 512 MiB   the WAL is kept to three segments: entries enter it a window at a time, and are flushed and released early
+ *   nearly no room       the space of compacted records is given back, even where that is otherwise not worth it
+ *   no room              the alarm NOSPACE
+ *   a commit is rejected the reserve file is given up piece by piece, then the WAL's spare segments; the state waits in memory
+ *
+ * A volume is measured twice a second, and when an eighth of the room was written since, never on the event loop. With more than
+ * 1 GiB of room nothing else happens.
+ */
+import type { VolumeReport } from "@quorate/health";
+import type { StorageFullError } from "@quorate/mvcc";
+import { type Clock, type Disk, isNoSpace, type Log, throwIfBroken, type VolumeSpace } from "@quorate/platform";
+import { index } from "@quorate/raft";
+import type { Wal } from "@quorate/wal";
+import type { StateMachine } from "../state-machine/state-machine.ts";
+import { entryBytesIn, type Holdings, reportsOf, rewriteBytesOf, unitBytesOf, WAL_SEGMENTS } from "./disk-headroom.ts";
+import { ReserveFile } from "./reserve-file.ts";
+
+/** Where a member's files lie. */
+export interface VolumePlaces {
+  readonly disk: Disk;
+  readonly memberDirectory: string;
+  readonly walDirectory: string;
+}
+
+export interface VolumesParts extends VolumePlaces {
+  readonly wal: Wal;
+  readonly state: Pick<StateMachine, "backend" | "isStorageFull" | "store">;
+  /** Called after each measurement but the first. */
+  readonly measured: () => void;
+}
+
+/** What the member's state was when a measurement began. */
+interface Moment extends Holdings {
+  readonly appliedIndex: number;
+  readonly walWrittenBytes: number;
+}
+
+export const LOW_ROOM_BYTES: number = 1024 ** 3;
+/** More than an unlimited WAL can take: entries that are not committed, those that are not flushed, and its spare segments. */
+const SHORT_ROOM_BYTES = 512 * 1024 * 1024;
+const WINDOWS_PER_SEGMENT = 4;
+const MEASUREMENTS_PER_ROOM = 8;
+/** A defragmentation may rewrite the whole database, which is not worth it for a smaller share of it. */
+const RECLAIMED_SHARE_MIN = 0.01;
+const RECLAIM_RETRY_MS = 10_000;
+
+export class Volumes {
+  /** Bytes of entries that may enter the WAL at a time. Infinite unless a volume has little room. */
+  windowBytes: number = Number.POSITIVE_INFINITY;
+  /** What the entries after {@link measuredIndex} may add before the alarm is due; negative if it is. */
+  roomBytes: number = Number.POSITIVE_INFINITY;
+  measuredIndex = 0;
+  readonly #parts: VolumesParts;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #reserve: ReserveFile;
+  #reports: readonly VolumeReport[] = [];
+  #unitBytes = 0;
+  #isWalApart = false;
+  /** The WAL's `writtenBytes` at which the next measurement is due, and at which its volume would be full. */
+  #dueAtBytes: number = Number.POSITIVE_INFINITY;
+  #walFullAtBytes: number = Number.POSITIVE_INFINITY;
+  /** The part of the WAL's room that was free space at the last measurement, and not prepared in its segments. */
+  #walGrowthBytes = 0;
+  /** What the member's files took when a disk quota rejected a commit. No measurement shows such a quota. */
+  #quotaBytes: number = Number.POSITIVE_INFINITY;
+  #isMeasuring = false;
+  #isReclaiming = false;
+  #reclaimAtMs = 0;
+  #hasFailed = false;
+  #isStopped = false;
+
+  constructor(parts: VolumesParts, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
+    this.#parts = parts;
+    this.#clock = clock;
+    this.#log = log;
+    this.#reserve = new ReserveFile(parts.disk, parts.memberDirectory, log);
+  }
+
+  /** The volumes that have a size, as last measured. */
+  get reports(): readonly VolumeReport[] {
+    return this.#reports;
+  }
+
+  /** So much is free that an alarm may end. */
+  get hasRoomAgain(): boolean {
+    return !this.#parts.state.isStorageFull && this.#reports.every(({ missingBytes }) => missingBytes === 0);
+  }
+
+  /** Bytes that the WAL can still take at all. */
+  get walRoomBytes(): number {
+    if (this.#walFullAtBytes === Number.POSITIVE_INFINITY) return this.#walFullAtBytes;
+    const { wal } = this.#parts;
+    // Spare segments may have been given to the database since the measurement.
+    return Math.min(this.#walFullAtBytes - wal.writtenBytes, this.#walGrowthBytes + wal.preparedBytes);
+  }
+
+  /** Measures once on the event loop, and makes room for the first entries if there is none. Call before the WAL is written, with its newest mark. */
+  start(markedIndex: number): void {
+    const { disk, memberDirectory, walDirectory, wal } = this.#parts;
+    const measure = (): void => this.#take(this.#moment(), disk.spaceOf(memberDirectory), disk.spaceOf(walDirectory));
+    try {
+      measure();
+      // A crash may have come between a mark and the release of its segments, whose space may be all that the volume has.
+      if (Number.isFinite(this.windowBytes) && wal.canRelease(markedIndex)) wal.release(index(markedIndex));
+      // A WAL that was opened does not know of its holes, so only free space is sure to take an entry.
+      const isFull =
+        !this.#isWalApart && disk.spaceOf(walDirectory).writableBytes < this.#unitBytes / WINDOWS_PER_SEGMENT;
+      if (isFull && this.#giveUpSpace()) measure();
+    } catch (error) {
+      throwIfBroken(error);
+      this.#failed(error);
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#reserve.growTo(0);
+  }
+
+  /** Hot: call after each turn. */
+  turnEnded(): void {
+    if (this.#parts.wal.writtenBytes >= this.#dueAtBytes) this.measure();
+  }
+
+  /** Call about twice a second. */
+  measure(): void {
+    if (this.#isMeasuring || this.#isStopped) return;
+    const { disk, memberDirectory, walDirectory } = this.#parts;
+    const moment = this.#moment();
+    const ended = (error: Error | null, data: VolumeSpace | null, wal: VolumeSpace | null): void => {
+      this.#isMeasuring = false;
+      if (this.#isStopped) return;
+      if (data === null || wal === null) return this.#failed(error);
+      this.#take(moment, data, wal);
+      this.#reclaim();
+      this.#parts.measured();
+    };
+    this.#isMeasuring = true;
+    disk.spaceInBackground(memberDirectory, (error, data) => {
+      if (data === null || !this.#isWalApart) return ended(error, data, data);
+      disk.spaceInBackground(walDirectory, (failure, wal) => ended(failure, data, wal));
+    });
+  }
+
+  /** Call when the database has rejected a commit. Returns true if space was freed, so that it is worth trying again at once. */
+  commitRejected(error: StorageFullError): boolean {
+    if (error.code === "EDQUOT" && !Number.isFinite(this.#quotaBytes))
+      this.#quotaBytes = this.#ownBytes(this.#moment());
+    this.roomBytes = Math.min(this.roomBytes, -1);
+    const isFreed = this.#giveUpSpace();
+    this.measure();
+    return isFreed;
+  }
+
+  /** As Storage.defragment, with the space of the reserve file if that is needed. */
+  defragment(done: (error: Error | null) => void): void {
+    const { storage } = this.#parts.state.backend;
+    storage.defragment((error) => {
+      const mayRetry = isNoSpace(error) && !this.#isStopped && storage === this.#parts.state.backend.storage;
+      if (mayRetry && this.#reserve.giveUpPiece(this.#unitBytes / WINDOWS_PER_SEGMENT)) this.defragment(done);
+      else done(error);
+    });
+  }
+
+  #moment(): Moment {
+    const { wal, state } = this.#parts;
+    const { backend } = state;
+    return {
+      appliedIndex: backend.appliedIndex,
+      databaseBytes: backend.storage.diskBytes(),
+      unflushedBytes: backend.unflushedBytes,
+      walBytes: wal.allocatedBytes,
+      walWrittenBytes: wal.writtenBytes,
+      segmentBytes: wal.segmentBytes,
+      reserveFileBytes: this.#reserve.sizeBytes,
+    };
+  }
+
+  #ownBytes({ databaseBytes, walBytes, reserveFileBytes }: Holdings): number {
+    return databaseBytes + reserveFileBytes + (this.#isWalApart ? 0 : walBytes);
+  }
+
+  /** Takes the result of a measurement, and adapts the WAL and the reserve file to it. */
+  #take(moment: Moment, measured: VolumeSpace, measuredWal: VolumeSpace): void {
+    this.#isWalApart = measuredWal.device !== measured.device;
+    const data = this.#withinQuota(measured, moment);
+    const wal = this.#isWalApart ? measuredWal : data;
+    const [ofData, ofWal] = reportsOf(data, this.#isWalApart ? wal : null, moment) as [VolumeReport, VolumeReport?];
+    const { isStorageFull } = this.#parts.state;
+    const reports: VolumeReport[] = [
+      {
+        ...ofData,
+        ...(data === measured ? {} : { limitedBy: "quota" }),
+        ...(isStorageFull ? { roomBytes: Math.min(ofData.roomBytes, -1), missingBytes: ofData.missingBytes || 1 } : {}),
+      },
+    ];
+    if (ofWal !== undefined) reports.push(ofWal);
+    this.#reports = reports.filter(({ totalBytes }) => Number.isFinite(totalBytes));
+    const leastBytes = Math.min(...reports.map(({ roomBytes }) => roomBytes));
+    // Entries use up the room of the database's volume only: the WAL stays within its segments.
+    this.roomBytes = leastBytes < 0 ? leastBytes : entryBytesIn(ofData.roomBytes);
+    this.measuredIndex = moment.appliedIndex;
+    this.#unitBytes = unitBytesOf(data, moment);
+    this.#dueAtBytes = moment.walWrittenBytes + Math.max(leastBytes / MEASUREMENTS_PER_ROOM, this.#unitBytes / 4);
+    this.#adaptWal(wal, leastBytes < SHORT_ROOM_BYTES);
+    this.#adaptReserve(rewriteBytesOf(data, moment), ofData.roomBytes);
+  }
+
+  #withinQuota(space: VolumeSpace, holdings: Holdings): VolumeSpace {
+    const freeBytes = Math.max(0, this.#quotaBytes - this.#ownBytes(holdings));
+    if (freeBytes >= space.freeBytes) return space;
+    return { ...space, totalBytes: this.#quotaBytes, freeBytes, writableBytes: freeBytes };
+  }
+
+  #adaptWal({ writableBytes }: VolumeSpace, isShort: boolean): void {
+    const { wal, state } = this.#parts;
+    const wasShort = Number.isFinite(this.windowBytes);
+    this.windowBytes = isShort ? wal.segmentBytes / WINDOWS_PER_SEGMENT : Number.POSITIVE_INFINITY;
+    if (isShort) {
+      const isYielding = state.isStorageFull && !this.#isWalApart && this.#reserve.sizeBytes === 0;
+      const prepares = !isYielding && writableBytes > wal.segmentBytes + this.#unitBytes;
+      wal.keepSpares({ count: isYielding ? 0 : WAL_SEGMENTS - 1, prepares });
+    } else if (wasShort) {
+      wal.keepSpares(null);
+    }
+    // The next commit takes its share first, and the WAL grows by whole segments.
+    const leftBytes = writableBytes - (this.#isWalApart || state.isStorageFull ? 0 : state.backend.unflushedBytes);
+    this.#walGrowthBytes = Math.max(0, Math.floor(leftBytes / wal.segmentBytes)) * wal.segmentBytes;
+    const roomBytes = this.#walGrowthBytes + wal.preparedBytes;
+    this.#walFullAtBytes = isShort ? wal.writtenBytes + roomBytes : Number.POSITIVE_INFINITY;
+    if (!this.#isWalApart && roomBytes < this.windowBytes && isShort) this.#reserve.giveUpPiece(this.windowBytes);
+  }
+
+  #adaptReserve(wantedBytes: number, roomBytes: number): void {
+    const reserve = this.#reserve;
+    if (reserve.sizeBytes > 0 && !this.hasRoomAgain) reserve.look();
+    if (reserve.sizeBytes > 2 * wantedBytes) reserve.shrinkTo(wantedBytes);
+    const mayGrow = roomBytes < LOW_ROOM_BYTES && this.hasRoomAgain && !this.#isReclaiming;
+    // It grows in steps, and not with every commit.
+    if (!mayGrow) reserve.growTo(0);
+    else if (wantedBytes - reserve.sizeBytes >= this.#unitBytes / 4) reserve.growTo(wantedBytes);
+  }
+
+  /** Frees a piece of the reserve file, or else the WAL's spare segments. False if neither has anything. */
+  #giveUpSpace(): boolean {
+    if (this.#reserve.giveUpPiece(this.#unitBytes / WINDOWS_PER_SEGMENT)) return true;
+    if (this.#isWalApart) return false;
+    const { wal } = this.#parts;
+    const beforeBytes = wal.sizeBytes;
+    wal.keepSpares({ count: 0, prepares: false });
+    return wal.sizeBytes < beforeBytes;
+  }
+
+  /** Begins a defragmentation if space is missing and compacted records take some. */
+  #reclaim(): void {
+    const { backend, store } = this.#parts.state;
+    const isNeeded = this.#reports.some(({ holds, missingBytes }) => holds === "data" && missingBytes > 0);
+    if (!isNeeded || this.#isReclaiming || store.pendingCompactions > 0) return;
+    const { storage } = backend;
+    const droppedBytes = storage.sizeBytes() - storage.sizeInUseBytes();
+    if (droppedBytes <= RECLAIMED_SHARE_MIN * storage.sizeBytes() || this.#clock.monotonicMs() < this.#reclaimAtMs)
+      return;
+    this.#isReclaiming = true;
+    this.defragment((error) => {
+      this.#isReclaiming = false;
+      if (error !== null) this.#reclaimAtMs = this.#clock.monotonicMs() + RECLAIM_RETRY_MS;
+    });
+  }
+
+  #failed(error: unknown): void {
+    if (!this.#hasFailed) this.#log.warn("cannot measure the free space of the data directory or the WAL", { error });
+    this.#hasFailed = true;
+  }
+}

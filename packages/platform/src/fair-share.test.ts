@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { crowdOf, Tally } from "./fair-share.ts";
+
+/** "alice1 x" is an item of alice's on connection 1. */
+const userOf = (item: string): string => /^[a-z]+/.exec(item)![0];
+const connectionOf = (item: string): string => item.split(" ")[0]!;
+
+test("room is made by the user with the most, on the connection with the most", () => {
+  const items = ["alice1 a", "bob1 a", "alice2 a", "bob1 b", "alice2 b", "carol1 a"];
+  assert.deepEqual(crowdOf(items, [userOf, connectionOf]), ["alice2 a", "alice2 b"]);
+  assert.deepEqual(crowdOf(items, [userOf]), ["alice1 a", "alice2 a", "alice2 b"]);
+  assert.deepEqual(crowdOf([], [userOf]), []);
+});
+
+test("of those who hold as much, all may have to make room", () => {
+  assert.deepEqual(crowdOf(["alice1 a", "bob1 a", "alice1 b", "carol1 a", "bob1 b"], [userOf, connectionOf]), [
+    "alice1 a",
+    "bob1 a",
+    "alice1 b",
+    "bob1 b",
+  ]);
+});
+
+test("what is held may have a size", () => {
+  const sizes = new Map([
+    ["alice1 a", 1],
+    ["alice1 b", 1],
+    ["bob1 a", 3],
+  ]);
+  assert.deepEqual(
+    crowdOf(sizes.keys(), [userOf], (item) => sizes.get(item)!),
+    ["bob1 a"],
+  );
+});
+
+test("a tally knows who holds the most, and of several the one who came first", () => {
+  const tally = new Tally();
+  assert.equal(tally.most(), undefined);
+  for (const [holder, by] of [
+    ["a", 1],
+    ["b", 2],
+    ["c", 2],
+    ["a", 1],
+  ] as const)
+    tally.change(holder, by);
+  assert.equal(tally.most(), "a");
+  tally.change("a", -2);
+  tally.change("c", 1);
+  assert.equal(tally.most(), "c");
+});

@@ -1,0 +1,48 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SPREAD_FROM, SpreadMap } from "./sharded-map.ts";
+
+const COUNT = SPREAD_FROM + 1000;
+
+for (const [how, keyOf] of [
+  ["numbers counted up", (i: number) => BigInt(i + 1)],
+  ["numbers below zero", (i: number) => -BigInt(i + 1)],
+  ["numbers with low bits of zero", (i: number) => BigInt(i + 1) << 20n],
+  ["numbers with high bits alone", (i: number) => BigInt(i + 1) << 44n],
+  ["texts counted up", (i: number) => `/registry/pods/${i}`],
+] as const) {
+  test(`very many entries, ${how}, are found, and never in a map that has to move many at once`, () => {
+    const map = new SpreadMap<bigint | string, number>();
+    for (let i = 0; i < COUNT; i++) map.set(keyOf(i), i);
+    for (let i = 0; i < COUNT; i++) map.set(keyOf(i), i + 1);
+    assert.equal(map.size, COUNT);
+    assert.ok(map.fullest < COUNT / 64, `${map.fullest} in one map`);
+    for (let i = 0; i < COUNT; i += 97) assert.equal(map.get(keyOf(i)), i + 1);
+    assert.equal(map.has(keyOf(COUNT)), false);
+    let seen = 0;
+    for (const value of map.values()) {
+      assert.equal(map.delete(keyOf(value - 1)), true);
+      assert.equal(map.delete(keyOf(value - 1)), false);
+      seen++;
+    }
+    assert.deepEqual([seen, map.size], [COUNT, 0]);
+  });
+}
+
+test("the maps of very many entries do not grow at the same time", () => {
+  const map = new SpreadMap<bigint, null>();
+  const fullest = 512;
+  for (let i = 1; map.fullest < fullest; i++) for (let j = 0; j < 64; j++) map.set(BigInt(64 * i + j), null);
+  assert.ok(map.size < 0.95 * 256 * fullest, `${map.size} entries`);
+});
+
+test("who goes through entries while they become very many sees all that were there", () => {
+  const map = new SpreadMap<bigint, number>();
+  for (let i = 1; i < SPREAD_FROM; i++) map.set(BigInt(i), i);
+  const seen = new Set<number>();
+  for (const value of map.values()) {
+    if (seen.size === 10) map.set(BigInt(SPREAD_FROM), SPREAD_FROM);
+    seen.add(value);
+  }
+  for (let i = 1; i < SPREAD_FROM; i++) assert.ok(seen.has(i));
+});
