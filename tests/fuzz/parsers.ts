@@ -43,7 +43,7 @@ export const PARSERS: Readonly<Record<string, string>> = {
   // Texts and files from operators.
   "backup-destinations": "server/src/config/backup-destination.test.ts",
   config: "server/src/config/config.property.test.ts",
-  times: "cli/src/operating/times.test.ts",
+  times: "cli/src/time/time-arguments.test.ts",
   urls: "membership/src/urls.test.ts",
   "urls-of-clients": "client/src/cluster/endpoints.test.ts",
   "client-file": "client/src/machine/client-file.test.ts",

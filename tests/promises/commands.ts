@@ -3,11 +3,11 @@
  * runs, as users meet them.
  */
 import { Readable } from "node:stream";
+import { operate } from "../../packages/cli/src/admin-commands.ts";
 import { ctl } from "../../packages/cli/src/ctl/ctl.ts";
 import type { Surroundings } from "../../packages/cli/src/ctl/session.ts";
 import { terminal } from "../../packages/cli/src/ctl/terminal.ts";
 import { exec } from "../../packages/cli/src/exec/command.ts";
-import { operate } from "../../packages/cli/src/operating/command.ts";
 import { OPERATING_COMMANDS } from "../../packages/cli/src/parts.ts";
 import { utl } from "../../packages/cli/src/utl/command.ts";
 import { runQuorate } from "../harness/processes.ts";

@@ -109,7 +109,7 @@ switch (command) {
     }
     const { FLAG_BY_NAME, serve } = await import("@quorate/server");
     // Only npm's scripts can have lost flags, so that only they load this.
-    const npmFlags = process.env.npm_package_name === undefined ? null : await import("./commands/flags.ts");
+    const npmFlags = process.env.npm_package_name === undefined ? null : await import("./command-line/flags.ts");
     const complaint = npmFlags?.complaintOfKeptFlag(FLAG_BY_NAME.keys()) ?? null;
     if (complaint !== null) process.stderr.write(`quorate serve: ${complaint}\n`);
     process.exitCode = complaint === null ? await serve(args, {}, IS_ETCD) : 2;
@@ -144,7 +144,7 @@ switch (command) {
     break;
   }
   case "gateway": {
-    const { gateway } = await import("./gateway/command.ts");
+    const { gateway } = await import("./tcp-gateway/command.ts");
     process.exitCode = await gateway(args);
     break;
   }
@@ -170,7 +170,7 @@ switch (command) {
     break;
   default: {
     if (OPERATING_COMMANDS.includes(command as OperatingCommand)) {
-      const { operate } = await import("./operating/command.ts");
+      const { operate } = await import("./admin-commands.ts");
       const { terminal } = await import("./ctl/terminal.ts");
       process.exitCode = await operate(command as OperatingCommand, args, {
         ...terminal({ isAdvised: true }),

@@ -22,7 +22,7 @@ export const PARTS: readonly (readonly [words: string, does: string])[] = [
   ["version", "show the version"],
 ];
 
-/** The parts that operating/command.ts runs. */
+/** The parts that admin-commands.ts runs. */
 export const OPERATING_COMMANDS = ["top", "history", "undelete", "diff", "space", "backup"] as const;
 export type OperatingCommand = (typeof OPERATING_COMMANDS)[number];
 

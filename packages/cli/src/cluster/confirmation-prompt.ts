@@ -1,6 +1,6 @@
 /** What the commands that change a cluster or its keys have in common: each shows its plan first, and asks before it begins. */
-import { CommandError, EXIT } from "../commands/command-tree.ts";
-import { type Flag, flag } from "../commands/flags.ts";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { type Flag, flag } from "../command-line/flags.ts";
 import type { Session } from "../ctl/session.ts";
 import { type OptionTable, type OptionValues, UsageError } from "./option-parser.ts";
 

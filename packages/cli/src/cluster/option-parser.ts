@@ -3,7 +3,7 @@
  * `quorate serve` and `quorate utl` have parsers of their own, because they must accept Go's syntax.
  */
 import { parseArgs } from "node:util";
-import { complaintOfKeptFlag } from "../commands/flags.ts";
+import { complaintOfKeptFlag } from "../command-line/flags.ts";
 
 /** The arguments are invalid. The message is printed with the usage, and the process exits with 2. */
 export class UsageError extends Error {

@@ -1,7 +1,7 @@
 /** Completes `quorate cluster`, by the options of its commands. */
 
-import { type Output, TERMINAL } from "../commands/command-tree.ts";
-import type { Flag } from "../commands/flags.ts";
+import { type Output, TERMINAL } from "../command-line/command-tree.ts";
+import type { Flag } from "../command-line/flags.ts";
 import { answersShell, type Offered } from "../completion/offers.ts";
 import { offerForServe } from "../completion/serve.ts";
 import { OFFER } from "../parts.ts";

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import { offerForCluster } from "../cluster/shell-completion.ts";
-import type { CommandGroup } from "../commands/command-tree.ts";
-import { flag } from "../commands/flags.ts";
+import type { CommandGroup } from "../command-line/command-tree.ts";
+import { flag } from "../command-line/flags.ts";
 
 import { ctl } from "../ctl/ctl.ts";
 import type { Surroundings } from "../ctl/session.ts";

@@ -3,8 +3,8 @@
  * of etcdctl, which are answered as etcdctl does, with `__complete WORD...`. Either gets a line for each offer, with what it means, and
  * a last one that says whether names of files may follow as well.
  */
-import { findCommand, firstWord, HELP, HELP_COMMAND, helpFlagOf, type Output } from "../commands/command-tree.ts";
-import { type Flag, FlagError, type FlagValues, readFlags } from "../commands/flags.ts";
+import { findCommand, firstWord, HELP, HELP_COMMAND, helpFlagOf, type Output } from "../command-line/command-tree.ts";
+import { type Flag, FlagError, type FlagValues, readFlags } from "../command-line/flags.ts";
 import { OFFER, PARTS, SHORT_COMMANDS } from "../parts.ts";
 
 /** The second leaves out what the offers mean. */

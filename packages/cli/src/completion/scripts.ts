@@ -5,8 +5,8 @@
  * The scripts know no words: they run the program with what is typed, and show what it offers (offers.ts). So they stay right when the
  * program is replaced by a newer one.
  */
-import type { Command } from "../commands/command-tree.ts";
-import { FlagError } from "../commands/flags.ts";
+import type { Command } from "../command-line/command-tree.ts";
+import { FlagError } from "../command-line/flags.ts";
 import { OFFER } from "../parts.ts";
 
 /** `path`: the words before the command: "quorate utl", or "etcdctl" if that is our name. */

@@ -1,7 +1,7 @@
 /** Completes `quorate serve`, by the server's own table of flags. Those that have no effect here are accepted, but not offered. */
 import { FLAG_BY_NAME } from "@quorate/server";
-import { type Output, TERMINAL } from "../commands/command-tree.ts";
-import type { Flag } from "../commands/flags.ts";
+import { type Output, TERMINAL } from "../command-line/command-tree.ts";
+import type { Flag } from "../command-line/flags.ts";
 import { OFFER } from "../parts.ts";
 import { answersShell, type Offered } from "./offers.ts";
 

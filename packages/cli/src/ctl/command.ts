@@ -2,7 +2,7 @@
 import { StoreError, TimeoutError, UnavailableError } from "@quorate/client";
 import { isBehind, kindOf } from "@quorate/client/cluster";
 import { RpcError } from "@quorate/rpc";
-import { type Command, CommandError, type CommandGroup, EXIT } from "../commands/command-tree.ts";
+import { type Command, CommandError, type CommandGroup, EXIT } from "../command-line/command-tree.ts";
 import { Session, type Surroundings } from "./session.ts";
 
 export interface CtlCommand extends Omit<Command, "run" | "operandCount"> {

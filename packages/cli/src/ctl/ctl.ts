@@ -1,7 +1,7 @@
 /** `quorate ctl`: the commands of etcd's `etcdctl`, on our own client. This is the file that build/build.js compiles by itself. */
 import { VERSIONS } from "@quorate/membership/versions";
-import { EXIT, runCommand } from "../commands/command-tree.ts";
-import { type Flag, flagUsages } from "../commands/flags.ts";
+import { EXIT, runCommand } from "../command-line/command-tree.ts";
+import { type Flag, flagUsages } from "../command-line/flags.ts";
 import { answersShell, withParts } from "../completion/offers.ts";
 import { completion } from "../completion/scripts.ts";
 import { type CtlCommand, type CtlGroup, groupInSession, inSession } from "./command.ts";

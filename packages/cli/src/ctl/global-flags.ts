@@ -1,5 +1,5 @@
 /** The flags that every command of `quorate ctl` takes: those of etcdctl, with their defaults and, but for one, words; and one of ours. */
-import { type Flag, flag, WRITE_OUT } from "../commands/flags.ts";
+import { type Flag, flag, WRITE_OUT } from "../command-line/flags.ts";
 
 /** Each has a variable that begins with ETCDCTL_. */
 export const SHARED_FLAGS: readonly Flag[] = [

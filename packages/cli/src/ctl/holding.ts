@@ -1,6 +1,6 @@
 /** What commands have in common that hold a lock or lead: waiting for it, being told to stop, and giving it back. */
 import type { Ahead, Hold } from "@quorate/client/recipes";
-import { CommandError, EXIT } from "../commands/command-tree.ts";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
 
 /** How long somebody is waited for without a word. */
 const PATIENCE_MS = 5_000;

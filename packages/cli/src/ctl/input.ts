@@ -8,8 +8,8 @@
  */
 import { readFileSync } from "node:fs";
 import type { Readable } from "node:stream";
-import { CommandError, EXIT } from "../commands/command-tree.ts";
-import { keptText } from "../commands/go.ts";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { keptText } from "../command-line/go.ts";
 
 /** `args`: the last ones of this process. On other systems than Linux they stay as Node has read them. */
 export function exactArguments(args: readonly string[]): readonly string[] {

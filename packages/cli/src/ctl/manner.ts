@@ -17,8 +17,8 @@ import {
   helpFlagOf,
   listOf,
   type Manner,
-} from "../commands/command-tree.ts";
-import { type Flag, FlagError, flagUsages } from "../commands/flags.ts";
+} from "../command-line/command-tree.ts";
+import { type Flag, FlagError, flagUsages } from "../command-line/flags.ts";
 import { isNear, suggestionFor } from "../suggestion.ts";
 import { LATE } from "./command.ts";
 import { inFlags } from "./transport.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { CommandError } from "../commands/command-tree.ts";
-import { readFlags } from "../commands/flags.ts";
+import { CommandError } from "../command-line/command-tree.ts";
+import { readFlags } from "../command-line/flags.ts";
 import { GLOBAL_FLAGS } from "./global-flags.ts";
 import { tellOfWaits, withEnvironment } from "./session.ts";
 

@@ -1,8 +1,8 @@
 /** The process's own environment, input and output, for commands that are typed. */
 import { readSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
-import { CommandError, EXIT } from "../commands/command-tree.ts";
-import { escaped, keptText } from "../commands/go.ts";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { escaped, keptText } from "../command-line/go.ts";
 import type { Surroundings } from "./session.ts";
 
 interface Manners {

@@ -14,9 +14,9 @@ import {
   type User,
 } from "@quorate/client/cluster";
 import { machineWorld, type TlsOptions } from "@quorate/client/machine";
-import { CommandError, EXIT } from "../commands/command-tree.ts";
-import type { FlagValues } from "../commands/flags.ts";
-import { reasonOf } from "../commands/go.ts";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import type { FlagValues } from "../command-line/flags.ts";
+import { reasonOf } from "../command-line/go.ts";
 
 export interface ClusterAccess {
   readonly flagPrefix: FlagPrefix;

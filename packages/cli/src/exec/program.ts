@@ -8,7 +8,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { constants } from "node:os";
 import type { Writable } from "node:stream";
 import { isatty } from "node:tty";
-import { reasonOf } from "../commands/go.ts";
+import { reasonOf } from "../command-line/go.ts";
 import { ignoresHangup, inheriting } from "../head.ts";
 
 const PASSED_ON = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;

@@ -14,8 +14,8 @@ import {
   type Output,
   runCommand,
   TERMINAL,
-} from "../commands/command-tree.ts";
-import { type Flag, flag, flagUsages, WRITE_OUT } from "../commands/flags.ts";
+} from "../command-line/command-tree.ts";
+import { type Flag, flag, flagUsages, WRITE_OUT } from "../command-line/flags.ts";
 import { answersShell } from "../completion/offers.ts";
 import { completion } from "../completion/scripts.ts";
 import {

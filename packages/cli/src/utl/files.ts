@@ -13,9 +13,9 @@ import {
   restoreSnapshot,
   snapshotStatus as statusOf,
 } from "@quorate/server/offline";
-import { type Command, CommandError, EXIT, TERMINAL } from "../commands/command-tree.ts";
-import { type Flag, type FlagValues, flag } from "../commands/flags.ts";
-import { Printer, rowResult, sizeText } from "../commands/printer.ts";
+import { type Command, CommandError, EXIT, TERMINAL } from "../command-line/command-tree.ts";
+import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
+import { Printer, rowResult, sizeText } from "../command-line/printer.ts";
 
 /** Makes a data directory from a snapshot of Quorate or etcd. */
 export const snapshotRestore: Command = {

@@ -3,8 +3,8 @@
 import { quoted } from "@quorate/platform";
 import { type DumpRow, InspectedDirectory } from "@quorate/server/offline";
 import { corruptionText, lossLines, revisionsText } from "../cluster/recovery/salvage-report.ts";
-import { type Command, CommandError, EXIT } from "../commands/command-tree.ts";
-import { type Flag, type FlagValues, flag } from "../commands/flags.ts";
+import { type Command, CommandError, EXIT } from "../command-line/command-tree.ts";
+import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
 import { terminal } from "../ctl/terminal.ts";
 import { timeoutOf } from "./files.ts";
 

@@ -5,7 +5,7 @@
 import { backupFlags, backupSettingsOf } from "@quorate/health";
 import { MONTHS_OR_MINUTES, mayMeanMonths, parseDurationMs } from "@quorate/platform";
 import { invite, inviteObservers } from "@quorate/server/authority";
-import { durationOf } from "../../operating/times.ts";
+import { durationOf } from "../../time/time-arguments.ts";
 import { directoryHere, endpointHere, HERE_OPTIONS, membersHere } from "../connection/member-on-this-host.ts";
 import { type OptionTable, type OptionValues, optionsText, readOptions, textOf, UsageError } from "../option-parser.ts";
 import { ownReportAt } from "../status/status-via-observer.ts";

@@ -1,7 +1,7 @@
 /** The flags by which `get` and `watch` say how old what they show may be. etcdctl does not have them. */
 import { type Bound, parseMaxAge, parseMinRevision } from "@quorate/api";
 import { methods } from "@quorate/client/cluster";
-import { type Flag, type FlagValues, flag } from "../../commands/flags.ts";
+import { type Flag, type FlagValues, flag } from "../../command-line/flags.ts";
 import { badArguments } from "../command.ts";
 import type { Connection } from "../session.ts";
 

@@ -4,10 +4,10 @@ import { HashKVResponse, StatusResponse } from "@quorate/api/messages";
 import { AccessError, StoreError, UnavailableError } from "@quorate/client";
 import { InvalidEndpoint, methods } from "@quorate/client/cluster";
 import { formatDuration } from "@quorate/platform";
-import { CommandError, EXIT } from "../../commands/command-tree.ts";
-import { type Flag, flag } from "../../commands/flags.ts";
-import { messageJson, quoted, valueJson, Written } from "../../commands/go.ts";
-import { sizeText } from "../../commands/printer.ts";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import { type Flag, flag } from "../../command-line/flags.ts";
+import { messageJson, quoted, valueJson, Written } from "../../command-line/go.ts";
+import { sizeText } from "../../command-line/printer.ts";
 import { type CtlGroup, textOf } from "../command.ts";
 import type { Connection, Session } from "../session.ts";
 

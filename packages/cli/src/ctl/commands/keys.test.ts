@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
-import { FlagValues } from "../../commands/flags.ts";
+import { FlagValues } from "../../command-line/flags.ts";
 import type { CtlCommand } from "../command.ts";
 import type { Session } from "../session.ts";
 import { get, put } from "./keys.ts";

@@ -12,10 +12,10 @@ import {
   RangeStreamResponse,
 } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
-import { CommandError, EXIT } from "../../commands/command-tree.ts";
-import { type FlagValues, flag } from "../../commands/flags.ts";
-import { parseInt64, quoted, saturated } from "../../commands/go.ts";
-import { messageResult, type Result } from "../../commands/printer.ts";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import { type FlagValues, flag } from "../../command-line/flags.ts";
+import { parseInt64, quoted, saturated } from "../../command-line/go.ts";
+import { messageResult, type Result } from "../../command-line/printer.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../command.ts";
 import { bytesOf, type Word } from "../input.ts";
 import type { Connection } from "../session.ts";

@@ -4,10 +4,10 @@ import { LeaseKeepAliveResponse, LeaseRevokeResponse, ResponseHeader } from "@qu
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { parseDurationMs } from "@quorate/platform";
-import { CommandError, EXIT } from "../../commands/command-tree.ts";
-import { flag } from "../../commands/flags.ts";
-import { parseInt64, quoted, saturated, valueJson } from "../../commands/go.ts";
-import { messageResult, type Printer, type Result } from "../../commands/printer.ts";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import { flag } from "../../command-line/flags.ts";
+import { parseInt64, quoted, saturated, valueJson } from "../../command-line/go.ts";
+import { messageResult, type Printer, type Result } from "../../command-line/printer.ts";
 import { badArguments, type CtlGroup, onlyOperand, textOf } from "../command.ts";
 import type { Connection } from "../session.ts";
 

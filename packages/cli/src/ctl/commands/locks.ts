@@ -3,8 +3,8 @@
 import type { RangeResponse, ResponseHeader } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
 import { type Election, election, lock as takeLock } from "@quorate/client/recipes";
-import { CommandError, EXIT } from "../../commands/command-tree.ts";
-import { flag } from "../../commands/flags.ts";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import { flag } from "../../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../command.ts";
 import { canceled, firstOf, giveBack, SESSION_TTL_SECONDS, stopSignal, ttlOf, Waiting } from "../holding.ts";
 import type { Connection } from "../session.ts";

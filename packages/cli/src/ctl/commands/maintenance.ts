@@ -4,9 +4,9 @@ import { AlarmResponse, DowngradeResponse, MoveLeaderResponse } from "@quorate/a
 import { StoreError } from "@quorate/client";
 import { methods } from "@quorate/client/cluster";
 import { formatDuration } from "@quorate/platform";
-import { CommandError, EXIT } from "../../commands/command-tree.ts";
-import { parseUint64 } from "../../commands/go.ts";
-import { messageResult } from "../../commands/printer.ts";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import { parseUint64 } from "../../command-line/go.ts";
+import { messageResult } from "../../command-line/printer.ts";
 import { badArguments, type CtlCommand, type CtlGroup, onlyOperand, textOf } from "../command.ts";
 import type { Session } from "../session.ts";
 import { at, CLUSTER_FLAG, endpointsOf, Silent } from "./endpoint.ts";

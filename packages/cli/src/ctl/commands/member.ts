@@ -8,10 +8,10 @@ import {
   type ResponseHeader,
 } from "@quorate/api/messages";
 import { type CallLimits, type Method, methods } from "@quorate/client/cluster";
-import { CommandError, EXIT } from "../../commands/command-tree.ts";
-import { flag } from "../../commands/flags.ts";
-import { messageJson, parseUint64, quoted, valueJson } from "../../commands/go.ts";
-import type { Result } from "../../commands/printer.ts";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import { flag } from "../../command-line/flags.ts";
+import { messageJson, parseUint64, quoted, valueJson } from "../../command-line/go.ts";
+import type { Result } from "../../command-line/printer.ts";
 import { badArguments, type CtlGroup } from "../command.ts";
 import type { Session } from "../session.ts";
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { CommandError, EXIT } from "../../commands/command-tree.ts";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { runToEnd } from "./program.ts";
 
 test("a program that cannot be started is told of in etcdctl's words", async (t) => {

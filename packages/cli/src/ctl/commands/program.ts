@@ -1,7 +1,7 @@
 /** The programs that `quorate ctl lock` and `watch` run, whose failures are told in the words of etcdctl. */
 import type { ChildProcess } from "node:child_process";
-import { CommandError, EXIT } from "../../commands/command-tree.ts";
-import { quoted, reasonOf } from "../../commands/go.ts";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import { quoted, reasonOf } from "../../command-line/go.ts";
 import { inheriting } from "../../head.ts";
 
 /** etcdctl ends with -1 if a signal has ended its program, and the system keeps eight bits of that. */

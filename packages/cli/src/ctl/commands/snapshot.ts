@@ -5,8 +5,8 @@ import { dirname, resolve } from "node:path";
 import { SnapshotResponse } from "@quorate/api/messages";
 import { UnavailableError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
-import { CommandError, EXIT } from "../../commands/command-tree.ts";
-import { reasonOf } from "../../commands/go.ts";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import { reasonOf } from "../../command-line/go.ts";
 import { badArguments, type CtlGroup, LATE, streamText } from "../command.ts";
 import type { Connection, Session } from "../session.ts";
 

@@ -2,10 +2,10 @@
 import { CompareResult, CompareTarget } from "@quorate/api";
 import { type Compare, type Init, type RequestOp, type ResponseOp, TxnResponse } from "@quorate/api/messages";
 import { methods } from "@quorate/client/cluster";
-import { type Command, CommandError, EXIT, runCommand } from "../../commands/command-tree.ts";
-import { type FlagValues, flag } from "../../commands/flags.ts";
-import { messageJson, parseInt64, quoted, saturated, valueJson, Written } from "../../commands/go.ts";
-import type { Pieces, Printer, Result } from "../../commands/printer.ts";
+import { type Command, CommandError, EXIT, runCommand } from "../../command-line/command-tree.ts";
+import { type FlagValues, flag } from "../../command-line/flags.ts";
+import { messageJson, parseInt64, quoted, saturated, valueJson, Written } from "../../command-line/go.ts";
+import type { Pieces, Printer, Result } from "../../command-line/printer.ts";
 import { badArguments, type CtlCommand } from "../command.ts";
 import { InputLines, quotedStart, readable, wordsOf } from "../input.ts";
 import { ctlManner } from "../manner.ts";

@@ -2,10 +2,10 @@
 import { EventType, prefixEnd, watchedKeyOf } from "@quorate/api";
 import { Event, type Init, ResponseHeader, type WatchCreateRequest, WatchResponse } from "@quorate/api/messages";
 import type { StoreError } from "@quorate/client";
-import { CommandError, EXIT } from "../../commands/command-tree.ts";
-import { FlagError, type FlagValues, flag, readFlags } from "../../commands/flags.ts";
-import { messageJson, quoted, saturated, valueJson, Written } from "../../commands/go.ts";
-import type { Printer, Result } from "../../commands/printer.ts";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import { FlagError, type FlagValues, flag, readFlags } from "../../command-line/flags.ts";
+import { messageJson, quoted, saturated, valueJson, Written } from "../../command-line/go.ts";
+import type { Printer, Result } from "../../command-line/printer.ts";
 import { badArguments, type CtlCommand, exitCodeOf, textOf } from "../command.ts";
 import { bytesOf, InputLines, readable, type Word, wordsOf } from "../input.ts";
 import type { Surroundings } from "../session.ts";

@@ -1,0 +1,104 @@
+/** `quorate backup list`: the backups that members have made. */
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { Printer, type Result, sizeText } from "../command-line/printer.ts";
+import { badArguments, type CtlGroup } from "../ctl/command.ts";
+import { forScreen } from "../ctl/terminal.ts";
+import { timeText } from "../time/time-arguments.ts";
+import { type HeldBackup, type Holdings, holdingsOfMembers, holdingsOfPlace, sourceOf } from "./holdings.ts";
+import { seriesRemarks } from "./origin.ts";
+
+const HOW = `Members make backups by themselves when they are started with
+
+  quorate serve --backup-to FOLDER|s3://BUCKET/PREFIX [--backup-every 1h] [--backup-keep 24h,30d]
+
+Each backup is a snapshot that has been restored once, and had the member's hash. "quorate cluster status" says when the last one
+was, and why they fail. "quorate cluster restore NAME" goes back to one.`;
+
+export const backup: CtlGroup = {
+  name: "backup",
+  summary: "Shows the backups that members have made",
+  description: HOW,
+  commands: [
+    {
+      name: "list",
+      operands: "[PLACE]",
+      summary: "Lists backups with their time, revision and size, the newest last",
+      description: `Lists backups with their time, revision and size, the newest last. Without PLACE it asks the members what they
+see, as root if authentication is on. With PLACE it looks there itself, and needs no cluster; for s3:// it takes
+AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION, AWS_ENDPOINT_URL, AWS_CA_BUNDLE and
+AWS_S3_ADDRESSING_STYLE, or a profile in ~/.aws, or the role of the pod or the instance.
+
+${HOW}`,
+      examples: `quorate backup list
+quorate backup list /var/backups/quorate
+quorate backup list s3://backups/quorate -w json`,
+      async run(session, operands) {
+        if (operands.length > 1) throw badArguments("backup list takes one place, or none");
+        const { environment, err, out } = session.surroundings;
+        const [place] = operands;
+        const printer =
+          place === undefined
+            ? (await session.connect()).printer
+            : new Printer(session.values.text("write-out"), false, out);
+        const holdings = await (place === undefined
+          ? holdingsOfMembers(session)
+          : holdingsOfPlace(sourceOf(place, environment), environment));
+        for (const problem of holdings.problems) err(`${shown(problem)}\n`);
+        if (holdings.places.length === 0) throw noPlace(holdings);
+        printer.print(resultOf(holdings));
+        if (place !== undefined) for (const remark of seriesRemarks(holdings.backups)) err(`${remark}\n`);
+      },
+    },
+  ],
+};
+
+function noPlace({ problems }: Holdings): CommandError {
+  const [message, advice] =
+    problems.length === 0
+      ? ["no member makes backups", "start the members with --backup-to FOLDER or --backup-to s3://BUCKET/PREFIX"]
+      : [
+          "no member has listed its backups",
+          '"quorate backup list PLACE" looks into a folder or a bucket without them',
+        ];
+  return new CommandError(EXIT.error, message, { cause: new Error(advice) });
+}
+
+export function resultOf({ clusterId, places, backups, problems }: Holdings): Result {
+  const headings = ["TIME", "REVISION", "SIZE", "NAME", ...(clusterId === null ? [] : ["SEEN BY"])];
+  const cellsOf = (each: HeldBackup): string[] => {
+    const cells = [timeText(each.timeMs), String(each.revision), sizeText(each.sizeBytes), each.name];
+    return clusterId === null ? cells : [...cells, shown(each.members.join()) + whose(each, clusterId)];
+  };
+  const linesOf = (place: string): string[] => {
+    const rows = backups.filter((each) => each.place === place).map(cellsOf);
+    return rows.length === 0
+      ? [`No backups in ${shown(place)}.\n`]
+      : [`In ${shown(place)}:\n`, ...aligned([headings, ...rows])];
+  };
+  return {
+    simple: () => places.flatMap(linesOf),
+    table: () => [[...headings, "PLACE"], backups.map((each) => [...cellsOf(each), shown(each.place)])],
+    json: () => {
+      const listed = backups.map(({ timeMs, ...rest }) => ({ time: new Date(timeMs).toISOString(), ...rest }));
+      return JSON.stringify({ clusterId, places, backups: listed, problems });
+    },
+  };
+}
+
+function whose(backup: HeldBackup, clusterId: string): string {
+  if (backup.clusterId !== clusterId) return " (of another or an earlier cluster)";
+  if (backup.isOwn) return "";
+  return backup.series === ""
+    ? " (no owner marker: perhaps of an earlier release)"
+    : " (not recorded by this cluster: perhaps a clone's)";
+}
+
+function aligned(rows: readonly (readonly string[])[]): string[] {
+  const widths = rows[0]!.map((_, i) => rows.reduce((width, row) => Math.max(width, row[i]!.length), 0));
+  const lines = rows.map((row) => row.map((cell, i) => cell.padEnd(widths[i]!)).join("  "));
+  return lines.map((line) => `${line.trimEnd()}\n`);
+}
+
+function shown(text: string): string {
+  return forScreen(Buffer.from(text));
+}

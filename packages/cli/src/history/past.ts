@@ -1,0 +1,229 @@
+/**
+ * Reads the past of some keys: how far it reaches, keys as they were at given revisions, and the stamps of revisions. Stamps, times and
+ * the versions of a key come from quorate.History. etcd's members and earlier releases lack that service, and serve all the rest.
+ */
+import { type ErrorKind, prefixEnd } from "@quorate/api";
+import {
+  type KeyValue,
+  type MessageType,
+  MomentRequest,
+  MomentResponse,
+  type ResponseHeader,
+  STAMPS_MAX,
+  type Stamp,
+  StampsRequest,
+  StampsResponse,
+  VersionsRequest,
+  VersionsResponse,
+} from "@quorate/api/messages";
+import { CompactedError, StoreError } from "@quorate/client";
+import { type Cluster, kindOf, type Method, methods } from "@quorate/client/cluster";
+import { RpcError } from "@quorate/rpc";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import type { Session } from "../ctl/session.ts";
+
+/** As requests have it: an empty `rangeEnd` means `key` alone. */
+export interface KeyRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+export function rangeOfPrefix(prefix: Uint8Array): KeyRange {
+  return { key: prefix.length === 0 ? Buffer.of(0) : prefix, rangeEnd: prefixEnd(prefix) };
+}
+
+/** The revisions that can be read. */
+export interface Extent {
+  /** Hexadecimal. */
+  readonly clusterId: string;
+  /** Keys can be read as they were at this revision, and changes are known after it. 0 if nothing was compacted. */
+  readonly compactRevision: number;
+  readonly revision: number;
+}
+
+export interface KeyAt {
+  readonly key: Uint8Array;
+  readonly revision: number;
+}
+
+const STAMPS = ownMethod("Stamps", StampsRequest, StampsResponse);
+const MOMENT = ownMethod("Moment", MomentRequest, MomentResponse);
+const VERSIONS = ownMethod("Versions", VersionsRequest, VersionsResponse);
+
+/** The default of --max-txn-ops. */
+export const TXN_OPERATIONS = 128;
+/** Reads are joined until their answer has about this size. */
+const ANSWER_BYTES = 1024 * 1024;
+
+export class Past {
+  readonly cluster: Cluster;
+  readonly range: KeyRange;
+  #readsAtOnce = 4;
+  #readsAtOnceMax = TXN_OPERATIONS;
+
+  constructor(cluster: Cluster, range: KeyRange) {
+    this.cluster = cluster;
+    this.range = range;
+  }
+
+  /** It has the newest revision. Rejects with StoreError, as all methods do. */
+  async header(): Promise<ResponseHeader> {
+    return (await this.cluster.call(methods.range, { key: this.range.key, countOnly: true })).header!;
+  }
+
+  async extent(): Promise<Extent> {
+    const moment = await this.moment(1);
+    const { clusterId, revision } = moment?.header ?? (await this.header());
+    const compactRevision = moment?.compactRevision ?? (await this.#searchCompactRevision(revision));
+    return { clusterId: clusterId.toString(16), compactRevision, revision };
+  }
+
+  /** No answer of etcd's API holds it, except the end of a watch that may have to read all history first. */
+  async #searchCompactRevision(revision: number): Promise<number> {
+    let [refused, readable] = [0, revision];
+    while (readable - refused > 1) {
+      const middle = refused === 0 ? 1 : Math.floor((refused + readable) / 2);
+      if (await this.#isReadable(middle)) readable = middle;
+      else refused = middle;
+    }
+    return refused === 0 ? 0 : readable;
+  }
+
+  /** Null if the member keeps no times. */
+  moment(timeMs: number): Promise<MomentResponse | null> {
+    return unlessUnimplemented(this.cluster.call(MOMENT, { timeMs }));
+  }
+
+  /** The versions of the range's one key up to a revision, newest first. Null if the member cannot tell. */
+  versions(revision: number, limit: number): Promise<VersionsResponse | null> {
+    return unlessUnimplemented(this.cluster.call(VERSIONS, { key: this.range.key, revision, limit }));
+  }
+
+  /** By revision; those that are unknown are missing. */
+  async stamps(revisions: Iterable<number>): Promise<Map<number, Stamp>> {
+    const wanted = [...new Set(revisions)];
+    const found = new Map<number, Stamp>();
+    for (let at = 0; at < wanted.length; at += STAMPS_MAX) {
+      const asked = this.cluster.call(STAMPS, { revisions: wanted.slice(at, at + STAMPS_MAX) });
+      for (const stamp of (await unlessUnimplemented(asked))?.stamps ?? []) found.set(stamp.revision, stamp);
+    }
+    return found;
+  }
+
+  /**
+   * Yields the items in their order and in batches, each with the keys that `readsOf` names for it as they were; undefined for a key
+   * that did not exist. Batches are smaller where values are large. Rejects with CompactedError.
+   */
+  async *read<Item>(
+    items: Iterable<Item>,
+    readsOf: (item: Item) => readonly KeyAt[],
+  ): AsyncGenerator<[Item, (KeyValue | undefined)[]][]> {
+    let batch: [Item, number][] = [];
+    let reads: KeyAt[] = [];
+    const answered = async (): Promise<[Item, (KeyValue | undefined)[]][]> => {
+      const found = await this.#readAll(reads);
+      return batch.map(([item, count]) => [item, found.splice(0, count)]);
+    };
+    for (const item of items) {
+      const own = readsOf(item);
+      if (batch.length > 0 && Math.max(batch.length + 1, reads.length + own.length) > this.#readsAtOnce) {
+        yield await answered();
+        [batch, reads] = [[], []];
+      }
+      batch.push([item, own.length]);
+      reads.push(...own);
+    }
+    if (batch.length > 0) yield await answered();
+  }
+
+  async #readAll(reads: readonly KeyAt[]): Promise<(KeyValue | undefined)[]> {
+    const found: (KeyValue | undefined)[] = [];
+    while (found.length < reads.length) {
+      const some = reads.slice(found.length, found.length + this.#readsAtOnce);
+      try {
+        const { responses } = await this.cluster.call(methods.txn, {
+          success: some.map((requestRange) => ({ requestRange })),
+        });
+        const kvs = responses.map(({ responseRange }) => responseRange!.kvs[0]);
+        found.push(...kvs);
+        const sizeBytes = kvs.reduce((sum, kv) => sum + (kv?.key.length ?? 0) + (kv?.value.length ?? 0), 1);
+        const fitting = Math.ceil((some.length * ANSWER_BYTES) / sizeBytes);
+        this.#readsAtOnce = Math.min(fitting, 2 * this.#readsAtOnce, this.#readsAtOnceMax);
+      } catch (error) {
+        if (some.length === 1 || !isTooMuch(error)) throw error;
+        this.#readsAtOnceMax = this.#readsAtOnce = some.length >> 1;
+      }
+    }
+    return found;
+  }
+
+  async #isReadable(revision: number): Promise<boolean> {
+    try {
+      await this.cluster.call(methods.range, { key: this.range.key, revision, countOnly: true });
+      return true;
+    } catch (error) {
+      if (error instanceof CompactedError) return false;
+      throw error;
+    }
+  }
+}
+
+/**
+ * Connects, checks that the user may read the range, and does the work. If the member that answers keeps no stamps, the first of the
+ * other endpoints that does is taken. Rejects with CommandError for a format other than "simple" and "json".
+ */
+export async function withPast(
+  session: Session,
+  range: KeyRange,
+  work: (past: Past, isJson: boolean) => Promise<void>,
+): Promise<void> {
+  const { cluster, printer } = await session.connect();
+  const isJson = printer.format === "json";
+  if (!isJson && printer.format !== "simple") {
+    const cause = new Error("--write-out takes simple, json here");
+    throw new CommandError(EXIT.badFeature, `${printer.format} not supported as output format`, { cause });
+  }
+  await cluster.call(methods.range, { ...range, countOnly: true });
+  const past = new Past(cluster, range);
+  const endpoints = session.values.text("endpoints").split(",");
+  if (endpoints.length === 1 || (await past.moment(1)) !== null) return work(past, isJson);
+  for (const endpoint of endpoints) {
+    const other = new Past((await session.connectTo(endpoint)).cluster, range);
+    try {
+      // A member that is down is passed over like one without stamps.
+      if ((await other.moment(1).catch(() => null)) !== null) return await work(other, isJson);
+    } finally {
+      other.cluster.close();
+    }
+  }
+  return work(past, isJson);
+}
+
+/** A member's error as etcd's table names it. */
+export function refusalOf(error: unknown): ErrorKind | undefined {
+  return error instanceof StoreError && error.cause instanceof RpcError ? kindOf(error.cause) : undefined;
+}
+
+/** Whether a transaction was refused for the number of its operations or for its size, be it by the member or by gRPC. */
+export function isTooMuch(error: unknown): boolean {
+  const kind = refusalOf(error);
+  if (kind !== undefined) return kind === "TooManyOperations" || kind === "RequestTooLarge";
+  return error instanceof StoreError && error.cause instanceof RpcError && /larger than max/.test(error.cause.message);
+}
+
+async function unlessUnimplemented<Response>(call: Promise<Response>): Promise<Response | null> {
+  try {
+    return await call;
+  } catch (error) {
+    if (error instanceof StoreError && error.code === "UNIMPLEMENTED") return null;
+    throw error;
+  }
+}
+
+function ownMethod<Request extends object, Response extends object>(
+  name: string,
+  request: MessageType<Request>,
+  response: MessageType<Response>,
+): Method<Request, Response> {
+  return { path: `/quorate.History/${name}`, request, response, isWrite: false, isPrompt: false };
+}

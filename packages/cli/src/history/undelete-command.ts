@@ -1,0 +1,188 @@
+/** `quorate undelete PREFIX --since …`: makes a plan (plan.ts), shows it (report.ts), asks, and carries it out (put-back.ts). */
+import { CompactedError, NoSpaceError } from "@quorate/client";
+import { methods, pause } from "@quorate/client/cluster";
+import { CONSENT_FLAGS, isAgreed } from "../cluster/confirmation-prompt.ts";
+import { shellWord } from "../cluster/suggested-commands.ts";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { type FlagValues, flag } from "../command-line/flags.ts";
+import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
+import { bytesOf } from "../ctl/input.ts";
+import type { Session } from "../ctl/session.ts";
+import { unambiguousTimeText } from "../time/time-arguments.ts";
+import { readBackups } from "./backups.ts";
+import { counted, Output, word } from "./output.ts";
+import { type Past, rangeOfPrefix, withPast } from "./past.ts";
+import { endsOf, PERIOD_FLAGS } from "./period.ts";
+import { LEASED, type Plan, planOf, Tallies, type Wish } from "./plan.ts";
+import { putBack } from "./put-back.ts";
+import { listKeys, reportJson, showLeft, showPlan } from "./report.ts";
+import type { Row } from "./sorted-rows.ts";
+
+export const undelete: CtlCommand = {
+  name: "undelete",
+  operands: "<prefix> --since <time>",
+  summary: "Shows who deleted keys and when, and puts them back",
+  description: `Shows what was deleted under a prefix, when and by whom, and which of those keys somebody has
+written since. Then it asks, and puts the others back with their last values, in the order in which
+they were created. It never overwrites a key, so it may be stopped and run again.
+
+Where the history is compacted it goes on from the members' backups, or from the one that --from names.`,
+  examples: `quorate undelete app/ --since 1d --dry-run    # who deleted them?
+quorate undelete app/ --since 02:00
+quorate undelete app/ --revision 5120         # only this deletion
+quorate undelete app/ --since 1h --by deploy  # only this user's
+quorate undelete app/ --since yesterday --from snapshot.db`,
+  flags: [
+    ...PERIOD_FLAGS,
+    ...CONSENT_FLAGS,
+    flag("by", "string", "only what this user, or the client at this address, has deleted"),
+    {
+      ...flag("leased", "string", "keys that had a lease come back: none, if it is living, or all", "living"),
+      choices: LEASED,
+    },
+    flag(
+      "from",
+      "string",
+      'a snapshot file, a name from "quorate backup list", a folder or s3:// with backups, or "none"',
+    ),
+    flag("list", "bool", "list every key with what becomes of it", "false"),
+    flag("all-keys", "bool", "all keys of the store, in place of a prefix", "false"),
+  ],
+  async run(session, operands) {
+    const prefix = prefixOf(session.values, operands);
+    const wish = wishOf(session.values);
+    await withPast(session, rangeOfPrefix(prefix), async (past, isJson) => {
+      const output = new Output(session.surroundings, isJson);
+      const plan = await patientPlanOf(
+        past,
+        { ...wish, readBackups: (gap, take) => readBackups(session, gap, take, output) },
+        output,
+      );
+      try {
+        if (plan.backups === null && session.values.isSet("from"))
+          output.remark("the history reaches back far enough: no backup is read");
+        const subject = `${prefix.length === 0 ? "in the store" : `under ${word(prefix)}`}${wish.by === null ? "" : ` by ${word(wish.by)}`}`;
+        if (session.values.isTrue("list")) listKeys(plan, output);
+        if (!isJson) await showPlan(past, plan, subject, output);
+        await finish(session, past, plan, output);
+      } finally {
+        plan.keys.close();
+      }
+    });
+  },
+};
+
+function prefixOf(values: FlagValues, operands: readonly string[]): Uint8Array {
+  if (values.isTrue("all-keys")) {
+    if (operands.length > 0) throw badArguments("--all-keys takes the place of the prefix");
+    return bytesOf("");
+  }
+  const prefix = bytesOf(onlyOperand(operands, "undelete takes one prefix"));
+  // A script's variable may be empty by mistake.
+  if (prefix.length === 0) throw badArguments("the prefix is empty", "--all-keys, in its place, means the whole store");
+  return prefix;
+}
+
+function wishOf(values: FlagValues): Omit<Wish, "readBackups"> {
+  const leased = LEASED.find((each) => each === values.text("leased"));
+  if (leased === undefined) throw badArguments(`--leased takes ${LEASED.join(", ")}`);
+  for (const name of ["by", "from"])
+    if (values.isSet(name) && values.text(name) === "") throw badArguments(`--${name} is empty`);
+  const by = values.isSet("by") ? values.text("by") : null;
+  return { ends: endsOf(values, Date.now()), by, leased };
+}
+
+const PLANS_MAX = 3;
+
+/** Begins again if a compaction comes between. */
+async function patientPlanOf(past: Past, wish: Wish, output: Output): Promise<Plan> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await planOf(past, wish, output);
+    } catch (error) {
+      output.endProgress();
+      if (!(error instanceof CompactedError)) throw error;
+      if (attempt === PLANS_MAX) {
+        const cause = new Error("a longer prefix has fewer keys to read");
+        throw new CommandError(EXIT.error, "the history is compacted faster than it can be read", { cause });
+      }
+      output.remark("a compaction has removed history while it was read: beginning again");
+    }
+  }
+}
+
+/** Asks and puts back. Rejects with CommandError if less was done than the command was asked for. */
+async function finish(session: Session, past: Past, plan: Plan, output: Output): Promise<void> {
+  let done: Tallies | null = null;
+  try {
+    const count = plan.tallies.count("put-back");
+    if (output.isJson && count > 0) session.remark(`To put back: ${counted(count)}`);
+    if (count > 0 && (await isAgreed(session))) {
+      done = new Tallies();
+      await carryOut(past, plan, done, againText(session.values, plan), output);
+    }
+  } finally {
+    if (output.isJson) output.json([reportJson(plan, done)]);
+  }
+  if (done !== null && !output.isJson) {
+    output.lines([`Put back ${counted(done.count("put-back"))}.`]);
+    await showLeft(past, done, output);
+  }
+  const tooLarge = done?.count("too-large") ?? 0;
+  if (tooLarge > 0) throw new CommandError(EXIT.error, `too large to put back: ${counted(tooLarge)}`);
+  const lack = plan.backups?.lack ?? null;
+  if (lack === null || session.values.isTrue("dry-run") || session.values.text("from") === "none") return;
+  const text = `keys that were deleted up to revision ${lack.revision}, if any, are not back: ${lack.why}`;
+  throw new CommandError(EXIT.error, text);
+}
+
+const PAUSE_MS = 500;
+const SIGNALS = ["SIGINT", "SIGTERM"] as const;
+
+/** Counts in `done`. The first signal lets the transactions under way end, so that the count is true; a second ends the process. */
+async function carryOut({ cluster }: Past, plan: Plan, done: Tallies, again: string, output: Output): Promise<void> {
+  const total = plan.tallies.count("put-back");
+  const state = (): string => `${done.count("put-back").toLocaleString("en-US")} of ${counted(total)} are back`;
+  let isStopped = false;
+  const stop = (): void => {
+    isStopped = true;
+  };
+  for (const signal of SIGNALS) process.once(signal, stop);
+  try {
+    await putBack(keysToPutBack(plan), {
+      txn: (request) => cluster.call(methods.txn, request),
+      pause: () => pause(cluster.world.timers, PAUSE_MS),
+      settled(row, fate) {
+        done.add(fate, row);
+        output.progress(state);
+      },
+      isStopped: () => isStopped,
+    });
+  } catch (error) {
+    output.remark(`Stopped: ${state()}, perhaps a few more. ${again}`);
+    if (!(error instanceof NoSpaceError)) throw error;
+    const cause = new Error(
+      "`quorate space` shows what fills the quota. Freeing space compacts the history that has the other keys, so first run\n" +
+        "`quorate snapshot save FILE`, and go on with --from FILE",
+    );
+    throw new CommandError(EXIT.error, error.message, { cause });
+  } finally {
+    for (const signal of SIGNALS) process.off(signal, stop);
+  }
+  if (!isStopped) return;
+  output.remark(`Stopped: ${state()}. ${again}`);
+  throw new CommandError(EXIT.interrupted, "");
+}
+
+function* keysToPutBack({ keys }: Plan): Generator<Row> {
+  for (const row of keys) if (row.note === "put-back") yield row;
+}
+
+/** A duration would mean other deletions later on, and a period without an end would take in new ones. */
+function againText(values: FlagValues, { period }: Plan): string {
+  if (values.isSet("revision")) return "The same command goes on from there.";
+  const [since, until] = [period.since, period.until].map(({ timeMs, revision = period.lastRevision }) =>
+    shellWord(timeMs === undefined ? `${revision}` : unambiguousTimeText(timeMs)),
+  );
+  return `The same command with --since ${since} --until ${until} goes on from there.`;
+}

@@ -1,0 +1,93 @@
+/** `quorate space`: shows what fills the database, and frees space. */
+import { StoreError } from "@quorate/client";
+import { CONSENT_FLAGS } from "../cluster/confirmation-prompt.ts";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { flag } from "../command-line/flags.ts";
+import { badArguments, type CtlCommand } from "../ctl/command.ts";
+import { bytesOf } from "../ctl/input.ts";
+import type { Session } from "../ctl/session.ts";
+import { pastTimeOf } from "../time/time-arguments.ts";
+import { free } from "./free.ts";
+import { votersOf, weigh } from "./members.ts";
+import { reportJson, reportText, voterText } from "./report.ts";
+
+const DESCRIPTION = `Shows what fills the quota: prefixes by their live bytes, history and growth. It goes down by itself to where the weight is.
+
+  LIVE      the keys as they are now, which count against --quota-backend-bytes
+  HISTORY   their earlier values and deletions, which count against --history-limit-bytes
+  GROWTH    how the live bytes have changed since --since
+  WRITTEN   all that was written since then
+
+"space free PREFIX" deletes all keys that begin with PREFIX, compacts, ends the alarm NOSPACE, and waits until writes work again.
+"space free --history" does the same and deletes no key. Both show their plan and ask first, because the compaction takes ALL history
+of all keys with it: "quorate undelete" can bring nothing back from it afterwards.
+
+With authentication on, all of this is for root.`;
+
+const EXAMPLES = `# What fills the database?
+quorate space
+
+# What has grown under /registry/ since yesterday?
+quorate space /registry/ --since yesterday
+
+# Writes are refused, and the logs can go
+quorate space free logs/
+
+# Keep all keys, and give up their earlier values
+quorate space free --history`;
+
+const FREE_FLAGS = [
+  flag("history", "bool", "with free: delete no keys, and free the history alone", "false"),
+  ...CONSENT_FLAGS,
+];
+
+export const space: CtlCommand = {
+  name: "space",
+  operands: "[PREFIX] | free PREFIX | free --history",
+  summary: "Shows which prefixes fill the quota, and frees space",
+  description: DESCRIPTION,
+  examples: EXAMPLES,
+  choices: ["free"],
+  flags: [
+    flag("since", "string", "measure growth from this time, such as 02:00, yesterday or 1d", "1h"),
+    ...FREE_FLAGS,
+  ],
+  async run(session, operands, dashAt) {
+    const { values } = session;
+    // `quorate space -- free` shows the prefix "free".
+    const isFreeing = operands[0] === "free" && dashAt !== 0;
+    const [prefix, ...more] = operands.slice(isFreeing ? 1 : 0);
+    if (more.length > 0) throw badArguments("space takes one prefix");
+    const sinceMs = pastTimeOf("since", values.text("since"), Date.now());
+    if (!isFreeing) {
+      const misplaced = FREE_FLAGS.find(({ name }) => values.isSet(name));
+      if (misplaced !== undefined) throw badArguments(`--${misplaced.name} is for quorate space free`);
+      return show(session, bytesOf(prefix ?? ""), sinceMs).catch(forRootAlone);
+    }
+    // Perhaps a shell variable that is not set.
+    if (prefix === "") throw badArguments("the prefix is empty, which would delete all keys");
+    if ((prefix === undefined) !== values.isTrue("history")) {
+      throw badArguments("space free takes either a prefix to delete, or --history to delete no keys");
+    }
+    return free(session, prefix === undefined ? null : bytesOf(prefix), sinceMs).catch(forRootAlone);
+  },
+};
+
+/** The usual advice, to grant a permission, would not help. */
+function forRootAlone(error: unknown): never {
+  if (!(error instanceof StoreError) || error.code !== "PERMISSION_DENIED") throw error;
+  throw new CommandError(EXIT.error, "permission denied: quorate space is for users with the role root");
+}
+
+async function show(session: Session, prefix: Uint8Array, sinceMs: number): Promise<void> {
+  const connection = await session.connect();
+  const report = await weigh(session, prefix, sinceMs);
+  if (report === null) {
+    const lines = (await votersOf(session)).map((voter) => `${voterText(voter)}\n`);
+    session.surroundings.err(lines.join(""));
+    const problem = "no member that answers can tell what fills it: they are etcd's, or of an earlier release";
+    throw new CommandError(EXIT.badFeature, `${problem}. "quorate space free" works with them all the same`);
+  }
+  connection.print({ simple: () => [reportText(report, sinceMs)], json: () => JSON.stringify(reportJson(report)) });
+  session.remark('\n"quorate space PREFIX" looks closer, and "quorate space --help" says how to free space.');
+}

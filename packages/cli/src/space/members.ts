@@ -1,0 +1,118 @@
+/** Asks members about their space. Those of etcd and of earlier releases tell no more than the size of their databases. */
+import {
+  SpaceByPrefixRequest,
+  SpaceByPrefixResponse,
+  SpaceUsageRequest,
+  SpaceUsageResponse,
+  type StatusResponse,
+} from "@quorate/api/messages";
+import { AccessError, StoreError } from "@quorate/client";
+import { type CallLimits, type Method, methods } from "@quorate/client/cluster";
+import { at, endpointsOf } from "../ctl/commands/endpoint.ts";
+import type { Connection, Session } from "../ctl/session.ts";
+
+const USAGE: Method<SpaceUsageRequest, SpaceUsageResponse> = {
+  path: "/quorate.Space/SpaceUsage",
+  request: SpaceUsageRequest,
+  response: SpaceUsageResponse,
+  isWrite: false,
+  isPrompt: false,
+  isLocal: true,
+};
+
+const BY_PREFIX: Method<SpaceByPrefixRequest, SpaceByPrefixResponse> = {
+  path: "/quorate.Space/SpaceByPrefix",
+  request: SpaceByPrefixRequest,
+  response: SpaceByPrefixResponse,
+  isWrite: false,
+  isPrompt: false,
+};
+
+/** Weighing, deleting, compacting or defragmenting gigabytes takes minutes at most. */
+const LONG_WORK_MS = 600_000;
+
+/** The time limit of a step that grows with the database: --command-timeout, if that was given. */
+export function longWork({ values }: Session): CallLimits {
+  return values.isSet("command-timeout") ? {} : { timeoutMs: LONG_WORK_MS };
+}
+
+/** Learners take no writes, and so raise no alarm. */
+export interface Voter {
+  readonly id: bigint;
+  readonly name: string;
+  /** Null if it does not answer. */
+  readonly told: Told | null;
+}
+
+export interface Told {
+  readonly endpoint: string;
+  readonly status: StatusResponse;
+  /** Null: it is etcd's or of an earlier release. */
+  readonly usage: SpaceUsageResponse | null;
+}
+
+/** Asks each voter at its own URLs, and at the given endpoints, which may be the only way to it. Rejects with StoreError. */
+export async function votersOf(session: Session): Promise<Voter[]> {
+  const connection = await session.connect();
+  const voters = (await connection.call(methods.memberList, {})).members.filter(({ isLearner }) => !isLearner);
+  const endpoints = new Set([
+    ...voters.flatMap(({ clientURLs }) => clientURLs),
+    ...(await endpointsOf(session, false)),
+  ]);
+  const answers = await Promise.all([...endpoints].map((endpoint) => ask(session, endpoint)));
+  return voters.map(({ ID: id, name }) => ({
+    id,
+    name: name || `member ${id.toString(16)}`,
+    told: answers.find((told) => told?.status.header?.memberId === id) ?? null,
+  }));
+}
+
+/** Null if the endpoint does not answer, or not to us. */
+export function ask(session: Session, endpoint: string): Promise<Told | null> {
+  return at(session, endpoint, async (member) => ({
+    endpoint,
+    status: await member.call(methods.status, {}),
+    usage: await usageOf(member),
+  })).catch((error: unknown) => {
+    if (error instanceof StoreError && !(error instanceof AccessError && error.code === "PERMISSION_DENIED"))
+      return null;
+    throw error;
+  });
+}
+
+/** What fills a prefix, by any member that can tell; null if none can. Rejects with StoreError. */
+export async function weigh(
+  session: Session,
+  prefix: Uint8Array,
+  sinceMs: number,
+): Promise<SpaceByPrefixResponse | null> {
+  const weighAt = (member: Connection): Promise<SpaceByPrefixResponse | null> =>
+    member.call(BY_PREFIX, { prefix, sinceMs }, longWork(session)).catch(unlessUnknown);
+  const connection = await session.connect();
+  // A cluster that does not serve is not waited for with the long time limit.
+  const { members } = await connection.call(methods.memberList, { linearizable: true });
+  const report = await weighAt(connection);
+  const isOfMember = members.some(({ ID }) => ID === report?.header?.memberId);
+  if (report !== null) return isOfMember ? report : withVotersLimits(session, report);
+  const able = (await votersOf(session)).find(({ told }) => told !== null && told.usage !== null);
+  return able === undefined ? null : at(session, able.told!.endpoint, weighAt);
+}
+
+/** An observer has all the keys, but no limits of its own. */
+async function withVotersLimits(session: Session, report: SpaceByPrefixResponse): Promise<SpaceByPrefixResponse> {
+  const [usage] = (await votersOf(session)).flatMap(({ told }) => told?.usage ?? []);
+  if (usage !== undefined) return { ...report, usage };
+  session.surroundings.err(
+    "The limits are unknown: an observer has none of its own, and no voter answers from here.\n",
+  );
+  return report;
+}
+
+function usageOf(member: Connection): Promise<SpaceUsageResponse | null> {
+  return member.call(USAGE, {}).catch(unlessUnknown);
+}
+
+function unlessUnknown(error: unknown): null {
+  if (error instanceof StoreError && error.code === "UNIMPLEMENTED") return null;
+  throw error;
+}

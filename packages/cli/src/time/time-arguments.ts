@@ -1,0 +1,111 @@
+/** Times as people type them for --since and --until, and as they are shown. Both are in the time zone of this process. */
+import { MONTHS_OR_MINUTES, mayMeanMonths, SPAN_UNIT_MS } from "@quorate/platform";
+import { badArguments } from "../ctl/command.ts";
+import { calendarSpanOf, type TimeSpan } from "./date-parser.ts";
+import { occurrencesOf, readingAt } from "./local-time.ts";
+
+const AMOUNT =
+  /(\d+(?:\.\d+)?) ?(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:ours?|rs?)?|d(?:ays?)?|w(?:eeks?)?)(?![a-z]) ?/g;
+/** Seconds or milliseconds. Without "@" they need the digits of a time since 2001, so that a forgotten unit is an error. */
+const UNIX_TIME =
+  /^(?:@?(?<milliseconds>[1-9]\d{12})|(?:@(?=\d)|(?=[1-9]\d{9}(?:\.|$)))(?<seconds>\d{1,10})(?:\.(?<fraction>\d+))?)$/;
+
+/** Why a text is no time, by the first pattern that fits it. */
+const CAUSES: readonly (readonly [RegExp, string])[] = [
+  [/^\+|^in |^now ?\+|^tomorrow|^next /, "that is yet to come"],
+  [
+    /(\d|\ba |^last )\s?(mo|mos|months?|y|yrs?|years?)\b/,
+    "months and years differ in length: write 30d, 365d or a date",
+  ],
+  [/\d ?(ms|us|\u00b5s|\u03bcs|ns)\b/, "the smallest unit is s, as in 0.5s"],
+  [
+    /^-?\d+(\.\d+)?$/,
+    "a number needs a unit, as in 6h, or a colon, as in 06:00; a Unix time is in seconds or milliseconds",
+  ],
+  [
+    /^\d\d?[-./]\d\d?([-./]|$)|\b(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)/,
+    "write a date as year-month-day, such as 2026-12-24",
+  ],
+  [
+    /(\d|[ap]m) (?![ap]m$|ago$|utc$|gmt$)([a-z]{1,4}t|[a-z]+\/[a-z_]+)$/,
+    "write a time zone as UTC or as an offset, such as +01:00",
+  ],
+];
+
+/**
+ * The first and the last millisecond of what `text` names. Throws CommandError, which names `flagName` and the cause, if it is no time
+ * or begins after `nowMs`.
+ *
+ * | typed | names |
+ * | --- | --- |
+ * | `now` | `nowMs` |
+ * | `90s`, `1h30m`, `2d`, `3 hours ago`, `-6h`, `now-6h` | the instant so long before `nowMs`; a day has 24 hours |
+ * | `@1798285200`, `1798285200`, `1798285200123` | that second or millisecond of Unix time |
+ * | a date, a time of day, or both | see {@link calendarSpanOf} |
+ */
+export function pastSpanOf(flagName: string, text: string, nowMs: number): TimeSpan {
+  const typed = normalised(text);
+  const span = mayMeanMonths(text)
+    ? MONTHS_OR_MINUTES
+    : (relativeSpanOf(typed, nowMs) ?? unixSpanOf(typed) ?? calendarSpanOf(typed, nowMs));
+  if (span === null || typeof span === "string") {
+    const cause = span ?? CAUSES.find(([pattern]) => pattern.test(typed))?.[1];
+    const examples = 'such as 02:00, yesterday, "2026-12-24 18:00" or 1h';
+    const refusal = `--${flagName} takes a time, a date or a duration, ${examples}, and not ${JSON.stringify(text)}`;
+    throw badArguments(cause === undefined ? refusal : `${refusal}: ${cause}`);
+  }
+  if (span.firstMs > nowMs) {
+    throw badArguments(`--${flagName} ${timeText(span.firstMs)} is yet to come: it is ${timeText(nowMs)}`);
+  }
+  // For members the time 0 means "unknown".
+  return { firstMs: Math.max(1, span.firstMs), lastMs: Math.max(1, span.lastMs) };
+}
+
+/** The Unix time (ms) at which what `text` names begins. Throws as {@link pastSpanOf} does. */
+export function pastTimeOf(flagName: string, text: string, nowMs: number): number {
+  return pastSpanOf(flagName, text, nowMs).firstMs;
+}
+
+/** Whether `text` is a time of day that comes later today, which {@link pastSpanOf} therefore takes for yesterday's. */
+export function isLaterToday(text: string, nowMs: number): boolean {
+  const today = calendarSpanOf("today", nowMs) as TimeSpan;
+  const span = calendarSpanOf(normalised(text), today.lastMs);
+  return span !== null && typeof span !== "string" && span.firstMs > nowMs && span.firstMs <= today.lastMs;
+}
+
+/** "2026-12-24 18:00:00" */
+export function timeText(timeMs: number): string {
+  return new Date(readingAt(timeMs)).toISOString().slice(0, 19).replace("T", " ");
+}
+
+/** For a command that is to be typed: {@link timeText}, or the time in UTC if the clock shows that text twice. */
+export function unambiguousTimeText(timeMs: number): string {
+  if (occurrencesOf(readingAt(timeMs)).length === 1) return timeText(timeMs);
+  return `${new Date(timeMs).toISOString().slice(0, 19)}Z`;
+}
+
+/** Milliseconds of "90s", "1h30m" or "2 days", in lower case; null for anything else. */
+export function durationOf(typed: string): number | null {
+  if (typed === "" || typed.replace(AMOUNT, "") !== "") return null;
+  const parts = [...typed.matchAll(AMOUNT)].map(([, amount, unit]) => Number(amount) * SPAN_UNIT_MS[unit![0]!]!);
+  return Math.round(parts.reduce((sum, ms) => sum + ms));
+}
+
+function normalised(text: string): string {
+  return text.trim().toLowerCase().replace(/\s+/g, " ").replaceAll("\u2212", "-");
+}
+
+function relativeSpanOf(typed: string, nowMs: number): TimeSpan | null {
+  const amounts = typed.replace(/^(now ?)?- ?| ago$/g, "").replace(/^an? /, "1 ");
+  const agoMs = typed === "now" ? 0 : durationOf(amounts);
+  return agoMs === null ? null : { firstMs: nowMs - agoMs, lastMs: nowMs - agoMs };
+}
+
+function unixSpanOf(typed: string): TimeSpan | null {
+  const parts = UNIX_TIME.exec(typed)?.groups;
+  if (parts === undefined) return null;
+  const { milliseconds, seconds, fraction = "" } = parts;
+  const firstMs = Number(milliseconds ?? seconds + fraction.padEnd(3, "0").slice(0, 3));
+  const lengthMs = milliseconds === undefined ? 10 ** Math.max(0, 3 - fraction.length) : 1;
+  return { firstMs, lastMs: firstMs + lengthMs - 1 };
+}

@@ -1,0 +1,106 @@
+/** `quorate top`: which clients, methods and prefixes keep the members busy. */
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { flag } from "../command-line/flags.ts";
+import { badArguments, type CtlCommand } from "../ctl/command.ts";
+import type { Session } from "../ctl/session.ts";
+import { pastTimeOf } from "../time/time-arguments.ts";
+import { type Answers, Asker } from "./asking.ts";
+import { FIGURES, FRAME_LINES, jsonOf, TABLE_COUNT, textOf, type View } from "./tables.ts";
+
+const DESCRIPTION = `Shows which clients, methods and prefixes keep the members busy, the heaviest first.
+
+Without --since it shows the last ten seconds, and at a terminal goes on until Ctrl-C. The first table says who does what;
+the others sum it by client, by method and by prefix.
+  AT        the members or observers at which the calls came in
+  TIME      how long the calls took, added up; waiting in a watch or for a lock does not count
+  IN, OUT   bytes of requests, and of answers and events
+  SCANNED   keys that reads of ranges went through
+  CHANGES   keys that were put or deleted
+
+Each member and observer keeps its own record, for two days or since it started. With authentication on, only root may see it.`;
+
+const EXAMPLES = `# Who keeps the cluster busy right now?
+quorate top
+
+# Who has read the most since yesterday?
+quorate top --since yesterday --sort out
+
+# The last hour, for a script
+quorate top --since 1h --limit 20 -w json`;
+
+const NOW_MS = 10_000;
+const REFRESH_MS = 2000;
+const ROWS_DEFAULT = 5;
+
+export const topCommand: CtlCommand = {
+  name: "top",
+  summary: "Shows which clients, methods and prefixes keep the members busy",
+  description: DESCRIPTION,
+  examples: EXAMPLES,
+  flags: [
+    flag("since", "string", "sum up from this time on, such as 5m, 02:00 or yesterday, and print once"),
+    {
+      ...flag("sort", "string", `order by one column: ${Object.keys(FIGURES).join(", ")} (default: by all together)`),
+      choices: Object.keys(FIGURES),
+    },
+    flag("limit", "int", `rows in each table (default: ${ROWS_DEFAULT}, or what fits the screen)`, "0"),
+    flag("once", "bool", "print once, also at a terminal", "false"),
+  ],
+  async run(session, operands) {
+    const { values, surroundings } = session;
+    if (operands.length > 0) throw badArguments("top takes no operands; a time goes behind --since");
+    const wishes = { sort: sortOf(values.text("sort")), limit: Number(values.whole("limit")) };
+    if (wishes.limit < 0) throw badArguments("--limit takes a number of rows");
+    const nowMs = Date.now();
+    const sinceMs = values.isSet("since") ? pastTimeOf("since", values.text("since"), nowMs) : null;
+    const { printer, cluster } = await session.connect();
+    const asker = new Asker(session);
+    try {
+      const isLive = surroundings.isConversation && sinceMs === null && !values.isTrue("once");
+      if (isLive && printer.format === "simple") return await follow(session, asker, wishes);
+      const lastMs = sinceMs === null ? NOW_MS : nowMs - sinceMs;
+      const askedMs = Date.now();
+      const answers = await asker.ask(lastMs, cluster.timeoutMs);
+      const columns = surroundings.isConversation ? process.stdout.columns || Infinity : Infinity;
+      const view = { ...wishes, limit: wishes.limit || ROWS_DEFAULT, nowMs: askedMs, lastMs, columns };
+      printer.print({ simple: () => [textOf(answers, view)], json: () => jsonOf(answers, view) });
+      checkWhole(answers);
+    } finally {
+      asker.close();
+    }
+  },
+};
+
+function sortOf(name: string): View["sort"] {
+  if (name === "") return undefined;
+  if (Object.hasOwn(FIGURES, name)) return FIGURES[name as keyof typeof FIGURES];
+  throw badArguments(`--sort takes ${Object.keys(FIGURES).join(", ")}, and not ${JSON.stringify(name)}`);
+}
+
+/** A script has to learn that sums lack a member that may have had calls to tell of. Observers may stand where they cannot be asked. */
+function checkWhole({ told, missing }: Answers): void {
+  const silent = missing.filter(({ keepsNone, isObserver }) => !keepsNone && !isObserver).map(({ name }) => name);
+  if (silent.length > 0) throw new CommandError(EXIT.error, `the calls at ${silent.join(", ")} are missing`);
+  if (told.length === 0) throw new CommandError(EXIT.error, "no member keeps a record of its calls");
+}
+
+/** Draws the screen again and again. It changes no mode of the terminal, so Ctrl-C may end the process at any moment. */
+async function follow(session: Session, asker: Asker, wishes: Pick<View, "limit" | "sort">): Promise<never> {
+  const { out, progress } = session.surroundings;
+  for (;;) {
+    const nowMs = Date.now();
+    const answers = await asker.ask(NOW_MS, REFRESH_MS);
+    const freeLines = (process.stdout.rows || 24) - FRAME_LINES - answers.missing.length - 1;
+    const limit = wishes.limit || Math.max(2, Math.floor(freeLines / TABLE_COUNT));
+    const text = textOf(answers, {
+      ...wishes,
+      limit,
+      nowMs,
+      lastMs: NOW_MS,
+      columns: process.stdout.columns || Infinity,
+    });
+    progress.write("\x1b[H\x1b[J");
+    out(Buffer.from(text));
+    await new Promise((resolve) => setTimeout(resolve, Math.max(0, nowMs + REFRESH_MS - Date.now())));
+  }
+}
