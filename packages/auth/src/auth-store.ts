@@ -28,9 +28,9 @@ import {
   encodeRevision,
   revisionKey,
 } from "./auth-tables.ts";
-import { ByName, compareNames, isSameBytes, type Listing } from "./by-name.ts";
-import { isGrantable } from "./intervals.ts";
+import { isGrantable } from "./key-intervals.ts";
 import { type Allowed, allowedBy, type Permission, Role } from "./role.ts";
+import { ByName, compareNames, isSameBytes, type Listing } from "./sorted-name-map.ts";
 import type { Identity } from "./tokens.ts";
 
 /** The user without whom auth can't be enabled, and the role that makes a user an administrator. */

@@ -1,8 +1,8 @@
 /** Users, roles and permissions, which the log changes, the check of every access to a key, and the tokens of users. */
 export { Access, AuthStore, ROOT, type StoredPassword } from "./auth-store.ts";
 export { AuthRecordCorruptError, type AuthTable, type AuthTables, NAME_BYTES_MAX } from "./auth-tables.ts";
-export type { Listing } from "./by-name.ts";
 export type { Permission } from "./role.ts";
 export { SimpleTokens, type SimpleTokensOptions } from "./simple-tokens.ts";
+export type { Listing } from "./sorted-name-map.ts";
 export type { Identity, Login, Resolved, Tokens } from "./tokens.ts";
 export { NoTokens } from "./tokens.ts";

@@ -2,7 +2,7 @@
  * Sorts a role's permissions as etcd does: by key, and those with the same key in the order in which Go's sort happens to
  * leave them. That order matters. A grant changes the first permission of its key if that has the same range, and adds
  * another one if not, so members with a different order would get different permissions. They would also decide differently
- * about ranges that contain no key (intervals.ts).
+ * about ranges that contain no key (key-intervals.ts).
  *
  * Before each sort the list is in order, except for the last permission, which was just granted. What Go's sort.Sort (since
  * 1.19, pattern-defeating quicksort) does to such a list depends on its length:

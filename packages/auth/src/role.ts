@@ -9,9 +9,9 @@ import { PermissionType } from "@quorate/api";
 import { Role as RoleMessage } from "@quorate/api/messages";
 import { compareBytes } from "@quorate/platform";
 import { Reader } from "@quorate/protobuf";
-import { isSameBytes } from "./by-name.ts";
-import { Intervals } from "./intervals.ts";
+import { Intervals } from "./key-intervals.ts";
 import { sortAfterGrant, takesItsPlace } from "./permission-order.ts";
+import { isSameBytes } from "./sorted-name-map.ts";
 
 /** One permission of a role, on a range of keys. */
 export interface Permission {

@@ -2,17 +2,20 @@
  * Makes findings of a report: what is wrong with a cluster, or soon will be, and what to do about it. `quorate cluster status`, the
  * page at /ui/ and the members' logs show these same findings. Asks nobody; the result depends on the arguments alone.
  */
-import { aboutAddresses } from "./findings/addresses.ts";
+
 import { aboutBackups } from "./findings/backups.ts";
 import { aboutCertificates } from "./findings/certificates.ts";
-import { aboutClients } from "./findings/clients.ts";
-import { aboutAlarm, aboutDamage, aboutData } from "./findings/data.ts";
-import { aboutDisks } from "./findings/disks.ts";
+import { aboutShape } from "./findings/cluster-setup.ts";
+import { aboutAlarm, aboutDamage, aboutData } from "./findings/data-integrity.ts";
+import { aboutSpace } from "./findings/database-quota.ts";
+import { aboutVolumes } from "./findings/disk-space.ts";
 import { withDivergence } from "./findings/divergence.ts";
 import { type Finding, failures, isReachable } from "./findings/finding.ts";
-import { aboutClocks, aboutCuts, aboutRoundTrips } from "./findings/links.ts";
+import { aboutClients } from "./findings/heavy-hitters.ts";
+import { aboutRevision } from "./findings/large-revision.ts";
 import { aboutObservers } from "./findings/observers.ts";
-import { aboutPace } from "./findings/pace.ts";
+import { aboutClocks, aboutCuts, aboutRoundTrips } from "./findings/peer-network.ts";
+import { aboutAddresses } from "./findings/peer-urls.ts";
 import {
   aboutLeader,
   aboutMargin,
@@ -23,13 +26,11 @@ import {
   quorumOf,
   vouchedFor,
 } from "./findings/quorum.ts";
-import { aboutResources } from "./findings/resources.ts";
-import { aboutRevision } from "./findings/revision.ts";
-import { aboutShape } from "./findings/shape.ts";
-import { aboutSpace } from "./findings/space.ts";
-import { withDisplaced, withSplits } from "./findings/split.ts";
-import { aboutUnmerged } from "./findings/unmerged.ts";
-import { aboutVolumes } from "./findings/volumes.ts";
+import { aboutPace } from "./findings/replication-lag.ts";
+import { aboutResources } from "./findings/resource-limits.ts";
+import { aboutDisks } from "./findings/slow-disks.ts";
+import { withDisplaced, withSplits } from "./findings/split-brain.ts";
+import { aboutUnmerged } from "./findings/unmerged-writes.ts";
 import { type ClusterReport, isObserving, leaderOf, nameOf, type ReportedMember } from "./report.ts";
 
 /** "unknown": so many members answer but refuse to tell anything that nobody can say whether writes work. */

@@ -6,29 +6,18 @@ export {
   backupSettingsIn,
   type KeptBackups,
   type LastBackup,
-} from "./backups.ts";
+} from "./backup-reports.ts";
 export { type Diagnosis, diagnose, type Health } from "./diagnosis.ts";
-export { aboutAddresses } from "./findings/addresses.ts";
 export { backupsText } from "./findings/backups.ts";
 export { endsSoon, remainingText, timeText } from "./findings/certificates.ts";
 export { divergedIn } from "./findings/divergence.ts";
 export { durationText, type Finding, type FindingKind, medianOf, sentencesOf } from "./findings/finding.ts";
+export { ROUNDED_FROM_REVISION } from "./findings/large-revision.ts";
 export { aboutItself, conditionText, observersText, shortened } from "./findings/observers.ts";
-export { FAR_BEHIND_ENTRIES } from "./findings/pace.ts";
+export { aboutAddresses } from "./findings/peer-urls.ts";
 export { CLIENT_PORT_CLOSED, doubtAbout, isQuorumKnownLost, withClosedClientPorts } from "./findings/quorum.ts";
-export { ROUNDED_FROM_REVISION } from "./findings/revision.ts";
-export { canRejoin, clusterAt, splitText, withDisplaced } from "./findings/split.ts";
-export {
-  type Fullness,
-  fullnessOf,
-  type HeavyPrefix,
-  NEARLY_FULL,
-  type SpaceReport,
-  type SpaceUsage,
-  type VolumeReport,
-} from "./fullness.ts";
-export type { ObserverState, SeenObserver, UpstreamReport } from "./observer-reports.ts";
-export { forPeerPort, type Observer, observersOf, unlistedCount } from "./observers.ts";
+export { FAR_BEHIND_ENTRIES } from "./findings/replication-lag.ts";
+export { canRejoin, clusterAt, splitText, withDisplaced } from "./findings/split-brain.ts";
 export {
   arithmetic,
   type Change,
@@ -43,7 +32,9 @@ export {
   type Step,
   seatsOf,
   stepText,
-} from "./plan.ts";
+} from "./membership-plan.ts";
+export type { ObserverState, SeenObserver, UpstreamReport } from "./observer-reports.ts";
+export { forPeerPort, type Observer, observersOf, unlistedCount } from "./observer-status.ts";
 export {
   type Alarm,
   backupSettingsOf,
@@ -69,3 +60,12 @@ export {
   type UnmergedWrites,
   type WriteTimes,
 } from "./report.ts";
+export {
+  type Fullness,
+  fullnessOf,
+  type HeavyPrefix,
+  NEARLY_FULL,
+  type SpaceReport,
+  type SpaceUsage,
+  type VolumeReport,
+} from "./space-usage.ts";

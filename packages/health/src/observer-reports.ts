@@ -35,6 +35,6 @@ export interface SeenObserver extends ObserverState {
 
 export interface ObserversReport {
   readonly connectedCount: number;
-  /** On the peer port only as many as fit: see `forPeerPort` in observers.ts. */
+  /** On the peer port only as many as fit: see `forPeerPort` in observer-status.ts. */
   readonly listed: readonly SeenObserver[];
 }

@@ -3,9 +3,9 @@
  * for its log and the page at /ui/, and `quorate cluster status`, which asks each at its client port. Ids are hexadecimal, sizes in bytes.
  */
 
-import type { BackupSettings, BackupsReport } from "./backups.ts";
-import type { SpaceReport, VolumeReport } from "./fullness.ts";
+import type { BackupSettings, BackupsReport } from "./backup-reports.ts";
 import type { ObserversReport, UpstreamReport } from "./observer-reports.ts";
+import type { SpaceReport, VolumeReport } from "./space-usage.ts";
 
 export interface ClusterReport {
   /** The member that was asked for the list of members. */

@@ -1,6 +1,6 @@
 /** One lease and its keys. Only the lessor creates, changes and sees these objects. */
 import { type Ascending, SortedTexts } from "@quorate/platform";
-import { type DueEntry, NOT_IN_HEAP } from "./due-heap.ts";
+import { type DueEntry, NOT_IN_HEAP } from "./deadline-heap.ts";
 
 /**
  * The keys that are attached to one lease. Most leases have exactly one (a lock, a session, a registered service), so a set

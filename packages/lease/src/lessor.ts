@@ -27,7 +27,8 @@
  */
 
 import { type Ascending, assert, type Clock, SpreadMap } from "@quorate/platform";
-import { DueHeap } from "./due-heap.ts";
+import { DueHeap } from "./deadline-heap.ts";
+import { Promotion } from "./leader-promotion.ts";
 import { Lease, LeaseEntry, type RevokeWaiter } from "./lease.ts";
 import {
   decodeLeaseRecord,
@@ -37,7 +38,6 @@ import {
   LeaseNotFoundError,
   LeaseTtlTooLargeError,
 } from "./lease-record.ts";
-import { Promotion } from "./promotion.ts";
 
 /** etcd's limit: a larger TTL in nanoseconds would not fit its int64. */
 const TTL_SECONDS_MAX = 9_000_000_000;
@@ -336,7 +336,7 @@ export class Lessor {
    * confirmed before that this member still leads, or an old leader could promise time that the new one does not give. It
    * waits for that before this call and not after it, so a lease that was revoked meanwhile is found missing.
    *
-   * Hot: called for every keep-alive. It takes a look-up and two stores; due-heap.ts says why the heap does not change.
+   * Hot: called for every keep-alive. It takes a look-up and two stores; deadline-heap.ts says why the heap does not change.
    */
   renew(id: bigint): number {
     if (!this.#isPrimary) return Renewal.NotPrimary;

@@ -6,7 +6,7 @@ import { PutRequest } from "@quorate/api/messages";
 import type { ObservedCall } from "@quorate/rpc";
 import { report } from "../../../bench/timing.ts";
 import { FakeCall } from "../src/testing/fake-call.ts";
-import { Traffic } from "../src/traffic/traffic.ts";
+import { Traffic } from "../src/traffic/traffic-accounting.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
 const SWEEPS = 5;

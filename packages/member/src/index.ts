@@ -22,8 +22,8 @@ export type { AskVersions } from "./leader/leader-tasks.ts";
 export { Member, type MemberOwner } from "./member.ts";
 export type { AutoCompaction, MemberOptions, MemberSettings } from "./member-options.ts";
 export type { MemberView } from "./member-view.ts";
-export { type ConnectedObserver, OBSERVERS_MAX } from "./observing/feeds.ts";
-export type { FetchedDatabase, Line, LineOwner, UpstreamLink } from "./observing/line.ts";
+export { type ConnectedObserver, OBSERVERS_MAX } from "./observing/replication-sender.ts";
+export type { FetchedDatabase, Line, LineOwner, UpstreamLink } from "./observing/replication-stream.ts";
 export { ObserverCloned, ObserverDiverged, type UpstreamLine } from "./observing/upstream.ts";
 export { askAll } from "./peers/fan-out.ts";
 export {
@@ -44,18 +44,18 @@ export {
   type TimeToLiveOutcome,
   type Unreachable,
 } from "./peers/peer-requests.ts";
-export { LocalMethods } from "./services/locks/local-methods.ts";
+export { LocalMethods } from "./services/locks/in-process-calls.ts";
 export { Reconfiguration } from "./services/members/cluster.ts";
-export { peerRequestsOf } from "./services/members/peer-answers.ts";
-export { type Reshaped, reshape } from "./services/members/reshaping.ts";
+export { type Reshaped, reshape } from "./services/members/membership-change.ts";
+export { peerRequestsOf } from "./services/members/peer-request-handlers.ts";
 export { allMethods, gatewayMethods } from "./services/methods.ts";
 export type { BackupListing } from "./services/upkeep/backup-list.ts";
+export { type ProcessReport, selfReportOf } from "./services/upkeep/health-report.ts";
 export {
   type Condition,
   conditionOf,
   versionBody,
-} from "./services/upkeep/member-condition.ts";
-export { type ProcessReport, selfReportOf } from "./services/upkeep/self-report.ts";
+} from "./services/upkeep/member-status.ts";
 export {
   type PasswordCall,
   type PasswordCheck,
@@ -97,5 +97,5 @@ export {
 export { AppliedState, CONF_STATE_KEY, confStateJson } from "./state-machine/applied-state.ts";
 export { damageText, MemberHalted } from "./state-machine/corruption-tracker.ts";
 export type { Databases, OutgoingFile } from "./state-machine/databases.ts";
-export { Traffic } from "./traffic/traffic.ts";
+export { Traffic } from "./traffic/traffic-accounting.ts";
 export { makeRoomForStart } from "./volumes/reserve-file.ts";

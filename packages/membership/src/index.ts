@@ -26,7 +26,7 @@ export {
   tooOldComplaint,
   type Version,
 } from "./cluster-version.ts";
-export { addedMemberIdOf, ascending, clusterIdOf, idText, memberIdOf } from "./identity.ts";
+export { addedMemberIdOf, ascending, clusterIdOf, idText, memberIdOf } from "./member-id.ts";
 export {
   decodeMember,
   decodeMembers,

@@ -4,7 +4,7 @@
  * string. The order of fields, omissions and escapes are those of Go's encoder, because all members of a mixed cluster
  * must write the same bytes.
  */
-import { ascending, idText } from "./identity.ts";
+import { ascending, idText } from "./member-id.ts";
 
 export interface Member {
   readonly id: bigint;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import type { MembershipChange } from "./change.ts";
 import { MalformedDowngrade } from "./cluster-version.ts";
-import { addedMemberIdOf, clusterIdOf, idText, memberIdOf } from "./identity.ts";
+import { addedMemberIdOf, clusterIdOf, idText, memberIdOf } from "./member-id.ts";
 import type { Member } from "./member-json.ts";
 import { type ChangeRefusal, Membership } from "./membership.ts";
 import { FakeTables } from "./testing/fake-tables.ts";

@@ -17,7 +17,7 @@ import { assert } from "@quorate/platform";
 import type { MembershipChange } from "./change.ts";
 import { subjectOf } from "./change.ts";
 import { decodeDowngrade, encodeDowngrade } from "./cluster-version.ts";
-import { ascending, idText } from "./identity.ts";
+import { ascending, idText } from "./member-id.ts";
 import { decodeMember, encodeMember, type Member } from "./member-json.ts";
 
 /** The tables where membership is stored. A null value removes the row. */

@@ -1,7 +1,7 @@
 /** Puts faults into observers and into the members' side of their lines. Only worlds with observers can show them. */
 import type { Edit, Mutant } from "./mutant.ts";
 
-const FEEDS = "member/src/observing/feeds.ts";
+const FEEDS = "member/src/observing/replication-sender.ts";
 const UPSTREAM = "member/src/observing/upstream.ts";
 
 function mutant(name: string, fault: string, losesData: boolean, ...edits: Edit[]): Mutant {
@@ -80,7 +80,7 @@ export const OBSERVERS: readonly Mutant[] = [
     },
   ),
   mutant("silent-line-kept", "An observer keeps a line that has broken without a word.", false, {
-    file: "member/src/observing/member-line.ts",
+    file: "member/src/observing/member-connection.ts",
     find: 'this.#end("it has fallen silent");',
     put: "",
   }),

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type BackupsReport, backupSettingsIn } from "../backups.ts";
+import { type BackupsReport, backupSettingsIn } from "../backup-reports.ts";
 import type { ReportedMember } from "../report.ts";
 import { judge, kinds, member, silent } from "../testing/reports.ts";
 import { backupsText } from "./backups.ts";

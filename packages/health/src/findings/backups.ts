@@ -1,5 +1,5 @@
 /** Findings about the backups that members make by themselves: attempts that fail, backups that are overdue, and other clusters' backups. */
-import { type BackupsReport, backupFlags, type LastBackup } from "../backups.ts";
+import { type BackupsReport, backupFlags, type LastBackup } from "../backup-reports.ts";
 import { backupSettingsOf, type ReportedMember } from "../report.ts";
 import { durationText, type Finding, finding, toldBy } from "./finding.ts";
 

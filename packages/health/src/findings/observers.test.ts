@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { planOf, seatsOf } from "../membership-plan.ts";
 import type { SeenObserver, UpstreamReport } from "../observer-reports.ts";
-import { forPeerPort, observersOf, unlistedCount } from "../observers.ts";
-import { planOf, seatsOf } from "../plan.ts";
+import { forPeerPort, observersOf, unlistedCount } from "../observer-status.ts";
 import type { ReportedMember, SelfReport } from "../report.ts";
 import { cluster, judge, kinds, member, NOW_MS, silent, titles } from "../testing/reports.ts";
 import { aboutItself } from "./observers.ts";

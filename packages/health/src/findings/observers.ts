@@ -1,10 +1,10 @@
 /** Findings about observers. Their clients suffer from these troubles, but the cluster is as safe as before. */
-import { conditionOf, type Observer, type ObserverCondition, observersOf, seenByItself } from "../observers.ts";
+import { conditionOf, type Observer, type ObserverCondition, observersOf, seenByItself } from "../observer-status.ts";
 import { type ClusterReport, nameOf, type ReportedMember, type SelfReport } from "../report.ts";
 import { aboutCertificates } from "./certificates.ts";
-import { aboutClients } from "./clients.ts";
 import { durationText, type Finding, type FindingKind, finding, RECENT_LOAD } from "./finding.ts";
-import { aboutResources } from "./resources.ts";
+import { aboutClients } from "./heavy-hitters.ts";
+import { aboutResources } from "./resource-limits.ts";
 
 /** More observers with one trouble share a finding, which names this many. */
 const NAMED_MAX = 3;

@@ -1,7 +1,7 @@
 /** Findings about who answers and who leads: whether the cluster has a majority, and how much more it survives. */
 import { type ClusterReport, isObserving, leaderOf, nameOf, type ReportedMember } from "../report.ts";
 import { type Finding, type FindingKind, finding, isReachable, replacement, toldBy } from "./finding.ts";
-import { LONE_CLUSTER_THERE } from "./split.ts";
+import { LONE_CLUSTER_THERE } from "./split-brain.ts";
 
 export interface Quorum {
   readonly voters: number;

@@ -5,7 +5,7 @@
  *   a surplus member is told to stop ─▶ hands over, if it leads ─▶ asks the leader to remove it, and votes until that is done
  *   a surplus member is gone already ─▶ the leader removes it
  *
- * The leader makes one change at a time, by the plan that never gives up the majority (health/src/plan.ts). Kubernetes is asked only at a
+ * The leader makes one change at a time, by the plan that never gives up the majority (health/src/membership-plan.ts). Kubernetes is asked only at a
  * start, at a stop, and by a leader that misses a member.
  *
  * Invariant: the leader never removes itself unasked, and no member while the StatefulSet has 0 replicas.

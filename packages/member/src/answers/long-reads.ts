@@ -12,7 +12,7 @@
 
 import { crowdOf, Slices, type Timers } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
-import { clientOf, userOf } from "../front/caller.ts";
+import { clientOf, userOf } from "../front/caller-identity.ts";
 import { FairQueue } from "./fair-queue.ts";
 
 /** A read under way. Its owner does the first slice, and adds the read here only if that was not enough. */

@@ -10,8 +10,8 @@
 import type { Member as ClusterMember } from "@quorate/membership";
 import { StorageDamagedError } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
-import { failDamaged } from "../answers/answer.ts";
 import type { LongRead } from "../answers/long-reads.ts";
+import { failDamaged } from "../answers/respond.ts";
 import type { Histogram } from "../counters/instruments.ts";
 import type { MemberView } from "../member-view.ts";
 import type { HashKv, HashKvOutcome, Unreachable } from "../peers/peer-requests.ts";

@@ -11,7 +11,7 @@ import {
   OPERATION_BOUNDS,
   SampledTimes,
 } from "./instruments.ts";
-import { RecentWrites } from "./recent-writes.ts";
+import { RecentWrites } from "./recent-write-latencies.ts";
 
 export class MemberCounters {
   leaderChanges = 0;

@@ -15,7 +15,7 @@ import { NO_NODE } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberOptions } from "../member-options.ts";
-import { WaitingRoom } from "./waiting-room.ts";
+import { WaitingRoom } from "./request-buffer.ts";
 
 /** Raft begins another election within this many election timeouts, if the first has failed. */
 const ELECTION_TIMEOUTS = 2;

@@ -12,7 +12,7 @@ import { type ErrorKind, RaftOp } from "@quorate/api";
 import { CompactionRequest } from "@quorate/api/messages";
 import { HistoryByAge } from "@quorate/mvcc";
 import { Intervals } from "@quorate/platform";
-import { runWalk } from "../answers/space-walks.ts";
+import { runWalk } from "../answers/space-usage-scan.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Proposals } from "../proposals/proposals.ts";

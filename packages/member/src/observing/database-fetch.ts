@@ -14,8 +14,8 @@ import { Message, MessageType, NO_NODE, term } from "@quorate/raft";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { PeerNetworkOwner } from "../consensus/peer-network.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { FetchedDatabase, UpstreamLink } from "./line.ts";
-import type { MemberLine } from "./member-line.ts";
+import type { MemberLine } from "./member-connection.ts";
+import type { FetchedDatabase, UpstreamLink } from "./replication-stream.ts";
 
 export interface DatabaseFetchParts {
   readonly observerId: bigint;

@@ -26,7 +26,7 @@ import {
 } from "@quorate/api/messages";
 import { Message, MessageType } from "@quorate/raft";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../testing/simulated-cluster.ts";
-import { leadsThrough, positionOf } from "./position.ts";
+import { leadsThrough, positionOf } from "./divergence-check.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
 const RANGE = "/etcdserverpb.KV/Range";

@@ -1,9 +1,9 @@
 /**
  * The network of an observer. To its own raft an observer is a follower that is in no configuration, so it never votes or stands for
  * election, and its log, state and services are those of any member. This class speaks for the leader: it turns what members send
- * over their lines (line.ts) into the leader's messages, and takes what raft has for the leader to a member.
+ * over their lines (replication-stream.ts) into the leader's messages, and takes what raft has for the leader to a member.
  *
- *   Standing of all members ─▶ who leads, whom to follow (choice.ts)
+ *   Standing of all members ─▶ who leads, whom to follow (source-selection.ts)
  *   Entries of the source ───▶ MsgApp that commits them ──▶ raft ── MsgAppResp: stored ───────▶ Progress to the source
  *   its database ────────────▶ MsgSnap (database-fetch.ts) ▶      ── MsgProp, MsgReadIndex ────▶ the leader, or through
  *   ReadIndex ───────────────▶ MsgReadIndexResp ──────────▶                                     any member that knows it
@@ -39,11 +39,19 @@ import {
 import type { Consensus } from "../consensus/consensus.ts";
 import type { PeerNetwork } from "../consensus/peer-network.ts";
 import type { MemberOptions } from "../member-options.ts";
-import { type Leader, leaderAmong, sourceAmong } from "./choice.ts";
 import { DatabaseFetch, type DatabaseFetchParts } from "./database-fetch.ts";
-import { FrameKind, frameOf, LINE_LIMITS, raftFrameOf, type UpstreamLink, windowBytesOf, wordTicksOf } from "./line.ts";
-import { MemberLine, type MemberLineOwner } from "./member-line.ts";
-import { type History, positionOf } from "./position.ts";
+import { type History, positionOf } from "./divergence-check.ts";
+import { MemberLine, type MemberLineOwner } from "./member-connection.ts";
+import {
+  FrameKind,
+  frameOf,
+  LINE_LIMITS,
+  raftFrameOf,
+  type UpstreamLink,
+  windowBytesOf,
+  wordTicksOf,
+} from "./replication-stream.ts";
+import { type Leader, leaderAmong, sourceAmong } from "./source-selection.ts";
 
 export interface UpstreamParts extends History, DatabaseFetchParts {
   readonly consensus: Pick<Consensus, "appliedIndex" | "forgetLeader" | "lastEntry" | "step" | "term">;

@@ -26,7 +26,7 @@ import { AlarmRequest } from "@quorate/api/messages";
 import type { SpaceUsage } from "@quorate/health";
 import { type Entry, EntryType } from "@quorate/raft";
 import type { ServerCall } from "@quorate/rpc";
-import { failWith } from "../answers/answer.ts";
+import { failWith } from "../answers/respond.ts";
 import type { SpaceGate } from "../leader/disk-space-guard.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { type AlarmOrigin, noSpaceRequest } from "../state-machine/alarms.ts";

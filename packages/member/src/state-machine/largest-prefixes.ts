@@ -5,7 +5,7 @@
 import { type Fullness, fullnessOf, type HeavyPrefix, NEARLY_FULL, type SpaceReport } from "@quorate/health";
 import { PrefixSurvey, type PrefixWeight } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
-import { runWalk, type WalkParts } from "../answers/space-walks.ts";
+import { runWalk, type WalkParts } from "../answers/space-usage-scan.ts";
 import type { Space } from "../proposals/space-quota.ts";
 
 export interface HeaviestParts extends WalkParts {

@@ -14,7 +14,7 @@ import {
 import { type JsonList, KeyUrls, type Services } from "@quorate/gateway";
 import { FakeExchange } from "@quorate/gateway/testing";
 import { SeededRandom } from "@quorate/platform/simulated";
-import { LocalMethods } from "../../../member/src/services/locks/local-methods.ts";
+import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
 import { Users } from "../../../member/src/testing/auth-client.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";

@@ -21,7 +21,7 @@ import { FakeExchange, type FakeRequest } from "@quorate/gateway/testing";
 import { property } from "@quorate/platform/testing";
 import { MessageType } from "@quorate/raft";
 import fc from "fast-check";
-import { LocalMethods } from "../../../member/src/services/locks/local-methods.ts";
+import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
 import { Users } from "../../../member/src/testing/auth-client.ts";
 import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { KeyUrls } from "@quorate/gateway";
 import { FakeExchange } from "@quorate/gateway/testing";
-import { LocalMethods } from "../../../member/src/services/locks/local-methods.ts";
+import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 
 const EVENT_SOURCE = { headers: { accept: "text/event-stream" } };

@@ -22,7 +22,7 @@ import {
 } from "@quorate/api/messages";
 import { KeyUrls } from "@quorate/gateway";
 import { FakeExchange } from "@quorate/gateway/testing";
-import { LocalMethods } from "../../../member/src/services/locks/local-methods.ts";
+import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
 import { gatewayMethods } from "../../../member/src/services/methods.ts";
 import { callWith, Users } from "../../../member/src/testing/auth-client.ts";
 import { type ClusterMachine, SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";

@@ -1,6 +1,6 @@
 /**
  * The operator as faults and other actors know it: it says which members the cluster can do without, and replaces them. For each step
- * of a replacement it asks the plan that `quorate cluster replace` follows (health/src/plan.ts), over the members' own reports.
+ * of a replacement it asks the plan that `quorate cluster replace` follows (health/src/membership-plan.ts), over the members' own reports.
  *
  *   sound ── writeOff ──▶ written off ── replace ──▶ its machine is scrapped ──▶ a learner comes, it is removed, the learner votes
  *     ▲                       │

@@ -1,5 +1,5 @@
 /**
- * Carries out a change of members through etcd's API, for `cluster replace`, `resize`, `add` and `remove`. health/src/plan.ts decides;
+ * Carries out a change of members through etcd's API, for `cluster replace`, `resize`, `add` and `remove`. health/src/membership-plan.ts decides;
  * nothing is remembered here, so a command that was interrupted is simply called again.
  *
  *   plan, asks ─▶ ┌ look at the cluster ─▶ the next safe step ─▶ take it, or wait ┐ ─▶ where clients find the cluster

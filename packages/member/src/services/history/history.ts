@@ -11,9 +11,9 @@ import {
 } from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/platform";
 import { type Method, type ServerCall, StatusCode } from "@quorate/rpc";
-import { failWith } from "../../answers/answer.ts";
-import { callerOf } from "../../front/caller.ts";
-import { afterRead, answer, headerOf, inTurn, unary } from "../../front/unary.ts";
+import { failWith } from "../../answers/respond.ts";
+import { callerOf } from "../../front/caller-identity.ts";
+import { afterRead, answer, headerOf, inTurn, unary } from "../../front/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { refusalOfWatch } from "../../state-machine/key-permissions.ts";
 

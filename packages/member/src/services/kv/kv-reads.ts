@@ -5,9 +5,9 @@
  *           └─ otherwise after a read round ─────────┘     └─ no: when its turn comes
  *
  * The bytes of a request are borrowed until its handler returns, so a read that has to wait keeps a copy ({@link WaitingRead}).
- * All reads share the time of a turn (answers/request-turns.ts), except small reads of a single key. A read that takes more
- * than a slice continues in later turns (answers/long-answer.ts). An answer too large for a buffer is sent piece by piece, as
- * fast as the client takes it (answers/parted-answer.ts). A read of one key that the disk has to bring waits for it in another thread.
+ * All reads share the time of a turn (answers/request-scheduler.ts), except small reads of a single key. A read that takes more
+ * than a slice continues in later turns (answers/large-response.ts). An answer too large for a buffer is sent piece by piece, as
+ * fast as the client takes it (answers/chunked-response.ts). A read of one key that the disk has to bring waits for it in another thread.
  *
  * Hot: bench/range.ts.
  */
@@ -25,16 +25,16 @@ import { RangeResponse, VERSIONS_MAX } from "@quorate/api/messages";
 import { isSerializableTxn, type RangeScan, RecordSpan, type Store } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import type { CallOwner, Method, ServerCall } from "@quorate/rpc";
-import { answerWriter, failStreamThrown, failThrown, failWith, respondWith } from "../../answers/answer.ts";
-import { scanLater } from "../../answers/long-answer.ts";
+import { scanLater } from "../../answers/large-response.ts";
 import { SLICE_KEYS } from "../../answers/long-reads.ts";
-import type { WaitingRequest } from "../../answers/request-turns.ts";
+import type { WaitingRequest } from "../../answers/request-scheduler.ts";
+import { answerWriter, failStreamThrown, failThrown, failWith, respondWith } from "../../answers/respond.ts";
 import type { ReadFailure, ReadWaiter } from "../../consensus/read-index-batcher.ts";
-import { callerOf } from "../../front/caller.ts";
-import { Callers } from "../../front/callers.ts";
+import { Callers } from "../../front/authenticator.ts";
+import { callerOf } from "../../front/caller-identity.ts";
 import type { MemberView } from "../../member-view.ts";
 import { refusalOfRead, refusalOfReadTxn } from "../../state-machine/key-permissions.ts";
-import { respondRange, respondTxn } from "./kv-answers.ts";
+import { respondRange, respondTxn } from "./kv-responses.ts";
 import { streamRange } from "./range-stream.ts";
 
 /** The parts of a member that this file uses. */

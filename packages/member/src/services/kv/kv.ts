@@ -33,13 +33,13 @@ import { checkTxn, isReadOnlyTxn, txnCost } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import { TooManyValues } from "@quorate/protobuf";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { answerWriter, failThrown, failWith, respondWith } from "../../answers/answer.ts";
-import { callerOf } from "../../front/caller.ts";
+import { answerWriter, failThrown, failWith, respondWith } from "../../answers/respond.ts";
+import { callerOf } from "../../front/caller-identity.ts";
 import type { MemberView } from "../../member-view.ts";
 import type { Pending, ProposalHandler } from "../../proposals/pending-proposals.ts";
 import type { Outcome } from "../../state-machine/apply-result.ts";
-import { respondAppliedTxn, respondDeleted } from "./kv-answers.ts";
 import { KvReads } from "./kv-reads.ts";
+import { respondAppliedTxn, respondDeleted } from "./kv-responses.ts";
 
 export function kvMethods(member: MemberView): [string, Method][] {
   const reads = new KvReads(member);

@@ -14,8 +14,8 @@ import { type Lessor, Renewal, type RevokeWaiter } from "@quorate/lease";
 import { assert } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 import type { CallOwner, ServerCall, StreamHandler } from "@quorate/rpc";
-import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/answer.ts";
-import { callerOf, isStranger } from "../../front/caller.ts";
+import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/respond.ts";
+import { callerOf, isStranger } from "../../front/caller-identity.ts";
 import type { MemberView } from "../../member-view.ts";
 import {
   type KeepAliveOutcome,

@@ -22,10 +22,10 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import type { CallOwner, Method, ServerCall } from "@quorate/rpc";
-import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/answer.ts";
-import { answer, unary } from "../../front/unary.ts";
-import { failOuter, type LocalCall, type LocalFailure, type LocalMethods } from "./local-methods.ts";
-import { firstUnder, isCreatedAt, openSession, QueueWait, RANGE, rangeUnder, TXN } from "./queue-wait.ts";
+import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/respond.ts";
+import { answer, unary } from "../../front/unary-method.ts";
+import { failOuter, type LocalCall, type LocalFailure, type LocalMethods } from "./in-process-calls.ts";
+import { firstUnder, isCreatedAt, openSession, QueueWait, RANGE, rangeUnder, TXN } from "./lock-queue.ts";
 
 export function electionMethods(methods: LocalMethods): [string, Method][] {
   return [

@@ -14,9 +14,9 @@ import {
 } from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/platform";
 import type { Method } from "@quorate/rpc";
-import { answer, unary } from "../../front/unary.ts";
-import { failOuter, type LocalMethod, type LocalMethods } from "./local-methods.ts";
-import { QueueWait } from "./queue-wait.ts";
+import { answer, unary } from "../../front/unary-method.ts";
+import { failOuter, type LocalMethod, type LocalMethods } from "./in-process-calls.ts";
+import { QueueWait } from "./lock-queue.ts";
 
 const DELETE_RANGE: LocalMethod<DeleteRangeRequest, DeleteRangeResponse> = {
   path: "/etcdserverpb.KV/DeleteRange",

@@ -29,9 +29,9 @@ import {
   parseUrl,
 } from "@quorate/membership";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { failWith } from "../../answers/answer.ts";
-import { presentedToken } from "../../front/callers.ts";
-import { afterRead, answer, headerOf, unary } from "../../front/unary.ts";
+import { failWith } from "../../answers/respond.ts";
+import { presentedToken } from "../../front/authenticator.ts";
+import { afterRead, answer, headerOf, unary } from "../../front/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { LeaderInquiry, type LeaderLink, type PromoteOutcome } from "../../peers/peer-requests.ts";
 

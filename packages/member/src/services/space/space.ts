@@ -8,9 +8,9 @@ import {
 } from "@quorate/api/messages";
 import { PrefixSurvey } from "@quorate/mvcc";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { failWith } from "../../answers/answer.ts";
-import { runWalk } from "../../answers/space-walks.ts";
-import { afterRead, answer, headerOf, unary } from "../../front/unary.ts";
+import { failWith } from "../../answers/respond.ts";
+import { runWalk } from "../../answers/space-usage-scan.ts";
+import { afterRead, answer, headerOf, unary } from "../../front/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 
 type Parts = Pick<MemberView, "consensus" | "id" | "longReads" | "requestTurns" | "space" | "state" | "volumes">;

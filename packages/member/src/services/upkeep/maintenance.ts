@@ -31,14 +31,14 @@ import {
 } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { type Method, type ServerCall, StatusCode } from "@quorate/rpc";
-import { failWith } from "../../answers/answer.ts";
+import { failWith } from "../../answers/respond.ts";
 import { hashKv, hashTables } from "../../corruption/hashes.ts";
-import { afterRead, answer, headerOf, proposeFor, unary } from "../../front/unary.ts";
+import { afterRead, answer, headerOf, proposeFor, unary } from "../../front/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import type { HashKv } from "../../peers/peer-requests.ts";
 import type { ProposalHandler } from "../../proposals/pending-proposals.ts";
 import { operatorRequest } from "../../state-machine/alarms.ts";
-import type { Health } from "./health.ts";
+import type { Health } from "./grpc-health.ts";
 import { snapshotMethod } from "./snapshot.ts";
 
 const ALARM_NAMES: ReadonlyMap<number, string> = new Map(Object.entries(AlarmType).map(([name, type]) => [type, name]));

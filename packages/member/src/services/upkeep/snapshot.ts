@@ -12,7 +12,7 @@ import { createHash } from "node:crypto";
 import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
 import { type DatabaseCut, StorageDamagedError } from "@quorate/mvcc";
 import { type CallOwner, type Method, type ServerCall, StatusCode } from "@quorate/rpc";
-import { answerWriter, failDamaged, failThrown, failWith, sendWith } from "../../answers/answer.ts";
+import { answerWriter, failDamaged, failThrown, failWith, sendWith } from "../../answers/respond.ts";
 import type { MemberView } from "../../member-view.ts";
 import { type ClientSnapshot, SnapshotGivenUp, type SnapshotReader } from "../../snapshots/client-snapshots.ts";
 

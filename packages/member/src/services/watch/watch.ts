@@ -11,7 +11,7 @@
  * delivers only after `create`.
  *
  * A stream that asks for it, and with --recheck-watch-permissions every stream, is reviewed when rights have changed
- * (front/rights-review.ts). Until then the hub holds its events, so they are in history and not lost.
+ * (front/permission-recheck.ts). Until then the hub holds its events, so they are in history and not lost.
  *
  * A client that closes its half does not end the stream: as in etcd, events go on until the call is cancelled.
  *
@@ -39,12 +39,20 @@ import {
 import { NO_BYTES, type Pace } from "@quorate/platform";
 import { MESSAGE_SIZE_MAX } from "@quorate/protobuf";
 import type { CallOwner, Method, ServerCall, StreamHandler } from "@quorate/rpc";
-import { answerWriter, failDamaged, failStreamThrown, failTooLarge, failWith, sendWith } from "../../answers/answer.ts";
-import { requiresRights, StandingCaller } from "../../front/callers.ts";
-import type { Reviewed } from "../../front/rights-review.ts";
+import {
+  answerWriter,
+  failDamaged,
+  failStreamThrown,
+  failTooLarge,
+  failWith,
+  sendWith,
+} from "../../answers/respond.ts";
+import { requiresRights, StandingCaller } from "../../front/authenticator.ts";
+import type { Reviewed } from "../../front/permission-recheck.ts";
 import type { MemberView } from "../../member-view.ts";
 import type { HistoryReader } from "../../state-machine/corruption-tracker.ts";
 import { refusalOfWatch } from "../../state-machine/key-permissions.ts";
+import { RepeatedMessage } from "./fan-out-message.ts";
 import {
   HAD_EVENTS,
   ProgressNotifications,
@@ -52,7 +60,6 @@ import {
   WANTS_FRAGMENTS,
   WANTS_PROGRESS,
 } from "./progress-notifications.ts";
-import { RepeatedMessage } from "./repeated-message.ts";
 import { UnreadAnswers, WatchBacklog } from "./watch-backlog.ts";
 
 /** The parts of a member that this file uses. */

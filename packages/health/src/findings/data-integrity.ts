@@ -1,0 +1,58 @@
+/** Findings about what members store: data that differs or is damaged, and the alarms. */
+import { type Alarm, type ClusterReport, nameOf, type ReportedMember } from "../report.ts";
+import { DISARM, noSpaceRemedy } from "./database-quota.ts";
+import { asWord, type Finding, finding, replacement, toldBy } from "./finding.ts";
+
+/**
+ * If members have applied the same entries and are at different revisions, the data of one of them is wrong. While they are
+ * applying entries, they answer at different moments, and their revisions cannot be compared.
+ */
+export function aboutData(members: readonly ReportedMember[]): Finding[] {
+  const told = toldBy(members).filter(({ revision }) => revision !== undefined);
+  const isSettled = new Set(told.map(({ appliedIndex }) => appliedIndex)).size === 1;
+  if (!isSettled || new Set(told.map(({ revision }) => revision)).size === 1) return [];
+  const views = told.map(({ name, revision }) => `${name} ${revision}`).join(", ");
+  const title = `Members have applied the same entries and are at different revisions (${views}): the data of one of them is wrong.`;
+  const advice = 'Compare their hashes, stop the member that differs, and replace it by "quorate cluster replace".';
+  return [finding("down", "different-data", title, { advice, commands: [HASHES] })];
+}
+
+export function aboutDamage(members: readonly ReportedMember[]): Finding[] {
+  const advice =
+    "Reads of what is damaged fail there. It mends itself once another member of Quorate has a whole database and the majority can " +
+    'do without it; look at its disk. If the others are etcd, use "quorate cluster replace". If no member is whole, overwrite or ' +
+    'delete the corrupt keys and compact, or stop the member and salvage its directory with "quorate cluster rescue" on its machine.';
+  return toldBy(members).flatMap(({ id: memberId, name, damage }) => {
+    if (damage === undefined) return [];
+    const title = `The database of ${name} is damaged${damage === "" ? "" : ` ${damage}`}.`;
+    return finding("degraded", "database-damaged", title, { advice, memberId });
+  });
+}
+
+const HASHES = "endpoint hashkv --cluster";
+
+export function aboutAlarm(alarm: Alarm, report: ClusterReport): Finding {
+  const { memberId, type } = alarm;
+  const member = report.members.find(({ id }) => id === memberId);
+  const unlisted = memberId === "0" ? "a member that nobody can name" : `member ${memberId}`;
+  const title = `Alarm ${type} at ${member === undefined ? unlisted : nameOf(member)}.`;
+  if (type === "NOSPACE") return finding("down", "alarm", title, noSpaceRemedy(alarm, member?.report ?? null, report));
+  if (type !== "CORRUPT") return finding("degraded", "alarm", title, { commands: ["alarm list"], alarm });
+  const advice =
+    "Its data differs from the others' and the cluster refuses every write. Compare the members' hashes and replace " +
+    "the member that differs. By hand: remove it, add it anew, and start it with an empty directory and " +
+    "--initial-cluster-state=existing. Then disarm the alarm.";
+  const removal = `member remove ${member?.id ?? "ID"}`;
+  const urls = asWord(member?.peerUrls.join(), "URL");
+  const addition = `member add ${asWord(member?.name, "NAME")} --learner --peer-urls=${urls}`;
+  const commands = [HASHES, removal, addition, DISARM];
+  // The alarm of a member that was replaced already stays for a moment, and with etcd until it is disarmed.
+  if (member === undefined && memberId !== "0") return finding("down", "alarm", title, { advice, commands, alarm });
+  const clusterCommand = replacement(member, report);
+  return finding("down", "alarm", title, {
+    advice,
+    commands,
+    clusterCommand,
+    alarm,
+  });
+}

@@ -1,0 +1,127 @@
+/** Findings about databases that near or have reached a limit, and about what fills them. */
+
+import type { Alarm, ClusterReport, SelfReport } from "../report.ts";
+import { type Fullness, fullnessOf, NEARLY_FULL, type SpaceReport } from "../space-usage.ts";
+import { fullestOf, volumeRemedy, volumeText } from "./disk-space.ts";
+import { asWord, type Finding, finding, type Told, toldBy } from "./finding.ts";
+
+const DEFRAGMENT = "defrag --cluster";
+export const DISARM = "alarm disarm";
+
+type Part = keyof Fullness;
+const PARTS: readonly Part[] = ["live", "history"];
+
+const REMEDIES: Readonly<Record<Part, string>> = {
+  live: "Delete keys, or raise --quota-backend-bytes.",
+  history: "Free the history, and let --auto-compaction-retention keep it short; or raise --history-limit-bytes.",
+};
+
+export function aboutSpace(report: ClusterReport): Finding[] {
+  // The finding about the alarm says the same.
+  if (report.alarms.some(({ type }) => type === "NOSPACE")) return [];
+  const told = toldBy(report.members);
+  return [
+    ...PARTS.flatMap((part) => aboutFullest(told, part)),
+    ...told.flatMap((each) => (each.space === undefined ? aboutWholeDatabase(each, report) : [])),
+  ];
+}
+
+/** Members hold the same data, so the one that is nearest to its limit stands for all. */
+function aboutFullest(told: readonly Told[], part: Part): Finding[] {
+  const [fullest] = told
+    .flatMap(({ name, space }) => (space === undefined ? [] : { name, space, share: fullnessOf(space)[part] }))
+    .sort((a, b) => b.share - a.share);
+  if (fullest === undefined || fullest.share < NEARLY_FULL) return [];
+  const { name, space } = fullest;
+  const title = `At ${name}, ${fillingText(space, part)}.`;
+  const advice = `At 100 % the cluster refuses writes. ${REMEDIES[part]}`;
+  const kind = part === "live" ? "database-nearly-full" : "history-nearly-full";
+  return [finding("degraded", kind, title, { advice, ownCommands: ["space", freeing(space, part)] })];
+}
+
+/** Members of etcd's and of earlier releases have one limit for everything. */
+function aboutWholeDatabase(told: Told, report: ClusterReport): Finding[] {
+  const { name, databaseBytes, databaseBytesInUse, quotaBytes } = told;
+  if (quotaBytes <= 0 || databaseBytes < NEARLY_FULL * quotaBytes) return [];
+  const has = `The database of ${name} has ${percentOf(databaseBytes, quotaBytes)} of its quota`;
+  if (databaseBytesInUse >= NEARLY_FULL * quotaBytes) {
+    const advice = "Compact old revisions, and defragment members of etcd's; or raise --quota-backend-bytes.";
+    const commands = [compaction(report), DEFRAGMENT];
+    return [
+      finding("degraded", "database-nearly-full", `${has}; at 100 % the cluster refuses writes.`, { advice, commands }),
+    ];
+  }
+  const advice =
+    "Quorate counts what is in use; a member of etcd's refuses writes at 100 %, and defragmenting gives the rest back.";
+  const title = `${has}, ${percentOf(databaseBytesInUse, quotaBytes)} in use.`;
+  return [finding("note", "database-nearly-full", title, { advice, commands: [DEFRAGMENT] })];
+}
+
+/** The rest of the finding about the alarm NOSPACE. `told`: by the member that has raised it. */
+export function noSpaceRemedy(
+  alarm: Alarm,
+  told: SelfReport | null,
+  report: ClusterReport,
+): Omit<Finding, "severity" | "kind" | "title"> {
+  const refuses = "The whole cluster refuses writes but deletes";
+  const volume = told === null ? undefined : fullestOf(told);
+  if (told !== null && volume !== undefined && volume.missingBytes > 0) {
+    const remedy = volumeRemedy(told, volume);
+    return { ...remedy, advice: `${refuses}: ${volumeText(volume)}. ${remedy.advice}`, alarm };
+  }
+  const member = report.members.find(({ id }) => id === alarm.memberId);
+  if (member?.kind === "silent") {
+    const advice =
+      `${refuses}. That member does not answer, so it cannot end its alarm: its volume or its database was full. Make room and ` +
+      "start it; or disarm the alarm, and the others go on without it.";
+    return { advice, commands: [DISARM], alarm };
+  }
+  if (told?.space === undefined) {
+    const advice =
+      `${refuses}: its database has reached the quota. Free the history, or a prefix with it. The commands of ctl do the first ` +
+      "by hand; only members of etcd's need the defragmentation.";
+    return { advice, ownCommands: ["space free --history"], commands: [compaction(report), DEFRAGMENT, DISARM], alarm };
+  }
+  // Under an alarm, a history that should have made room by itself has not.
+  const space = { ...told.space, compactsForSpace: false };
+  const full = PARTS.filter((part) => fullnessOf(space)[part] >= NEARLY_FULL);
+  if (full.length === 0) {
+    const advice =
+      `${refuses}, although that member has room. The alarm ends by itself, unless it was raised by hand or by a write that ` +
+      "would still not fit, or --auto-disarm-nospace is off.";
+    return { advice, commands: [DISARM], alarm };
+  }
+  const causes = full.map((part) => fillingText(space, part)).join("; ");
+  // Freeing a prefix frees the history as well.
+  const first = full[0]!;
+  return { advice: `${refuses}: ${causes}. ${REMEDIES[first]}`, ownCommands: ["space", freeing(space, first)], alarm };
+}
+
+/** A clause: how full the part is and, for root, where its weight lies. */
+function fillingText(space: SpaceReport, part: Part): string {
+  const takes =
+    part === "live"
+      ? `live keys take ${percentOf(space.liveBytes, space.quotaBytes)} of the quota`
+      : `history takes ${percentOf(space.historyBytes, space.historyLimitBytes)} of its limit`;
+  const heaviest = space.forRoot?.[part];
+  if (heaviest === undefined) return takes;
+  const { prefix, isKey, bytes } = heaviest;
+  const share = percentOf(bytes, Math.max(bytes, part === "live" ? space.liveBytes : space.historyBytes));
+  return `${takes}, ${share} of that ${isKey ? "in the key" : "under"} ${JSON.stringify(prefix)}`;
+}
+
+/** A single key is not named: others may begin with it. */
+function freeing({ forRoot }: SpaceReport, part: Part): string {
+  if (part === "history") return "space free --history";
+  const { prefix = "", isKey = false } = forRoot?.live ?? {};
+  return `space free ${isKey || prefix.startsWith("-") ? "PREFIX" : asWord(prefix, "PREFIX")}`;
+}
+
+function percentOf(bytes: number, wholeBytes: number): string {
+  return `${Math.round((100 * bytes) / wholeBytes)} %`;
+}
+
+/** Removes the history up to the revision that the report tells, and waits until it is gone: a defragmentation may follow. */
+function compaction({ revision }: ClusterReport): string {
+  return `compact --physical ${revision}`;
+}

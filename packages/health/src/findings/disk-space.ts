@@ -1,0 +1,73 @@
+/** Findings about volumes that are nearly full. Deleting data is advised only where the database is large enough for that to help. */
+
+import type { ClusterReport, SelfReport } from "../report.ts";
+import { isNearlyFull, type VolumeReport, wantedBytesOf } from "../space-usage.ts";
+import { type Finding, finding, toldBy } from "./finding.ts";
+
+export function aboutVolumes(report: ClusterReport): Finding[] {
+  const voters = report.members.filter(({ isLearner }) => !isLearner).map(({ id }) => id);
+  const observers = (report.askedObservers ?? []).map((each) => ({ ...each, name: `the observer ${each.id}` }));
+  return [...toldBy(report.members), ...observers].flatMap((told) => {
+    const volume = fullestOf(told);
+    const isAlarmed = report.alarms.some(({ type, memberId }) => type === "NOSPACE" && memberId === told.id);
+    // The finding about the alarm says the same.
+    if (volume === undefined || (isAlarmed && volume.missingBytes > 0)) return [];
+    const consequence = voters.includes(told.id) ? "the cluster refuses writes" : "it falls behind";
+    const when = volume.roomBytes > 0 ? `After ${sizeText(volume.roomBytes)} more` : "From now on";
+    const { advice, ownCommands } = volumeRemedy(told, volume);
+    const more = {
+      advice: `${volume.limitedBy === "inodes" ? "When they run out" : when} ${consequence}. ${advice}`,
+      memberId: told.id,
+      ...(ownCommands === undefined ? {} : { ownCommands }),
+      ...(observers.some(({ id }) => id === told.id) ? { isAboutObserver: true } : {}),
+    };
+    return finding("degraded", "volume-nearly-full", `At ${told.name}, ${volumeText(volume)}.`, more);
+  });
+}
+
+/** The volume of a member that needs attention most; undefined if none does. */
+export function fullestOf({ volumes = [] }: SelfReport): VolumeReport | undefined {
+  return volumes.filter(isNearlyFull).sort((a, b) => b.missingBytes - a.missingBytes || a.roomBytes - b.roomBytes)[0];
+}
+
+/** A clause: what is left on the volume. */
+export function volumeText({ holds, freeBytes, totalBytes, limitedBy }: VolumeReport): string {
+  const subject = holds === "data" ? "the volume of the data directory" : "the volume of the WAL (--wal-dir)";
+  if (limitedBy === "inodes") return `${subject} has almost no inodes left`;
+  if (limitedBy === "quota") return `the disk quota on ${subject} has ${sizeText(freeBytes)} left`;
+  return `${subject} has ${sizeText(freeBytes)} of ${sizeText(totalBytes)} free`;
+}
+
+export function volumeRemedy(
+  { space }: SelfReport,
+  volume: VolumeReport,
+): { advice: string; ownCommands?: readonly string[] } {
+  if (volume.limitedBy === "inodes") return { advice: "Delete files of other programs there; df -i counts them." };
+  const wantedBytes = wantedBytesOf(volume);
+  const byHand =
+    volume.limitedBy === "quota"
+      ? "raise the quota and restart the member"
+      : `enlarge the volume or delete files of other programs there, by ${sizeText(wantedBytes)} or more`;
+  const { liveBytes = 0, historyBytes = 0 } = space ?? {};
+  const historyOnDisk = (volume.databaseBytes * historyBytes) / Math.max(1, liveBytes + historyBytes);
+  if (historyOnDisk >= wantedBytes) {
+    const advice =
+      `History takes about ${sizeText(historyOnDisk)} of it. Free the history, and let --auto-compaction-retention keep it ` +
+      `short; or ${byHand}.`;
+    return { advice, ownCommands: ["space free --history"] };
+  }
+  const takes = `The database takes ${sizeText(volume.databaseBytes)} of it`;
+  if (volume.databaseBytes < wantedBytes) {
+    const why =
+      volume.holds === "data" ? `${takes}, so deleting keys is not enough` : "Deleting keys frees nothing there";
+    return { advice: `${why}: ${byHand}.` };
+  }
+  return { advice: `${takes}. Delete keys, or ${byHand}.`, ownCommands: ["space", "space free PREFIX"] };
+}
+
+/** Rounded up, so that freeing this much is enough. */
+function sizeText(bytes: number): string {
+  return bytes < 1e10
+    ? `${Math.ceil(bytes / 1e6).toLocaleString("en-US")} MB`
+    : `${Math.ceil(bytes / 1e9).toLocaleString("en-US")} GB`;
+}

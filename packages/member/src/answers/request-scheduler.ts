@@ -1,0 +1,206 @@
+/**
+ * Limits the time that ranges, counts and lists take in a turn of the loop, and shares it among clients. One chunk from a socket
+ * may hold hundreds of requests, and many sockets are read in one turn, so all requests together get a millisecond there. Those
+ * that come later wait, and clients take turns, one request each: no client waits for everything that another has asked for.
+ *
+ *     turn   sockets: A1 A2 │ A3 B1 A4 │ sockets │ A5 A6 A7 │ ...       B1 came after A3 … A900
+ *
+ * Waiting requests get about as much of the loop as everything else. A turn with thousands of writes is long, and a fixed time in
+ * it would leave next to nothing to reads.
+ *
+ * A call that ends while it waits costs no more time: clients that give up early send the reset right behind the request.
+ * Looking up a single key needs no turn. A long read needs one for its first slice only; ./long-reads.ts runs the others.
+ */
+
+import { type Clock, Slices, type Timers } from "@quorate/platform";
+import type { CallOwner, ServerCall, ServerPeer } from "@quorate/rpc";
+import { failWith } from "./respond.ts";
+
+/** A request that waits, with a copy of its bytes. While it waits, {@link RequestTurns} is the owner of its call. */
+export interface WaitingRequest {
+  readonly call: ServerCall;
+  readonly sizeBytes: number;
+  /** Called when its turn has come. {@link RequestTurns.mayBegin} is true during the call. */
+  turnCame(): void;
+}
+
+/** Time in one turn for requests that are answered as they are read, and the least for those that have waited. */
+const MS_PER_TURN = 1;
+/** The most for requests that have waited. With more, turns would be too long for heartbeats and other clients. */
+const MS_PER_TURN_MAX = 15;
+/** Time for waiting requests per millisecond of all other work, which includes reading them and sending their answers. */
+const MS_PER_OTHER_MS = 1.5;
+/** Memory for all waiting requests. One client may have as much of it as it leaves free for the others. */
+const WAITING_BYTES_MAX = 64 * 1024 * 1024;
+/** A line is shortened when half of its places are over, and at least this many. */
+const OVER_MIN = 64;
+
+/** The requests of one client, in the order they came. */
+class Line {
+  requests: WaitingRequest[] = [];
+  /** Index of the first request that has not had its turn. */
+  next = 0;
+  /** Number of requests from `next` on whose calls are known to have ended. */
+  ended = 0;
+  sizeBytes = 0;
+}
+
+export class RequestTurns implements CallOwner {
+  readonly #clock: Clock;
+  readonly #slices: Slices;
+  /** Sends the answers that were given to waiting requests. */
+  readonly #flush: () => void;
+  readonly #lines = new Map<ServerPeer, Line>();
+  /** The clients that have a line, in the order of their turns, from `#nextClient` on. */
+  #clients: ServerPeer[] = [];
+  #nextClient = 0;
+  #sizeBytes = 0;
+  /** Monotonic time at which the current millisecond for requests began. */
+  #sinceMs = Number.NEGATIVE_INFINITY;
+  /** The thread's working time when waiting requests were last served, or when the first of them came. */
+  #otherSinceMs = 0;
+  #isServing = false;
+  #isStopped = false;
+
+  constructor(clock: Clock, timers: Timers, flush: () => void) {
+    this.#clock = clock;
+    this.#slices = new Slices(timers, () => this.#turn());
+    this.#flush = flush;
+  }
+
+  /** Number of clients whose requests wait. */
+  get clientCount(): number {
+    return this.#lines.size;
+  }
+
+  /** True if there is time for the work of one more request. If not, {@link wait}. */
+  mayBegin(): boolean {
+    if (this.#isServing) return true;
+    if (this.#lines.size > 0) return false;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#sinceMs < MS_PER_TURN) return true;
+    // The millisecond is over. If `#turn` is still due it was this turn's, otherwise one of long ago.
+    if (this.#slices.isDue) return false;
+    this.#sinceMs = nowMs;
+    this.#slices.begin();
+    return true;
+  }
+
+  /** Calls `request.turnCame` in a later turn, unless its call ends before. Without room for the request the call is refused. */
+  wait(request: WaitingRequest): void {
+    const { call, sizeBytes } = request;
+    if (!call.isOpen) return;
+    if (this.#isStopped) return failWith(call, "Stopped");
+    const client = call.connection;
+    let line = this.#lines.get(client);
+    // A request that waits alone may have any size.
+    if (this.#sizeBytes > 0 && (line?.sizeBytes ?? 0) + sizeBytes > WAITING_BYTES_MAX - this.#sizeBytes) {
+      return failWith(call, "TooManyRequests");
+    }
+    if (line === undefined) {
+      if (this.#lines.size === 0) this.#otherSinceMs = this.#workedMs();
+      line = new Line();
+      this.#lines.set(client, line);
+      this.#clients.push(client);
+    }
+    line.requests.push(request);
+    line.sizeBytes += sizeBytes;
+    this.#sizeBytes += sizeBytes;
+    call.owner = this;
+    this.#slices.begin();
+  }
+
+  /** Ends the calls of all waiting requests, and of those still to come. */
+  stop(): void {
+    this.#isStopped = true;
+    const lines = [...this.#lines.values()];
+    this.#lines.clear();
+    this.#clients = [];
+    this.#nextClient = 0;
+    for (const { requests, next } of lines) {
+      for (let i = next; i < requests.length; i++) failWith(requests[i]!.call, "Stopped");
+    }
+  }
+
+  /** Called when the call of a waiting request has ended. */
+  cancelled(call: ServerCall): void {
+    const line = this.#lines.get(call.connection);
+    if (line === undefined) return;
+    line.ended++;
+    this.#tidy(line);
+  }
+
+  /** Serves requests that wait. Returns false if none is left. */
+  #turn(): boolean {
+    if (this.#lines.size === 0) return false;
+    const beganMs = this.#workedMs();
+    const shareMs = Math.min(Math.max(MS_PER_TURN, (beganMs - this.#otherSinceMs) * MS_PER_OTHER_MS), MS_PER_TURN_MAX);
+    this.#isServing = true;
+    this.#serve(beganMs + shareMs);
+    this.#isServing = false;
+    if (this.#lines.size > 0) this.#otherSinceMs = this.#workedMs();
+    this.#flush();
+    return this.#lines.size > 0;
+  }
+
+  /** Serves waiting requests until the thread's working time has reached `untilMs`. */
+  #serve(untilMs: number): void {
+    for (let leftMs = untilMs - this.#workedMs(); leftMs > 0; leftMs = untilMs - this.#workedMs()) {
+      // A thread never works longer than time passes, so this cheaper clock tells when to ask for the working time again.
+      const askAgainMs = this.#clock.monotonicMs() + leftMs;
+      do {
+        this.#next()?.turnCame();
+        if (this.#lines.size === 0) return;
+      } while (this.#clock.monotonicMs() < askAgainMs);
+    }
+  }
+
+  /** Time for which this thread has had the CPU, or the monotonic time where that is not known. */
+  #workedMs(): number {
+    return this.#clock.workedMs?.() ?? this.#clock.monotonicMs();
+  }
+
+  /** Takes the next client's next request out of its line. null if all of that client's calls have ended. */
+  #next(): WaitingRequest | null {
+    const client = this.#clients[this.#nextClient++]!;
+    if (this.#nextClient >= OVER_MIN && this.#nextClient * 2 >= this.#clients.length) {
+      this.#clients = this.#clients.slice(this.#nextClient);
+      this.#nextClient = 0;
+    }
+    const line = this.#lines.get(client)!;
+    let request: WaitingRequest | null = null;
+    while (request === null && line.next < line.requests.length) {
+      const first = line.requests[line.next++]!;
+      line.sizeBytes -= first.sizeBytes;
+      this.#sizeBytes -= first.sizeBytes;
+      if (first.call.isOpen) request = first;
+      else line.ended--;
+    }
+    if (line.next === line.requests.length) this.#lines.delete(client);
+    else {
+      this.#tidy(line);
+      this.#clients.push(client);
+    }
+    if (request !== null) request.call.owner = null;
+    return request;
+  }
+
+  /** Forgets requests that have had their turn, and those whose calls have ended, once there are many of them. */
+  #tidy(line: Line): void {
+    const over = line.next + line.ended;
+    if (over < OVER_MIN || over * 2 < line.requests.length) return;
+    const waiting: WaitingRequest[] = [];
+    let sizeBytes = 0;
+    for (let i = line.next; i < line.requests.length; i++) {
+      const request = line.requests[i]!;
+      if (!request.call.isOpen) continue;
+      waiting.push(request);
+      sizeBytes += request.sizeBytes;
+    }
+    this.#sizeBytes += sizeBytes - line.sizeBytes;
+    line.requests = waiting;
+    line.next = 0;
+    line.ended = 0;
+    line.sizeBytes = sizeBytes;
+  }
+}

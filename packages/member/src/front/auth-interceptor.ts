@@ -1,0 +1,190 @@
+/**
+ * Checks, while auth is on, who makes a call and whether that user may call the method. The method's row in the table of methods
+ * (`permission` in packages/api/src/methods.ts) says who may; a method without a row can't be served. Only the method itself
+ * knows which keys a request touches. So rows that speak of keys let every user in, and the method or the applier checks each key
+ * (state-machine/key-permissions.ts).
+ *
+ *   unary, server stream   call ─▶ caller known? ─┬─ yes ─▶ allowed? ─▶ the method
+ *                                                 └─ no: a copy of the request waits until the caller is known
+ *   stream                 each message ─▶ caller? ─▶ the method ({@link GuardedStream})
+ *
+ * A call ends with "too many requests" if there is no room for its copy ({@link WaitingRoom}), or if too many tokens are being
+ * resolved.
+ *
+ * The token is checked for every request, so it stops working as soon as it has ended. While auth is off all this costs one
+ * comparison.
+ */
+import { AlarmAction, type ErrorKind, METHODS_BY_PATH, type PermissionClass } from "@quorate/api";
+import { AlarmRequest } from "@quorate/api/messages";
+import { assert } from "@quorate/platform";
+import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
+import { failThrown, failWith } from "../answers/respond.ts";
+import type { MemberView } from "../member-view.ts";
+import { Callers } from "./authenticator.ts";
+import { callerOf, isStranger } from "./caller-identity.ts";
+import { type Stay, WaitingRoom } from "./request-buffer.ts";
+
+export class Gate {
+  readonly #member: Pick<MemberView, "flush" | "options" | "state">;
+  readonly #callers: Callers;
+  readonly #room = new WaitingRoom();
+
+  constructor(member: Pick<MemberView, "flush" | "options" | "state">) {
+    this.#member = member;
+    this.#callers = new Callers(member);
+  }
+
+  /** Wraps the check around a method. */
+  guard(path: string, method: Method): Method {
+    const row = METHODS_BY_PATH.get(path);
+    assert(row !== undefined, "every method that is served says what its caller needs");
+    const { permission } = row;
+    if (permission === "none" || permission === "byParts") return method;
+    if (method.kind === "stream") {
+      return { kind: "stream", open: (call) => new GuardedStream(this.#callers, this.#room, method.open(call)) };
+    }
+    return {
+      kind: method.kind,
+      handle: (call, buffer, start, end) => {
+        if (!this.#member.state.auth.isEnabled) method.handle(call, buffer, start, end);
+        else if (this.#callers.identify(call)) this.#admit(permission, method, call, buffer, start, end);
+        else this.#admitLater(permission, method, call, buffer, start, end);
+      },
+    };
+  }
+
+  /** Keeps a copy of the request until the caller is known. */
+  #admitLater(
+    permission: PermissionClass,
+    method: Exclude<Method, { readonly kind: "stream" }>,
+    call: ServerCall,
+    buffer: Uint8Array,
+    start: number,
+    end: number,
+  ): void {
+    const stay = this.#room.enter(call);
+    if (!stay.add(buffer, start, end)) {
+      stay.leave();
+      failWith(call, "TooManyRequests");
+      return;
+    }
+    this.#callers.resolve(call, (isIdentified) => {
+      const [copy] = stay.leave();
+      if (isIdentified) this.#admit(permission, method, call, copy!, 0, copy!.length);
+      else failWith(call, "TooManyRequests");
+    });
+  }
+
+  #admit(
+    permission: PermissionClass,
+    method: Exclude<Method, { readonly kind: "stream" }>,
+    call: ServerCall,
+    buffer: Uint8Array,
+    start: number,
+    end: number,
+  ): void {
+    let refused: ErrorKind | null;
+    try {
+      refused = this.#refusal(permission, call, buffer, start, end);
+    } catch (error) {
+      failThrown(call, error);
+      return;
+    }
+    if (refused === null) method.handle(call, buffer, start, end);
+    else failWith(call, refused);
+  }
+
+  /** The error that refuses the call; null if the caller may call the method. */
+  #refusal(
+    permission: PermissionClass,
+    call: ServerCall,
+    buffer: Uint8Array,
+    start: number,
+    end: number,
+  ): ErrorKind | null {
+    if (isStranger(call)) return "InvalidAuthToken";
+    const caller = callerOf(call);
+    switch (permission) {
+      case "none":
+      case "byParts":
+      case "validIfAny":
+      // The applier decides, for it depends on the user or role that the request is about.
+      case "rootOrSelf":
+        return null;
+      case "keys":
+        // An empty transaction has no bytes and touches no key.
+        return caller === null && end > start ? "UserEmpty" : null;
+      case "identity":
+      case "leaseKeysRead":
+      case "leaseKeysWrite":
+        return caller === null ? "UserEmpty" : null;
+      case "rootUnlessGet": {
+        const isGet = AlarmRequest.decodeRequest(buffer, start, end).action === AlarmAction.GET;
+        if (isGet) return caller === null ? "UserEmpty" : null;
+        return this.#member.state.auth.authoriseAdmin(caller);
+      }
+      case "root":
+        return this.#member.state.auth.authoriseAdmin(caller);
+      default:
+        return permission satisfies never;
+    }
+  }
+}
+
+/** Ignores what a client still sends on a stream that was refused. */
+export const REFUSED: StreamHandler = { message: () => {}, halfClosed: () => {} };
+
+/**
+ * Finds out the caller of every message of a stream before the method sees the message, so a token that has ended takes effect in
+ * the middle of a stream. While a caller is not known yet, a copy of the message waits, and the stream is paused behind it.
+ *
+ * Messages with an invalid token are passed on as well: the method asks `isStranger` and refuses them in its own way.
+ */
+class GuardedStream implements StreamHandler {
+  readonly #callers: Callers;
+  readonly #room: WaitingRoom;
+  readonly #inner: StreamHandler;
+  /** The message whose caller is being found, and those that a check in front of this one had already taken; null if none waits. */
+  #waiting: Stay | null = null;
+  /** The caller was found just now, and counts for the messages that waited for it. A stream has one token for all messages. */
+  #isResuming = false;
+
+  constructor(callers: Callers, room: WaitingRoom, inner: StreamHandler) {
+    this.#callers = callers;
+    this.#room = room;
+    this.#inner = inner;
+  }
+
+  message(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
+    if (this.#waiting === null && (this.#isResuming || this.#callers.identify(call))) {
+      return this.#inner.message(call, buffer, start, end);
+    }
+    const isFirst = this.#waiting === null;
+    this.#waiting ??= this.#room.enter(call);
+    if (!this.#waiting.add(buffer, start, end)) return refuseTooMany(call);
+    if (!isFirst) return;
+    call.pauseMessages();
+    this.#callers.resolve(call, (isIdentified) => this.#goOn(call, isIdentified));
+  }
+
+  halfClosed(call: ServerCall): void {
+    this.#inner.halfClosed(call);
+  }
+
+  #goOn(call: ServerCall, isIdentified: boolean): void {
+    const messages = this.#waiting!.leave();
+    this.#waiting = null;
+    if (!isIdentified) return refuseTooMany(call);
+    for (const message of messages) if (call.isOpen) this.#inner.message(call, message, 0, message.length);
+    this.#isResuming = true;
+    call.resumeMessages();
+    this.#isResuming = false;
+  }
+}
+
+/** Ends the stream with "too many requests". Its service is told as if the client had gone. */
+export function refuseTooMany(call: ServerCall): void {
+  if (!call.isOpen) return;
+  failWith(call, "TooManyRequests");
+  call.owner?.cancelled(call, "cancelled");
+}

@@ -1,0 +1,249 @@
+/**
+ * Holds reads and the start of watches to the bounds in their metadata (api/src/bounds.ts), and tells them their age.
+ *
+ *   gate ─▶ a bound? ─ no ─────────────────────────────────────────────▶ the method
+ *              └─▶ within it, or not allowed to read these keys? ─ yes ─▶ the method
+ *                     └─▶ a copy waits (staleness-tracker.ts) ─▶ the gate again ─▶ the method
+ *
+ * Only those who may read the keys get to wait, and their copies have a limit. Tokens and rights may change during the wait, so
+ * both are checked again. Writes pass unchanged: a client may send the same metadata with all its calls.
+ */
+import {
+  AGE,
+  ageText,
+  type Bound,
+  DEPTH_IN_ENTRY,
+  decodeTxnRequest,
+  type ErrorKind,
+  MAX_AGE,
+  MIN_REVISION,
+  parseMaxAge,
+  parseMinRevision,
+  RangeView,
+  RequestRefusal,
+  StatusCode,
+  txnPartsMax,
+  watchedKeyOf,
+} from "@quorate/api";
+import { WatchRequest } from "@quorate/api/messages";
+import { checkTxn, isReadOnlyTxn, isSerializableTxn } from "@quorate/mvcc";
+import { MalformedMessage, TooManyValues } from "@quorate/protobuf";
+import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
+import { failWith } from "../answers/respond.ts";
+import type { MemberView } from "../member-view.ts";
+import { refusalOfRead, refusalOfReadTxn, refusalOfWatch } from "../state-machine/key-permissions.ts";
+import { type Gate, REFUSED, refuseTooMany } from "./auth-interceptor.ts";
+import { type Stay, WaitingRoom } from "./request-buffer.ts";
+
+type ServedMember = Pick<MemberView, "freshness" | "options" | "state">;
+type Handler = Exclude<Method, { readonly kind: "stream" }>;
+
+/** What a bound has to know of a request that reads. */
+interface Read {
+  readonly isSerializable: boolean;
+  readonly refusal: ErrorKind | null;
+}
+
+/** Returns null if the request is no read. May throw what decoding throws. */
+type Inspect = (call: ServerCall, buffer: Uint8Array, start: number, end: number) => Read | null;
+
+const ANY_AGE = Number.POSITIVE_INFINITY;
+
+export class BoundedReads {
+  readonly #member: ServedMember;
+  readonly #gate: Gate;
+  readonly #room = new WaitingRoom();
+  readonly #range = new RangeView();
+  /** The greatest age that was read last. Clients send the same one again and again. */
+  #lastAge: { readonly text: string; readonly ms: number | string } = { text: "0", ms: 0 };
+
+  constructor(member: ServedMember, gate: Gate) {
+    this.#member = member;
+    this.#gate = gate;
+  }
+
+  /** Wraps the bounds around a method that reads keys, and returns any other as it is. The result belongs inside the gate. */
+  guard(path: string, method: Method): Method {
+    if (method.kind === "stream") return path === "/etcdserverpb.Watch/Watch" ? this.#watch(path, method) : method;
+    if (path === "/etcdserverpb.KV/Txn") return this.#read(path, method, this.#inspectTxn);
+    const isRange = path === "/etcdserverpb.KV/Range" || path === "/etcdserverpb.KV/RangeStream";
+    return isRange ? this.#read(path, method, this.#inspectRange) : method;
+  }
+
+  /** Hot: a call without a bound costs two look-ups (bench/range.ts). */
+  #read(path: string, method: Handler, inspect: Inspect): Method {
+    const gated = this.#gate.guard(path, method) as Handler;
+    return {
+      kind: method.kind,
+      handle: (call, buffer, start, end) => {
+        if (!hasBound(call)) return method.handle(call, buffer, start, end);
+        const asked = this.#boundOf(call);
+        if (asked === null) return;
+        const read = inspected(inspect, call, buffer, start, end);
+        if (read === null) return method.handle(call, buffer, start, end);
+        // A linearizable read has a round of its own, and so no age.
+        const bound = read.isSerializable ? asked : { maxAgeMs: ANY_AGE, minRevision: asked.minRevision };
+        const ageMs = this.#member.freshness.ageWithin(bound);
+        if (ageMs === null && read.refusal !== null) return failWith(call, read.refusal);
+        if (ageMs === null) return this.#wait(gated, call, bound, read, buffer.subarray(start, end));
+        call.sendHeader(AGE, ageText(read.isSerializable ? ageMs : 0));
+        method.handle(call, buffer, start, end);
+      },
+    };
+  }
+
+  #wait(gated: Handler, call: ServerCall, bound: Bound, read: Read, request: Uint8Array): void {
+    const stay = this.#room.enter(call);
+    if (!stay.add(request, 0, request.length)) return stay.refuse();
+    this.#member.freshness.wait(call, bound, (ageMs) => {
+      const [copy] = stay.leave();
+      if (!call.isOpen) return;
+      call.sendHeader(AGE, ageText(read.isSerializable ? ageMs : 0));
+      gated.handle(call, copy!, 0, copy!.length);
+    });
+  }
+
+  #watch(path: string, method: Extract<Method, { readonly kind: "stream" }>): Method {
+    const gated = this.#gate.guard(path, method) as typeof method;
+    return {
+      kind: "stream",
+      open: (call) => {
+        if (!hasBound(call)) return method.open(call);
+        const bound = this.#boundOf(call);
+        if (bound === null) return REFUSED;
+        return new BoundedWatch(this.#member, this.#room, bound, this.#inspectWatch, gated.open(call));
+      },
+    };
+  }
+
+  /** Refuses the call and returns null if a value is malformed. */
+  #boundOf(call: ServerCall): Bound | null {
+    const age = call.metadata(MAX_AGE);
+    const revision = call.metadata(MIN_REVISION);
+    if (age !== undefined && age !== this.#lastAge.text) this.#lastAge = { text: age, ms: parseMaxAge(age) };
+    const maxAgeMs = age === undefined ? ANY_AGE : this.#lastAge.ms;
+    const minRevision = revision === undefined ? 0 : parseMinRevision(revision);
+    if (typeof maxAgeMs === "number" && typeof minRevision === "number") return { maxAgeMs, minRevision };
+    const problem = typeof maxAgeMs === "string" ? `${MAX_AGE} ${maxAgeMs}` : `${MIN_REVISION} ${minRevision}`;
+    call.fail(StatusCode.InvalidArgument, `etcdserver: the metadata ${problem}`);
+    return null;
+  }
+
+  readonly #inspectRange: Inspect = (call, buffer, start, end) => {
+    const view = this.#range;
+    view.decode(buffer, start, end);
+    return { isSerializable: view.serializable, refusal: refusalOfRead(this.#member.state.auth, call, view) };
+  };
+
+  readonly #inspectTxn: Inspect = (call, buffer, start, end) => {
+    const { maxTxnOps } = this.#member.options;
+    const { txn } = decodeTxnRequest(buffer, start, end, DEPTH_IN_ENTRY, txnPartsMax(maxTxnOps));
+    if (!isReadOnlyTxn(txn)) return null;
+    checkTxn(txn, maxTxnOps);
+    return { isSerializable: isSerializableTxn(txn), refusal: refusalOfReadTxn(this.#member.state, call, txn) };
+  };
+
+  readonly #inspectWatch: Inspect = (call, buffer, start, end) => {
+    const create = WatchRequest.decodeRequest(buffer, start, end).createRequest;
+    if (create === undefined) return null;
+    const refusal = refusalOfWatch(this.#member.state.auth, call, watchedKeyOf(create.key), create.rangeEnd);
+    return { isSerializable: true, refusal };
+  };
+}
+
+function hasBound(call: ServerCall): boolean {
+  return call.metadata(MAX_AGE) !== undefined || call.metadata(MIN_REVISION) !== undefined;
+}
+
+/** Returns null also for a request that is malformed or too large, which the method itself refuses. */
+function inspected(inspect: Inspect, call: ServerCall, buffer: Uint8Array, start: number, end: number): Read | null {
+  try {
+    return inspect(call, buffer, start, end);
+  } catch (error) {
+    if (error instanceof MalformedMessage || error instanceof TooManyValues || error instanceof RequestRefusal)
+      return null;
+    throw error;
+  }
+}
+
+/** A stream is paused while its waiting messages take this much room, which some 200 of the usual size do. */
+const STREAM_WAITING_BYTES_MAX = 64 * 1024;
+
+/** Lets each watcher of a stream begin only while the member is within the stream's bound. Later messages wait behind it. */
+class BoundedWatch implements StreamHandler {
+  readonly #member: ServedMember;
+  readonly #room: WaitingRoom;
+  readonly #bound: Bound;
+  readonly #inspect: Inspect;
+  readonly #inner: StreamHandler;
+  #waiting: Stay | null = null;
+  #isPaused = false;
+
+  constructor(member: ServedMember, room: WaitingRoom, bound: Bound, inspect: Inspect, inner: StreamHandler) {
+    this.#member = member;
+    this.#room = room;
+    this.#bound = bound;
+    this.#inspect = inspect;
+    this.#inner = inner;
+  }
+
+  message(call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
+    if (this.#waiting !== null) return this.#hold(this.#waiting, call, buffer, start, end);
+    const { freshness } = this.#member;
+    if (inspected(this.#inspect, call, buffer, start, end)?.refusal !== null) {
+      // No watcher begins. The answer may be the stream's first, after which no header can be sent.
+      call.sendHeader(AGE, ageText(freshness.ageMs));
+      return this.#inner.message(call, buffer, start, end);
+    }
+    const ageMs = freshness.ageWithin(this.#bound);
+    if (ageMs !== null) {
+      this.#begin(call, ageMs);
+      return this.#inner.message(call, buffer, start, end);
+    }
+    const waiting = this.#room.enter(call);
+    this.#waiting = waiting;
+    this.#hold(waiting, call, buffer, start, end);
+    this.#wait(waiting, call);
+  }
+
+  /** It means nothing to a watch, so it need not wait its turn. */
+  halfClosed(call: ServerCall): void {
+    this.#inner.halfClosed(call);
+  }
+
+  #hold(waiting: Stay, call: ServerCall, buffer: Uint8Array, start: number, end: number): void {
+    if (call.isOpen && !waiting.add(buffer, start, end)) refuseTooMany(call);
+    if (this.#isPaused || waiting.sizeBytes < STREAM_WAITING_BYTES_MAX) return;
+    this.#isPaused = true;
+    call.pauseMessages();
+  }
+
+  /** Waits for the messages that are there. Those that come meanwhile need newer data, and so a wait of their own. */
+  #wait(waiting: Stay, call: ServerCall): void {
+    const count = waiting.messageCount;
+    if (call.isOpen) this.#member.freshness.wait(call, this.#bound, (ageMs) => this.#goOn(call, count, ageMs));
+  }
+
+  #begin(call: ServerCall, ageMs: number): void {
+    call.sendHeader(AGE, ageText(ageMs));
+    this.#member.freshness.keep(call, this.#bound.maxAgeMs);
+  }
+
+  #goOn(call: ServerCall, count: number, ageMs: number): void {
+    const messages = this.#waiting!.leave();
+    this.#waiting = null;
+    if (!call.isOpen) return;
+    this.#begin(call, ageMs);
+    const later = this.#member.freshness.ageWithin(this.#bound) === null ? messages.splice(count) : [];
+    for (const message of messages) if (call.isOpen) this.#inner.message(call, message, 0, message.length);
+    const wasPaused = this.#isPaused;
+    this.#isPaused = false;
+    if (later.length > 0) {
+      const waiting = this.#room.enter(call);
+      this.#waiting = waiting;
+      for (const message of later) this.#hold(waiting, call, message, 0, message.length);
+      this.#wait(waiting, call);
+    }
+    if (wasPaused) call.resumeMessages();
+  }
+}

@@ -1,0 +1,78 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Pace } from "@quorate/platform";
+import { ManualPlatform } from "@quorate/platform/simulated";
+import { type Reviewed, RightsReview } from "./permission-recheck.ts";
+
+/** A stream with so many ranges to judge. */
+class Stream implements Reviewed {
+  isHeld = false;
+  reviewedCount = 0;
+  readonly #ranges: number;
+  #left = 0;
+
+  constructor(ranges: number) {
+    this.#ranges = ranges;
+  }
+
+  hold(): void {
+    this.isHeld = true;
+    this.#left = this.#ranges;
+  }
+
+  review(pace: Pace): boolean {
+    const judged = Math.min(this.#left, pace.left);
+    this.#left -= judged;
+    pace.left -= judged;
+    if (this.#left > 0) return false;
+    this.isHeld = false;
+    this.reviewedCount++;
+    return true;
+  }
+}
+
+function scene(counts: readonly number[]): { world: ManualPlatform; review: RightsReview; streams: Stream[] } {
+  const world = new ManualPlatform();
+  const review = new RightsReview(world, () => {});
+  const streams = counts.map((count) => new Stream(count));
+  for (const each of streams) review.add(each);
+  return { world, review, streams };
+}
+
+test("everything is held at once, and reviewed over several turns", () => {
+  const { world, review, streams } = scene([600, 600, 3000, 1]);
+  review.changed();
+  const held: number[] = [];
+  do held.push(streams.filter(({ isHeld }) => isHeld).length);
+  while (world.runTurn());
+  assert.deepEqual(held, [4, 3, 2, 2, 2, 0]);
+  assert.deepEqual(
+    streams.map(({ reviewedCount }) => reviewedCount),
+    [1, 1, 1, 1],
+  );
+});
+
+test("when rights change in every turn, all streams still get their turns alike", () => {
+  const { world, review, streams } = scene(Array.from({ length: 10 }, () => 500));
+  for (let i = 0; i < 50; i++) {
+    review.changed();
+    world.runTurn();
+  }
+  const counts = new Set(streams.map(({ reviewedCount }) => reviewedCount));
+  assert.deepEqual([...counts], [10]);
+});
+
+test("a stream that ends during its review is forgotten, and the others are reviewed", () => {
+  const { world, review, streams } = scene([1500, 1, 1]);
+  review.changed();
+  world.runTurn();
+  review.remove(streams[0]!);
+  while (world.runTurn()) {
+    // Until everything is reviewed.
+  }
+  assert.deepEqual(
+    streams.map(({ isHeld }) => isHeld),
+    [true, false, false],
+  );
+  assert.equal(review.count, 2);
+});

@@ -1,0 +1,131 @@
+/**
+ * Keeps copies of requests that wait: for their caller to be known (auth-interceptor.ts), for newer data (bounded-staleness.ts) or for a leader
+ * (leader-waits.ts). Anybody can send such requests, so all copies in one room together have a limit, and a call that ends gives its
+ * copies up. When there is no room left, a call that came by the connection with the most is refused.
+ *
+ *   enter(call) ─▶ Stay: add(message) … ─┬─▶ leave(): the messages, in order
+ *                                        └─▶ the call ends or is refused: the messages are dropped, and its owner is told
+ */
+import type { ErrorKind } from "@quorate/api";
+import { Tally } from "@quorate/platform";
+import type { CallOwner, ServerCall } from "@quorate/rpc";
+import { failWith } from "../answers/respond.ts";
+
+/** Room for eight of the largest requests. */
+const ROOM_BYTES = 16 * 1024 * 1024;
+/** Rough cost of a message besides its bytes. */
+const MESSAGE_OVERHEAD_BYTES = 256;
+
+export class WaitingRoom {
+  /** The error of a call for which there is no room. */
+  readonly refusal: ErrorKind;
+  #usedBytes = 0;
+  /** Those that have messages here, in the order they came. */
+  readonly #stays = new Set<Stay>();
+  readonly #connections = new Tally();
+
+  constructor(refusal: ErrorKind = "TooManyRequests") {
+    this.refusal = refusal;
+  }
+
+  get usedBytes(): number {
+    return this.#usedBytes;
+  }
+
+  /** Lets the messages of a call wait. Until the stay is left, it takes the place of the call's owner. */
+  enter(call: ServerCall): Stay {
+    return new Stay(this, call);
+  }
+
+  /** Takes room for a message, if need be that of another stay. Returns false if `stay` itself has to go. */
+  take(stay: Stay, bytes: number): boolean {
+    this.#change(stay, bytes);
+    this.#stays.add(stay);
+    while (this.#usedBytes > ROOM_BYTES) {
+      const greediest = this.#connections.most();
+      let newest = stay;
+      for (const each of this.#stays) if (each.connection === greediest) newest = each;
+      if (stay.connection === greediest) newest = stay;
+      if (newest === stay) {
+        this.#change(stay, -bytes);
+        return false;
+      }
+      newest.refuse();
+    }
+    return true;
+  }
+
+  giveBack(stay: Stay, bytes: number): void {
+    this.#stays.delete(stay);
+    this.#change(stay, -bytes);
+  }
+
+  #change({ connection }: Stay, bytes: number): void {
+    this.#usedBytes += bytes;
+    this.#connections.change(connection, bytes);
+  }
+}
+
+/** The waiting messages of one call. */
+export class Stay implements CallOwner {
+  readonly #room: WaitingRoom;
+  readonly #call: ServerCall;
+  readonly #owner: CallOwner | null;
+  #messages: Buffer[] = [];
+  #bytes = 0;
+
+  constructor(room: WaitingRoom, call: ServerCall) {
+    this.#room = room;
+    this.#call = call;
+    this.#owner = call.owner;
+    call.owner = this;
+  }
+
+  get connection(): unknown {
+    return this.#call.connection;
+  }
+
+  /** The room that the messages take. */
+  get sizeBytes(): number {
+    return this.#bytes;
+  }
+
+  get messageCount(): number {
+    return this.#messages.length;
+  }
+
+  /** Keeps a copy of the message. Returns false if there is no room for it. */
+  add(buffer: Uint8Array, start: number, end: number): boolean {
+    const bytes = end - start + MESSAGE_OVERHEAD_BYTES;
+    if (!this.#room.take(this, bytes)) return false;
+    this.#bytes += bytes;
+    this.#messages.push(Buffer.from(buffer.subarray(start, end)));
+    return true;
+  }
+
+  /** Ends the stay and returns the messages in order; none if the call was cancelled meanwhile. */
+  leave(): Buffer[] {
+    if (this.#call.owner === this) this.#call.owner = this.#owner;
+    this.#room.giveBack(this, this.#bytes);
+    this.#bytes = 0;
+    const messages = this.#messages;
+    this.#messages = [];
+    return messages;
+  }
+
+  /** Ends the call with the room's error. Its service is told as if the client had gone. */
+  refuse(): void {
+    this.leave();
+    failWith(this.#call, this.#room.refusal);
+    this.#owner?.cancelled(this.#call, "cancelled");
+  }
+
+  cancelled(call: ServerCall, reason: "cancelled" | "deadline" | "connection"): void {
+    this.leave();
+    this.#owner?.cancelled(call, reason);
+  }
+
+  drained(call: ServerCall): void {
+    this.#owner?.drained?.(call);
+  }
+}

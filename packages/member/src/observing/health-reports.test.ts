@@ -1,0 +1,69 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ObserverHello, ObserverProgress } from "@quorate/api/messages";
+import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
+import { Departures } from "./disconnected-observers.ts";
+import { observingReportOf } from "./health-reports.ts";
+
+async function observed() {
+  const cluster = await SimulatedCluster.serving(3);
+  const observer = await cluster.observe("o1");
+  cluster.advance(1000);
+  return { cluster, observer };
+}
+
+function listedAt({ member }: ClusterMachine) {
+  return observingReportOf(member).observers!.listed;
+}
+
+test("a member reports whom an observer follows, and which members it does not reach", async () => {
+  const { cluster, observer } = await observed();
+  const [lost, other] = cluster.followers as [ClusterMachine, ClusterMachine];
+  observer.unreached.add(lost);
+  cluster.advance(3000);
+  const [{ name, line, source, behindMs, unreached }] = listedAt(cluster.leader) as [ReturnType<typeof listedAt>[0]];
+  assert.deepEqual(
+    { name, line, source, behindMs, unreached },
+    { name: "o1", line: "open", source: other.id.toString(16), behindMs: 0, unreached: [lost.id.toString(16)] },
+  );
+});
+
+test("an observer that is cut off knows for how long, and members remember it until it is back", async () => {
+  const { cluster, observer } = await observed();
+  cluster.cutOff(observer);
+  cluster.advance(15_000);
+  const { source, behindMs, lines } = observingReportOf(observer.member).upstream!;
+  assert.equal(source, null);
+  assert.ok(behindMs > 13_000 && lines.every(({ problem }) => problem !== null));
+  assert.equal(listedAt(cluster.leader)[0]!.line, "broken");
+  assert.ok(listedAt(cluster.leader)[0]!.silentMs >= 15_000);
+  cluster.reconnect(observer);
+  cluster.advance(15_000);
+  assert.deepEqual(
+    listedAt(cluster.leader).map(({ line, behindMs }) => [line, behindMs]),
+    [["open", 0]],
+  );
+});
+
+test("an observer that stops in order says goodbye to every member", async () => {
+  const { cluster, observer } = await observed();
+  observer.member.prepareStop(0, () => observer.member.stop(() => {}));
+  cluster.advance(100);
+  assert.deepEqual(
+    [cluster.leader, ...cluster.followers].map((each) => listedAt(each)[0]!.line),
+    ["closed", "closed", "closed"],
+  );
+});
+
+test("departures are remembered for an hour, up to a number, and until one of that name and address comes", () => {
+  const departures = new Departures(2);
+  const helloOf = (id: bigint, name: string) => ObserverHello.decode(ObserverHello.encode({ id, name }));
+  for (const id of [1n, 2n, 3n]) {
+    departures.add({ hello: helloOf(id, `o${id}`), progress: ObserverProgress.zero(), silentMs: 0 }, 0);
+  }
+  const idsAt = (nowMs: number): bigint[] => departures.list(nowMs).map(({ hello }) => hello.id);
+  assert.deepEqual(idsAt(0), [2n, 3n]);
+  departures.returned(helloOf(9n, "o2"));
+  assert.deepEqual(idsAt(3_599_000), [3n]);
+  assert.deepEqual(idsAt(3_600_000), []);
+});

@@ -1,0 +1,64 @@
+/** What members tell the diagnosis (packages/health) of their observers, and an observer of its lines. */
+import type { SeenObserver, SelfReport, UpstreamReport } from "@quorate/health";
+import { idText } from "@quorate/membership";
+import { NO_NODE } from "@quorate/raft";
+import type { MemberView } from "../member-view.ts";
+import type { ConnectedObserver } from "./replication-sender.ts";
+
+/** A cluster has fewer members, and an observer's own list is taken as it comes. */
+const UNREACHED_MAX = 16;
+
+export function observingReportOf(
+  member: Pick<MemberView, "feeds" | "isObserver" | "options" | "state" | "upstream">,
+): Pick<SelfReport, "isObserver" | "observers" | "upstream"> {
+  if (member.upstream !== null) return { isObserver: true, upstream: upstreamReportOf(member.upstream, member) };
+  const { observers, departed } = member.feeds;
+  const listed = [
+    ...observers.map((each) => seenOf(each, "open")),
+    ...departed.map((each) => seenOf(each, each.isLeaving ? "closed" : "broken")),
+  ];
+  return {
+    ...(member.isObserver ? { isObserver: true } : {}),
+    observers: { connectedCount: observers.length, listed },
+  };
+}
+
+function seenOf(observer: ConnectedObserver, line: SeenObserver["line"]): SeenObserver {
+  const { id, name, clientUrls, version, source, appliedIndex, entriesBehind, behindMs, isFetching, silentMs } =
+    observer;
+  return {
+    id: idText(id),
+    name,
+    clientUrls,
+    version,
+    line,
+    silentMs,
+    source: source === NO_NODE ? null : idText(source),
+    appliedIndex,
+    entriesBehind,
+    behindMs,
+    isFetching,
+    unreached: observer.unreached.slice(0, UNREACHED_MAX).map(idText),
+  };
+}
+
+function upstreamReportOf(
+  { sourceId, entriesBehind, behindMs, isFetching, lines }: NonNullable<MemberView["upstream"]>,
+  { options, state }: Pick<MemberView, "options" | "state">,
+): UpstreamReport {
+  return {
+    name: options.name,
+    clientUrls: options.advertiseClientUrls,
+    source: sourceId === NO_NODE ? null : idText(sourceId),
+    entriesBehind,
+    behindMs,
+    isFetching,
+    lines: lines
+      .filter(({ memberId }) => memberId !== NO_NODE)
+      .map(({ memberId, standing, problem }) => ({
+        id: idText(memberId),
+        name: state.membership.member(memberId)?.name ?? "",
+        problem: standing === null ? problem || "it says nothing" : null,
+      })),
+  };
+}

@@ -1,0 +1,150 @@
+/** An observer's line to one member: it dials again when the line has ended, and remembers what the member said last. */
+
+import type { MemberStanding } from "@quorate/api/messages";
+import { Backoff } from "@quorate/platform";
+import type { MemberOptions } from "../member-options.ts";
+import { FrameKind, isMalformed, type Line, SILENT_ELECTIONS_MAX, type UpstreamLink } from "./replication-stream.ts";
+
+export interface MemberLineOwner {
+  /** Makes the first frame of each line. */
+  hello(): Uint8Array;
+  /** May throw what {@link isMalformed} knows, which ends the line. */
+  received(line: MemberLine, frame: Uint8Array): void;
+  ended(line: MemberLine): void;
+}
+
+type MemberLineOptions = Pick<MemberOptions, "clock" | "electionTicks" | "heartbeatMs" | "log">;
+
+/** The pause between two dials doubles up to so many election timeouts: the member may be an etcd, which has no such lines. */
+const PAUSE_ELECTIONS_MAX = 2;
+
+export class MemberLine {
+  readonly urls: readonly string[];
+  /** The last that has come on the line that is open; null if there is none. */
+  standing: MemberStanding | null = null;
+  /** Something has come, or is coming, behind that standing. The next one waits for it, which on a slow link takes long. */
+  isBusy = false;
+  /** The member was asked for a read index in this term, and has answered. */
+  confirmedTerm = 0;
+  /** The monotonic time at which the member first spoke on this line. */
+  sinceMs = 0;
+  /** Why the last line has ended; "" while the member is connected, and before the first one. */
+  problem = "";
+  readonly #link: Pick<UpstreamLink, "dial">;
+  readonly #options: MemberLineOptions;
+  readonly #owner: MemberLineOwner;
+  #line: Line | null = null;
+  /** Silence is counted in ticks, so that an observer that has stood still does not take all members for dead. */
+  #silentTicks = 0;
+  #ticksSinceStanding = 0;
+  #pauseTicks = 1;
+  #failureCount = 0;
+
+  constructor(
+    urls: readonly string[],
+    link: Pick<UpstreamLink, "dial">,
+    options: MemberLineOptions,
+    owner: MemberLineOwner,
+  ) {
+    this.urls = urls;
+    this.#link = link;
+    this.#options = options;
+    this.#owner = owner;
+  }
+
+  /** The member has said how it stands, and has not been silent for an election timeout. */
+  get isHeard(): boolean {
+    return this.standing !== null && this.#silentTicks < this.#electionTicks;
+  }
+
+  /** Entries have held up the member's standing for so long that they are late themselves. */
+  get isBackedUp(): boolean {
+    return this.isBusy && this.#ticksSinceStanding > 2 * this.#electionTicks;
+  }
+
+  /** Opens a line if there is none. */
+  dial(): void {
+    if (this.#line !== null) return;
+    this.#silentTicks = 0;
+    this.#line = this.#link.dial(this.urls, {
+      received: (frame) => this.#received(frame),
+      arriving: () => {
+        this.#silentTicks = 0;
+        this.isBusy = true;
+      },
+      closed: (why) => this.#end(why),
+    });
+    this.send(this.#owner.hello());
+    this.flush();
+  }
+
+  /** Without a line the frame is lost. */
+  send(frame: Uint8Array): void {
+    this.#line?.send(frame);
+  }
+
+  flush(): void {
+    this.#line?.flush();
+  }
+
+  get waitingBytes(): number {
+    return this.#line?.waitingBytes ?? 0;
+  }
+
+  /** Call once a heartbeat. */
+  tick(): void {
+    this.#silentTicks++;
+    this.#ticksSinceStanding++;
+    if (this.#line === null) {
+      if (this.#silentTicks >= this.#pauseTicks) this.dial();
+    } else if (this.#silentTicks > SILENT_ELECTIONS_MAX * this.#electionTicks) {
+      this.#end("it has fallen silent");
+    }
+  }
+
+  /** The owner is not told. */
+  close(): void {
+    this.#line?.close();
+    this.#line = null;
+    this.standing = null;
+    this.confirmedTerm = 0;
+    this.#silentTicks = 0;
+  }
+
+  /** The longer of the observer's own election timeout and the member's, by which that one speaks. */
+  get #electionTicks(): number {
+    const { electionTicks, heartbeatMs } = this.#options;
+    return Math.max(electionTicks, (this.standing?.electionTimeoutMs ?? 0) / heartbeatMs);
+  }
+
+  #received(frame: Uint8Array): void {
+    const { clock, log } = this.#options;
+    this.#silentTicks = 0;
+    this.isBusy = frame[0] !== FrameKind.Standing;
+    if (!this.isBusy) this.#ticksSinceStanding = 0;
+    if (this.standing === null) {
+      this.sinceMs = clock.monotonicMs();
+      this.problem = "";
+      log.info("connected to a member", { "remote-peer-urls": this.urls });
+    }
+    try {
+      this.#owner.received(this, frame);
+    } catch (error) {
+      if (!isMalformed(error)) throw error;
+      this.#end(error.message);
+    }
+  }
+
+  #end(why: string): void {
+    const { clock, electionTicks, heartbeatMs, log } = this.#options;
+    if (why !== this.problem) log.warn("no line to a member", { "remote-peer-urls": this.urls, error: why });
+    this.problem = why;
+    const hasLasted = this.standing !== null && clock.monotonicMs() - this.sinceMs > electionTicks * heartbeatMs;
+    this.#failureCount = hasLasted ? 0 : this.#failureCount + 1;
+    this.#pauseTicks = new Backoff({ minMs: 1, maxMs: PAUSE_ELECTIONS_MAX * electionTicks }).delayMs(
+      this.#failureCount + 1,
+    );
+    this.close();
+    this.#owner.ended(this);
+  }
+}

@@ -1,0 +1,200 @@
+/**
+ * Writes the answers to ranges, transactions and deletions. The store keeps records as encoded KeyValues, so their bytes are copied
+ * into the answer as they are. Large answers are sent in pieces (answers/large-response.ts).
+ */
+import {
+  beginResponseOp,
+  finishResponseOp,
+  ResponseOpTag,
+  writeDeletedCount,
+  writeInnerHeader,
+  writeRangeTail,
+  writeSucceeded,
+} from "@quorate/api";
+import type { DeleteRangeResult, OpResult, RangeResult, RecordList, TxnResult } from "@quorate/mvcc";
+import type { Writer } from "@quorate/protobuf";
+import type { ServerCall } from "@quorate/rpc";
+import { TURN_RECORDS, WHOLE_BYTES_MAX, writeRecords } from "../../answers/chunked-response.ts";
+import { respondRecords } from "../../answers/large-response.ts";
+import { answerWriter, respondWith } from "../../answers/respond.ts";
+import type { MemberView } from "../../member-view.ts";
+
+/** The parts of a member that this file uses. */
+type ServedMember = Pick<MemberView, "header" | "longReads" | "options" | "state">;
+
+/** Tag of the field `kvs` of a RangeResponse. */
+export const KVS = 0x12;
+
+/** Answers with the result of a range: at once if it is small, otherwise step by step. */
+export function respondRange(
+  member: Pick<MemberView, "header" | "longReads" | "options" | "state">,
+  call: ServerCall,
+  result: RangeResult,
+): void {
+  const { records, readRevision } = result;
+  member.options.traffic?.charge(call, "scannedKeys", result.count);
+  if (records.length <= TURN_RECORDS && records.framedBytes() <= WHOLE_BYTES_MAX) {
+    answerWriter.reset();
+    writeRangeAnswer(answerWriter, member, result);
+    respondWith(call, answerWriter);
+  } else {
+    respondRecords(member, call, [records], readRevision, (writer) => writeRangeAnswer(writer, member, result));
+  }
+}
+
+function writeRangeAnswer(writer: Writer, member: Pick<MemberView, "header" | "state">, result: RangeResult): void {
+  member.header.write(writer, result.revision, member.state.appliedTerm);
+  writeRange(writer, result);
+}
+
+/** Writes all fields of a RangeResponse after its header. */
+function writeRange(writer: Writer, { records, more, count }: RangeResult): void {
+  writeRecords(writer, KVS, records);
+  writeRangeTail(writer, more, count);
+}
+
+/** Tags of the fields `prev_kv` of a PutResponse and `prev_kvs` of a DeleteRangeResponse. */
+const PUT_PREV_KV = 0x12;
+const DELETE_PREV_KVS = 0x1a;
+
+/** Answers a transaction. All its records can be read at `revision` or later. Large answers are sent in pieces. */
+export function respondTxn(member: ServedMember, call: ServerCall, result: TxnResult, revision: number): void {
+  chargeTxn(member, call, result);
+  respondRecords(member, call, recordsOf(result), revision, (writer) => {
+    member.header.write(writer, result.revision, member.state.appliedTerm);
+    writeSucceeded(writer, result.succeeded);
+    writeOps(writer, result.responses);
+  });
+}
+
+/** Answers a transaction that was applied in this turn. */
+export function respondAppliedTxn(member: ServedMember, call: ServerCall, result: TxnResult): void {
+  respondTxn(member, call, result, readableNow(member, oldestRevisionOf(result)));
+}
+
+/** Answers a deletion that was applied in this turn, at `revision`. */
+export function respondDeleted(
+  member: ServedMember,
+  call: ServerCall,
+  revision: number,
+  result: DeleteRangeResult,
+): void {
+  const { deleted, prevKvs } = result;
+  member.options.traffic?.charge(call, "changes", deleted);
+  const lists = prevKvs === null ? [] : [prevKvs];
+  respondRecords(member, call, lists, readableNow(member, revision - 1), (writer) => {
+    member.header.write(writer, revision, member.state.appliedTerm);
+    writeDeletedCount(writer, deleted);
+    if (prevKvs !== null) writeRecords(writer, DELETE_PREV_KVS, prevKvs);
+  });
+}
+
+/** `revision`, or the compacted revision if that is higher: an entry finds nothing that can't be read there. */
+function readableNow(member: ServedMember, revision: number): number {
+  return Math.max(revision, member.state.store.compactRevision);
+}
+
+/** Tells the record of traffic how many keys the operations have changed and gone through. */
+function chargeTxn({ options: { traffic } }: ServedMember, call: ServerCall, { responses }: TxnResult): void {
+  if (traffic === undefined) return;
+  let changes = 0;
+  let scannedKeys = 0;
+  let nested: (readonly OpResult[])[] | undefined;
+  for (let ops: readonly OpResult[] | undefined = responses; ops !== undefined; ops = nested?.pop()) {
+    for (const { responsePut, responseDeleteRange, responseRange, responseTxn } of ops) {
+      changes += responsePut === null ? (responseDeleteRange?.deleted ?? 0) : 1;
+      scannedKeys += responseRange?.count ?? 0;
+      if (responseTxn === null) continue;
+      nested ??= [];
+      nested.push(responseTxn.responses);
+    }
+  }
+  traffic.charge(call, "changes", changes);
+  traffic.charge(call, "scannedKeys", scannedKeys);
+}
+
+/** All lists of records in the answer, those of nested transactions included. */
+function recordsOf(result: TxnResult): RecordList[] {
+  const lists: RecordList[] = [];
+  for (const { responses } of withNested(result)) {
+    for (const { responseRange, responsePut, responseDeleteRange } of responses) {
+      const records = responseRange?.records ?? responsePut?.prevKv ?? responseDeleteRange?.prevKvs ?? null;
+      if (records !== null) lists.push(records);
+    }
+  }
+  return lists;
+}
+
+/** The oldest revision that the records are read at. Those that the transaction replaced are read at the revision before it. */
+function oldestRevisionOf(result: TxnResult): number {
+  let oldest = result.revision - 1;
+  for (const { revision, responses } of withNested(result)) {
+    oldest = Math.min(oldest, revision - 1);
+    for (const { responseRange } of responses) {
+      if (responseRange !== null) oldest = Math.min(oldest, responseRange.readRevision);
+    }
+  }
+  return oldest;
+}
+
+/** The results of a transaction and of all transactions nested in it. Not recursive: they may be nested deeper than the stack. */
+function withNested(result: TxnResult): readonly TxnResult[] {
+  const results = [result];
+  for (const { responses } of results) {
+    for (const { responseTxn } of responses) if (responseTxn !== null) results.push(responseTxn);
+  }
+  return results;
+}
+
+/** The place in an outer answer where writing continues after a nested answer, which began at byte `start`. */
+interface OuterAnswer {
+  readonly ops: readonly OpResult[];
+  readonly at: number;
+  readonly start: number;
+}
+
+function writeOps(writer: Writer, answers: readonly OpResult[]): void {
+  const outer: OuterAnswer[] = [];
+  let ops = answers;
+  let at = 0;
+  for (;;) {
+    const op = ops[at++];
+    if (op === undefined) {
+      const place = outer.pop();
+      if (place === undefined) return;
+      finishResponseOp(writer, place.start);
+      ({ ops, at } = place);
+    } else if (op.responseTxn === null) {
+      writeOp(writer, op);
+    } else {
+      outer.push({ ops, at, start: beginResponseOp(writer, ResponseOpTag.Txn) });
+      // etcd gives a nested answer an empty header.
+      writeInnerHeader(writer, 0);
+      writeSucceeded(writer, op.responseTxn.succeeded);
+      ops = op.responseTxn.responses;
+      at = 0;
+    }
+  }
+}
+
+function writeOp(writer: Writer, op: OpResult): void {
+  if (op.responseRange !== null) {
+    const start = beginResponseOp(writer, ResponseOpTag.Range);
+    writeInnerHeader(writer, op.responseRange.revision);
+    writeRange(writer, op.responseRange);
+    finishResponseOp(writer, start);
+  } else if (op.responsePut !== null) {
+    const start = beginResponseOp(writer, ResponseOpTag.Put);
+    writeInnerHeader(writer, op.responsePut.revision);
+    const { prevKv } = op.responsePut;
+    if (prevKv !== null) writeRecords(writer, PUT_PREV_KV, prevKv);
+    finishResponseOp(writer, start);
+  } else if (op.responseDeleteRange !== null) {
+    const start = beginResponseOp(writer, ResponseOpTag.DeleteRange);
+    const { revision, deleted, prevKvs } = op.responseDeleteRange;
+    writeInnerHeader(writer, revision);
+    writeDeletedCount(writer, deleted);
+    if (prevKvs !== null) writeRecords(writer, DELETE_PREV_KVS, prevKvs);
+    finishResponseOp(writer, start);
+  }
+}

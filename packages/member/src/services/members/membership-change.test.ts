@@ -1,0 +1,84 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MemberAddRequest, MemberAddResponse, PutRequest, PutResponse } from "@quorate/api/messages";
+import type { Change } from "@quorate/health";
+import { idText } from "@quorate/membership";
+import { type ClusterMachine, peerUrlOf, SimulatedCluster } from "../../testing/simulated-cluster.ts";
+import { type Reshaped, reshape } from "./membership-change.ts";
+
+async function healthy(count: number): Promise<SimulatedCluster> {
+  const cluster = await SimulatedCluster.serving(count);
+  cluster.advance(6000);
+  return cluster;
+}
+
+function addLearner(cluster: SimulatedCluster, name: string): void {
+  const request = { peerURLs: [peerUrlOf(name)], isLearner: true };
+  cluster.call(cluster.leader, "/etcdserverpb.Cluster/MemberAdd", MemberAddRequest, request, MemberAddResponse);
+}
+
+function ask(cluster: SimulatedCluster, change: Change, machine = cluster.leader): string {
+  let outcome = { kind: "not yet", why: "no answer" } as Reshaped;
+  reshape(machine.member, change, (each) => {
+    outcome = each;
+  });
+  cluster.advance(200);
+  return outcome.kind === "not yet" ? outcome.why : outcome.kind;
+}
+
+function voters(cluster: SimulatedCluster): string[] {
+  return cluster.leader.member.state.membership
+    .voters()
+    .map(({ name }) => name)
+    .sort();
+}
+
+const nameOf = (machine: ClusterMachine) => machine.member.options.name;
+
+test("a voter that is down stays until its successor has caught up, and the cluster writes before and after", async () => {
+  const cluster = await healthy(3);
+  const write = () =>
+    cluster.call(cluster.leader, "/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("k") }, PutResponse);
+  const burnt = cluster.followers[0]!;
+  cluster.cutOff(burnt);
+  addLearner(cluster, "m4");
+  const change = { comes: [peerUrlOf("m4")], goes: [idText(burnt.id)] };
+  assert.match(ask(cluster, change), /^wait until m4.* has caught up/);
+  assert.deepEqual(voters(cluster), ["m1", "m2", "m3"]);
+  write();
+  await cluster.join("m4");
+  cluster.advance(2000);
+  assert.equal(ask(cluster, change), "done");
+  assert.deepEqual(
+    voters(cluster),
+    ["m1", "m2", "m3", "m4"].filter((name) => name !== nameOf(burnt)),
+  );
+  write();
+});
+
+test("a leader that is to go hands over, and the next one removes it", async () => {
+  const cluster = await healthy(3);
+  const first = cluster.leader;
+  const change = { comes: [], goes: [idText(first.id)] };
+  assert.equal(ask(cluster, change, cluster.followers[0]), "not leader");
+  assert.equal(ask(cluster, change), "not leader");
+  assert.notEqual(cluster.leader, first);
+  assert.equal(ask(cluster, change), "done");
+  assert.ok(!voters(cluster).includes(nameOf(first)));
+});
+
+test("a member that was removed refuses writes at once, so that its clients go to the others", async () => {
+  const cluster = await healthy(3);
+  const removed = cluster.followers[0]!;
+  assert.equal(ask(cluster, { comes: [], goes: [idText(removed.id)] }), "done");
+  const write = () => cluster.call(removed, "/etcdserverpb.KV/Put", PutRequest, { key: Buffer.from("k") }, PutResponse);
+  assert.throws(write, /14: etcdserver: server stopped/);
+});
+
+test("no voter is removed without which no majority answers", async () => {
+  const cluster = await healthy(3);
+  const [down, up] = cluster.followers as [ClusterMachine, ClusterMachine];
+  cluster.cutOff(down);
+  assert.match(ask(cluster, { comes: [], goes: [idText(up.id)] }), /1 of 2 voters answers, and 2 are needed: refused/);
+  assert.equal(voters(cluster).length, 3);
+});

@@ -1,0 +1,158 @@
+/**
+ * Answers the requests of other members that are not messages of raft: those that a follower passes on to the leader
+ * (peers/peer-requests.ts), and those for versions, members, hashes and the database. server/src/peers/peer-handler.ts speaks HTTP around it.
+ */
+
+import { ERRORS, type ErrorKind } from "@quorate/api";
+import { CompactedError, FutureRevisionError } from "@quorate/mvcc";
+import { NO_BYTES } from "@quorate/platform";
+import { EMPTY_CONF_STATE, index, Message, MessageType, NO_NODE, term } from "@quorate/raft";
+import { hashKv } from "../../corruption/hashes.ts";
+import { Callers } from "../../front/authenticator.ts";
+import type { MemberView } from "../../member-view.ts";
+import type {
+  DatabaseOutcome,
+  DatabaseWish,
+  DowngradeOutcome,
+  Failed,
+  HashKvOutcome,
+  KeepAliveOutcome,
+  PeerRequests,
+  PromoteOutcome,
+  TimeToLiveOutcome,
+} from "../../peers/peer-requests.ts";
+import { LeaseRenewal } from "../lease/keep-alive.ts";
+import { leaseTimeOf } from "../lease/lease.ts";
+import { type ProcessReport, selfReportOf } from "../upkeep/health-report.ts";
+import { versionBody, versionsOf } from "../upkeep/member-status.ts";
+import { Reconfiguration } from "./cluster.ts";
+
+/** `ofProcess` gives the process's part of this member's report. Default: nothing. */
+export function peerRequestsOf(member: MemberView, ofProcess: () => ProcessReport = () => ({})): PeerRequests {
+  const reconfiguration = new Reconfiguration(member);
+  return {
+    versionBody: () => versionBody(versionsOf(member)),
+    members: () => member.state.membership.members(),
+    selfReport: () => selfReportOf(member, ofProcess()),
+    promote: (id, token, done) =>
+      authorisePromotion(member, token, (refused) => {
+        if (refused !== null) return done(failed(refused));
+        reconfiguration.promote(id, null, (members, error) => {
+          done(error === null ? { kind: "promoted", members } : refusedPromotion(error));
+        });
+      }),
+    hashKv: (revision, done) => answerHashKv(member, revision, done),
+    leaseKeepAlive: (id, done) => answerKeepAlive(member, id, done),
+    leaseTimeToLive: (id, withKeys, done) => answerTimeToLive(member, id, withKeys, done),
+    downgradeEnabled: (done) => answerDowngrade(member, done),
+    database: (wish, done) => answerDatabase(member, wish, done),
+    get feeds() {
+      return member.feeds;
+    },
+  };
+}
+
+/**
+ * Checks that the client who asked the other member for a promotion is an administrator. The request therefore carries that
+ * client's token; otherwise no promotion through a follower could succeed while auth is on.
+ */
+function authorisePromotion(member: MemberView, token: string | null, done: (refused: ErrorKind | null) => void): void {
+  const { auth } = member.state;
+  if (!auth.isEnabled || token === null) return done(auth.authoriseAdmin(null));
+  new Callers(member).ofToken(token, (identity) => {
+    if (identity === null) done("InvalidAuthToken");
+    else done(identity === "busy" ? "TooManyRequests" : member.state.auth.authoriseAdmin(identity));
+  });
+}
+
+function refusedPromotion(error: keyof typeof ERRORS): PromoteOutcome {
+  switch (error) {
+    case "MemberNotFound":
+      return { kind: "not found" };
+    case "MemberNotLearner":
+      return { kind: "not a learner" };
+    case "LearnerNotReady":
+      return { kind: "not in sync" };
+    default:
+      return failed(error);
+  }
+}
+
+function answerHashKv(member: MemberView, revision: number, done: (outcome: HashKvOutcome) => void): void {
+  try {
+    const isWanted = (): boolean => true;
+    hashKv(member, revision, isWanted, (hashed) => {
+      done(hashed === null ? failed("LeaderChanged") : { kind: "hashed", hashed });
+    });
+  } catch (error) {
+    if (error instanceof CompactedError) done({ kind: "compacted" });
+    else if (error instanceof FutureRevisionError) done({ kind: "future revision" });
+    else throw error;
+  }
+}
+
+/**
+ * Renews a lease for a client of another member. Even a known lease is renewed only when everything committed is applied, its
+ * revocation perhaps, because the other member checks nothing itself. But it does not wait for an entry that takes many turns:
+ * the lease might not last as long.
+ */
+function answerKeepAlive(member: MemberView, id: bigint, done: (outcome: KeepAliveOutcome) => void): void {
+  const renewal = new LeaseRenewal(member, id, true, {
+    // The member that asks has checked the permission.
+    refusal: () => null,
+    renewed: (ttlSeconds) => done(ttlSeconds === 0 ? { kind: "not found" } : { kind: "renewed", ttlSeconds }),
+    notPrimary: () => done(failed("NotPrimaryLessor")),
+    failed: (error) => done(error === "TimeoutWaitAppliedIndex" ? { kind: "timed out" } : failed(error)),
+  });
+  renewal.begin();
+}
+
+function answerTimeToLive(
+  member: MemberView,
+  id: bigint,
+  withKeys: boolean,
+  done: (outcome: TimeToLiveOutcome) => void,
+): void {
+  leaseTimeOf(member, id, (time, error) => {
+    if (error === "TimeoutWaitAppliedIndex") done({ kind: "timed out" });
+    else if (error !== null) done(failed(error === "LeaderChanged" ? "NotPrimaryLessor" : error));
+    else if (time === null) done({ kind: "not found" });
+    else {
+      const { remainingSeconds: ttlSeconds, grantedTtlSeconds } = time;
+      done({ kind: "found", ttlSeconds, grantedTtlSeconds, keys: withKeys ? member.state.lessor.keys(id) : [] });
+    }
+  });
+}
+
+/** Says whether a downgrade is under way. A server of the next lower version asks before it joins. */
+function answerDowngrade(member: MemberView, done: (outcome: DowngradeOutcome) => void): void {
+  member.consensus.read({
+    readReady: () => done({ kind: "answered", isEnabled: member.state.membership.downgradeTarget !== null }),
+    readFailed: (reason) => done(failed(reason)),
+  });
+}
+
+function answerDatabase(member: MemberView, wish: DatabaseWish, done: (outcome: DatabaseOutcome) => void): void {
+  const { memberId, leastIndex, form } = wish;
+  const { damage, membership } = member.state;
+  if (damage.text !== null) return done({ kind: "failed", message: damage.text });
+  // One that --force-new-cluster has left behind has the same cluster id, and another history.
+  if (membership.isRemoved(memberId)) return done({ kind: "failed", message: "the member that asks was removed" });
+  const isUnknown = memberId !== NO_NODE && membership.member(memberId) === undefined;
+  const isBehind = member.consensus.appliedIndex < leastIndex || isUnknown;
+  if (isBehind || member.isStopping) return done({ kind: "behind" });
+  if (form === null) return done({ kind: "given", snapshot: null });
+  const asked = new Message(MessageType.Snap, memberId, member.id);
+  const metadata = { confState: EMPTY_CONF_STATE, index: index(leastIndex), term: term(0) };
+  asked.snapshot = { data: NO_BYTES, metadata };
+  member.outgoingSnapshots.open(
+    asked,
+    (error, snapshot) =>
+      done(error === null ? { kind: "given", snapshot } : { kind: "failed", message: error.message }),
+    form,
+  );
+}
+
+function failed(error: keyof typeof ERRORS): Failed {
+  return { kind: "failed", message: ERRORS[error].message };
+}

@@ -1,0 +1,74 @@
+/**
+ * The methods of grpc.health.v1.Health. The only service name is "", for the whole member. It is SERVING from the start, unless
+ * {@link Health.pause} ends that for a while. A watch tells the status at once and whenever it changes. A watch of an
+ * unknown name tells SERVICE_UNKNOWN and stays open, as the protocol demands.
+ */
+import { ServingStatus } from "@quorate/api";
+import { HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse } from "@quorate/api/messages";
+import type { Log } from "@quorate/platform";
+import type { Method, ServerCall } from "@quorate/rpc";
+import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/respond.ts";
+import { answer, unary } from "../../front/unary-method.ts";
+
+/** The status of the member, and the watches that are told when it changes. */
+export class Health {
+  /** A ServingStatus. */
+  status: number = ServingStatus.SERVING;
+  readonly #log: Log;
+  readonly #watchers = new Set<ServerCall>();
+  readonly #owner = { cancelled: (call: ServerCall): void => void this.#watchers.delete(call) };
+
+  constructor(log: Log) {
+    this.#log = log;
+  }
+
+  /** Says that the member stops serving, for this reason; null: that it serves again. */
+  pause(reason: string | null): void {
+    const status = reason === null ? ServingStatus.SERVING : ServingStatus.NOT_SERVING;
+    if (status === this.status) return;
+    this.status = status;
+    if (reason === null) this.#log.info("grpc service status changed", { service: "", status: "SERVING" });
+    else this.#log.warn("grpc service status changed", { service: "", status: "NOT_SERVING", reason });
+    for (const call of this.#watchers) sendStatus(call, status);
+  }
+
+  /** Tells the status on a stream, now and whenever it changes. */
+  watch(call: ServerCall): void {
+    call.owner = this.#owner;
+    this.#watchers.add(call);
+    sendStatus(call, this.status);
+  }
+}
+
+export function healthMethods(health: Health): [string, Method][] {
+  return [
+    unary("/grpc.health.v1.Health/Check", HealthCheckRequest, (call, { service }) => {
+      if (service === "") answer(call, HealthCheckResponse, { status: health.status });
+      else failWith(call, "UnknownService");
+    }),
+    unary("/grpc.health.v1.Health/List", HealthListRequest, (call) => {
+      answer(call, HealthListResponse, { statuses: [{ key: "", value: { status: health.status } }] });
+    }),
+    [
+      "/grpc.health.v1.Health/Watch",
+      {
+        kind: "serverStream",
+        handle(call, buffer, start, end) {
+          try {
+            const { service } = HealthCheckRequest.decodeRequest(buffer, start, end);
+            if (service === "") health.watch(call);
+            else sendStatus(call, ServingStatus.SERVICE_UNKNOWN);
+          } catch (error) {
+            failStreamThrown(call, error);
+          }
+        },
+      },
+    ],
+  ];
+}
+
+function sendStatus(call: ServerCall, status: number): void {
+  answerWriter.reset();
+  HealthCheckResponse.write(answerWriter, { status });
+  sendWith(call, answerWriter);
+}

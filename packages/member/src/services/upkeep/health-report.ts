@@ -1,0 +1,77 @@
+/**
+ * What a member says of itself for the diagnosis (packages/health): to `quorate cluster status` by the method quorate.Diagnosis/Report,
+ * and to other members at its peer port. A report is made anew for each question, so every part of it has to be cheap.
+ */
+import { ReportRequest, ReportResponse } from "@quorate/api/messages";
+import { type ClusterReport, damageIn, reportText, type SelfReport } from "@quorate/health";
+import { idText, VERSIONS } from "@quorate/membership";
+import { NO_NODE } from "@quorate/raft";
+import type { Method } from "@quorate/rpc";
+import { callerOf } from "../../front/caller-identity.ts";
+import { answer, headerOf, inTurn, unary } from "../../front/unary-method.ts";
+import type { MemberView } from "../../member-view.ts";
+import { observingReportOf } from "../../observing/health-reports.ts";
+
+/** The fields that only the process around a member knows, such as its certificates and its memory. */
+export type ProcessReport = Partial<SelfReport>;
+
+/** Calls back once, and later. */
+export type AskCluster = (done: (report: ClusterReport) => void) => void;
+
+export function selfReportOf(member: MemberView, ofProcess: ProcessReport = {}): SelfReport {
+  const { id, consensus, counters, options, state } = member;
+  const { leader, term, commitIndex, appliedIndex } = consensus;
+  const followers = consensus.isLeader ? consensus.progress.filter((each) => each.id !== id) : [];
+  const damage = damageIn(state.damage.text ?? "");
+  return {
+    id: idText(id),
+    version: VERSIONS.own,
+    leader: leader === NO_NODE ? null : idText(leader),
+    term,
+    committedIndex: commitIndex,
+    appliedIndex,
+    revision: state.store.revision,
+    lastEntry: consensus.lastEntry,
+    databaseBytes: state.backend.sizeBytes(),
+    databaseBytesInUse: state.backend.sizeInUseBytes(),
+    quotaBytes: member.upstream === null ? options.quotaBytes : 0,
+    space: { ...member.space.usage, forRoot: member.heaviest.found },
+    volumes: member.volumes.reports,
+    isDefragmenting: counters.defragmentationCount > 0,
+    ...(damage === undefined ? {} : { damage }),
+    certificates: [],
+    followers: followers.map((each) => ({
+      id: idText(each.id),
+      matchedIndex: each.match,
+      isActive: each.recentActive,
+    })),
+    writes: {
+      log: counters.logWrites.times(consensus.savingSinceMs),
+      database: counters.flushes.times(state.flushingSinceMs),
+    },
+    electionTimeoutMs: options.electionTicks * options.heartbeatMs,
+    greedyClients: options.traffic?.greedyClients ?? [],
+    ...observingReportOf(member),
+    ...ofProcess,
+  };
+}
+
+/** A caller that may ask for the status gets the report, also without a leader. Without `askCluster` it is always the member's own. */
+export function reportMethod(
+  member: MemberView,
+  ofProcess: () => ProcessReport = () => ({}),
+  askCluster?: AskCluster,
+): [string, Method] {
+  const [path, method] = unary("/quorate.Diagnosis/Report", ReportRequest, (call, { ofCluster }) => {
+    const { auth } = member.state;
+    const isWhole = !auth.isEnabled || auth.authoriseAdmin(callerOf(call)) === null;
+    const tell = (report: SelfReport | ClusterReport): void =>
+      answer(call, ReportResponse, { header: headerOf(member), json: reportText(report, isWhole), isWhole });
+    if (!ofCluster || askCluster === undefined) return tell(selfReportOf(member, ofProcess()));
+    askCluster((report) => {
+      tell(report);
+      member.flush();
+    });
+  });
+  return [path, inTurn(member, method)];
+}

@@ -1,0 +1,356 @@
+/**
+ * Counts what each client asks of this member, by method and prefix, for `quorate top` and the finding about greedy clients. The server
+ * tells it of the messages and the end of every call, whichever face it came by. Services add what only they know.
+ *
+ *     request ── its key ─▶ Prefix, kept in `call.usage` ─┐
+ *     connection ── address, program; the call's user ────┼─▶ Account ── every 5 s, or when there are too many ─▶ UsageRecord
+ *     method ─────────────────────────────────────────────┘
+ *
+ * A call is booked when it ends, for its user is not known before the gate has seen it. A stream is booked with each message that it
+ * sends. Calls that the server does not tell of, such as those that a lock makes, have no `usage` and are not booked.
+ *
+ * A read of one key is so cheap that booking it would add a fiftieth. So in a flood of them only a sample is booked, each for several.
+ *
+ * Hot: bench/traffic.ts. A unary call of a known client and prefix reads no clock and allocates nothing.
+ */
+import { METHODS_BY_PATH, type MethodRow } from "@quorate/api";
+import type { TopResponse, Usage } from "@quorate/api/messages";
+import type { GreedyClient } from "@quorate/health";
+import { type Clock, NO_BYTES } from "@quorate/platform";
+import { type ObservedCall, type ServerCall, StatusCode } from "@quorate/rpc";
+import { addressOf, userOf } from "../front/caller-identity.ts";
+import { GREED_MS, greedyClientsIn } from "./heavy-hitters.ts";
+import { NO_PREFIX, Prefix, Prefixes, printable } from "./key-prefixes.ts";
+import { Sample } from "./sampler.ts";
+import { UsageRecord } from "./usage-history.ts";
+
+/** Accounts between two transfers to the record. A transfer of so many holds the loop for a few milliseconds. */
+const ACCOUNTS_MAX = 2048;
+/** Longer names of users and programs are cut. */
+const NAME_BYTES_MAX = 80;
+/** A request of this size costs more than a new prefix does. */
+const COSTLY_BYTES = 16 * 1024;
+/** So many reads of one key are booked between two sweeps, and beyond them one in {@link READS_PER_SAMPLE}. */
+const EXACT_READS_MAX = 2500;
+const READS_PER_SAMPLE = 16;
+/** Tags of the fields 1 and 2, which are the key and the end of the range. */
+const [KEY_TAG, RANGE_END_TAG] = [0x0a, 0x12];
+
+/** What services and the server's hooks both see of a call. */
+type BookedCall = Pick<ServerCall, "connection" | "metadata" | "path" | "state" | "usage">;
+
+/** The keys of a watcher, in the watch hub's form. */
+interface WatchedKeys {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array | "open" | null;
+}
+
+export class Traffic {
+  /** Those who asked too much when the last bucket was closed. */
+  greedyClients: readonly GreedyClient[] = [];
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #record: UsageRecord;
+  readonly #prefixes = new Prefixes();
+  readonly #methods = new Map([...METHODS_BY_PATH.values()].map((row, i) => [row.path, new CountedMethod(row, i)]));
+  /** The clients and accounts since the last transfer. */
+  readonly #clients = new Map<string, Client>();
+  #accounts: Account[] = [];
+  /** Calls come in runs of one method, and events in runs for the watchers of one range. */
+  #lastPath = "";
+  #lastMethod: CountedMethod | undefined = undefined;
+  #lastWatched: WatchedKeys | null = null;
+  #lastWatchedPrefix: Prefix = NO_PREFIX;
+  readonly #readSample = new Sample(EXACT_READS_MAX, READS_PER_SAMPLE);
+
+  constructor(clock: Pick<Clock, "monotonicMs">) {
+    this.#clock = clock;
+    this.#record = new UsageRecord(clock.monotonicMs());
+  }
+
+  /** A message of the client has arrived: `buffer[start, start + bytes)`, borrowed and not checked yet. */
+  received(call: BookedCall, buffer: Uint8Array, start: number, bytes: number): void {
+    const method = this.#methodOf(call.path);
+    if (method === undefined) return;
+    const weight = method.isRange && namesOneKey(buffer, start, start + bytes) ? this.#readSample.weigh() : 1;
+    if (weight === 0) return;
+    const prefix = method.keys === "none" ? NO_PREFIX : this.#prefixIn(method, buffer, start, start + bytes);
+    if (!method.isStream) {
+      call.usage = weight === 1 ? prefix : new SampledRead(prefix);
+      return;
+    }
+    call.usage ??= new OpenStream(prefix);
+    const stream = call.usage as OpenStream;
+    stream.requests++;
+    stream.requestBytes += bytes;
+  }
+
+  /** A message is sent to the client. */
+  sent(call: BookedCall, bytes: number): void {
+    if (call.usage instanceof OpenStream) this.#bookStream(call, call.usage).bytesOut += bytes;
+  }
+
+  /** The call has ended, `tookMs` after it began. */
+  ended(call: ObservedCall, code: number, tookMs: number): void {
+    const { usage } = call;
+    if (usage === undefined) return;
+    const method = this.#methodOf(call.path)!;
+    const weight = weightOf(usage);
+    let account: Account;
+    if (method.isStream) account = this.#bookStream(call, usage as OpenStream);
+    else {
+      account = this.#accountOf(call, method, prefixOf(usage));
+      account.calls += weight;
+      account.bytesIn += weight * call.receivedBytes;
+      account.bytesOut += weight * call.sentBytes;
+      if (method.isPut && code === StatusCode.Ok) account.changes++;
+    }
+    if (!method.waitsForOthers) account.timeMicros += weight * tookMs * 1000;
+  }
+
+  /** A unary call is about these keys, which are not at the beginning of its request. */
+  concerns(call: BookedCall, key: Uint8Array, rangeEnd: Uint8Array): void {
+    if (call.usage !== undefined) call.usage = this.#prefixes.ofRange(key, rangeEnd);
+  }
+
+  /** What a watch stream sends next is about these keys. */
+  watches(call: BookedCall, keys: WatchedKeys): void {
+    if (!(call.usage instanceof OpenStream)) return;
+    if (keys !== this.#lastWatched) {
+      const { key, rangeEnd } = keys;
+      this.#lastWatched = keys;
+      this.#lastWatchedPrefix =
+        rangeEnd === "open" ? this.#prefixes.ofKey(key, 0, 0, true) : this.#prefixes.ofRange(key, rangeEnd ?? NO_BYTES);
+    }
+    call.usage.prefix = this.#lastWatchedPrefix;
+  }
+
+  /** Adds to a figure of a call, which may have ended. */
+  charge(call: BookedCall, figure: "changes" | "scannedKeys" | "timeMicros", amount: number): void {
+    const { usage } = call;
+    if (usage === undefined || amount === 0) return;
+    this.#accountOf(call, this.#methodOf(call.path)!, prefixOf(usage))[figure] += weightOf(usage) * amount;
+  }
+
+  /** Call about twice a second. */
+  sweep(nowMs: number): void {
+    this.#prefixes.renew();
+    this.#readSample.renew();
+    if (!this.#record.isBucketOver(nowMs)) return;
+    this.#transfer();
+    this.#record.closeBucket(nowMs);
+    const { tables, fromMs } = this.#record.last(GREED_MS, nowMs);
+    this.greedyClients = greedyClientsIn(tables, nowMs - fromMs);
+  }
+
+  /** What was used in the last `lastMs`, up to this moment. */
+  top(lastMs: number): Omit<TopResponse, "header"> {
+    const nowMs = this.#clock.monotonicMs();
+    this.#transfer();
+    const { tables, fromMs } = this.#record.last(lastMs, nowMs);
+    const knownMs = Math.round(nowMs - this.#record.knownFromMs(nowMs));
+    return { ...tables, coveredMs: Math.round(nowMs - fromMs), knownMs };
+  }
+
+  #methodOf(path: string): CountedMethod | undefined {
+    if (path !== this.#lastPath) this.#lastMethod = this.#methods.get(path);
+    // The very same string is compared much faster than an equal one.
+    this.#lastPath = path;
+    return this.#lastMethod;
+  }
+
+  /** Every encoder in use writes fields in the order of their numbers. A request in another order counts as one without a key. */
+  #prefixIn(method: CountedMethod, buffer: Uint8Array, start: number, end: number): Prefix {
+    const keyEnd = fieldEndOf(buffer, start, end, KEY_TAG);
+    if (keyEnd < 0) return NO_PREFIX;
+    const keyStart = contentStartOf(buffer, start);
+    const rangeEndEnd = method.keys === "range" ? fieldEndOf(buffer, keyEnd, end, RANGE_END_TAG) : -1;
+    if (rangeEndEnd < 0) return this.#prefixes.ofKey(buffer, keyStart, keyEnd, end - start >= COSTLY_BYTES);
+    const rangeEnd = buffer.subarray(contentStartOf(buffer, keyEnd), rangeEndEnd);
+    return this.#prefixes.ofRange(buffer.subarray(keyStart, keyEnd), rangeEnd);
+  }
+
+  #bookStream(call: BookedCall, stream: OpenStream): Account {
+    const account = this.#accountOf(call, this.#methodOf(call.path)!, stream.prefix);
+    account.calls += stream.requests;
+    account.bytesIn += stream.requestBytes;
+    stream.requests = 0;
+    stream.requestBytes = 0;
+    return account;
+  }
+
+  #accountOf(call: BookedCall, method: CountedMethod, prefix: Prefix): Account {
+    if (this.#accounts.length >= ACCOUNTS_MAX) this.#transfer();
+    let client = call.connection.state as Client | undefined;
+    // The gate does not look at the callers of locks and elections. They have granted a lease before, as a rule on this connection.
+    const user = userOf(call) ?? (method.isByParts ? (client?.loggedInAs ?? "") : "");
+    if (client === undefined || client.isTransferred || client.loggedInAs !== user) client = this.#clientOf(call, user);
+    const number = prefix.number * METHODS_MAX + method.number;
+    if (client.lastNumber !== number) {
+      client.lastNumber = number;
+      client.last = client.accounts.get(number) ?? this.#open(client, method, prefix, number);
+    }
+    return client.last!;
+  }
+
+  /** Finds the client of a call, and keeps it with the connection. */
+  #clientOf(call: BookedCall, user: string): Client {
+    const before = call.connection.state as Client | undefined;
+    const address = before?.address ?? addressOf(call).text;
+    const program = before?.program ?? programOf(call);
+    const id = `${address}\n${program}\n${user}`;
+    let client = this.#clients.get(id);
+    if (client === undefined) {
+      client = new Client(user, address, program);
+      this.#clients.set(id, client);
+    }
+    call.connection.state = client;
+    return client;
+  }
+
+  #open(client: Client, method: CountedMethod, prefix: Prefix, number: number): Account {
+    const account = new Account(client, method, prefix);
+    client.accounts.set(number, account);
+    this.#accounts.push(account);
+    return account;
+  }
+
+  #transfer(): void {
+    for (const account of this.#accounts) account.timeMicros = Math.round(account.timeMicros);
+    this.#record.add(this.#accounts);
+    this.#accounts = [];
+    // Idle connections keep their clients, and must not keep the accounts.
+    for (const client of this.#clients.values()) {
+      client.isTransferred = true;
+      client.accounts.clear();
+    }
+    this.#clients.clear();
+  }
+}
+
+/** More than the table of methods has rows. */
+const METHODS_MAX = 128;
+const RANGES = /KV\/(Range|RangeStream|DeleteRange)$/;
+const SINGLE_KEYS = /(KV\/Put|Lock\/\w+|Election\/(Campaign|Leader|Observe))$/;
+const WAITING = /\/(Watch|LeaseKeepAlive|Lock|Campaign|Observe)$/;
+
+/** How the calls of a method are counted. */
+class CountedMethod {
+  readonly number: number;
+  readonly name: string;
+  /** What its request begins with. */
+  readonly keys: "none" | "key" | "range";
+  readonly isStream: boolean;
+  readonly isPut: boolean;
+  readonly isRange: boolean;
+  readonly isByParts: boolean;
+  /** How long its calls last says nothing of what they cost. */
+  readonly waitsForOthers: boolean;
+
+  constructor({ path, kind, permission }: MethodRow, number: number) {
+    this.number = number;
+    this.name = (path.startsWith("/grpc.health.") ? "Health" : "") + path.slice(path.lastIndexOf("/") + 1);
+    this.keys = RANGES.test(path) ? "range" : SINGLE_KEYS.test(path) ? "key" : "none";
+    this.isStream = kind !== "unary";
+    this.isPut = this.name === "Put";
+    this.isRange = this.name === "Range";
+    this.isByParts = permission === "byParts";
+    this.waitsForOthers = WAITING.test(path);
+  }
+}
+
+/** A user at an address with a program, on any number of connections. */
+class Client {
+  /** The user's name as the gate has it. */
+  readonly loggedInAs: string;
+  readonly user: string;
+  readonly address: string;
+  readonly program: string;
+  /** By the numbers of prefix and method. */
+  readonly accounts = new Map<number, Account>();
+  lastNumber = -1;
+  last: Account | null = null;
+  isTransferred = false;
+
+  constructor(user: string, address: string, program: string) {
+    this.loggedInAs = user;
+    this.user = printable(Buffer.from(user.slice(0, NAME_BYTES_MAX)).subarray(0, NAME_BYTES_MAX));
+    this.address = address;
+    this.program = program;
+  }
+}
+
+class Account implements Usage {
+  readonly user: string;
+  readonly address: string;
+  readonly program: string;
+  readonly method: string;
+  readonly prefix: string;
+  calls = 0;
+  timeMicros = 0;
+  bytesIn = 0;
+  bytesOut = 0;
+  scannedKeys = 0;
+  changes = 0;
+
+  constructor(client: Client, method: CountedMethod, prefix: Prefix) {
+    this.user = client.user;
+    this.address = client.address;
+    this.program = client.program;
+    this.method = method.name;
+    this.prefix = prefix.label;
+  }
+}
+
+/** The `usage` of a stream: its prefix, and the requests that have not been booked yet. */
+class OpenStream {
+  prefix: Prefix;
+  requests = 0;
+  requestBytes = 0;
+
+  constructor(prefix: Prefix) {
+    this.prefix = prefix;
+  }
+}
+
+/** The `usage` of a read that stands for several. */
+class SampledRead {
+  readonly prefix: Prefix;
+
+  constructor(prefix: Prefix) {
+    this.prefix = prefix;
+  }
+}
+
+function prefixOf(usage: unknown): Prefix {
+  return usage instanceof Prefix ? usage : (usage as OpenStream | SampledRead).prefix;
+}
+
+function weightOf(usage: unknown): number {
+  return usage instanceof SampledRead ? READS_PER_SAMPLE : 1;
+}
+
+/** Calls over HTTP have the header under the name that etcd's gateway gives it. */
+function programOf(call: BookedCall): string {
+  const agent = call.metadata("user-agent") ?? call.metadata("grpcgateway-user-agent") ?? "";
+  // A browser tells its own name last, behind those of its ancestors.
+  const name = agent.startsWith("Mozilla/") ? "a browser" : agent.slice(0, NAME_BYTES_MAX);
+  return printable(Buffer.from(name, "latin1"));
+}
+
+function namesOneKey(buffer: Uint8Array, start: number, end: number): boolean {
+  const keyEnd = fieldEndOf(buffer, start, end, KEY_TAG);
+  return keyEnd === end || (keyEnd >= 0 && buffer[keyEnd] !== RANGE_END_TAG);
+}
+
+/** Where the field of bytes at `at` ends; -1 if it has another tag, reaches beyond `end`, or is longer than any sensible key. */
+function fieldEndOf(buffer: Uint8Array, at: number, end: number, tag: number): number {
+  if (at + 2 >= end || buffer[at] !== tag) return -1;
+  const first = buffer[at + 1]!;
+  if (first >= 0x80 && buffer[at + 2]! >= 0x80) return -1;
+  const fieldEnd = first < 0x80 ? at + 2 + first : at + 3 + (first & 0x7f) + (buffer[at + 2]! << 7);
+  return fieldEnd <= end ? fieldEnd : -1;
+}
+
+function contentStartOf(buffer: Uint8Array, at: number): number {
+  return buffer[at + 1]! < 0x80 ? at + 2 : at + 3;
+}
