@@ -42,7 +42,7 @@ const USUAL_OPTIONS = {
 
 /**
  * `quorate ctl` and the server have a file of their own each. In files that they shared, each would load parts of the other as well.
- * They are no ES modules: V8's code of a script can be kept, with the functions that were called (src/kept-code.ts).
+ * They are no ES modules: V8's code of a script can be kept, with the functions that were called (src/compile-cache.ts).
  */
 async function buildApart(name, entry, plugins, define) {
   const { outputFiles } = await build({
@@ -132,8 +132,8 @@ function hashedWorkers(outputFiles, hash) {
 const APART = {
   name: "apart",
   setup({ onResolve }) {
-    const ctl = () => ({ path: join(ROOT, "packages/cli/src/compiled-ctl.ts") });
-    const server = () => ({ path: join(ROOT, "packages/cli/src/compiled-server.ts") });
+    const ctl = () => ({ path: join(ROOT, "packages/cli/src/ctl-bundle-loader.ts") });
+    const server = () => ({ path: join(ROOT, "packages/cli/src/server-bundle-loader.ts") });
     onResolve({ filter: /^\.\/ctl\/ctl\.ts$/ }, ctl);
     onResolve({ filter: /^@quorate\/server$|^\.\/embedded-member\.ts$/ }, server);
   },

@@ -9,7 +9,7 @@ import { gunzipSync } from "node:zlib";
 import { NODE } from "../tests/harness/processes.ts";
 
 const DIST = join(import.meta.dirname, "../dist");
-/** How build.js begins a file that packages/cli/src/kept-code.ts reads. Node and browsers read the others, as UTF-8. */
+/** How build.js begins a file that packages/cli/src/compile-cache.ts reads. Node and browsers read the others, as UTF-8. */
 const SCRIPT_START = "(function (require, module, here) {";
 
 describe("the compiled package", () => {

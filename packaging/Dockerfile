@@ -18,7 +18,7 @@ RUN ln -s /opt/quorate/bin/etcdctl /opt/quorate/bin/etcdutl /usr/local/bin/ \
  && ln -s /opt/quorate/container.sh /usr/local/bin/etcd \
  && chmod 755 /opt/quorate/container.sh /opt/quorate/health.ts \
  && install -d -m 1777 /var/lib/quorate
-# A first start keeps what V8 makes of the program (packages/cli/src/kept-code.ts), for all containers of this image.
+# A first start keeps what V8 makes of the program (packages/cli/src/compile-cache.ts), for all containers of this image.
 RUN timeout 10 /opt/quorate/bin/quorate serve --data-dir=/tmp/first > /dev/null 2>&1; rm -rf /tmp/first
 # Any user may write to the volume, as well as root without capabilities. A member lets nobody else into its data.
 #

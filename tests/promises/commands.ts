@@ -8,7 +8,7 @@ import { ctl } from "../../packages/cli/src/ctl/ctl.ts";
 import type { Surroundings } from "../../packages/cli/src/ctl/session.ts";
 import { terminal } from "../../packages/cli/src/ctl/terminal.ts";
 import { exec } from "../../packages/cli/src/exec/command.ts";
-import { OPERATING_COMMANDS } from "../../packages/cli/src/parts.ts";
+import { OPERATING_COMMANDS } from "../../packages/cli/src/subcommands.ts";
 import { utl } from "../../packages/cli/src/utl/command.ts";
 import { runQuorate } from "../harness/processes.ts";
 

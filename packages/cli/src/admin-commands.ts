@@ -4,13 +4,13 @@
  */
 import { accessHere } from "./cluster/connection/connection-options.ts";
 import { EXIT, runCommand } from "./command-line/command-tree.ts";
-import { answersShell } from "./completion/offers.ts";
+import { answersShell } from "./completion/candidates.ts";
 import { type CtlCommand, type CtlGroup, groupInSession, inSession } from "./ctl/command.ts";
 import { GLOBAL_FLAGS } from "./ctl/global-flags.ts";
-import { exactArguments } from "./ctl/input.ts";
-import { ctlManner } from "./ctl/manner.ts";
+import { ctlManner } from "./ctl/help-and-errors.ts";
+import { exactArguments } from "./ctl/input-parsing.ts";
 import { outputOf, type Surroundings } from "./ctl/session.ts";
-import type { OperatingCommand } from "./parts.ts";
+import type { OperatingCommand } from "./subcommands.ts";
 
 const COMMANDS: Readonly<Record<OperatingCommand, () => Promise<CtlCommand | CtlGroup>>> = {
   history: async () => (await import("./history/history-command.ts")).history,

@@ -6,8 +6,8 @@
  * words is imported. The cache is kept with the installation, because others could write to a shared directory.
  */
 import { basename, join } from "node:path";
-import { ignoresHangup, restoreVariables } from "./head.ts";
-import { OFFER, OPERATING_COMMANDS, type OperatingCommand, PARTS, SHORT_COMMANDS } from "./parts.ts";
+import { ignoresHangup, restoreVariables } from "./launcher-environment.ts";
+import { OFFER, OPERATING_COMMANDS, type OperatingCommand, PARTS, SHORT_COMMANDS } from "./subcommands.ts";
 
 // etcd survives these signals. Node opens its debugger for the first, and ends for the others, such as a `kill -USR2` that is
 // meant to rotate a log. They are ignored here because they may come while the program is being loaded. Node's profiler needs
@@ -89,12 +89,12 @@ function inFull(words: string[]): string[] {
 
 /** Loads parts of the server, so only commands that need these certificates pay for that. */
 async function certificatesFor(endpoints: readonly string[]): Promise<string[]> {
-  return (await import("./ctl/own-certificates.ts")).ownCertificateFlags(endpoints);
+  return (await import("./ctl/local-member-certificates.ts")).ownCertificateFlags(endpoints);
 }
 
 const [command, ...args] = wordsTyped();
 if (process.platform === "win32") {
-  const refusal = (await import("./windows.ts")).refusalOnWindows(command, args);
+  const refusal = (await import("./windows-restrictions.ts")).refusalOnWindows(command, args);
   if (refusal !== null) {
     writeFileSync(2, `quorate: ${refusal}\n`);
     process.exit(1);
@@ -103,7 +103,7 @@ if (process.platform === "win32") {
 switch (command) {
   case "serve": {
     if (args[0] === OFFER) {
-      const { offerForServe } = await import("./completion/serve.ts");
+      const { offerForServe } = await import("./completion/serve-flags.ts");
       offerForServe(args.slice(1));
       break;
     }
@@ -178,7 +178,7 @@ switch (command) {
       });
       break;
     }
-    const { suggestionFor } = await import("./suggestion.ts");
+    const { suggestionFor } = await import("./typo-suggestions.ts");
     const meant = suggestionFor(command, args[0]);
     const typed = command === "snapshot" ? `snapshot ${args[0]}` : command;
     const advice = meant === null ? "quorate help shows the commands" : `did you mean "${meant}"?`;

@@ -6,5 +6,5 @@
 export type { CallFailure, CallOrigin, GatewayContext, RunningCall, Services, StreamReader } from "./context.ts";
 export { httpStatusOf } from "./context.ts";
 export { JsonApi } from "./json/json-api.ts";
-export { KeyUrls } from "./keys/key-urls.ts";
+export { KeyUrls } from "./keys/kv-router.ts";
 export type { JsonList } from "./keys/list.ts";

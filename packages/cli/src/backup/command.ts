@@ -1,11 +1,11 @@
 /** `quorate backup list`: the backups that members have made. */
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { Printer, type Result, sizeText } from "../command-line/printer.ts";
+import { Printer, type Result, sizeText } from "../command-line/result-printer.ts";
 import { badArguments, type CtlGroup } from "../ctl/command.ts";
 import { forScreen } from "../ctl/terminal.ts";
 import { timeText } from "../time/time-arguments.ts";
-import { type HeldBackup, type Holdings, holdingsOfMembers, holdingsOfPlace, sourceOf } from "./holdings.ts";
-import { seriesRemarks } from "./origin.ts";
+import { seriesRemarks } from "./clone-detection.ts";
+import { type HeldBackup, type Holdings, holdingsOfMembers, holdingsOfPlace, sourceOf } from "./inventory.ts";
 
 const HOW = `Members make backups by themselves when they are started with
 

@@ -1,7 +1,7 @@
 /**
  * `quorate cluster`: finds the command and passes it the other arguments. `quorate serve` starts without loading this file.
  */
-import { OFFER } from "../parts.ts";
+import { OFFER } from "../subcommands.ts";
 import { flushOutput, Refusal } from "./confirmation-prompt.ts";
 import { UsageError } from "./option-parser.ts";
 import type { ClusterCommand } from "./shell-completion.ts";

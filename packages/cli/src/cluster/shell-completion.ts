@@ -2,9 +2,9 @@
 
 import { type Output, TERMINAL } from "../command-line/command-tree.ts";
 import type { Flag } from "../command-line/flags.ts";
-import { answersShell, type Offered } from "../completion/offers.ts";
-import { offerForServe } from "../completion/serve.ts";
-import { OFFER } from "../parts.ts";
+import { answersShell, type Offered } from "../completion/candidates.ts";
+import { offerForServe } from "../completion/serve-flags.ts";
+import { OFFER } from "../subcommands.ts";
 import { CERTIFICATES_OPTIONS } from "./certificates/certificates-command.ts";
 import { CLIENT_OPTIONS } from "./certificates/client-credentials-command.ts";
 import { ADD_OPTIONS, REMOVE_OPTIONS, START_OPTIONS, STOP_OPTIONS } from "./local/member-commands.ts";

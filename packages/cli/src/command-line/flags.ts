@@ -22,7 +22,7 @@ export function flag(name: string, type: Flag["type"], help: string, value = "",
   return { name, type, default: value, help, ...(short === undefined ? {} : { short }) };
 }
 
-/** For commands that print results (printer.ts). */
+/** For commands that print results (result-printer.ts). */
 export const WRITE_OUT: Flag = {
   ...flag("write-out", "string", "set the output format (fields, json, protobuf, simple, table)", "simple", "w"),
   choices: ["fields", "json", "protobuf", "simple", "table"],

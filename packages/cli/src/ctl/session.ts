@@ -11,12 +11,12 @@ import { storeOn } from "@quorate/client/on-cluster";
 import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT, type Output } from "../command-line/command-tree.ts";
 import { type Flag, type FlagValues, readFlags } from "../command-line/flags.ts";
-import { messageResult, Printer, type Result } from "../command-line/printer.ts";
-import { chooseClientFile } from "./client-file.ts";
+import { messageResult, Printer, type Result } from "../command-line/result-printer.ts";
+import { chooseClientFile } from "./client-file-precedence.ts";
 import type { Screen } from "./commands/progress-bar.ts";
+import { clientFileAt, clusterAt, inFlags } from "./connection-options.ts";
 import { SHARED_FLAGS } from "./global-flags.ts";
-import { programNameOf } from "./program-name.ts";
-import { clientFileAt, clusterAt, inFlags } from "./transport.ts";
+import { programNameOf } from "./user-agent.ts";
 
 /** The outside of a command. */
 export interface Surroundings {

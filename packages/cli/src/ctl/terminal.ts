@@ -2,7 +2,7 @@
 import { readSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
-import { escaped, keptText } from "../command-line/go.ts";
+import { escaped, keptText } from "../command-line/go-formatting.ts";
 import type { Surroundings } from "./session.ts";
 
 interface Manners {

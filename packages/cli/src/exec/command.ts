@@ -7,13 +7,13 @@ import { type Lock, type LockOptions, lock, oncePer } from "@quorate/client/reci
 import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT, runCommand } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
-import { answersShell } from "../completion/offers.ts";
+import { answersShell } from "../completion/candidates.ts";
 import { badArguments, type CtlCommand, inSession } from "../ctl/command.ts";
 import { GLOBAL_FLAGS } from "../ctl/global-flags.ts";
-import { giveBack, Waiting } from "../ctl/holding.ts";
-import { ctlManner } from "../ctl/manner.ts";
+import { ctlManner } from "../ctl/help-and-errors.ts";
+import { giveBack, Waiting } from "../ctl/lock-helpers.ts";
 import { type Connection, outputOf, type Session, type Surroundings } from "../ctl/session.ts";
-import { codeOfSignal, Program } from "./program.ts";
+import { codeOfSignal, Program } from "./child-process.ts";
 
 const DESCRIPTION = `Runs a command while it holds a lock, and exits with the command's exit code.
 

@@ -7,12 +7,12 @@ import { CompactedError } from "@quorate/client";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
 import { type CtlCommand, onlyOperand } from "../ctl/command.ts";
-import { bytesOf } from "../ctl/input.ts";
-import { changesOf, type Stretch } from "./changes.ts";
-import { bytesJson, Columns, counted, Output, STAMP_HEADINGS, stampJson, word } from "./output.ts";
-import { type Past, rangeOfPrefix, withPast } from "./past.ts";
-import { type Ends, endsOf, PERIOD_FLAGS, periodOf, periodText } from "./period.ts";
-import { byKeyAndRevision, foldedByKey, type Row, SortedRows } from "./sorted-rows.ts";
+import { bytesOf } from "../ctl/input-parsing.ts";
+import { changesOf, type Stretch } from "./change-stream.ts";
+import { byKeyAndRevision, foldedByKey, type Row, SortedRows } from "./external-sort.ts";
+import { type Past, rangeOfPrefix, withPast } from "./history-reader.ts";
+import { bytesJson, Columns, counted, Output, STAMP_HEADINGS, stampJson, word } from "./output-format.ts";
+import { type Ends, endsOf, PERIOD_FLAGS, periodOf, periodText } from "./time-range.ts";
 
 export const diff: CtlCommand = {
   name: "diff",

@@ -4,11 +4,11 @@ import { CompactedError } from "@quorate/client";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
-import { bytesOf } from "../ctl/input.ts";
-import { changesOf } from "./changes.ts";
-import { bytesJson, Columns, glimpse, Output, STAMP_HEADINGS, stampJson, word } from "./output.ts";
-import { type Extent, type Past, withPast } from "./past.ts";
-import { SortedRows } from "./sorted-rows.ts";
+import { bytesOf } from "../ctl/input-parsing.ts";
+import { changesOf } from "./change-stream.ts";
+import { SortedRows } from "./external-sort.ts";
+import { type Extent, type Past, withPast } from "./history-reader.ts";
+import { bytesJson, Columns, glimpse, Output, STAMP_HEADINGS, stampJson, word } from "./output-format.ts";
 
 export const history: CtlCommand = {
   name: "history",

@@ -1,4 +1,4 @@
-/** `quorate undelete PREFIX --since …`: makes a plan (plan.ts), shows it (report.ts), asks, and carries it out (put-back.ts). */
+/** `quorate undelete PREFIX --since …`: makes a plan (undelete-plan.ts), shows it (undelete-report.ts), asks, and carries it out (undelete-writer.ts). */
 import { CompactedError, NoSpaceError } from "@quorate/client";
 import { methods, pause } from "@quorate/client/cluster";
 import { CONSENT_FLAGS, isAgreed } from "../cluster/confirmation-prompt.ts";
@@ -6,17 +6,17 @@ import { shellWord } from "../cluster/suggested-commands.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand, onlyOperand } from "../ctl/command.ts";
-import { bytesOf } from "../ctl/input.ts";
+import { bytesOf } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { unambiguousTimeText } from "../time/time-arguments.ts";
-import { readBackups } from "./backups.ts";
-import { counted, Output, word } from "./output.ts";
-import { type Past, rangeOfPrefix, withPast } from "./past.ts";
-import { endsOf, PERIOD_FLAGS } from "./period.ts";
-import { LEASED, type Plan, planOf, Tallies, type Wish } from "./plan.ts";
-import { putBack } from "./put-back.ts";
-import { listKeys, reportJson, showLeft, showPlan } from "./report.ts";
-import type { Row } from "./sorted-rows.ts";
+import { readBackups } from "./backup-reader.ts";
+import type { Row } from "./external-sort.ts";
+import { type Past, rangeOfPrefix, withPast } from "./history-reader.ts";
+import { counted, Output, word } from "./output-format.ts";
+import { endsOf, PERIOD_FLAGS } from "./time-range.ts";
+import { LEASED, type Plan, planOf, Tallies, type Wish } from "./undelete-plan.ts";
+import { listKeys, reportJson, showLeft, showPlan } from "./undelete-report.ts";
+import { putBack } from "./undelete-writer.ts";
 
 export const undelete: CtlCommand = {
   name: "undelete",

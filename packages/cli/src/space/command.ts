@@ -4,12 +4,12 @@ import { CONSENT_FLAGS } from "../cluster/confirmation-prompt.ts";
 import { CommandError, EXIT } from "../command-line/command-tree.ts";
 import { flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../ctl/command.ts";
-import { bytesOf } from "../ctl/input.ts";
+import { bytesOf } from "../ctl/input-parsing.ts";
 import type { Session } from "../ctl/session.ts";
 import { pastTimeOf } from "../time/time-arguments.ts";
-import { free } from "./free.ts";
-import { votersOf, weigh } from "./members.ts";
-import { reportJson, reportText, voterText } from "./report.ts";
+import { free } from "./free-command.ts";
+import { votersOf, weigh } from "./member-usage.ts";
+import { reportJson, reportText, voterText } from "./usage-report.ts";
 
 const DESCRIPTION = `Shows what fills the quota: prefixes by their live bytes, history and growth. It goes down by itself to where the weight is.
 

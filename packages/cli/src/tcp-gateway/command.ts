@@ -14,7 +14,7 @@ import {
   TERMINAL,
 } from "../command-line/command-tree.ts";
 import { type FlagValues, flag, flagUsages } from "../command-line/flags.ts";
-import { answersShell } from "../completion/offers.ts";
+import { answersShell } from "../completion/candidates.ts";
 
 /** What etcd takes for a --retry-delay of 0. */
 const RETRY_DELAY_OF_ZERO_MS = 5 * 60_000;

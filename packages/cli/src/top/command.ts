@@ -4,8 +4,8 @@ import { flag } from "../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../ctl/command.ts";
 import type { Session } from "../ctl/session.ts";
 import { pastTimeOf } from "../time/time-arguments.ts";
-import { type Answers, Asker } from "./asking.ts";
-import { FIGURES, FRAME_LINES, jsonOf, TABLE_COUNT, textOf, type View } from "./tables.ts";
+import { type Answers, Asker } from "./traffic-collector.ts";
+import { FIGURES, FRAME_LINES, jsonOf, TABLE_COUNT, textOf, type View } from "./traffic-tables.ts";
 
 const DESCRIPTION = `Shows which clients, methods and prefixes keep the members busy, the heaviest first.
 

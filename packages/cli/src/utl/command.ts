@@ -16,8 +16,8 @@ import {
   TERMINAL,
 } from "../command-line/command-tree.ts";
 import { type Flag, flag, flagUsages, WRITE_OUT } from "../command-line/flags.ts";
-import { answersShell } from "../completion/offers.ts";
-import { completion } from "../completion/scripts.ts";
+import { answersShell } from "../completion/candidates.ts";
+import { completion } from "../completion/shell-scripts.ts";
 import {
   defrag,
   exportEtcdCommand,
@@ -26,8 +26,8 @@ import {
   migrate,
   snapshotRestore,
   snapshotStatus,
-} from "./files.ts";
-import { dump, verify } from "./inspect.ts";
+} from "./offline-commands.ts";
+import { dump, verify } from "./verify-and-dump.ts";
 
 const PATH = "quorate utl";
 

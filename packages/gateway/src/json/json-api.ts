@@ -5,8 +5,15 @@ import { type HttpExchange, type HttpRequest, StatusCode } from "@quorate/rpc";
 import type { GatewayContext } from "../context.ts";
 import { asksForWebSocket, SocketExchange } from "../websocket/socket-exchange.ts";
 import { JsonCall, refuse } from "./json-call.ts";
-import { binaryMetadataProblem, cleanPathOf, decodedPathOf, locationOf, routeOf, timeoutOf } from "./request-head.ts";
-import { SharedParts } from "./shared.ts";
+import {
+  binaryMetadataProblem,
+  cleanPathOf,
+  decodedPathOf,
+  locationOf,
+  routeOf,
+  timeoutOf,
+} from "./routes-and-headers.ts";
+import { SharedParts } from "./shared-resources.ts";
 
 const FORM = "application/x-www-form-urlencoded";
 /** The most calls whose clients have gone and whose work goes on. */

@@ -26,11 +26,11 @@ import {
   type ServerPeer,
   StatusCode,
 } from "@quorate/rpc";
-import type { ArrivingBody } from "../bodies.ts";
+import type { ArrivingBody } from "../body-buffers.ts";
 import { httpStatusOf } from "../context.ts";
 import { MessageStream, type RequestOwner, SingleMessage } from "./request-body.ts";
-import { metadataBytesOf, metadataOf, type Route } from "./request-head.ts";
-import type { Queued, SharedParts } from "./shared.ts";
+import { metadataBytesOf, metadataOf, type Route } from "./routes-and-headers.ts";
+import type { Queued, SharedParts } from "./shared-resources.ts";
 import { jsonOf, LongJson, lineOf, protobufOf, sharedLineOf } from "./transcoding.ts";
 
 const JSON_TYPE = { "content-type": "application/json" } as const;

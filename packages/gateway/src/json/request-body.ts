@@ -1,7 +1,7 @@
 /** Reads the JSON messages in the body of a request, and passes them to its call. */
 import { type BodyReader, StatusCode } from "@quorate/rpc";
-import { type ArrivingBody, BodyBytes } from "../bodies.ts";
-import type { SharedParts } from "./shared.ts";
+import { type ArrivingBody, BodyBytes } from "../body-buffers.ts";
+import type { SharedParts } from "./shared-resources.ts";
 import { isMarkByte } from "./transcoding.ts";
 
 /** The call that the messages are for. */

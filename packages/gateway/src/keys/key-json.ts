@@ -3,8 +3,8 @@ import { isUtf8 } from "node:buffer";
 import { EventType } from "@quorate/api";
 import type { Event, KeyValue } from "@quorate/api/messages";
 import type { HeaderFields } from "@quorate/rpc";
+import { leaseText } from "./get-value.ts";
 import { pathOf } from "./key-request.ts";
-import { leaseText } from "./value.ts";
 
 /**
  * The key as it is written behind "/kv/", and as a parameter's value. It holds nothing that a shell, a URL parser or a terminal

@@ -11,7 +11,8 @@ import { KeyValue, RangeRequest, RangeStreamResponse } from "@quorate/api/messag
 import type { Timers } from "@quorate/platform";
 import type { ExchangeOwner, HeaderFields, HttpExchange } from "@quorate/rpc";
 import type { CallFailure, CallOrigin, RunningCall, Services, StreamReader } from "../context.ts";
-import { alikeQuery, BOUND_PARAMETERS } from "./bounds.ts";
+import { alikeQuery, BOUND_PARAMETERS } from "./bounded-staleness.ts";
+import { answerFailure, BadRequest, breakOff, prefersJson } from "./error-responses.ts";
 import {
   bufferOf,
   JSON_LINES,
@@ -24,9 +25,8 @@ import {
   nameOf,
 } from "./key-json.ts";
 import { type KeyRequest, type KeySpan, spanBelow } from "./key-request.ts";
-import { bytesGiven, checkParameters, isGiven, limitOf, revisionOf } from "./parameters.ts";
-import { answerFailure, BadRequest, breakOff, prefersJson } from "./problem.ts";
-import { answerHead, learnRevision, Portions, takeApart, type ViewContext } from "./views.ts";
+import { bytesGiven, checkParameters, isGiven, limitOf, revisionOf } from "./query-parameters.ts";
+import { answerHead, learnRevision, Portions, takeApart, type ViewContext } from "./streaming-reads.ts";
 
 /** Entries on a page: if nothing is said, and at most. */
 const LIMIT = 1000;

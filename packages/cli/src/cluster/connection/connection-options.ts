@@ -1,6 +1,6 @@
 /**
  * Finds the members that a command about a running cluster asks, and the credentials that it shows them. Flags, variables and the client
- * file come first, in the order of ctl/client-file.ts, then what is on this machine: the cluster of `quorate cluster up`, or the
+ * file come first, in the order of ctl/client-file-precedence.ts, then what is on this machine: the cluster of `quorate cluster up`, or the
  * certificates of a member that was started with --address or --join.
  */
 import { resolve } from "node:path";
@@ -8,7 +8,7 @@ import { ClientFileSource, pemsOf } from "@quorate/client/client-file";
 import { TlsDialler } from "@quorate/client/machine";
 import { directoryWithAuthority, divergedDirectory, ownCertificates } from "@quorate/server/authority";
 import { ClientTls } from "@quorate/server/client-tls";
-import { type ClientFileChoice, chooseClientFile } from "../../ctl/client-file.ts";
+import { type ClientFileChoice, chooseClientFile } from "../../ctl/client-file-precedence.ts";
 import { endpointsOf, readPlan } from "../local/cluster-config.ts";
 import { controlOf } from "../local/control-api.ts";
 import { type OptionTable, type OptionValues, textOf, UsageError } from "../option-parser.ts";

@@ -19,7 +19,7 @@ import { PLACE_FLAGS } from "@quorate/local-cluster/member-flags";
 import { isServing, type Listed, membersAt } from "@quorate/local-cluster/member-probes";
 import { type MemberEnd, MemberProcess, STOP_LIMIT_MS } from "@quorate/local-cluster/member-process";
 import { Backoff, throwIfBroken } from "@quorate/platform";
-import { ignoresHangup } from "../../head.ts";
+import { ignoresHangup } from "../../launcher-environment.ts";
 import { shownDirectory as shown } from "../suggested-commands.ts";
 import {
   type ClusterPlan,

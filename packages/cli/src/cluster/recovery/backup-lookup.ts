@@ -10,7 +10,7 @@ import {
   readLedger,
   readSource,
 } from "@quorate/server/backups";
-import { seriesRemarks } from "../../backup/origin.ts";
+import { seriesRemarks } from "../../backup/clone-detection.ts";
 import { Refusal, say } from "../confirmation-prompt.ts";
 import { shellWord } from "../suggested-commands.ts";
 

@@ -10,7 +10,7 @@ import { coverageOf, mayBeOfCopy, recordsOfCopy } from "@quorate/lifecycle/disas
 import { idText } from "@quorate/membership";
 import { divergedDirectory } from "@quorate/server/authority";
 import type { Copy } from "@quorate/server/recovery";
-import { counted } from "../../history/output.ts";
+import { counted } from "../../history/output-format.ts";
 import { asRefusal, CONSENT_OPTIONS, isToBeDone, Refusal, say } from "../confirmation-prompt.ts";
 import { ACCESS_OPTIONS, type Access, ASKING, accessOf, givenDirectory } from "../connection/connection-options.ts";
 import { type Address, addressText, adviceFor, Endpoint, parseAddress } from "../connection/endpoint-client.ts";

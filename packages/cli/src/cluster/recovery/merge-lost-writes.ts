@@ -14,9 +14,9 @@ import { NO_BYTES } from "@quorate/platform";
 import { outlineOfSnapshot } from "@quorate/server/offline";
 import type { Copy } from "@quorate/server/recovery";
 import { saveSnapshot } from "../../ctl/commands/snapshot.ts";
-import { changesOf } from "../../history/changes.ts";
-import { counted, glimpse, word } from "../../history/output.ts";
-import { isTooMuch, Past, rangeOfPrefix, refusalOf } from "../../history/past.ts";
+import { changesOf } from "../../history/change-stream.ts";
+import { isTooMuch, Past, rangeOfPrefix, refusalOf } from "../../history/history-reader.ts";
+import { counted, glimpse, word } from "../../history/output-format.ts";
 import { Refusal, say } from "../confirmation-prompt.ts";
 import { type Change, Changes, findCommonRevision, type Sides, type Snapshot } from "./snapshot-diff.ts";
 

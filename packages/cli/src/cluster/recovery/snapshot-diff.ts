@@ -16,7 +16,7 @@ import {
 } from "@quorate/lifecycle/disaster-recovery/merge-plan";
 import { NO_BYTES } from "@quorate/platform";
 import { type SnapshotOutline, visitSnapshotRecords } from "@quorate/server/offline";
-import { foldedByKey, SortedRows } from "../../history/sorted-rows.ts";
+import { foldedByKey, SortedRows } from "../../history/external-sort.ts";
 
 type Side = "copy" | "cluster";
 export type Sides<Thing> = Readonly<Record<Side, Thing>>;

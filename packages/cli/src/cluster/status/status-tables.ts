@@ -10,7 +10,7 @@ import {
   shortened,
   unlistedCount,
 } from "@quorate/health";
-import { sizeText } from "../../command-line/printer.ts";
+import { sizeText } from "../../command-line/result-printer.ts";
 import { forScreen } from "../../ctl/terminal.ts";
 import type { SurveyedMember, SurveyReport } from "./status-report.ts";
 

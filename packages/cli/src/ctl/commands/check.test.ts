@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { valueIn, verdictOn } from "./check.ts";
-import { Measurements } from "./load.ts";
+import { Measurements } from "./load-generator.ts";
 
 function measured(...tookMs: number[]): Measurements {
   const measurements = new Measurements();

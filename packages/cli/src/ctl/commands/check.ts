@@ -5,12 +5,12 @@ import { methods, readEndpoints } from "@quorate/client/cluster";
 import { TlsDialler } from "@quorate/client/machine";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { type Flag, flag } from "../../command-line/flags.ts";
-import { quoted } from "../../command-line/go.ts";
+import { quoted } from "../../command-line/go-formatting.ts";
 import { type CtlCommand, type CtlGroup, textOf } from "../command.ts";
+import { tlsOf } from "../connection-options.ts";
 import type { Session } from "../session.ts";
-import { tlsOf } from "../transport.ts";
 import { at, endpointsOf, Silent } from "./endpoint.ts";
-import { CountedAdmission, Load, loadOf, type Measurements, PacedAdmission, shareOf } from "./load.ts";
+import { CountedAdmission, Load, loadOf, type Measurements, PacedAdmission, shareOf } from "./load-generator.ts";
 import { ProgressBar } from "./progress-bar.ts";
 
 /** What a check does with the store after its keys are deleted, if it is asked to. */

@@ -6,8 +6,8 @@ import { InvalidEndpoint, methods } from "@quorate/client/cluster";
 import { formatDuration } from "@quorate/platform";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { type Flag, flag } from "../../command-line/flags.ts";
-import { messageJson, quoted, valueJson, Written } from "../../command-line/go.ts";
-import { sizeText } from "../../command-line/printer.ts";
+import { messageJson, quoted, valueJson, Written } from "../../command-line/go-formatting.ts";
+import { sizeText } from "../../command-line/result-printer.ts";
 import { type CtlGroup, textOf } from "../command.ts";
 import type { Connection, Session } from "../session.ts";
 

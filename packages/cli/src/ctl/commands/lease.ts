@@ -6,8 +6,8 @@ import { methods } from "@quorate/client/cluster";
 import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { flag } from "../../command-line/flags.ts";
-import { parseInt64, quoted, saturated, valueJson } from "../../command-line/go.ts";
-import { messageResult, type Printer, type Result } from "../../command-line/printer.ts";
+import { parseInt64, quoted, saturated, valueJson } from "../../command-line/go-formatting.ts";
+import { messageResult, type Printer, type Result } from "../../command-line/result-printer.ts";
 import { badArguments, type CtlGroup, onlyOperand, textOf } from "../command.ts";
 import type { Connection } from "../session.ts";
 

@@ -7,8 +7,8 @@ import { parseDurationMs } from "@quorate/platform";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { flag } from "../../command-line/flags.ts";
 import { badArguments, type CtlCommand } from "../command.ts";
+import { clusterAt, type FlagPrefix, inFlags } from "../connection-options.ts";
 import { userOf } from "../session.ts";
-import { clusterAt, type FlagPrefix, inFlags } from "../transport.ts";
 import { Mirror, type Side } from "./mirror.ts";
 
 /** How often the number of mirrored changes is printed. */

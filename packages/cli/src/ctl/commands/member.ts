@@ -10,8 +10,8 @@ import {
 import { type CallLimits, type Method, methods } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { flag } from "../../command-line/flags.ts";
-import { messageJson, parseUint64, quoted, valueJson } from "../../command-line/go.ts";
-import type { Result } from "../../command-line/printer.ts";
+import { messageJson, parseUint64, quoted, valueJson } from "../../command-line/go-formatting.ts";
+import type { Result } from "../../command-line/result-printer.ts";
 import { badArguments, type CtlGroup } from "../command.ts";
 import type { Session } from "../session.ts";
 

@@ -17,7 +17,7 @@ import {
   type Watch,
 } from "@quorate/client";
 import type { Cluster } from "@quorate/client/cluster";
-import { Destination } from "./destination.ts";
+import { Destination } from "./mirror-destination.ts";
 
 /** One of the two clusters. */
 export type Side = "source" | "destination";

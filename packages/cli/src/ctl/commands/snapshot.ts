@@ -6,7 +6,7 @@ import { SnapshotResponse } from "@quorate/api/messages";
 import { UnavailableError } from "@quorate/client";
 import { type Cluster, methods } from "@quorate/client/cluster";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
-import { reasonOf } from "../../command-line/go.ts";
+import { reasonOf } from "../../command-line/go-formatting.ts";
 import { badArguments, type CtlGroup, LATE, streamText } from "../command.ts";
 import type { Connection, Session } from "../session.ts";
 

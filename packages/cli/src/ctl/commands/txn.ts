@@ -4,11 +4,11 @@ import { type Compare, type Init, type RequestOp, type ResponseOp, TxnResponse }
 import { methods } from "@quorate/client/cluster";
 import { type Command, CommandError, EXIT, runCommand } from "../../command-line/command-tree.ts";
 import { type FlagValues, flag } from "../../command-line/flags.ts";
-import { messageJson, parseInt64, quoted, saturated, valueJson, Written } from "../../command-line/go.ts";
-import type { Pieces, Printer, Result } from "../../command-line/printer.ts";
+import { messageJson, parseInt64, quoted, saturated, valueJson, Written } from "../../command-line/go-formatting.ts";
+import type { Pieces, Printer, Result } from "../../command-line/result-printer.ts";
 import { badArguments, type CtlCommand } from "../command.ts";
-import { InputLines, quotedStart, readable, wordsOf } from "../input.ts";
-import { ctlManner } from "../manner.ts";
+import { ctlManner } from "../help-and-errors.ts";
+import { InputLines, quotedStart, readable, wordsOf } from "../input-parsing.ts";
 import {
   del,
   deleteRequest,
@@ -20,7 +20,7 @@ import {
   put,
   putRequest,
   putResult,
-} from "./keys.ts";
+} from "./key-value.ts";
 
 const DESCRIPTION = `Txn reads multiple etcd requests from standard input and applies them as a single atomic transaction.
 

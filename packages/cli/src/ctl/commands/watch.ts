@@ -4,13 +4,13 @@ import { Event, type Init, ResponseHeader, type WatchCreateRequest, WatchRespons
 import type { StoreError } from "@quorate/client";
 import { CommandError, EXIT } from "../../command-line/command-tree.ts";
 import { FlagError, type FlagValues, flag, readFlags } from "../../command-line/flags.ts";
-import { messageJson, quoted, saturated, valueJson, Written } from "../../command-line/go.ts";
-import type { Printer, Result } from "../../command-line/printer.ts";
+import { messageJson, quoted, saturated, valueJson, Written } from "../../command-line/go-formatting.ts";
+import type { Printer, Result } from "../../command-line/result-printer.ts";
 import { badArguments, type CtlCommand, exitCodeOf, textOf } from "../command.ts";
-import { bytesOf, InputLines, readable, type Word, wordsOf } from "../input.ts";
+import { bytesOf, InputLines, readable, type Word, wordsOf } from "../input-parsing.ts";
 import type { Surroundings } from "../session.ts";
-import { BOUND_FLAGS, boundOf, revisionWithin } from "./bounds.ts";
-import { runToEnd } from "./program.ts";
+import { runToEnd } from "./child-process.ts";
+import { BOUND_FLAGS, boundOf, revisionWithin } from "./staleness-flags.ts";
 import { type Listener, WatchStream } from "./watch-stream.ts";
 
 /** Variables that may name the keys. */

@@ -1,0 +1,38 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { joined, type MemberListing } from "./inventory.ts";
+
+const nameOf = (hour: number): string => `quorate-20260101T0${hour}0000Z-rev${hour}-c1.db`;
+
+function listing(member: string, place: string, hours: readonly number[], problem = ""): MemberListing {
+  return {
+    member,
+    answer: {
+      place,
+      problem,
+      backups: hours.map((hour) => ({ name: nameOf(hour), sizeBytes: 1, isOwn: false, series: "" })),
+    },
+  };
+}
+
+test("a backup appears once, with the members that see it, whether they share a folder or each has its own", () => {
+  const { places, backups } = joined([listing("m2", "/b", [1, 3]), listing("m1", "/b", [2, 3]), listing("m3", "", [])]);
+  assert.deepEqual(places, ["/b"]);
+  assert.deepEqual(
+    backups.map(({ revision, members }) => `${revision} ${members}`),
+    ["1 m2", "2 m1", "3 m1,m2"],
+  );
+});
+
+test("members whose backups may be missing are named", () => {
+  assert.deepEqual(joined([{ member: "m1", answer: "it is etcd" }, listing("m2", "/b", [], "denied")]), {
+    places: [],
+    backups: [],
+    problems: ["m1 does not tell its backups: it is etcd", "m2 cannot list /b: denied"],
+  });
+});
+
+test("advice about certificates names the command's flags, and not the client's options", () => {
+  const { problems } = joined([{ member: "m1", answer: "an unknown authority; pass it as tls.ca" }]);
+  assert.match(problems[0]!, /; name the authority's certificate with --cacert$/);
+});

@@ -1,0 +1,152 @@
+/** Prints the results of commands in the format that --write-out names. */
+import type { KeyValue, MessageType, ResponseHeader } from "@quorate/api/messages";
+import { CommandError, EXIT } from "./command-tree.ts";
+import { messageJson, quoted } from "./go-formatting.ts";
+
+/** Lines of text, and bytes as they are stored, which need not be text. */
+export type Pieces = readonly (string | Uint8Array)[];
+
+/** What a command has to say, in each format that it has. `simple` and `fields` are whole lines. */
+export interface Result {
+  simple(printer: Printer): Pieces;
+  /** Missing: the format is refused. */
+  fields?(printer: Printer): string;
+  json?(printer: Printer): string;
+  protobuf?(): Uint8Array;
+  /** Headings and rows. */
+  table?(): readonly [readonly string[], readonly (readonly string[])[]];
+}
+
+const FORMATS = ["simple", "fields", "json", "protobuf", "table"] as const;
+type Format = (typeof FORMATS)[number];
+
+export class Printer {
+  readonly format: Format;
+  readonly isHex: boolean;
+  /** Keys are left out of the format "simple". */
+  isValueOnly = false;
+  readonly #write: (bytes: Uint8Array) => void;
+
+  /** Throws CommandError for an unknown format. */
+  constructor(format: string, isHex: boolean, write: (bytes: Uint8Array) => void) {
+    if (!(FORMATS as readonly string[]).includes(format)) {
+      throw refused("unsupported output format", FORMATS);
+    }
+    this.format = format as Format;
+    this.isHex = isHex;
+    this.#write = write;
+  }
+
+  print(result: Result): void {
+    const { format } = this;
+    if (format === "simple")
+      this.#write(Buffer.concat(result.simple(this).map((piece) => Buffer.from(piece as string))));
+    else if (format === "fields" && result.fields !== undefined) this.#write(Buffer.from(result.fields(this)));
+    else if (format === "json" && result.json !== undefined) this.#write(Buffer.from(`${result.json(this)}\n`));
+    else if (format === "protobuf" && result.protobuf !== undefined) this.#write(result.protobuf());
+    else if (format === "table" && result.table !== undefined) this.#write(Buffer.from(tableOf(...result.table())));
+    else {
+      const offered = FORMATS.filter((each) => result[each] !== undefined);
+      throw refused(`${format} not supported as output format`, offered);
+    }
+  }
+
+  /** A key and its value, a line each. */
+  keyValue({ key, value }: KeyValue): Pieces {
+    const lines = [this.isHex ? hexText(value) : value, "\n"];
+    return this.isValueOnly ? lines : [this.isHex ? hexText(key) : key, "\n", ...lines];
+  }
+
+  /** A key and its value for the format "fields". */
+  keyValueFields(prefix: string, kv: KeyValue): string {
+    const lease = this.isHex ? kv.lease.toString(16).padStart(16, "0") : kv.lease;
+    return [
+      `"${prefix}Key" : ${quoted(kv.key)}\n`,
+      `"${prefix}CreateRevision" : ${kv.createRevision}\n`,
+      `"${prefix}ModRevision" : ${kv.modRevision}\n`,
+      `"${prefix}Version" : ${kv.version}\n`,
+      `"${prefix}Value" : ${quoted(kv.value)}\n`,
+      `"${prefix}Lease" : ${lease}\n`,
+    ].join("");
+  }
+
+  headerFields(header: ResponseHeader | undefined): string {
+    const { clusterId = 0n, memberId = 0n, revision = 0, raftTerm = 0 } = header ?? {};
+    const at = revision > 0 ? `"Revision" : ${revision}\n` : "";
+    return `"ClusterID" : ${this.id(clusterId)}\n"MemberID" : ${this.id(memberId)}\n${at}"RaftTerm" : ${raftTerm}\n`;
+  }
+
+  id(id: bigint): string {
+    return id.toString(this.isHex ? 16 : 10);
+  }
+}
+
+/** What all results that are one message have in common. */
+export function messageResult<T extends object>(
+  type: MessageType<T>,
+  message: T,
+  texts: Pick<Result, "simple" | "fields">,
+): Result {
+  return { ...texts, json: () => messageJson(type, message), protobuf: () => type.encode(message as never) };
+}
+
+/** A row of values. `cells` and `fields` have their names for the formats that show them. */
+export function rowResult(
+  cells: Readonly<Record<string, string>>,
+  fields: Readonly<Record<string, string | number>>,
+  json: object,
+): Result {
+  const texts = Object.values(cells);
+  return {
+    simple: () => [`${texts.join(", ")}\n`],
+    fields: () =>
+      Object.entries(fields)
+        .map(([name, value]) => `"${name}" : ${value}\n`)
+        .join(""),
+    json: () => JSON.stringify(json),
+    table: () => [Object.keys(cells), [texts]],
+  };
+}
+
+function refused(message: string, offered: readonly Format[]): CommandError {
+  return new CommandError(EXIT.badFeature, message, {
+    cause: new Error(`--write-out takes ${offered.join(", ")} here`),
+  });
+}
+
+function hexText(bytes: Uint8Array): string {
+  return Buffer.from(bytes)
+    .toString("hex")
+    .replace(/../g, (digits) => `\\x${digits}`);
+}
+
+/** A table like etcd 3.7's: headings are centred, cells aligned to the right. */
+function tableOf(headings: readonly string[], rows: readonly (readonly string[])[]): string {
+  const widths = headings.map((heading, i) => Math.max(heading.length, ...rows.map((row) => row[i]!.length)) + 2);
+  const rule = (left: string, middle: string, right: string): string =>
+    `${left}${widths.map((width) => "─".repeat(width)).join(middle)}${right}\n`;
+  const line = (texts: readonly string[]): string => `│${texts.join("│")}│\n`;
+  const centred = headings.map((heading, i) => {
+    const left = Math.floor((widths[i]! - heading.length) / 2);
+    return `${" ".repeat(left)}${heading.toUpperCase()}`.padEnd(widths[i]!);
+  });
+  const body = rows.map((row) => line(row.map((cell, i) => `${cell} `.padStart(widths[i]!))));
+  return rule("┌", "┬", "┐") + line(centred) + rule("├", "┼", "┤") + body.join("") + rule("└", "┴", "┘");
+}
+
+/** "75 MB", "8.2 kB": powers of a thousand, with one decimal below ten, as in etcd's tools. */
+export function sizeText(bytes: number): string {
+  if (bytes < 10) return `${bytes} B`;
+  const step = Math.floor(Math.log(bytes) / Math.log(1000));
+  const value = Math.floor((bytes / 1000 ** step) * 10 + 0.5) / 10;
+  return `${value < 10 ? value.toFixed(1) : halfToEven(value)} ${UNITS[step]}`;
+}
+
+/** Rounds as Go does when it prints no decimals. */
+function halfToEven(value: number): number {
+  const below = Math.floor(value);
+  if (value - below !== 0.5) return Math.round(value);
+  return below % 2 === 0 ? below : below + 1;
+}
+
+const UNITS: readonly string[] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];

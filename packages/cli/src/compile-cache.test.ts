@@ -1,0 +1,117 @@
+import assert from "node:assert/strict";
+import {
+  copyFileSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import { runCompiled } from "./compile-cache.ts";
+
+describe("kept code", () => {
+  const directory = mkdtempSync(join(tmpdir(), "quorate-kept-code-"));
+  after(() => rmSync(directory, { recursive: true }));
+
+  const keptIn = (installation: string): string => join(installation, "node_modules/.cache/quorate");
+
+  // `npm test` sets it.
+  delete process.env.NODE_COMPILE_CACHE;
+
+  /** Runs a program, which has to work in any case, and keeps its code. */
+  function run(name: string, installation: string): void {
+    const program = join(directory, name);
+    // Each has a text of its own, because V8 remembers what this process has compiled.
+    writeFileSync(
+      program,
+      `(function (require, module) { module.exports = (path) => require("node:path").basename(path); /* ${name} */ })`,
+    );
+    const { exports, keepCode } = runCompiled<(path: string) => string>(program, installation);
+    assert.equal(exports("a/b"), "b");
+    keepCode();
+  }
+
+  it("is written once, and again if it was damaged or V8 refuses it", () => {
+    const installation = join(directory, "new");
+    const folder = keptIn(installation);
+    run("one.cjs", installation);
+    const [name, ...others] = readdirSync(folder);
+    assert.deepEqual(others, []);
+    const { ino, size } = statSync(join(folder, name!));
+    run("one.cjs", installation);
+    assert.equal(statSync(join(folder, name!)).ino, ino);
+
+    const damaged = join(folder, name!.replace("one", "two"));
+    // V8 would end this process over such code.
+    writeFileSync(damaged, readFileSync(join(folder, name!)).fill(0xff, size / 2));
+    run("two.cjs", installation);
+    assert.notEqual(readFileSync(damaged).at(-5), 0xff);
+    const mended = statSync(damaged).ino;
+    run("two.cjs", installation);
+    assert.equal(statSync(damaged).ino, mended);
+
+    const refused = join(folder, name!.replace("one", "of-a-longer-text"));
+    copyFileSync(join(folder, name!), refused);
+    run("of-a-longer-text.cjs", installation);
+    assert.notDeepEqual(readFileSync(refused), readFileSync(join(folder, name!)));
+  });
+
+  it("is made anew when the text has changed, even to one of the same length, and old code gives way", () => {
+    const folder = join(directory, "given");
+    process.env.NODE_COMPILE_CACHE = folder;
+    try {
+      const program = join(directory, "program-A.cjs");
+      const answer = (value: number): number => {
+        writeFileSync(program, `(function (require, module, here) { module.exports = () => ${value}; })`);
+        const { exports, keepCode } = runCompiled<() => number>(program, directory);
+        const answered = exports();
+        keepCode();
+        return answered;
+      };
+      assert.deepEqual([answer(1), answer(2), answer(1)], [1, 2, 1]);
+      assert.equal(readdirSync(folder).length, 1);
+      for (let i = 0; i < 10; i++) {
+        const other = join(directory, `program-${i}.cjs`);
+        writeFileSync(other, `(function (require, module, here) { module.exports = ${i}; })`);
+        runCompiled<number>(other, directory).keepCode();
+      }
+      assert.equal(readdirSync(folder).length, 8);
+    } finally {
+      delete process.env.NODE_COMPILE_CACHE;
+    }
+  });
+
+  it("has the strings, regular expressions and templates of its file, in any alphabet, also when it is run from kept code", () => {
+    const program = join(directory, "letters-A.cjs");
+    const literals = '["µs", /^1(µ|μ)s…$/u.test("1\\u03bcs\\u2026"), `é😀`, String.raw`\\ü`]';
+    writeFileSync(program, `(function (require, module) { module.exports = ${literals}; })`);
+    for (let run = 0; run < 2; run++) {
+      const { exports, keepCode } = runCompiled<unknown[]>(program, join(directory, "letters"));
+      assert.deepEqual(exports, ["µs", true, "é😀", "\\ü"]);
+      keepCode();
+    }
+  });
+
+  it("is not needed where it cannot be written, and not written where Node is told to keep none or cannot be told apart", () => {
+    run("three.cjs", join(directory, "three.cjs/folder"));
+    process.env.NODE_DISABLE_COMPILE_CACHE = "1";
+    try {
+      run("four.cjs", join(directory, "none"));
+    } finally {
+      delete process.env.NODE_DISABLE_COMPILE_CACHE;
+    }
+    const { execPath } = process;
+    process.execPath = "node";
+    try {
+      run("five.cjs", join(directory, "none"));
+    } finally {
+      process.execPath = execPath;
+    }
+    assert.ok(!existsSync(join(directory, "none")));
+  });
+});

@@ -1,0 +1,101 @@
+import assert from "node:assert/strict";
+import { PassThrough } from "node:stream";
+import { test } from "node:test";
+import { offerForCluster } from "../cluster/shell-completion.ts";
+import type { CommandGroup } from "../command-line/command-tree.ts";
+import { flag } from "../command-line/flags.ts";
+
+import { ctl } from "../ctl/ctl.ts";
+import type { Surroundings } from "../ctl/session.ts";
+import { exec } from "../exec/command.ts";
+import { OFFER } from "../subcommands.ts";
+import { utl } from "../utl/command.ts";
+import { completed, offersFor } from "./candidates.ts";
+import { offerForServe } from "./serve-flags.ts";
+
+const get = {
+  name: "get",
+  summary: "Gets",
+  flags: [{ ...flag("order", "string", "how"), choices: ["UP", "DOWN"] }, flag("prefix", "bool", "many", "", "p")],
+  run: () => {},
+};
+const ROOT: CommandGroup = {
+  name: "",
+  summary: "",
+  commands: [get, { name: "lease", summary: "Leases", commands: [{ ...get, name: "list" }] }],
+};
+const GLOBAL = [{ ...flag("write-out", "string", "", "", "w"), choices: ["json"] }];
+
+function offered(...words: string[]): string {
+  return completed(offersFor(ROOT, GLOBAL, words), false).out;
+}
+
+test("a shell is offered what may follow the words before: commands, flags that are not there yet, and values", () => {
+  assert.equal(offered(""), "get\nhelp\nlease\n:4\n");
+  assert.equal(offered("-w", "json", "lease", ""), "list\n:4\n");
+  assert.equal(offered("get", "--prefix", "-"), "--help\n-h\n--order\n:4\n");
+  assert.equal(offered("get", "--order="), "UP\nDOWN\n:0\n");
+  assert.equal(offered("get", "-w", ""), "json\n:0\n");
+  // Keys, and what follows `--`.
+  for (const words of [
+    ["get", ""],
+    ["get", "--", "-"],
+    ["nonsense", ""],
+  ])
+    assert.equal(offered(...words), ":0\n");
+});
+
+test("our own scripts are offered global flags as well, and flags where nothing else can follow", () => {
+  const lines = (...words: string[]): string =>
+    offersFor(ROOT, GLOBAL, words, true).lines.join("\n").replace(/\t.*/gm, "");
+  assert.equal(lines("get", "--w"), "--write-out");
+  assert.equal(lines("get", "--order", "UP", ""), "--help\n--prefix");
+  assert.equal(lines("get", "--order", ""), "UP\nDOWN");
+});
+
+test("what an offer means stands behind a tab", () => {
+  assert.equal(completed(offersFor(ROOT, GLOBAL, ["g"]), true).out, "get\tGets\n:4\n");
+});
+
+const printed: string[] = [];
+const output = { stdout: (text: string) => void printed.push(text), stderr: () => {} };
+const surroundings: Surroundings = {
+  environment: {},
+  stdin: new PassThrough(),
+  isAdvised: false,
+  isConversation: false,
+  progress: { columns: null, write: output.stderr },
+  out: (bytes) => output.stdout(String(bytes)),
+  err: output.stderr,
+  askPassword: async () => "",
+};
+
+/** The offers without what they mean. */
+async function offeredBy(answer: () => unknown): Promise<string> {
+  printed.length = 0;
+  await answer();
+  const lines = printed.join("").split("\n").slice(0, -2);
+  return lines.map((line) => line.replace(/\t.*/, "")).join(" ");
+}
+
+test("each part of the program tells a shell its flags", async () => {
+  const cluster = (...words: string[]): (() => void) => {
+    return () => offerForCluster(words, () => "", output);
+  };
+  const cases: readonly (readonly [() => unknown, string])[] = [
+    [() => offerForServe(["--initial-cluster-"], [], output), "--initial-cluster-state --initial-cluster-token"],
+    // It has no effect here.
+    [() => offerForServe(["--max-w"], [], output), ""],
+    [cluster("st"), "start status stop"],
+    [cluster("up", "--members", "3", "--"), "--base-port --data-dir --help --observers --restart --server --verbose"],
+    [cluster("status", "-w", ""), "table json"],
+    [cluster("up", "--", "--initial-"), "--initial-election-tick-advance"],
+    [() => exec([OFFER, "--lo"], surroundings), "--lock"],
+    [() => exec([OFFER, "--lock", "a", "--on"], surroundings), "--once-per"],
+    [() => exec([OFFER, "--lock", "a", "--endp"], surroundings), "--endpoints"],
+    [() => utl([OFFER, "snapshot", "restore", "--bump"], output), "--bump-revision"],
+    [() => ctl([OFFER, "get", "--endp"], "quorate ctl", surroundings), "--endpoints"],
+    [() => ctl([OFFER, "s"], "quorate", surroundings), "serve snapshot space"],
+  ];
+  for (const [answer, offers] of cases) assert.equal(await offeredBy(answer), offers);
+});

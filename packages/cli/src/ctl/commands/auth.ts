@@ -1,0 +1,354 @@
+/** The commands that say who may do what: `quorate ctl auth`, `user` and `role`. */
+import { PermissionType, prefixEnd } from "@quorate/api";
+import { AuthRoleGetResponse, type Permission } from "@quorate/api/messages";
+import { StoreError } from "@quorate/client";
+import { methods } from "@quorate/client/cluster";
+import { type FlagValues, flag } from "../../command-line/flags.ts";
+import { quoted } from "../../command-line/go-formatting.ts";
+import { messageResult, type Pieces, type Result } from "../../command-line/result-printer.ts";
+import { badArguments, type CtlGroup, onlyOperand, textOf } from "../command.ts";
+import { bytesOf } from "../input-parsing.ts";
+import type { Connection, Surroundings } from "../session.ts";
+import type { Range } from "./key-value.ts";
+
+export const auth: CtlGroup = {
+  name: "auth",
+  summary: "Enable or disable authentication. Use `quorate ctl auth --help` to see subcommands",
+  description: "Enable or disable authentication",
+  commands: [
+    {
+      name: "enable",
+      summary: "Enables authentication",
+      async run(session, operands) {
+        if (operands.length > 0) throw badArguments("auth enable command does not accept any arguments");
+        const connection = await session.connect();
+        await enable(connection);
+        session.surroundings.out(Buffer.from("Authentication Enabled\n"));
+      },
+    },
+    {
+      name: "disable",
+      summary: "Disables authentication",
+      async run(session, operands) {
+        if (operands.length > 0) throw badArguments("auth disable command does not accept any arguments");
+        const connection = await session.connect();
+        await connection.call(methods.authDisable, {});
+        session.surroundings.out(Buffer.from("Authentication Disabled\n"));
+      },
+    },
+    {
+      name: "status",
+      summary: "Returns authentication status",
+      async run(session, operands) {
+        if (operands.length > 0) throw badArguments("auth status command does not accept any arguments");
+        await session.show(methods.authStatus, {}, ({ enabled, authRevision }) => ({
+          simple: () => [`Authentication Status: ${enabled}\nAuthRevision: ${authRevision}\n`],
+        }));
+      },
+    },
+  ],
+};
+
+const ROOT = "root";
+
+/** Authentication needs a user root with the role root. The role is made, and granted, if it is missing. */
+async function enable(connection: Connection): Promise<void> {
+  try {
+    await connection.call(methods.authEnable, {});
+  } catch (error) {
+    const isRoleMissing = error instanceof StoreError && textOf(error).endsWith("root user does not have root role");
+    if (!isRoleMissing) throw error;
+    await connection.call(methods.roleAdd, { name: ROOT });
+    await connection.call(methods.userGrantRole, { user: ROOT, role: ROOT });
+    await connection.call(methods.authEnable, {});
+  }
+}
+
+export const user: CtlGroup = {
+  name: "user",
+  summary: "User related commands. Use `quorate ctl user --help` to see subcommands",
+  description: "User related commands",
+  commands: [
+    {
+      name: "add",
+      operands: "<user name or user:password> [options]",
+      summary: "Adds a new user",
+      flags: [
+        flag("interactive", "bool", "Read password from stdin instead of interactive terminal", "true"),
+        flag("new-user-password", "string", "Supply password from the command line flag"),
+        flag("no-password", "bool", "Create a user without password (CN based auth only)"),
+      ],
+      async run(session, operands) {
+        if (operands.length !== 1) throw badArguments("user add command requires user name as its argument");
+        const { values, surroundings } = session;
+        const noPassword = values.isTrue("no-password");
+        let [name = ""] = operands;
+        let password = noPassword ? "" : values.text("new-user-password");
+        if (!noPassword && password === "") {
+          const colon = name.indexOf(":");
+          if (colon === 0) throw badArguments("empty user name is not allowed");
+          if (colon > 0) [name, password] = [name.slice(0, colon), name.slice(colon + 1)];
+          else password = await newPassword(name, values.isTrue("interactive"), surroundings);
+        }
+        await session.change(methods.userAdd, { name, password, options: { noPassword } }, `User ${name} created`);
+      },
+    },
+    {
+      name: "delete",
+      operands: "<user name>",
+      summary: "Deletes a user",
+      async run(session, operands) {
+        const name = onlyOperand(operands, "user delete command requires user name as its argument");
+        await session.change(methods.userDelete, { name }, `User ${name} deleted`);
+      },
+    },
+    {
+      name: "get",
+      operands: "<user name> [options]",
+      summary: "Gets detailed information of a user",
+      flags: [flag("detail", "bool", "Show permissions of roles granted to the user")],
+      async run(session, operands) {
+        const name = onlyOperand(operands, "user get command requires user name as its argument");
+        if (!session.values.isTrue("detail")) {
+          await session.show(methods.userGet, { name }, ({ roles }) => ({
+            simple: () => [`User: ${name}\nRoles:${roles.map((role) => ` ${role}`).join("")}\n`],
+          }));
+          return;
+        }
+        const { out } = session.surroundings;
+        const connection = await session.connect();
+        const { roles } = await connection.call(methods.userGet, { name });
+        out(Buffer.from(`User: ${name}\n`));
+        for (const role of roles) {
+          out(Buffer.from("\n"));
+          connection.print(roleResult(role, await connection.call(methods.roleGet, { role })));
+        }
+      },
+    },
+    {
+      name: "list",
+      summary: "Lists all users",
+      async run(session, operands) {
+        if (operands.length > 0) throw badArguments("user list command requires no arguments");
+        await session.show(methods.userList, {}, ({ users }) => ({ simple: () => users.map((name) => `${name}\n`) }));
+      },
+    },
+    {
+      name: "passwd",
+      operands: "<user name> [options]",
+      summary: "Changes password of user",
+      flags: [flag("interactive", "bool", "If true, read password from stdin instead of interactive terminal", "true")],
+      async run(session, operands) {
+        const name = onlyOperand(operands, "user passwd command requires user name as its argument");
+        const password = await newPassword(name, session.values.isTrue("interactive"), session.surroundings);
+        await session.change(methods.userChangePassword, { name, password }, "Password updated");
+      },
+    },
+    {
+      name: "grant-role",
+      operands: "<user name> <role name>",
+      summary: "Grants a role to a user",
+      async run(session, operands) {
+        if (operands.length !== 2) {
+          throw badArguments("user grant command requires user name and role name as its argument");
+        }
+        const [name = "", role = ""] = operands;
+        await session.change(methods.userGrantRole, { user: name, role }, `Role ${role} is granted to user ${name}`);
+      },
+    },
+    {
+      name: "revoke-role",
+      operands: "<user name> <role name>",
+      summary: "Revokes a role from a user",
+      async run(session, operands) {
+        if (operands.length !== 2) {
+          throw badArguments("user revoke-role requires user name and role name as its argument");
+        }
+        const [name = "", role = ""] = operands;
+        await session.change(methods.userRevokeRole, { name, role }, `Role ${role} is revoked from user ${name}`);
+      },
+    },
+  ],
+};
+
+/** A new password, typed twice, or read as a line of input. Throws CommandError for an empty one, and for two that differ. */
+async function newPassword(
+  user: string,
+  isInteractive: boolean,
+  { stdin, askPassword }: Surroundings,
+): Promise<string> {
+  if (!isInteractive) return await firstWord(stdin);
+  const password = await askPassword(`Password of ${user}: `);
+  if (password === "") throw badArguments("empty password");
+  const again = await askPassword(`Type password of ${user} again for confirmation: `);
+  if (again !== password) throw badArguments("given passwords are different");
+  return password;
+}
+
+async function firstWord(stdin: NodeJS.ReadableStream): Promise<string> {
+  let text = "";
+  for await (const chunk of stdin) {
+    text += String(chunk);
+    if (text.includes("\n")) break;
+  }
+  return /^\S*/.exec(text)![0];
+}
+
+const TYPES: Readonly<Record<string, number>> = {
+  read: PermissionType.READ,
+  write: PermissionType.WRITE,
+  readwrite: PermissionType.READWRITE,
+};
+
+export const role: CtlGroup = {
+  name: "role",
+  summary: "Role related commands. Use `quorate ctl role --help` to see subcommands",
+  description: "Role related commands",
+  commands: [
+    {
+      name: "add",
+      operands: "<role name>",
+      summary: "Adds a new role",
+      async run(session, operands) {
+        const name = onlyOperand(operands, "role add command requires role name as its argument");
+        await session.change(methods.roleAdd, { name }, `Role ${name} created`);
+      },
+    },
+    {
+      name: "delete",
+      operands: "<role name>",
+      summary: "Deletes a role",
+      async run(session, operands) {
+        const name = onlyOperand(operands, "role delete command requires role name as its argument");
+        await session.change(methods.roleDelete, { role: name }, `Role ${name} deleted`);
+      },
+    },
+    {
+      name: "get",
+      operands: "<role name>",
+      summary: "Gets detailed information of a role",
+      async run(session, operands) {
+        const name = onlyOperand(operands, "role get command requires role name as its argument");
+        const connection = await session.connect();
+        connection.print(roleResult(name, await connection.call(methods.roleGet, { role: name })));
+      },
+    },
+    {
+      name: "list",
+      summary: "Lists all roles",
+      async run(session, operands) {
+        if (operands.length > 0) throw badArguments("role list command requires no arguments");
+        await session.show(methods.roleList, {}, ({ header, roles }) => ({
+          simple: () => roles.map((name) => `${name}\n`),
+          fields: (printer) =>
+            `${printer.headerFields(header)}"Roles" :${roles.map((name) => ` ${quoted(name)}`).join("")}\n`,
+        }));
+      },
+    },
+    {
+      name: "grant-permission",
+      operands: "[options] <role name> <permission type> <key> [endkey]",
+      summary: "Grants a key to a role",
+      flags: [
+        flag("prefix", "bool", "grant a prefix permission"),
+        flag(
+          "from-key",
+          "bool",
+          "grant a permission of keys that are greater than or equal to the given key using byte compare",
+        ),
+      ],
+      async run(session, operands) {
+        if (operands.length < 3) {
+          throw badArguments(
+            "role grant command requires role name, permission type, and key [endkey] as its argument",
+          );
+        }
+        const [name = "", type = "", ...keys] = operands;
+        const permType = TYPES[type.toLowerCase()];
+        if (permType === undefined) throw badArguments(`invalid permission type: ${type}`);
+        const perm = { permType, ...permittedRange(session.values, keys) };
+        await session.change(methods.roleGrantPermission, { name, perm }, `Role ${name} updated`);
+      },
+    },
+    {
+      name: "revoke-permission",
+      operands: "<role name> <key> [endkey]",
+      summary: "Revokes a key from a role",
+      flags: [
+        flag("prefix", "bool", "revoke a prefix permission"),
+        flag(
+          "from-key",
+          "bool",
+          "revoke a permission of keys that are greater than or equal to the given key using byte compare",
+        ),
+      ],
+      async run(session, operands) {
+        if (operands.length < 2) {
+          throw badArguments("role revoke-permission command requires role name and key [endkey] as its argument");
+        }
+        const [name = "", ...keys] = operands;
+        const range = permittedRange(session.values, keys);
+        const end = Buffer.from(range.rangeEnd).toString();
+        const what =
+          end === ""
+            ? `key ${keys[0]}`
+            : end === "\0"
+              ? `range [${keys[0]}, <open ended>`
+              : `range [${keys[0]}, ${end})`;
+        await session.change(
+          methods.roleRevokePermission,
+          { role: name, ...range },
+          `Permission of ${what} is revoked from role ${name}`,
+        );
+      },
+    },
+  ],
+};
+
+function roleResult(name: string, response: AuthRoleGetResponse): Result {
+  const { header, perm } = response;
+  const keysFor = (type: number): Pieces =>
+    perm.filter(({ permType }) => permType === type || permType === PermissionType.READWRITE).flatMap(permissionLine);
+  return messageResult(AuthRoleGetResponse, response, {
+    simple() {
+      if (name === "root" && perm.length === 0) {
+        return [`Role ${name}\nKV Read:\n\t[, <open ended>\nKV Write:\n\t[, <open ended>\n`];
+      }
+      const reads = keysFor(PermissionType.READ);
+      return [`Role ${name}\nKV Read:\n`, ...reads, "KV Write:\n", ...keysFor(PermissionType.WRITE)];
+    },
+    fields: (printer) =>
+      printer.headerFields(header) +
+      perm
+        .map(({ permType, key, rangeEnd }) => {
+          const type = Object.keys(PermissionType)[permType] ?? permType;
+          return `"PermType" :  ${type}\n"Key" : ${quoted(key)}\n"RangeEnd" : ${quoted(rangeEnd)}\n`;
+        })
+        .join(""),
+  });
+}
+
+function permissionLine({ key, rangeEnd }: Permission): Pieces {
+  if (rangeEnd.length === 0) return ["\t", key, "\n"];
+  const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
+  const isPrefix = key.length > 0 && Buffer.compare(prefixEnd(key), rangeEnd) === 0;
+  const end = isOpen ? ["<open ended>"] : [rangeEnd, ")"];
+  return ["\t[", key, ", ", ...end, ...(isPrefix ? [" (prefix ", key, ")"] : []), "\n"];
+}
+
+/** The keys that a permission is for. Throws CommandError for flags that contradict each other or the arguments. */
+function permittedRange(values: FlagValues, [key = "", end]: readonly string[]): Range {
+  const [isPrefix, isFromKey] = [values.isTrue("prefix"), values.isTrue("from-key")];
+  if (isPrefix && isFromKey && (key === "" || end === undefined)) {
+    throw badArguments("--from-key and --prefix flags are mutually exclusive");
+  }
+  const open = Buffer.from([0]);
+  if (key === "") return { key: open, rangeEnd: isPrefix || isFromKey ? open : Buffer.alloc(0) };
+  if (end !== undefined) {
+    if (isPrefix) throw badArguments("unexpected endkey argument with --prefix flag");
+    if (isFromKey) throw badArguments("unexpected endkey argument with --from-key flag");
+    return { key: bytesOf(key), rangeEnd: bytesOf(end) };
+  }
+  const first = bytesOf(key);
+  return { key: first, rangeEnd: isPrefix ? prefixEnd(first) : isFromKey ? open : Buffer.alloc(0) };
+}

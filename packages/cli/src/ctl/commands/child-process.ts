@@ -1,0 +1,55 @@
+/** The programs that `quorate ctl lock` and `watch` run, whose failures are told in the words of etcdctl. */
+import type { ChildProcess } from "node:child_process";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import { quoted, reasonOf } from "../../command-line/go-formatting.ts";
+import { inheriting } from "../../launcher-environment.ts";
+
+/** etcdctl ends with -1 if a signal has ended its program, and the system keeps eight bits of that. */
+const ENDED_BY_SIGNAL = 255;
+
+/** Go's names. */
+const SIGNALS: Readonly<Record<string, string>> = {
+  SIGHUP: "hangup",
+  SIGINT: "interrupt",
+  SIGQUIT: "quit",
+  SIGABRT: "aborted",
+  SIGKILL: "killed",
+  SIGSEGV: "segmentation fault",
+  SIGPIPE: "broken pipe",
+  SIGALRM: "alarm clock",
+  SIGTERM: "terminated",
+  SIGUSR1: "user defined signal 1",
+  SIGUSR2: "user defined signal 2",
+};
+
+/** Runs a program without input, as etcdctl does. Rejects with CommandError, which has its exit code, unless it ends with 0. */
+export function runToEnd([name, ...rest]: readonly string[], environment: NodeJS.ProcessEnv): Promise<void> {
+  if (name === "") return Promise.reject(new CommandError(EXIT.error, "exec: no command"));
+  const [program, args] = inheriting(name!, rest);
+  const { spawn } = process.getBuiltinModule("node:child_process");
+  return new Promise((resolve, reject) => {
+    const fail = (error: NodeJS.ErrnoException): void => {
+      reject(new CommandError(EXIT.error, startError(name!, error), { cause: error }));
+    };
+    let child: ChildProcess;
+    try {
+      child = spawn(program, args, { stdio: ["ignore", "inherit", "inherit"], env: environment });
+    } catch (error) {
+      // Node throws some of the system's errors, such as that for a value too long for the environment.
+      fail(error as NodeJS.ErrnoException);
+      return;
+    }
+    child.once("error", fail);
+    child.once("exit", (code, signal) => {
+      if (signal !== null) reject(new CommandError(ENDED_BY_SIGNAL, `signal: ${SIGNALS[signal] ?? signal}`));
+      else if (code === 0) resolve();
+      else reject(new CommandError(code!, `exit status ${code}`));
+    });
+  });
+}
+
+function startError(program: string, error: NodeJS.ErrnoException): string {
+  const isNotFound = !program.includes("/") && (error.code === "ENOENT" || error.code === "EACCES");
+  if (isNotFound) return `exec: ${quoted(program)}: executable file not found in $PATH`;
+  return `fork/exec ${program}: ${reasonOf(error)}`;
+}

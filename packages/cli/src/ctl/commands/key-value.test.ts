@@ -1,0 +1,38 @@
+import assert from "node:assert/strict";
+import { Readable } from "node:stream";
+import { test } from "node:test";
+import { FlagValues } from "../../command-line/flags.ts";
+import type { CtlCommand } from "../command.ts";
+import type { Session } from "../session.ts";
+import { get, put } from "./key-value.ts";
+
+/** What a person is told while the command runs, on a store without keys. */
+async function remarks(
+  command: CtlCommand,
+  operands: readonly string[],
+  given: readonly string[] = [],
+): Promise<string> {
+  const said: string[] = [];
+  const connection = {
+    call: async () => ({ kvs: [], count: 0 }),
+    print: () => {},
+    printer: { format: "simple" },
+  };
+  const session = {
+    values: new FlagValues(command.flags!, new Map(given.map((name) => [name, "true"]))),
+    surroundings: { stdin: Readable.from([Buffer.from("typed")]) },
+    connect: async () => connection,
+    remark: (text: string) => void said.push(text),
+  };
+  await command.run(session as unknown as Session, operands, null);
+  return said.join("\n");
+}
+
+test("a person is told of keys that there are not, and of a value that was not meant so", async () => {
+  assert.equal(await remarks(get, ["a"]), 'there is no key "a"; --prefix finds those that begin so');
+  assert.equal(await remarks(get, ["a"], ["prefix"]), 'no key begins with "a"');
+  assert.equal(await remarks(get, ["a", "b"]), "there are no keys in this range");
+  assert.match(await remarks(put, ["a"]), /^type the value/);
+  assert.equal(await remarks(put, ["a", "b"]), "");
+  assert.match(await remarks(put, ["a", "b", "c"]), /^the value is "b" alone/);
+});

@@ -1,0 +1,360 @@
+/** `quorate ctl get`, `put`, `del` and `compaction`. */
+import { prefixEnd, SortOrder, SortTarget } from "@quorate/api";
+import {
+  type DeleteRangeRequest,
+  DeleteRangeResponse,
+  type Init,
+  type KeyValue,
+  type PutRequest,
+  PutResponse,
+  type RangeRequest,
+  RangeResponse,
+  RangeStreamResponse,
+} from "@quorate/api/messages";
+import { methods } from "@quorate/client/cluster";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import { type FlagValues, flag } from "../../command-line/flags.ts";
+import { parseInt64, quoted, saturated } from "../../command-line/go-formatting.ts";
+import { messageResult, type Result } from "../../command-line/result-printer.ts";
+import { badArguments, type CtlCommand, onlyOperand } from "../command.ts";
+import { bytesOf, type Word } from "../input-parsing.ts";
+import type { Connection } from "../session.ts";
+import { leaseIdOf } from "./lease.ts";
+import { BOUND_FLAGS, boundOf, revisionWithin } from "./staleness-flags.ts";
+
+export const get: CtlCommand = {
+  name: "get",
+  operands: "[options] <key> [range_end]",
+  summary: "Gets the key or a range of keys",
+  flags: [
+    { ...flag("consistency", "string", "Linearizable(l) or Serializable(s)", "l"), choices: ["l", "s"] },
+    {
+      ...flag("order", "string", "Order of results; ASCEND or DESCEND (ASCEND by default)"),
+      choices: ["ASCEND", "DESCEND"],
+    },
+    {
+      ...flag("sort-by", "string", "Sort target; CREATE, KEY, MODIFY, VALUE, or VERSION"),
+      choices: ["CREATE", "KEY", "MODIFY", "VALUE", "VERSION"],
+    },
+    flag("limit", "int", "Maximum number of results", "0"),
+    flag("prefix", "bool", "Get keys with matching prefix"),
+    flag("from-key", "bool", "Get keys that are greater than or equal to the given key using byte compare"),
+    flag("rev", "int", "Specify the kv revision", "0"),
+    flag("keys-only", "bool", "Get only the keys"),
+    flag("count-only", "bool", "Get only the count"),
+    flag("print-value-only", "bool", 'Only write values when using the "simple" output format'),
+    flag("min-create-rev", "int", "Minimum create revision", "0"),
+    flag("max-create-rev", "int", "Maximum create revision", "0"),
+    flag("min-mod-rev", "int", "Minimum modification revision", "0"),
+    flag("max-mod-rev", "int", "Maximum modification revision", "0"),
+    flag("stream", "bool", "Use the RangeStream RPC"),
+    ...BOUND_FLAGS,
+  ],
+  async run(session, operands) {
+    const { values } = session;
+    const request = getRequest(values, operands);
+    const bound = boundOf(values);
+    if (bound !== undefined && !values.isSet("consistency")) request.serializable = true;
+    const connection = await session.connect();
+    const isPinned = bound !== undefined && values.isTrue("stream");
+    const within = isPinned ? await revisionWithin(connection, bound, request.key!) : 0;
+    const response = values.isTrue("stream")
+      ? await streamed(connection, { ...request, revision: request.revision || (request.serializable ? within : 0) })
+      : await connection.call(methods.range, request, { isSerializable: request.serializable, bound });
+    if (values.isTrue("count-only") && connection.printer.format !== "fields") {
+      throw badArguments("--count-only is only for `--write-out=fields`");
+    }
+    if (values.isTrue("print-value-only")) {
+      if (connection.printer.format !== "simple")
+        throw badArguments("print-value-only is only for `--write-out=simple`");
+      connection.printer.isValueOnly = true;
+    }
+    connection.print(getResult(response));
+    if (response.count === 0 && !values.isTrue("count-only")) session.remark(nothingAt(values, operands));
+  },
+};
+
+function nothingAt(values: FlagValues, [key, end]: readonly Word[]): string {
+  if (values.isTrue("prefix")) return `no key begins with "${key}"`;
+  if (values.isTrue("from-key") || end !== undefined) return "there are no keys in this range";
+  return `there is no key "${key}"; --prefix finds those that begin so`;
+}
+
+const ORDERS: Readonly<Record<string, number>> = {
+  "": SortOrder.NONE,
+  ASCEND: SortOrder.ASCEND,
+  DESCEND: SortOrder.DESCEND,
+};
+const TARGETS: Readonly<Record<string, number>> = {
+  "": SortTarget.KEY,
+  KEY: SortTarget.KEY,
+  CREATE: SortTarget.CREATE,
+  MODIFY: SortTarget.MOD,
+  VALUE: SortTarget.VALUE,
+  VERSION: SortTarget.VERSION,
+};
+
+/** The request that the arguments of a `get` mean, also inside a transaction. Throws CommandError. */
+export function getRequest(
+  values: FlagValues,
+  operands: readonly Word[],
+): Init<RangeRequest> & { serializable: boolean } {
+  if (operands.length === 0) {
+    throw badArguments("get command needs one argument as key and an optional argument as range_end");
+  }
+  refuseBoth(values, "prefix", "from-key");
+  refuseBoth(values, "keys-only", "count-only");
+  const consistency = values.text("consistency");
+  if (consistency !== "l" && consistency !== "s") {
+    throw new CommandError(EXIT.badFeature, `unknown consistency flag "${consistency}"`);
+  }
+  const whole = (name: string): number => saturated(values.whole(name));
+  const range = rangeOf(values, operands);
+  const sortOrder = ORDERS[values.text("order").toUpperCase()];
+  if (sortOrder === undefined) throw new CommandError(EXIT.badFeature, `bad sort order ${values.text("order")}`);
+  let sortTarget = TARGETS[values.text("sort-by").toUpperCase()];
+  if (sortTarget === undefined) throw new CommandError(EXIT.badFeature, `bad sort target ${values.text("sort-by")}`);
+  for (const [minimum, maximum, name] of [
+    ["min-create-rev", "max-create-rev", "CreateRev"],
+    ["min-mod-rev", "max-mod-rev", "ModRev"],
+  ] as const) {
+    const [least, most] = [whole(minimum), whole(maximum)];
+    if (most > 0 && least > most) {
+      throw new CommandError(EXIT.badFeature, `getMin${name}(=${least}) > getMax${name}(=${most})`);
+    }
+  }
+  // Go's client sorts by key only where the store does not do so anyway.
+  const isSorted = sortTarget !== SortTarget.KEY || sortOrder !== SortOrder.ASCEND;
+  if (!isSorted) sortTarget = SortTarget.KEY;
+  return {
+    ...range,
+    limit: whole("limit"),
+    revision: Math.max(0, whole("rev")),
+    sortTarget,
+    sortOrder: isSorted ? sortOrder : SortOrder.NONE,
+    serializable: consistency === "s",
+    keysOnly: values.isTrue("keys-only"),
+    countOnly: values.isTrue("count-only"),
+    minCreateRevision: Math.max(0, whole("min-create-rev")),
+    maxCreateRevision: Math.max(0, whole("max-create-rev")),
+    minModRevision: Math.max(0, whole("min-mod-rev")),
+    maxModRevision: Math.max(0, whole("max-mod-rev")),
+  };
+}
+
+/** The answer of a stream, put together. */
+function streamed({ cluster }: Connection, request: Init<RangeRequest>): Promise<RangeResponse> {
+  return new Promise((resolve, reject) => {
+    const kvs: KeyValue[] = [];
+    let last: RangeResponse | undefined;
+    const stream = cluster.stream(methods.rangeStream, {
+      message(buffer, start, end) {
+        const { rangeResponse } = RangeStreamResponse.decode(buffer, start, end);
+        kvs.push(...(rangeResponse?.kvs ?? []));
+        last = rangeResponse ?? last;
+      },
+      ended(error) {
+        if (error === null) resolve({ header: undefined, more: false, count: 0, ...last, kvs });
+        else reject(error);
+      },
+    });
+    stream.send(request);
+    stream.halfClose();
+  });
+}
+
+const DESCRIPTION = `
+Puts the given key into the store.
+
+When <value> begins with '-', <value> is interpreted as a flag.
+Insert '--' for workaround:
+
+$ put <key> -- <value>
+$ put -- <key> <value>
+
+If <value> isn't given as a command line argument and '--ignore-value' is not specified,
+this command tries to read the value from standard input.
+
+If <lease> isn't given as a command line argument and '--ignore-lease' is not specified,
+this command tries to read the value from standard input.
+
+For example,
+$ cat file | put <key>
+will store the content of the file to <key>.`;
+
+export const put: CtlCommand = {
+  name: "put",
+  operands: "[options] <key> <value> (<value> can also be given from stdin)",
+  summary: "Puts the given key into the store",
+  description: DESCRIPTION,
+  flags: [
+    flag("lease", "string", "lease ID (in hexadecimal) to attach to the key", "0"),
+    flag("prev-kv", "bool", "return the previous key-value pair before modification"),
+    flag("ignore-value", "bool", "updates the key using its current value"),
+    flag("ignore-lease", "bool", "updates the key using its current lease"),
+  ],
+  async run(session, operands) {
+    const { stdin } = session.surroundings;
+    const request = await putRequest(session.values, operands, () => {
+      session.remark("type the value, and end it with Ctrl-D; put KEY VALUE does without");
+      return allOf(stdin);
+    });
+    const connection = await session.connect();
+    connection.print(putResult(await connection.call(methods.put, request)));
+    const [, value, ...more] = operands;
+    if (more.length > 0) session.remark(`the value is "${value}" alone: several words need quotes around them`);
+  },
+};
+
+const NEEDS = "put command needs 1 argument and input from stdin or 2 arguments";
+
+/** The request that the arguments of a `put` mean, also inside a transaction. `input` has the value if no argument does. */
+export async function putRequest(
+  values: FlagValues,
+  [key, value, ...more]: readonly Word[],
+  input: () => Promise<Uint8Array>,
+): Promise<Init<PutRequest>> {
+  const ignoreValue = values.isTrue("ignore-value");
+  if (key === undefined) throw badArguments(NEEDS);
+  if (ignoreValue && (value !== undefined || more.length > 0)) {
+    throw badArguments("put command needs only 1 argument when 'ignore-value' is set");
+  }
+  const stored = ignoreValue ? undefined : value === undefined ? await input() : bytesOf(value);
+  if (value === undefined && stored?.length === 0) throw badArguments(NEEDS);
+  return {
+    key: bytesOf(key),
+    value: stored,
+    lease: leaseIdOf(values.text("lease")),
+    prevKv: values.isTrue("prev-kv"),
+    ignoreValue,
+    ignoreLease: values.isTrue("ignore-lease"),
+  };
+}
+
+async function allOf(stream: NodeJS.ReadableStream): Promise<Uint8Array> {
+  const chunks: Buffer[] = [];
+  for await (const chunk of stream) chunks.push(Buffer.from(chunk as Buffer));
+  return Buffer.concat(chunks);
+}
+
+/** The time to think again before a range is deleted that may not have been meant. */
+const GRACE_MS = 2000;
+
+export const del: CtlCommand = {
+  name: "del",
+  operands: "[options] <key> [range_end]",
+  summary: "Removes the specified key or range of keys [key, range_end)",
+  flags: [
+    flag("prefix", "bool", "delete keys with matching prefix"),
+    flag("prev-kv", "bool", "return deleted key-value pairs"),
+    flag("from-key", "bool", "delete keys that are greater than or equal to the given key using byte compare"),
+    flag("range", "bool", "delete range of keys"),
+  ],
+  async run(session, operands) {
+    const { values, surroundings } = session;
+    const request = deleteRequest(values, operands);
+    await giveTimeToThink(values, operands, surroundings.err);
+    const connection = await session.connect();
+    connection.print(deleteResult(await connection.call(methods.deleteRange, request)));
+  },
+};
+
+/** The request that the arguments of a `del` mean, also inside a transaction. Throws CommandError. */
+export function deleteRequest(values: FlagValues, operands: readonly Word[]): Init<DeleteRangeRequest> {
+  if (operands.length === 0 || operands.length > 2) {
+    throw badArguments("del command needs one argument as key and an optional argument as range_end");
+  }
+  refuseBoth(values, "prefix", "from-key");
+  return { ...rangeOf(values, operands), prevKv: values.isTrue("prev-kv") };
+}
+
+/** Waits before a range is deleted that was not called one. */
+export async function giveTimeToThink(
+  values: FlagValues,
+  [first, end]: readonly Word[],
+  err: (text: string) => void,
+): Promise<void> {
+  if (end === undefined || values.isTrue("range")) return;
+  err(
+    `Warning: Keys between ${quoted(first!)} and ${quoted(end)} will be deleted. Please interrupt the command within next 2 seconds to cancel. You can provide \`--range\` flag to avoid the delay.\n`,
+  );
+  await new Promise((resolve) => setTimeout(resolve, GRACE_MS));
+}
+
+export const compaction: CtlCommand = {
+  name: "compaction",
+  operands: "[options] <revision>",
+  summary: "Compacts the event history in etcd",
+  flags: [flag("physical", "bool", "'true' to wait for compaction to physically remove all old revisions")],
+  async run(session, operands) {
+    const text = onlyOperand(operands, "compaction command needs 1 argument");
+    const revision = saturated(revisionOf(text));
+    const connection = await session.connect();
+    await connection.call(methods.compact, { revision, physical: session.values.isTrue("physical") });
+    session.surroundings.out(Buffer.from(`compacted revision ${revision}\n`));
+  },
+};
+
+function revisionOf(text: string): bigint {
+  try {
+    return parseInt64(text, 10);
+  } catch (error) {
+    throw new CommandError(EXIT.error, (error as Error).message);
+  }
+}
+
+export interface Range {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+const ZERO = Buffer.from([0]);
+const NOTHING = Buffer.alloc(0);
+
+/** Which keys `get` and `del` mean. Throws CommandError for flags that contradict each other or the arguments. */
+export function rangeOf(values: FlagValues, [first = "", end]: readonly Word[]): Range {
+  const [isPrefix, isFromKey] = [values.isTrue("prefix"), values.isTrue("from-key")];
+  if (end !== undefined && (isPrefix || isFromKey)) {
+    throw badArguments("too many arguments, only accept one argument when `--prefix` or `--from-key` is set");
+  }
+  const isEmpty = first.length === 0;
+  const key = isEmpty && (isPrefix || isFromKey) ? ZERO : bytesOf(first);
+  if (isFromKey || (isPrefix && isEmpty)) return { key, rangeEnd: ZERO };
+  if (isPrefix) return { key, rangeEnd: prefixEnd(key) };
+  return { key, rangeEnd: end === undefined ? NOTHING : bytesOf(end) };
+}
+
+function refuseBoth(values: FlagValues, one: string, other: string): void {
+  if (!values.isTrue(one) || !values.isTrue(other)) return;
+  throw badArguments(`\`--${one}\` and \`--${other}\` cannot be set at the same time, choose one`);
+}
+
+export function getResult(response: RangeResponse): Result {
+  return messageResult(RangeResponse, response, {
+    simple: (printer) => response.kvs.flatMap((kv) => printer.keyValue(kv)),
+    fields: (printer) => {
+      const kvs = response.kvs.map((kv) => printer.keyValueFields("", kv)).join("");
+      return `${printer.headerFields(response.header)}${kvs}"More" : ${response.more}\n"Count" : ${response.count}\n`;
+    },
+  });
+}
+
+export function putResult(response: PutResponse): Result {
+  const { prevKv } = response;
+  return messageResult(PutResponse, response, {
+    simple: (printer) => ["OK\n", ...(prevKv === undefined ? [] : printer.keyValue(prevKv))],
+    fields: (printer) =>
+      printer.headerFields(response.header) + (prevKv === undefined ? "" : printer.keyValueFields("Prev", prevKv)),
+  });
+}
+
+export function deleteResult(response: DeleteRangeResponse): Result {
+  const { prevKvs } = response;
+  return messageResult(DeleteRangeResponse, response, {
+    simple: (printer) => [`${response.deleted}\n`, ...prevKvs.flatMap((kv) => printer.keyValue(kv))],
+    fields: (printer) => {
+      const kvs = prevKvs.map((kv) => printer.keyValueFields("Prev", kv)).join("");
+      return `${printer.headerFields(response.header)}"Deleted" : ${response.deleted}\n${kvs}`;
+    },
+  });
+}

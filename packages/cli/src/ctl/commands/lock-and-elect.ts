@@ -1,0 +1,127 @@
+/** `quorate ctl lock` and `elect`, which hold something until they are told to stop. */
+
+import type { RangeResponse, ResponseHeader } from "@quorate/api/messages";
+import { methods } from "@quorate/client/cluster";
+import { type Election, election, lock as takeLock } from "@quorate/client/recipes";
+import { CommandError, EXIT } from "../../command-line/command-tree.ts";
+import { flag } from "../../command-line/flags.ts";
+import { badArguments, type CtlCommand } from "../command.ts";
+import { canceled, firstOf, giveBack, SESSION_TTL_SECONDS, stopSignal, ttlOf, Waiting } from "../lock-helpers.ts";
+import type { Connection } from "../session.ts";
+import { runToEnd } from "./child-process.ts";
+import { getResult } from "./key-value.ts";
+
+export const lock: CtlCommand = {
+  name: "lock",
+  operands: "<lockname> [exec-command arg1 arg2 ...]",
+  summary: "Acquires a named lock",
+  flags: [flag("ttl", "int", "timeout for session", "10")],
+  async run(session, [name, ...command]) {
+    if (name === undefined) {
+      throw badArguments("lock takes a lock name argument and an optional command to execute");
+    }
+    const connection = await session.connect(Number.POSITIVE_INFINITY);
+    const stop = stopSignal();
+    const ttl = ttlOf(session.values.whole("ttl"));
+    const waiting = new Waiting(session.surroundings.err);
+    const held = await takeLock(connection.store(), name, { ttl, signal: stop, onWait: waiting.onWait })
+      .catch(canceled(stop))
+      .finally(() => waiting.end());
+    // The revision at which the lock is held is greater than that of any holder before, however long this one has waited.
+    const response = await connection.call(methods.range, { key: Buffer.from(held.key) });
+    if (command.length > 0) {
+      const variables = { ETCD_LOCK_KEY: held.key, ETCD_LOCK_REV: String(response.header!.revision) };
+      try {
+        // It goes on when the lock is lost: `quorate exec` ends it then.
+        await runToEnd(command, { ...variables, ...process.env });
+      } finally {
+        await giveBack(held);
+      }
+      return;
+    }
+    if (response.kvs.length === 0) throw new CommandError(EXIT.error, "lock lost on init");
+    connection.print(getResult(response));
+    if ((await firstOf(stop, held.signal)) !== stop) throw new CommandError(EXIT.error, "session expired");
+    await giveBack(held);
+  },
+};
+
+export const elect: CtlCommand = {
+  name: "elect",
+  operands: "<election-name> [proposal]",
+  summary: "Observes and participates in leader election",
+  flags: [flag("listen", "bool", "observation mode", "false", "l")],
+  async run(session, operands) {
+    const [name, proposal] = operands;
+    if (name === undefined || operands.length > 2) {
+      throw badArguments("elect takes one election name argument and an optional proposal argument");
+    }
+    const isListening = session.values.isTrue("listen");
+    if (proposal === undefined && !isListening) throw badArguments("no proposal argument but -l not set");
+    if (proposal !== undefined && isListening) throw badArguments("proposal given but -l is set");
+    const connection = await session.connect(Number.POSITIVE_INFINITY);
+    if (proposal === undefined) await observe(connection, name);
+    else await campaign(connection, name, proposal, session.surroundings.err);
+  },
+};
+
+/** Prints each leader and each of its proposals until the process is told to stop. */
+async function observe(connection: Connection, name: string): Promise<void> {
+  const stop = stopSignal();
+  // What a watch tells has no header of its own here.
+  const range = connection.call(methods.range, { key: Buffer.from(name) }, { signal: stop });
+  const { header } = await range.catch(canceled(stop));
+  try {
+    for await (const leader of electionOf(connection, name).observeKeys({ signal: stop })) {
+      if (leader === undefined) continue;
+      const {
+        keyBytes: key,
+        bytes: value,
+        createRevision,
+        revision: modRevision,
+        version,
+        lease,
+        readRevision,
+      } = leader;
+      connection.print(
+        getResult(
+          answerOf(
+            { ...header!, revision: readRevision },
+            {
+              ...{ key, value, createRevision, modRevision, version, lease },
+            },
+          ),
+        ),
+      );
+    }
+  } catch (error) {
+    if (!stop.aborted) throw error;
+  }
+}
+
+function answerOf(header: ResponseHeader, kv: RangeResponse["kvs"][number]): RangeResponse {
+  return { header, kvs: [kv], more: false, count: 0 };
+}
+
+/** Leads until the process is told to stop. */
+async function campaign(
+  connection: Connection,
+  name: string,
+  proposal: string,
+  tell: (text: string) => void,
+): Promise<void> {
+  const stop = stopSignal();
+  const waiting = new Waiting(tell);
+  const options = { ttl: 1000 * SESSION_TTL_SECONDS, signal: stop, onWait: waiting.onWait };
+  const leadership = await electionOf(connection, name)
+    .campaign(proposal, options)
+    .catch(canceled(stop))
+    .finally(() => waiting.end());
+  connection.print(getResult(await connection.call(methods.range, { key: Buffer.from(leadership.key) })));
+  if ((await firstOf(stop, leadership.signal)) !== stop) throw new CommandError(EXIT.error, "elect: session expired");
+  await giveBack(leadership);
+}
+
+function electionOf(connection: Connection, name: string): Election {
+  return election(connection.store(), name);
+}

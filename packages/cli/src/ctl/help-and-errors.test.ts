@@ -1,0 +1,83 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { StoreError, UnavailableError } from "@quorate/client";
+import { RpcError, StatusCode } from "@quorate/rpc";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { FlagError } from "../command-line/flags.ts";
+import { Printer } from "../command-line/result-printer.ts";
+import { inFlags } from "./connection-options.ts";
+import { GLOBAL_FLAGS } from "./global-flags.ts";
+import { adviceOn } from "./help-and-errors.ts";
+
+function adviceFor(error: Error): string {
+  return adviceOn(error, "quorate ctl get", GLOBAL_FLAGS);
+}
+
+function failed(cause: unknown): CommandError {
+  return new CommandError(EXIT.error, "context deadline exceeded", { cause });
+}
+
+test("a member that cannot be reached is named with what is wrong, in the words of the flags", () => {
+  const text = "https://a:2379: the member's certificate is from an unknown authority; pass it as tls.ca (self-signed)";
+  const advice = adviceFor(failed(new UnavailableError(text, { code: "UNAVAILABLE" })));
+  assert.match(advice, /^https:\/\/a:2379: .*; name the authority's certificate with --cacert \(self-signed\)\n$/);
+});
+
+test("where nothing listens, people are told how to name another place", () => {
+  const down = new UnavailableError("a: nothing listens there; is the server running? (x)", { code: "UNAVAILABLE" });
+  assert.match(adviceFor(failed(down)), /\(x\)\n.*--endpoints HOST:PORT .*\n$/);
+});
+
+test("the flags for a second cluster are named as such", () => {
+  const text = "the member does not accept the certificate in tls.cert; pass it as tls.ca";
+  const expected =
+    "the member does not accept the certificate in --dest-cert; name the authority's certificate with --dest-cacert";
+  assert.equal(inFlags(text, "dest-"), expected);
+});
+
+test("of several members each reason is told once", () => {
+  const down = new UnavailableError("a: down", { code: "UNAVAILABLE" });
+  const late = new UnavailableError("b: late", { code: "UNAVAILABLE" });
+  assert.equal(adviceFor(failed(new AggregateError([down, late, down]))), "a: down\nb: late\n");
+});
+
+test("a member's refusal is followed by what helps", () => {
+  const cause = new RpcError(StatusCode.InvalidArgument, "etcdserver: user name is empty");
+  assert.match(adviceFor(failed(new StoreError("", { code: "INVALID_ARGUMENT", cause }))), /--user NAME/);
+});
+
+test("leaving --rev out is advised only where it can be given", () => {
+  const cause = new RpcError(StatusCode.OutOfRange, "etcdserver: mvcc: required revision is a future revision");
+  const error = failed(new StoreError("", { code: "OUT_OF_RANGE", cause }));
+  assert.equal(adviceFor(error), "");
+  const rev = { name: "rev", type: "int", default: "0", help: "" } as const;
+  assert.match(adviceOn(error, "quorate ctl get", [rev, ...GLOBAL_FLAGS]), /leave --rev out/);
+});
+
+test("what the error says already is not said again", () => {
+  const missing = Object.assign(new Error("ENOENT: no such file or directory, open 'a'"), { syscall: "open" });
+  assert.equal(adviceFor(failed(missing)), "");
+  const cause = new StoreError("larger than max (2 vs. 1)", { code: "RESOURCE_EXHAUSTED" });
+  const text = "rpc error: code = ResourceExhausted desc = larger than max (2 vs. 1)";
+  assert.equal(adviceFor(new CommandError(EXIT.error, text, { cause })), "");
+});
+
+test("a format that a command does not have leads to those that it has", () => {
+  const print = (format: string) => (): void =>
+    new Printer(format, false, () => {}).print({ simple: () => [], json: String });
+  const isAdvised = (advice: string) => (error: Error) => adviceFor(error) === advice;
+  assert.throws(print("xml"), isAdvised("--write-out takes simple, fields, json, protobuf, table here\n"));
+  assert.throws(print("table"), isAdvised("--write-out takes simple, json here\n"));
+});
+
+test("wrong arguments lead to the command's help, and a mistyped flag to the likely one", () => {
+  for (const code of [EXIT.badArguments, EXIT.badFeature]) {
+    assert.match(adviceFor(new CommandError(code, "too many")), /quorate ctl get --help/);
+  }
+  assert.equal(adviceFor(new FlagError("unknown flag: --endpont")), "did you mean --endpoints?\n");
+  assert.equal(adviceFor(new FlagError("unknown flag: --frobnicate")), "");
+  assert.equal(adviceFor(new FlagError("unknown flag: --http-addr")), "did you mean --endpoints?\n");
+  assert.equal(adviceFor(new FlagError("unknown shorthand flag: 'e' in -endpoints")), "did you mean --endpoints?\n");
+  assert.match(adviceFor(new FlagError("unknown shorthand flag: '1' in -1")), /: -- -1\n$/);
+  assert.match(adviceFor(new FlagError('time: missing unit in duration "10"')), /: 10s\n$/);
+});

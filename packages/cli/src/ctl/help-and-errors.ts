@@ -1,0 +1,186 @@
+/**
+ * How `quorate ctl` describes its commands, refuses arguments, and tells of errors: in the words of etcdctl.
+ *
+ * Behind an error stands what somebody at a terminal can do about it. Programs that read the output get etcdctl's words, and where
+ * these hide the cause, as "context deadline exceeded" does, a line with the cause.
+ */
+import type { ErrorKind } from "@quorate/api";
+import { StoreError } from "@quorate/client";
+import { kindOf } from "@quorate/client/cluster";
+import { RpcError } from "@quorate/rpc";
+import {
+  type Command,
+  CommandError,
+  type CommandGroup,
+  EXIT,
+  HELP_COMMAND,
+  helpFlagOf,
+  listOf,
+  type Manner,
+} from "../command-line/command-tree.ts";
+import { type Flag, FlagError, flagUsages } from "../command-line/flags.ts";
+import { isNear, suggestionFor } from "../typo-suggestions.ts";
+import { LATE } from "./command.ts";
+import { inFlags } from "./connection-options.ts";
+
+/** Commands of the first level, in the order in which help shows them. */
+export interface Section {
+  readonly title: string;
+  readonly commands: readonly (Command | CommandGroup)[];
+}
+
+const ADDED = "\nFlags that etcdctl does not have:\n";
+
+/** `isAdvised`: errors are followed by what can be done about them, and not by their causes alone. */
+export function ctlManner(
+  sections: readonly Section[],
+  program: string,
+  globalFlags: readonly Flag[],
+  isAdvised: boolean,
+): Manner {
+  const closing = `Use "${program} options" for a list of global command-line options (applies to all commands).\n`;
+  const own = (flags: readonly Flag[]): readonly Flag[] => flags.filter((flag) => !globalFlags.includes(flag));
+  const inherited = (flags: readonly Flag[]): string => {
+    const shown = own(flags);
+    return shown.length === 0 ? "" : `\nGlobal Flags:\n${flagUsages(shown)}`;
+  };
+  /** Texts of commands call the program as most people do. */
+  const inOwnName = (page: string): string => page.replaceAll("quorate ctl", program);
+  const describe = ({ description, summary }: Command | CommandGroup): string => `${description ?? summary}\n\n`;
+  const examplesOf = ({ examples }: Command | CommandGroup): string =>
+    examples === undefined ? "" : `\nExamples:\n${examples.replace(/^/gm, "  ")}\n`;
+
+  /** The page without what stands before its usage and after it. Scripts get the very words of etcdctl, so added flags are left out. */
+  const usage = (page: string): string => page.slice(page.indexOf("Usage:\n")).split(ADDED)[0]!.replace(closing, "");
+
+  return {
+    commandHelp(command, path, flags) {
+      const operands = command.operands === undefined ? "" : ` ${command.operands}`;
+      const more = command.hidesFlags === true ? "" : " [flags]";
+      const added = command.flags?.filter(({ isAdded }) => isAdded) ?? [];
+      const alike = command.flags?.filter(({ isAdded }) => !isAdded) ?? [];
+      const listed = flagUsages([...alike, helpFlagOf(command.name)]);
+      const usage = `Usage:\n  ${path}${operands}${more}\n${examplesOf(command)}\nFlags:\n${listed}${inherited(flags)}`;
+      return inOwnName(`${describe(command)}${usage}${added.length === 0 ? "" : ADDED + flagUsages(added)}${closing}`);
+    },
+
+    groupHelp(group, path, flags, isRoot) {
+      const more = `\nUse "${path} [command] --help" for more information about a command.\n`;
+      if (isRoot) {
+        const lists = sections.map(({ title, commands }, i) => {
+          const isLast = i === sections.length - 1;
+          return `${title}\n${listOf(isLast ? [...commands, HELP_COMMAND] : commands)}`;
+        });
+        return inOwnName(`${describe(group)}Usage:\n  ${path} [command]\n\n${lists.join("\n")}${more}${closing}`);
+      }
+      const listed = flagUsages([...(group.flags ?? []), helpFlagOf(group.name)]);
+      const commands = `Available Commands:\n${listOf(group.commands)}`;
+      const above = inherited(flags.filter((flag) => !group.flags?.includes(flag)));
+      const usage = `Usage:\n  ${path} [command]\n${examplesOf(group)}\n${commands}\nFlags:\n${listed}${above}`;
+      return inOwnName(`${describe(group)}${usage}${more}${closing}`);
+    },
+
+    usage,
+
+    refused: (message, help) => `Error: ${message}\n${usage(help)}\n`,
+
+    advice: (error, path, flags) => (isAdvised ? adviceOn(error, path, flags) : causeOf(error as Error)),
+
+    unknownCommand(word, root, path) {
+      const meant = root.commands.map(({ name }) => name).filter((name) => isNear(word, name));
+      const advice = meant.length === 0 ? "" : `\nDid you mean this?\n${meant.map((name) => `\t${name}\n`).join("")}\n`;
+      const other = isAdvised && meant.length === 0 ? suggestionFor(word) : null;
+      const more = other === null ? "" : `did you mean "${other}"?\n`;
+      return `Error: unknown command ${JSON.stringify(word)} for ${JSON.stringify(path)}\n${advice}Run '${path} --help' for usage.\n${more}`;
+    },
+  };
+}
+
+/** For errors of members, whose own words say what is wrong but not what helps. */
+const ADVICE: Partial<Record<ErrorKind, string>> = {
+  UserEmpty: "this cluster has authentication on: say who you are with --user NAME",
+  AuthFailed: "the user or the password is wrong: --user NAME asks for the password, --user NAME:PASSWORD has it",
+  NoPasswordUser: "this user has no password: show a certificate for it with --cert and --key",
+  PermissionDenied:
+    "`quorate ctl user get NAME --detail` shows what a user may do; root can change it with `quorate ctl role grant-permission`",
+  NoSpace: "`quorate space` shows what fills the database, and `quorate space free` makes room",
+  LeaseNotFound:
+    "`quorate ctl lease grant SECONDS` makes a lease, and `quorate ctl lease list` shows those that are left",
+  MemberNotFound: "`quorate ctl member list` shows the members and their IDs",
+  RequestTooLarge: "members take requests of 1.5 MiB, or what their --max-request-bytes says",
+  UnhealthyCluster: "`quorate cluster status` shows which member is missing",
+  NoLeader: "a majority of the members has to run: `quorate cluster status` shows which do",
+  UserNotFound: "`quorate ctl user list` shows the users",
+  RoleNotFound: "`quorate ctl role list` shows the roles",
+  RootUserNotExist: "create it with `quorate ctl user add root`",
+};
+
+/** A line for each cause that the error's own words hide; "" if they hide none. */
+function causeOf({ message, cause }: Error): string {
+  if (cause instanceof AggregateError) return [...new Set(cause.errors.map(causeOf))].join("");
+  // Some errors have it in brackets behind their own words.
+  const isHidden =
+    message.replace(/\)$/, "").endsWith(LATE) && cause instanceof Error && !message.includes(cause.message);
+  return isHidden ? `cause: ${inFlags(cause.message)}\n` : "";
+}
+
+const ELSEWHERE = "if it listens elsewhere: --endpoints HOST:PORT or the variable ETCDCTL_ENDPOINTS says where\n";
+
+/** For commands that take a revision which may be left out. */
+const REVISION_ADVICE: Partial<Record<ErrorKind, string>> = {
+  Compacted: "that revision is no longer kept: take a later one, or leave --rev out",
+  FutureRevision: "there is no such revision yet: leave --rev out for the newest",
+};
+
+/** Exit codes for arguments that the command does not take. */
+const REFUSALS: readonly number[] = [EXIT.badArguments, EXIT.badFeature];
+
+/**
+ * One line for each thing that is wrong, or "" if there is nothing to add. `path`: the words that were typed for the command;
+ * `flags`: those that it takes.
+ */
+export function adviceOn(error: unknown, path: string, flags: readonly Flag[]): string {
+  if (error instanceof FlagError) return adviceOnFlag(error.message, flags);
+  const reason = error instanceof CommandError ? error.cause : error;
+  if (reason instanceof AggregateError) {
+    return [...new Set(reason.errors.map((each) => adviceOn(each, path, flags)))].join("");
+  }
+  if (reason === undefined) {
+    return REFUSALS.includes((error as CommandError).code) ? `\`${path} --help\` shows what it takes\n` : "";
+  }
+  // What the system has refused is told in the error itself.
+  if (!(reason instanceof Error) || "syscall" in reason) return "";
+  const kind = reason instanceof StoreError && reason.cause instanceof RpcError ? kindOf(reason.cause) : undefined;
+  const adviceOf = flags.some(({ name }) => name === "rev") ? { ...ADVICE, ...REVISION_ADVICE } : ADVICE;
+  const advice = kind === undefined ? inFlags(reason.message) : (adviceOf[kind] ?? "");
+  // The error may have said the same already, behind gRPC's words.
+  if (advice === "" || (error !== reason && (error as Error).message.endsWith(advice))) return "";
+  return `${advice}\n${advice.includes("is the server running?") ? ELSEWHERE : ""}`;
+}
+
+/** Words of other programs for flags of ours. */
+const OTHER_WORDS: Readonly<Record<string, string>> = {
+  recurse: "prefix",
+  recursive: "prefix",
+  keys: "keys-only",
+  ttl: "lease",
+  server: "endpoints",
+  host: "endpoints",
+  "http-addr": "endpoints",
+};
+
+/** For flags that are refused. */
+function adviceOnFlag(message: string, flags: readonly Flag[]): string {
+  const [, number] = /missing unit in duration "(.*)"$/.exec(message) ?? [];
+  if (number !== undefined) return `a time needs its unit: ${number}s\n`;
+  const [, shorthand, long] = /^unknown (?:shorthand flag: '.' in -(.+)|flag: --(.+))$/s.exec(message) ?? [];
+  const typed = long ?? shorthand;
+  if (typed === undefined) return "";
+  const names = flags.map(({ name }) => name);
+  const other = OTHER_WORDS[typed];
+  // A single letter is the beginning of many.
+  const near = typed.length === 1 ? [] : names.filter((name) => isNear(typed, name));
+  const meant = other !== undefined && names.includes(other) ? [other] : near;
+  if (meant.length > 0) return `did you mean ${meant.map((name) => `--${name}`).join(" or ")}?\n`;
+  return shorthand === undefined ? "" : `if -${shorthand} is no flag, write two dashes before it: -- -${shorthand}\n`;
+}

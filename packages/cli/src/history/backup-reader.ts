@@ -1,0 +1,244 @@
+/**
+ * Finds and reads the backups that stand in for a compacted part of the history.
+ *
+ *     ──── backup ──── since ──── backup ──── backup ──── compacted ──── backup ──── backup ──── now
+ *          read                   read        read                       read
+ *
+ * The last one before the period has the keys that there were, and later ones have keys that came since and newer values. A backup also
+ * holds the history that the store had then, so the first one after a deletion may have the very version that was deleted.
+ */
+import { accessSync, constants, mkdtempSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, dirname, join } from "node:path";
+import type { KeyValue } from "@quorate/api/messages";
+import { backupOf, openPlace } from "@quorate/server/backups";
+import { ownAmong } from "../backup/clone-detection.ts";
+import { type HeldBackup, holdingsOfMembers, holdingsOfPlace, sourceOf } from "../backup/inventory.ts";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { reasonOf } from "../command-line/go-formatting.ts";
+import type { Session } from "../ctl/session.ts";
+import type { Extent, KeyRange } from "./history-reader.ts";
+import { counted, type Output } from "./output-format.ts";
+import type { Period } from "./time-range.ts";
+
+/** The keys and the period that the history has lost, and that backups may have. */
+export interface Gap {
+  readonly range: KeyRange;
+  readonly period: Period;
+  readonly extent: Extent;
+}
+
+export interface BackupsRead {
+  /** The oldest first; a row's `source` counts from 1. `timeMs` is 0 if unknown, and `keyCount` is for the plan to fill in. */
+  readonly read: readonly {
+    readonly name: string;
+    readonly timeMs: number;
+    readonly revision: number;
+    keyCount: number;
+  }[];
+  /** Deletions up to this revision are in none of them, and why; null if the backups reach back far enough, or one was named. */
+  readonly lack: { readonly revision: number; readonly why: string } | null;
+  /** The period's revisions, as far as the backups' times narrow them. */
+  readonly firstRevision: number;
+  readonly lastRevision: number;
+}
+
+/** `timeMs` and `revision` are 0 for a file whose name does not tell them. `isNamed`: --from has chosen this very one. */
+type Source = Pick<HeldBackup, "name" | "place" | "timeMs" | "revision" | "members"> & { readonly isNamed?: true };
+
+/** Each is a whole database to fetch and read. */
+const BACKUPS_MAX = 12;
+
+/**
+ * Passes every record of the range in the backups to `take`, borrowed. The flag --from chooses them, or else the members' list does.
+ * Rejects with CommandError for a backup that was named and cannot be had, and for any that is damaged.
+ */
+export async function readBackups(
+  session: Session,
+  gap: Gap,
+  take: (record: KeyValue, source: number) => void,
+  output: Output,
+): Promise<BackupsRead> {
+  const found = await sourcesOf(session, gap);
+  const { period, extent } = gap;
+  if (typeof found === "string") {
+    return { read: [], lack: { revision: extent.compactRevision, why: found }, firstRevision: 0, lastRevision: 0 };
+  }
+  let lack: BackupsRead["lack"] = null;
+  const { visitSnapshotRecords } = await import("@quorate/server/offline");
+  const { key: first, rangeEnd: end } = gap.range;
+  const isEndless = end.length === 1 && end[0] === 0;
+  const read = [];
+  for (const source of found) {
+    const { name, timeMs } = source;
+    let count = 0;
+    const progress = (): string => `reading ${name}: ${counted(count, "record")}`;
+    const visit = (record: KeyValue): void => {
+      if (++count % 1000 === 0) output.progress(progress);
+      if (Buffer.compare(record.key, first) < 0 || (!isEndless && Buffer.compare(record.key, end) >= 0)) return;
+      take(record, read.length + 1);
+    };
+    const { path, remove } = await fileOf(source, session.surroundings.environment, output);
+    try {
+      const { revision, compactRevision } = await visitSnapshotRecords(path, visit, remove);
+      const isTooNew = read.length === 0 && !isBefore(source, period) && compactRevision >= period.firstRevision;
+      if (isTooNew && source.isNamed !== true) {
+        lack = {
+          revision: compactRevision,
+          why: `this cluster has no backup before ${name}, which is too new; ${FROM}`,
+        };
+      }
+      read.push({ name, timeMs, revision: Math.max(source.revision, revision), keyCount: 0 });
+    } catch (error) {
+      if (error instanceof CommandError || typeof (error as { kind?: unknown }).kind !== "string") throw error;
+      const reason = (error as { kind: string }).kind === "Digest" ? "its digest is wrong" : (error as Error).message;
+      throw unreadable(source, reason);
+    } finally {
+      remove();
+    }
+  }
+  const before = read.filter((each) => isBefore(each, period)).map(({ revision }) => revision + 1);
+  const after = read.filter((each) => isAfter(each, period)).map(({ revision }) => revision);
+  return {
+    read,
+    lack,
+    firstRevision: Math.max(period.firstRevision, ...before),
+    lastRevision: Math.min(period.lastRevision, ...after),
+  };
+}
+
+/** Those of `backups`, which are in the order of time, that may know of the gap. */
+export function coveringOf<Each extends Pick<Source, "timeMs" | "revision">>(
+  backups: readonly Each[],
+  { period, extent }: Omit<Gap, "range">,
+): Each[] {
+  const start = Math.max(
+    0,
+    backups.findLastIndex((each) => isBefore(each, period)),
+  );
+  const lastGone = Math.min(extent.compactRevision, period.lastRevision);
+  const end = backups.findIndex((each, i) => i >= start && (each.revision >= lastGone || isAfter(each, period)));
+  return backups.slice(start, end < 0 ? undefined : end + 1);
+}
+
+function isBefore(
+  { timeMs, revision }: Pick<Source, "timeMs" | "revision">,
+  { since, firstRevision }: Period,
+): boolean {
+  // A backup's time is cut to whole seconds.
+  return revision < firstRevision || (timeMs > 0 && timeMs + 1000 <= (since.timeMs ?? 0));
+}
+
+function isAfter({ timeMs }: Pick<Source, "timeMs">, { until }: Period): boolean {
+  return timeMs > (until.timeMs ?? Number.POSITIVE_INFINITY);
+}
+
+const FROM = "--from names a snapshot file, or a folder or s3:// with backups";
+
+/** The backups to read, or why there are none. */
+async function sourcesOf(session: Session, gap: Gap): Promise<readonly Source[] | string> {
+  const { values, surroundings } = session;
+  const typed = values.text("from");
+  if (typed === "none") return "--from none was given";
+  if (values.isSet("by")) return "backups do not tell who deleted a key, so --by leaves them out";
+  const from = typed === "" || backupOf(typed) !== null ? typed : sourceOf(typed, surroundings.environment);
+  const named = backupOf(basename(from, ".gz"));
+  const isUrl = /^\w+:\/\//.test(from);
+  const stats = from === "" || isUrl ? undefined : statSync(from, { throwIfNoEntry: false });
+  const isPlace = isUrl ? !/^s3:\/\/[^/]+\/.*\.db(\.gz)?$/.test(from) : stats?.isDirectory() === true;
+  const isName = stats === undefined && named?.name === from;
+  if (from !== "" && !isPlace && !isName) {
+    return [
+      { timeMs: 0, revision: 0, ...named, name: basename(from), place: dirname(from), members: [], isNamed: true },
+    ];
+  }
+  const { backups, places, problems } = await (isPlace
+    ? holdingsOfPlace(from, surroundings.environment)
+    : holdingsOfMembers(session));
+  if (isName) {
+    const held = backups.filter(({ name }) => name === from);
+    if (held.length > 0) return [{ ...(held.find((each) => obstacleOf(each) === null) ?? held[0]!), isNamed: true }];
+    throw new CommandError(EXIT.error, [`${from} is no file here, and no member lists it`, ...problems].join("; "));
+  }
+  if (places.length === 0) return `${problems[0] ?? "no member has --backup-to"}; ${FROM}`;
+  // Revisions of another cluster mean other changes.
+  const withId = backups.filter(
+    ({ clusterId, revision }) => clusterId === gap.extent.clusterId && revision <= gap.extent.revision,
+  );
+  const own = ownAmong(withId, isPlace ? (await holdingsOfMembers(session)).backups : backups);
+  const covering = coveringOf(own, gap);
+  if (covering.length === 0) {
+    const others = backups.length === 0 ? "" : `, only ${backups.length} of another or an earlier one`;
+    return `${places.join(", ")} has no backup of this cluster${others}; ${FROM}`;
+  }
+  const oldest = covering[0]!.name;
+  if (covering.length > BACKUPS_MAX) {
+    return `${covering.length} backups lie in that time, from ${oldest} on; --from names one, and --until leaves later ones out`;
+  }
+  for (const backup of covering) {
+    const obstacle = backup.place.startsWith("s3://")
+      ? await openPlace(backup.place, surroundings.environment).then(
+          () => null,
+          (error: Error) => error.message,
+        )
+      : obstacleOf(backup);
+    if (obstacle === null) continue;
+    const names = covering.map(({ name }) => name).join(", ");
+    return `${whereIs(backup)} cannot be read from here (${obstacle}); bring ${names} into a folder here, and name it with --from`;
+  }
+  return covering;
+}
+
+/** Why a backup in a folder cannot be read on this machine; null if it can. */
+function obstacleOf({ place, name }: Source): string | null {
+  try {
+    accessSync(join(place, name), constants.R_OK);
+    return null;
+  } catch (error) {
+    return reasonOf(error as NodeJS.ErrnoException);
+  }
+}
+
+const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+
+/** The backup as a file on this machine. `remove` takes away a copy that was fetched, which holds every secret of the store. */
+async function fileOf(
+  source: Source,
+  environment: NodeJS.ProcessEnv,
+  output: Output,
+): Promise<{ path: string; remove(): void }> {
+  const { place, name } = source;
+  if (!/^\w+:\//.test(place)) return { path: join(place, name), remove: () => {} };
+  let folder: string | undefined;
+  const remove = (): void => {
+    if (folder !== undefined) rmSync(folder, { recursive: true, force: true });
+  };
+  const interrupted = (): void => {
+    remove();
+    process.exit(EXIT.interrupted);
+  };
+  for (const signal of SIGNALS) process.on(signal, interrupted);
+  try {
+    const opened = await openPlace(place, environment);
+    output.remark(`fetching ${opened.text}/${name}`);
+    folder = mkdtempSync(join(tmpdir(), "quorate-"));
+    const path = join(folder, name);
+    await opened.fetch(name, path);
+    return { path, remove };
+  } catch (error) {
+    remove();
+    throw unreadable(source, (error as Error).message);
+  } finally {
+    for (const signal of SIGNALS) process.off(signal, interrupted);
+  }
+}
+
+function unreadable(source: Source, reason: string): CommandError {
+  const cause = new Error("--from names another backup, and --from none goes on without one");
+  return new CommandError(EXIT.error, `the backup ${whereIs(source)} cannot be read: ${reason}`, { cause });
+}
+
+function whereIs({ place, name, members }: Source): string {
+  if (members.length === 0) return name;
+  return `${place}/${name}${place.startsWith("s3://") ? "" : ` of the member ${members[0]}`}`;
+}

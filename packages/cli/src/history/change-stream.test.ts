@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Init, type WatchRequest, WatchResponse } from "@quorate/api/messages";
+import { CompactedError } from "@quorate/client";
+import type { StreamHandler } from "@quorate/client/cluster";
+import { changesOf } from "./change-stream.ts";
+import type { Past } from "./history-reader.ts";
+
+/** Each stream sends the answers of its script, and is then lost. Resolves with the keys, and the revisions at which the streams began. */
+async function read(...scripts: Init<WatchResponse>[][]): Promise<[string, number[]]> {
+  const starts: number[] = [];
+  const stream = (_method: unknown, handler: StreamHandler) => ({
+    send({ createRequest }: WatchRequest) {
+      for (const response of [{ created: true }, ...(scripts[starts.push(createRequest!.startRevision) - 1] ?? [])]) {
+        const bytes = WatchResponse.encode({ header: { revision: 9 }, ...response });
+        handler.message(bytes, 0, bytes.length);
+      }
+      handler.ended(null);
+    },
+    pause() {},
+    cancel() {},
+  });
+  const past = { cluster: { stream }, range: {}, header: async () => {} } as unknown as Past;
+  let keys = "";
+  for await (const changes of changesOf(past, { firstRevision: 2, lastRevision: 5 })) {
+    keys += Buffer.concat(changes.map(({ key }) => key));
+  }
+  return [keys, starts];
+}
+
+/** "a2": the key a at revision 2. */
+function events(...changes: string[]): Init<WatchResponse> {
+  return {
+    events: changes.map((change) => ({ kv: { key: Buffer.from(change[0]!), modRevision: Number(change[1]) } })),
+  };
+}
+
+test("a stream that is lost in the middle of a revision brings each change once", async () => {
+  const scripts = [[events("a2", "b3", "c3")], [events("b3")], [events("b3"), events("c3", "d3"), events("e5", "f6")]];
+  assert.deepEqual(await read(...scripts), ["abcde", [2, 3, 3]]);
+});
+
+test("only progress up to the last revision is the end", async () => {
+  assert.deepEqual(await read([{ header: { revision: 4 } }, events("a5"), {}]), ["a", [2]]);
+});
+
+test("a compaction, and streams that never get on, are errors and no end", async () => {
+  await assert.rejects(read([events("a2"), { canceled: true, compactRevision: 4 }]), CompactedError);
+  await assert.rejects(read(), /the watch of the history fails/);
+});

@@ -1,0 +1,112 @@
+/**
+ * The changes of a range of keys between two revisions, read by a watch that ends.
+ *
+ * One revision may have deleted millions of keys. So the watch takes fragments and no previous values, and a stream that is lost goes
+ * on in the middle of a revision. The end is reached with an event beyond it, or when the member answers a request for progress, which
+ * it does only after it has sent all history.
+ */
+import { FilterType } from "@quorate/api";
+import { type KeyValue, WatchResponse } from "@quorate/api/messages";
+import { CompactedError, type StoreError } from "@quorate/client";
+import { methods } from "@quorate/client/cluster";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import type { Past } from "./history-reader.ts";
+
+export interface Stretch {
+  readonly firstRevision: number;
+  /** The store has reached it. */
+  readonly lastRevision: number;
+  readonly isDeletionsOnly?: boolean;
+}
+
+const PROGRESS_MS = 50;
+/** So many streams in succession may end without having brought a change. */
+const LOSSES_MAX = 5;
+
+/** Yields the changes in order, each once; a deletion has version 0. Rejects with CompactedError, another StoreError or CommandError. */
+export async function* changesOf(past: Past, stretch: Stretch): AsyncGenerator<KeyValue[]> {
+  const { lastRevision } = stretch;
+  /** The revision of the last change that was yielded, and how many of its changes were. */
+  let revision = stretch.firstRevision;
+  let count = 0;
+  for (let losses = 1; revision <= lastRevision; losses++) {
+    let repeated = count;
+    let reason = "the member has ended it";
+    for await (const response of responsesOf(past, { ...stretch, firstRevision: revision })) {
+      if (response instanceof Error) {
+        reason = response.message;
+        break;
+      }
+      const { header, created, canceled, cancelReason, compactRevision, events } = response;
+      if (compactRevision > 0) throw new CompactedError(`revision ${revision} was compacted`, { code: "OUT_OF_RANGE" });
+      if (canceled) {
+        reason = cancelReason;
+        break;
+      }
+      if (!created && events.length === 0 && header!.revision >= lastRevision) return;
+      const fresh = events.slice(repeated).map(({ kv }) => kv!);
+      repeated = Math.max(0, repeated - events.length);
+      const wanted = fresh.filter(({ modRevision }) => modRevision <= lastRevision);
+      for (const { modRevision } of wanted) {
+        count = modRevision === revision ? count + 1 : 1;
+        revision = modRevision;
+        losses = 0;
+      }
+      if (wanted.length > 0) yield wanted;
+      if (wanted.length < fresh.length) return;
+    }
+    if (losses === LOSSES_MAX) throw new CommandError(EXIT.error, `the watch of the history fails: ${reason}`);
+    // A stream would wait for a member for ever. This call has a time limit, and renews a token.
+    await past.header();
+  }
+}
+
+/** The answers of one watch, and last the error of its stream, if there is one. The member is held back while they are not taken. */
+async function* responsesOf({ cluster, range }: Past, stretch: Stretch): AsyncGenerator<WatchResponse | StoreError> {
+  // Answers wait as bytes: decoded, one of many short keys is many times as large.
+  const waiting: (Buffer | StoreError | null)[] = [];
+  let wake = (): void => {};
+  const stream = cluster.stream(methods.watch, {
+    message(buffer, start, end) {
+      waiting.push(Buffer.from(buffer.subarray(start, end)));
+      stream.pause();
+      wake();
+    },
+    ended(error) {
+      waiting.push(error);
+      wake();
+    },
+  });
+  const filters = stretch.isDeletionsOnly === true ? [FilterType.NOPUT] : [];
+  stream.send({ createRequest: { ...range, startRevision: stretch.firstRevision, filters, fragment: true } });
+  let isCreated = false;
+  let silentMs = 0;
+  try {
+    for (;;) {
+      const next = waiting.shift();
+      if (next === null) return;
+      if (next !== undefined) {
+        isCreated = true;
+        silentMs = 0;
+        yield next instanceof Error ? next : WatchResponse.decode(next);
+        continue;
+      }
+      if (!isCreated && silentMs > cluster.timeoutMs) return;
+      stream.resume();
+      if (waiting.length > 0) continue;
+      await new Promise<void>((resolve) => {
+        const timer = cluster.world.timers.after(PROGRESS_MS, () => {
+          silentMs += PROGRESS_MS;
+          if (isCreated) stream.send({ progressRequest: {} });
+          resolve();
+        });
+        wake = () => {
+          timer.cancel();
+          resolve();
+        };
+      });
+    }
+  } finally {
+    stream.cancel();
+  }
+}

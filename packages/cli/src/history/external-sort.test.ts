@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { byKeyAndRevision, type Row, SortedRows } from "./external-sort.ts";
+
+const ROWS: readonly Row[] = Array.from({ length: 700 }, (_, i) => ({
+  key: Buffer.of((i * 37) % 256, 0, 0xff).subarray(0, 1 + (i % 3)),
+  // Some are larger than a block of the file.
+  value: Buffer.alloc(i % 100 === 0 ? 70_000 : (i * 13) % 900, i),
+  modRevision: 2 ** 40 + ((i * 101) % 700),
+  createRevision: i,
+  lease: BigInt(i - 5) << 50n,
+  note: i % 2 === 0 ? "even" : "odd",
+  source: i % 256,
+}));
+
+function useTemporaryFolder(t: TestContext, below = ""): string {
+  const { TMPDIR } = process.env;
+  const folder = mkdtempSync(join(tmpdir(), "quorate-"));
+  process.env.TMPDIR = join(folder, below);
+  t.after(() => {
+    if (TMPDIR === undefined) delete process.env.TMPDIR;
+    else process.env.TMPDIR = TMPDIR;
+    rmSync(folder, { recursive: true });
+  });
+  return folder;
+}
+
+test("rows come back whole and in order, from memory, from a few runs and from more than are merged at once", (t) => {
+  const folder = useTemporaryFolder(t);
+  for (const memoryBytes of [1e9, 200_000, 2000]) {
+    const rows = new SortedRows(byKeyAndRevision, memoryBytes);
+    for (const row of ROWS) rows.add(row, row.note, row.source);
+    assert.deepEqual([...rows], ROWS.toSorted(byKeyAndRevision));
+    assert.equal([...rows].length, ROWS.length);
+    assert.deepEqual(readdirSync(folder), [], "the file has no name");
+    rows.close();
+  }
+});
+
+test("a temporary folder that takes no file is named", (t) => {
+  useTemporaryFolder(t, "missing");
+  assert.throws(
+    () => new SortedRows(byKeyAndRevision, 1).add(ROWS[0]!, ""),
+    /temporary file in .*missing: no such file/,
+  );
+});

@@ -1,0 +1,198 @@
+/**
+ * Sorts any number of keys with their values in bounded memory: what does not fit is written to a temporary file in sorted runs, which
+ * are merged when they are read. Values may be secrets, so only its owner may open the file, and it loses its name before the first
+ * byte is written. Nothing is left of it however the process ends.
+ *
+ *     row:  key's length (4) │ value's length (4) │ revision (8) │ create revision (8) │ lease (8) │ note (1) │ source (1) │ key │ value
+ */
+import { randomUUID } from "node:crypto";
+import { closeSync, openSync, readSync, unlinkSync, writeSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { reasonOf } from "../command-line/go-formatting.ts";
+
+/** A version of a key. */
+export interface Row<Note extends string = string> {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly modRevision: number;
+  /** 0 for a deletion. */
+  readonly createRevision: number;
+  readonly lease: bigint;
+  /** One of at most 256 words. */
+  readonly note: Note;
+  /** 0 for the cluster's history; a backup's number, from 1 to 255, for what comes from one. */
+  readonly source: number;
+}
+
+type Order = (a: Row, b: Row) => number;
+
+export function byKeyAndRevision(a: Row, b: Row): number {
+  return Buffer.compare(a.key, b.key) || a.modRevision - b.modRevision || a.source - b.source;
+}
+
+interface Run {
+  readonly start: number;
+  readonly end: number;
+}
+
+const HEAD_BYTES = 34;
+/** A row's objects take about this much memory beside its bytes. */
+const OBJECT_BYTES = 300;
+const MEMORY_BYTES = 16 * 1024 * 1024;
+const BLOCK_BYTES = 64 * 1024;
+/** Each run that is being merged holds a block, or a larger row. */
+const MERGED_RUNS_MAX = 64;
+
+export class SortedRows<Note extends string> implements Iterable<Row<Note>> {
+  readonly #order: Order;
+  readonly #memoryBytes: number;
+  readonly #notes: Note[] = [];
+  readonly #runs: Run[] = [];
+  #held: Row<Note>[] = [];
+  #heldBytes = 0;
+  #descriptor: number | null = null;
+  #fileBytes = 0;
+
+  /** Call `close` after use. */
+  constructor(order: Order, memoryBytes: number = MEMORY_BYTES) {
+    this.#order = order;
+    this.#memoryBytes = memoryBytes;
+  }
+
+  /** The row's bytes are copied. Throws CommandError if the file cannot be written. */
+  add({ key, value, modRevision, createRevision, lease }: Omit<Row, "note" | "source">, note: Note, source = 0): void {
+    if (!this.#notes.includes(note)) this.#notes.push(note);
+    const copies = { key: Buffer.from(key), value: value.length === 0 ? NOTHING : Buffer.from(value) };
+    this.#held.push({ key: copies.key, value: copies.value, modRevision, createRevision, lease, note, source });
+    this.#heldBytes += OBJECT_BYTES + key.length + value.length;
+    if (this.#heldBytes >= this.#memoryBytes) this.#spill();
+  }
+
+  /** May be gone through more than once. */
+  [Symbol.iterator](): Iterator<Row<Note>> {
+    if (this.#runs.length === 0) return this.#held.sort(this.#order).values();
+    this.#spill();
+    while (this.#runs.length > MERGED_RUNS_MAX) this.#write(this.#merged(this.#runs.splice(0, MERGED_RUNS_MAX)));
+    return this.#merged(this.#runs);
+  }
+
+  close(): void {
+    if (this.#descriptor !== null) closeSync(this.#descriptor);
+    this.#descriptor = null;
+    this.#held = [];
+  }
+
+  #spill(): void {
+    if (this.#held.length > 0) this.#write(this.#held.sort(this.#order));
+    this.#held = [];
+    this.#heldBytes = 0;
+  }
+
+  #write(rows: Iterable<Row<Note>>): void {
+    const start = this.#fileBytes;
+    let block = Buffer.allocUnsafe(BLOCK_BYTES);
+    let at = 0;
+    for (const { key, value, modRevision, createRevision, lease, note, source } of rows) {
+      const sizeBytes = HEAD_BYTES + key.length + value.length;
+      if (at + sizeBytes > block.length) {
+        this.#append(block.subarray(0, at));
+        at = 0;
+        if (sizeBytes > block.length) block = Buffer.allocUnsafe(sizeBytes);
+      }
+      at = block.writeUInt32LE(key.length, at);
+      at = block.writeUInt32LE(value.length, at);
+      at = block.writeDoubleLE(modRevision, at);
+      at = block.writeDoubleLE(createRevision, at);
+      at = block.writeBigInt64LE(lease, at);
+      at = block.writeUInt8(this.#notes.indexOf(note), at);
+      at = block.writeUInt8(source, at);
+      block.set(key, at);
+      block.set(value, at + key.length);
+      at += key.length + value.length;
+    }
+    this.#append(block.subarray(0, at));
+    this.#runs.push({ start, end: this.#fileBytes });
+  }
+
+  #append(bytes: Uint8Array): void {
+    try {
+      if (this.#descriptor === null) {
+        const path = join(tmpdir(), `quorate-${randomUUID()}`);
+        this.#descriptor = openSync(path, "wx+", 0o600);
+        unlinkSync(path);
+      }
+      for (let at = 0; at < bytes.length; ) {
+        at += writeSync(this.#descriptor, bytes, at, bytes.length - at, this.#fileBytes + at);
+      }
+      this.#fileBytes += bytes.length;
+    } catch (error) {
+      const reason = reasonOf(error as NodeJS.ErrnoException);
+      const cause = new Error("the variable TMPDIR names another folder");
+      throw new CommandError(EXIT.error, `so many keys need a temporary file in ${tmpdir()}: ${reason}`, { cause });
+    }
+  }
+
+  *#merged(runs: readonly Run[]): Generator<Row<Note>> {
+    /** The next row of each run, the smallest last. */
+    const heads: { readonly row: Row<Note>; readonly rest: Iterator<Row<Note>> }[] = [];
+    const advance = (rest: Iterator<Row<Note>>): void => {
+      const { done, value: row } = rest.next();
+      if (done === true) return;
+      heads.splice(heads.findLastIndex((head) => this.#order(head.row, row) >= 0) + 1, 0, { row, rest });
+    };
+    for (const run of runs) advance(this.#read(run));
+    for (let head = heads.pop(); head !== undefined; head = heads.pop()) {
+      yield head.row;
+      advance(head.rest);
+    }
+  }
+
+  /** Rows point into blocks, which are never used again. */
+  *#read({ start, end }: Run): Generator<Row<Note>> {
+    let neededBytes = HEAD_BYTES;
+    for (let position = start; position < end; ) {
+      const block = Buffer.allocUnsafe(Math.min(end - position, Math.max(BLOCK_BYTES, neededBytes)));
+      const readBytes = readSync(this.#descriptor!, block, 0, block.length, position);
+      if (readBytes < neededBytes) throw new CommandError(EXIT.error, "a temporary file has lost its end");
+      let at = 0;
+      for (neededBytes = HEAD_BYTES; at + HEAD_BYTES <= readBytes; neededBytes = HEAD_BYTES) {
+        const valueAt = at + HEAD_BYTES + block.readUInt32LE(at);
+        neededBytes = valueAt + block.readUInt32LE(at + 4) - at;
+        if (at + neededBytes > readBytes) break;
+        yield {
+          key: block.subarray(at + HEAD_BYTES, valueAt),
+          value: block.subarray(valueAt, at + neededBytes),
+          modRevision: block.readDoubleLE(at + 8),
+          createRevision: block.readDoubleLE(at + 16),
+          lease: block.readBigInt64LE(at + 24),
+          note: this.#notes[block[at + 32]!]!,
+          source: block[at + 33]!,
+        };
+        at += neededBytes;
+      }
+      position += at;
+    }
+  }
+}
+
+const NOTHING: Uint8Array = Buffer.alloc(0);
+
+/** Folds the rows of each key into one result. `rows` are in the order of keys; `fold` gets undefined with a key's first row. */
+export function* foldedByKey<Note extends string, Result>(
+  rows: Iterable<Row<Note>>,
+  fold: (before: Result | undefined, row: Row<Note>) => Result,
+): Generator<Result> {
+  let key: Uint8Array | undefined;
+  let result: Result | undefined;
+  for (const row of rows) {
+    if (key !== undefined && Buffer.compare(key, row.key) !== 0) {
+      yield result!;
+      result = undefined;
+    }
+    key = row.key;
+    result = fold(result, row);
+  }
+  if (key !== undefined) yield result!;
+}

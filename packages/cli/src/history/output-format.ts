@@ -1,0 +1,155 @@
+/** How the commands about the history show keys, values and stamps: in columns for people, and as JSON for programs. */
+import { isUtf8 } from "node:buffer";
+import type { Stamp } from "@quorate/api/messages";
+import { keptText, quoted } from "../command-line/go-formatting.ts";
+import { sizeText } from "../command-line/result-printer.ts";
+import type { Surroundings } from "../ctl/session.ts";
+import { timeText } from "../time/time-arguments.ts";
+
+/** Stored text as one word of a line: as it is, or in quotes with escapes if it has spaces, controls or bytes that are no text. */
+export function word(bytes: Uint8Array | string): string {
+  const text = typeof bytes === "string" ? bytes : keptText(bytes);
+  return /^[\p{L}\p{M}\p{N}\p{P}\p{S}]+$/u.test(text) && !text.startsWith('"') ? text : quoted(text);
+}
+
+const GLIMPSE_BYTES = 40;
+
+/** The beginning of a value. */
+export function glimpse(value: Uint8Array): string {
+  if (value.length <= GLIMPSE_BYTES) return word(value);
+  let end = GLIMPSE_BYTES;
+  // A character of UTF-8 is not cut in two.
+  while (end > GLIMPSE_BYTES - 3 && (value[end]! & 0xc0) === 0x80) end--;
+  return `${word(value.subarray(0, end))}... (${sizeText(value.length)})`;
+}
+
+/** "1 key", "10,000 keys" */
+export function counted(count: number, noun = "key"): string {
+  return `${count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+export const STAMP_HEADINGS: readonly string[] = ["TIME", "USER", "ADDRESS", "REQUEST"];
+const UNKNOWN = "unknown";
+
+/** The cells under {@link STAMP_HEADINGS}. "-" says that there was none: nobody was logged in, or no client asked. */
+function stampCells(stamp: Stamp | undefined): string[] {
+  if (stamp === undefined) return STAMP_HEADINGS.map(() => UNKNOWN);
+  const { timeMs, user, address, request } = stamp;
+  const missing = request === "lease-expiry" ? "-" : UNKNOWN;
+  return [
+    timeMs > 0 ? timeText(timeMs) : UNKNOWN,
+    user !== "" ? word(user) : address !== "" ? "-" : missing,
+    address !== "" ? word(address) : missing,
+    word(request),
+  ];
+}
+
+/** A stamp for `-w json`. Fields that are unknown are null. */
+export function stampJson(stamp: Stamp | undefined): object {
+  const { timeMs = 0, user = "", address = "", request = null } = stamp ?? {};
+  return {
+    time: timeMs > 0 ? new Date(timeMs).toISOString() : null,
+    user: user || (address === "" ? null : ""),
+    address: address || null,
+    request,
+  };
+}
+
+/** Text under `name`; bytes that are no UTF-8 as base64 under `name` + "Base64". */
+export function bytesJson(name: string, bytes: Uint8Array): object {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  return isUtf8(buffer) ? { [name]: buffer.toString() } : { [`${name}Base64`]: buffer.toString("base64") };
+}
+
+const PROGRESS_MS = { terminal: 500, log: 10_000 } as const;
+
+/** The output of one command. Results go to standard output, remarks and progress to standard error. */
+export class Output {
+  readonly isJson: boolean;
+  readonly #surroundings: Surroundings;
+  readonly #explained = new Set<string>();
+  #progressAtMs = performance.now();
+  #isProgressShown = false;
+
+  constructor(surroundings: Surroundings, isJson: boolean) {
+    this.#surroundings = surroundings;
+    this.isJson = isJson;
+  }
+
+  lines(lines: readonly string[]): void {
+    this.endProgress();
+    if (lines.length > 0) this.#surroundings.out(Buffer.from(`${lines.join("\n")}\n`));
+  }
+
+  /** A line each. */
+  json(objects: readonly object[]): void {
+    this.lines(objects.map((each) => JSON.stringify(each)));
+  }
+
+  remark(text: string): void {
+    this.endProgress();
+    this.#surroundings.err(`${text}\n`);
+  }
+
+  /** Notes why a stamp that is shown says "unknown", for {@link explain}. Returns its cells. */
+  cellsOf(stamp: Stamp | undefined): string[] {
+    if (stamp === undefined) this.#explained.add("etcd, earlier releases and backups keep no times and callers");
+    else if (stamp.timeMs === 0)
+      this.#explained.add("the request came through a member of etcd or of an earlier release");
+    else if (stamp.address === "" && stamp.user === "" && stamp.request !== "lease-expiry") {
+      this.#explained.add("only root is told the names and addresses of other users");
+    }
+    return stampCells(stamp);
+  }
+
+  explain(): void {
+    for (const reason of this.#explained) this.remark(`unknown: ${reason}`);
+    this.#explained.clear();
+  }
+
+  /** Call as often as there is news. A terminal gets one line that changes, a log a line now and then, and quick work none. */
+  progress(text: () => string): void {
+    const { columns, write } = this.#surroundings.progress;
+    const nowMs = performance.now();
+    if (nowMs - this.#progressAtMs < (columns === null ? PROGRESS_MS.log : PROGRESS_MS.terminal)) return;
+    this.#progressAtMs = nowMs;
+    this.#isProgressShown = columns !== null;
+    write(columns === null ? `${text()}\n` : `\r${text().slice(0, (columns || 80) - 1)}\x1b[K`);
+  }
+
+  endProgress(): void {
+    if (this.#isProgressShown) this.#surroundings.progress.write("\r\x1b[K");
+    this.#isProgressShown = false;
+  }
+}
+
+/** Wider cells push the rest of their own line aside, and no other. */
+const COLUMN_MAX = 64;
+
+/** Lines in columns, for rows that come in batches. A column widens when a later batch needs it. */
+export class Columns {
+  #headings: readonly string[] | null;
+  readonly #widths: number[] = [];
+
+  constructor(headings: readonly string[]) {
+    this.#headings = headings;
+  }
+
+  /** The headings come with the first rows. */
+  lines(rows: readonly (readonly string[])[]): string[] {
+    if (rows.length === 0) return [];
+    const all = this.#headings === null ? rows : [this.#headings, ...rows];
+    this.#headings = null;
+    for (const row of all) {
+      for (const [i, { length }] of row.entries()) {
+        this.#widths[i] = Math.max(this.#widths[i] ?? 0, Math.min(length, COLUMN_MAX));
+      }
+    }
+    return all.map((row) =>
+      row
+        .map((cell, i) => cell.padEnd(this.#widths[i]!))
+        .join("  ")
+        .trimEnd(),
+    );
+  }
+}

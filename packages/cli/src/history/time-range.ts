@@ -1,0 +1,152 @@
+/**
+ * The part of the history that --since and --until name, by times or by revisions. Both ends belong to it.
+ *
+ * A time does not cut the revisions in two: some have no time, and members' clocks differ. So a period has the revisions that may lie in
+ * it, and {@link placeOf} judges each by its stamp.
+ */
+import type { Stamp } from "@quorate/api/messages";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
+import { badArguments } from "../ctl/command.ts";
+import { isLaterToday, pastSpanOf, timeText } from "../time/time-arguments.ts";
+import type { Past } from "./history-reader.ts";
+
+export const PERIOD_FLAGS: readonly Flag[] = [
+  flag("since", "string", 'from this time or revision on: 02:00, yesterday, "2026-12-24 18:00", 1h, 5120'),
+  flag("until", "string", "up to and including this day, minute, second or revision (default: now)"),
+  flag("revision", "string", "only this revision, or these: 5120, 5120-5300"),
+];
+
+/** The least Unix time with ten digits, in 2001. */
+const UNIX_SECONDS_MIN = 1e9;
+
+/** A Unix time (ms) or a revision; the other is missing. */
+interface End {
+  readonly timeMs?: number;
+  readonly revision?: number;
+  /** What the number in `revision` means as a Unix time or a date, if it is a past one. {@link periodOf} decides which was meant. */
+  readonly asTime?: End;
+}
+
+export interface Ends {
+  readonly since: End;
+  /** Empty for now. */
+  readonly until: End;
+}
+
+export interface Period extends Ends {
+  /** No revision outside these two lies in the period. */
+  readonly firstRevision: number;
+  readonly lastRevision: number;
+  /** Every revision between these two that has no time lies in it. */
+  readonly firstSureRevision: number;
+  readonly lastSureRevision: number;
+}
+
+/** Throws CommandError. */
+export function endsOf(values: FlagValues, nowMs: number): Ends {
+  const ends = values.isSet("revision") ? endsOfRevisions(values) : endsOfFlags(values, nowMs);
+  if ((ends.since.asTime ?? ends.until.asTime) === undefined) checkOrder(ends);
+  return ends;
+}
+
+function checkOrder(ends: Ends): void {
+  const { since, until } = ends;
+  if ((since.timeMs ?? 0) > (until.timeMs ?? Infinity) || (since.revision ?? 0) > (until.revision ?? Infinity)) {
+    throw badArguments(`${periodText(ends)} ends before it begins`);
+  }
+}
+
+/** With a leading zero it is rather a time without its colon. After `cluster restore` and `rescue` revisions may have sixteen digits. */
+function isRevision(text: string): boolean {
+  return /^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text));
+}
+
+function endsOfRevisions(values: FlagValues): Ends {
+  if (values.isSet("since") || values.isSet("until"))
+    throw badArguments("--revision takes the place of --since and --until");
+  const [first = "", last = first, ...more] = values.text("revision").split("-");
+  if (!isRevision(first) || !isRevision(last) || more.length > 0) {
+    throw badArguments(`--revision takes 5120 or 5120-5300, and not ${JSON.stringify(values.text("revision"))}`);
+  }
+  return { since: { revision: Number(first) }, until: { revision: Number(last) } };
+}
+
+function endsOfFlags(values: FlagValues, nowMs: number): Ends {
+  if (!values.isSet("since")) throw badArguments("say from when on, as in --since 02:00 or --since 1h");
+  const until = values.isSet("until") ? endOf("until", values.text("until"), nowMs) : {};
+  const since = endOf("since", values.text("since"), nowMs);
+  // At 15:00, "--since 9am --until 5pm" means today's 5pm, so the period is not over yet. So does "--since 10pm --until 2am" at 01:00.
+  const beginsAfterYesterdays = (since.timeMs ?? 0) > (until.timeMs ?? Infinity);
+  return { since, until: beginsAfterYesterdays && isLaterToday(values.text("until"), nowMs) ? {} : until };
+}
+
+function endOf(name: "since" | "until", text: string, nowMs: number): End {
+  const asTime = (): End => {
+    const { firstMs, lastMs } = pastSpanOf(name, text, nowMs);
+    if (name === "since") return { timeMs: firstMs };
+    // "now" and "today" are like no --until: they include what members with a faster clock have just written.
+    return lastMs >= nowMs ? {} : { timeMs: lastMs };
+  };
+  if (!isRevision(text.trim())) return asTime();
+  try {
+    return { revision: Number(text), asTime: asTime() };
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return { revision: Number(text) };
+  }
+}
+
+/**
+ * A number that is also a time means that time if the store has not reached the revision, or has jumped far beyond it in a restore.
+ * `revision`: the store's.
+ */
+function decided({ asTime, ...end }: End, revision: number): End {
+  if (asTime === undefined) return end;
+  const isSkipped = end.revision! >= UNIX_SECONDS_MIN && end.revision! * 100 < revision;
+  return end.revision! > revision + 1 || isSkipped ? asTime : end;
+}
+
+/** `revision`: the store's. Rejects with CommandError for a revision that is yet to come, and for a time if the member keeps none. */
+export async function periodOf(past: Pick<Past, "moment">, typed: Ends, revision: number): Promise<Period> {
+  const ends = { since: decided(typed.since, revision), until: decided(typed.until, revision) };
+  checkOrder(ends);
+  const { since, until } = ends;
+  if ((since.revision ?? 0) > revision + 1) {
+    throw new CommandError(EXIT.error, `revision ${since.revision} is yet to come: the store is at ${revision}`);
+  }
+  const momentOf = async (timeMs: number) => {
+    const moment = await past.moment(timeMs);
+    if (moment !== null) return { ...moment, revisionAfter: moment.revisionAfter || revision + 1 };
+    const cause = new Error("give a revision in place of the time, as in --since 5120, or ask a member of Quorate");
+    throw new CommandError(EXIT.error, "this member keeps no times: it is etcd's, or of an earlier release", { cause });
+  };
+  const start = since.timeMs === undefined ? null : await momentOf(since.timeMs);
+  const end = until.timeMs === undefined ? null : await momentOf(until.timeMs + 1);
+  const last = end === null ? (until.revision ?? revision) : Math.max(end.revisionBefore, end.revisionAfter - 1);
+  return {
+    ...ends,
+    // Revision 1 is the empty store.
+    firstRevision: Math.max(2, start?.firstRevisionSince ?? since.revision!),
+    lastRevision: Math.min(last, revision),
+    firstSureRevision: start?.revisionAfter ?? since.revision!,
+    lastSureRevision: end?.revisionBefore ?? last,
+  };
+}
+
+/** "unsure": the revision has no time, and those around it lie on both sides of an end. */
+export function placeOf(period: Period, revision: number, stamp: Stamp | undefined): "inside" | "outside" | "unsure" {
+  const { since, until, firstRevision, lastRevision, firstSureRevision, lastSureRevision } = period;
+  if (revision < firstRevision || revision > lastRevision) return "outside";
+  const timeMs = stamp?.timeMs ?? 0;
+  if (timeMs > 0) return timeMs >= (since.timeMs ?? 0) && timeMs <= (until.timeMs ?? Infinity) ? "inside" : "outside";
+  return revision >= firstSureRevision && revision <= lastSureRevision ? "inside" : "unsure";
+}
+
+/** "since 2026-12-24 02:00:00", "from revision 7 to revision 9", "at revision 7" */
+export function periodText({ since, until }: Ends): string {
+  const text = ({ timeMs, revision }: End): string =>
+    timeMs === undefined ? `revision ${revision}` : timeText(timeMs);
+  if (until.timeMs === undefined && until.revision === undefined) return `since ${text(since)}`;
+  return text(since) === text(until) ? `at ${text(since)}` : `from ${text(since)} to ${text(until)}`;
+}

@@ -1,0 +1,159 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { CompareResult, ERRORS, type ErrorKind } from "@quorate/api";
+import { type KeyValue, TxnRequest, TxnResponse } from "@quorate/api/messages";
+import { StoreError, UnknownOutcomeError } from "@quorate/client";
+import { RpcError } from "@quorate/rpc";
+import type { Row } from "./external-sort.ts";
+import { putBack, type Target } from "./undelete-writer.ts";
+
+const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
+
+/** Names fall, so that the order of creation is not that of keys. */
+function rowsOf(count: number, createRevisionOf = (i: number): number => i + 1): Row[] {
+  return Array.from({ length: count }, (_, i) => {
+    const [key, value] = [Buffer.from(`k${9999 - i}`), Buffer.from(`old ${i}`)];
+    return { key, value, createRevision: createRevisionOf(i), modRevision: 0, lease: 0n, note: "", source: 0 };
+  });
+}
+
+function refusal(kind: ErrorKind): StoreError {
+  const { code, message } = ERRORS[kind];
+  return new StoreError(message, { code: "UNKNOWN", cause: new RpcError(code, message) });
+}
+
+const lost = (): StoreError => new UnknownOutcomeError("lost", { code: "UNAVAILABLE" });
+
+/** A store that carries out the transactions of a wave when all of them have come. */
+class Bench implements Target {
+  readonly keys = new Map<string, Pick<KeyValue, "value" | "createRevision" | "modRevision">>();
+  readonly fates: Record<string, number> = {};
+  waveCount = 0;
+  /** The order in which a wave is carried out. */
+  arrange = (wave: (() => void)[]): (() => void)[] => wave;
+  /** Carries one transaction out, or throws. */
+  serve = (request: TxnRequest): TxnResponse => this.apply(request);
+  isStopped = (): boolean => false;
+  #revision = 1;
+  #wave: (() => void)[] = [];
+
+  write(key: Uint8Array, value: Uint8Array, revision: number = ++this.#revision): void {
+    assert.ok(!this.keys.has(text(key)), "no key is overwritten");
+    this.keys.set(text(key), { value, createRevision: revision, modRevision: revision });
+  }
+
+  apply({ compare, success, failure }: TxnRequest): TxnResponse {
+    const succeeded = compare.every(({ key, result, createRevision = 0 }) => {
+      const own = this.keys.get(text(key))?.createRevision ?? 0;
+      return result === CompareResult.EQUAL ? own === createRevision : own > createRevision;
+    });
+    if (succeeded) this.#revision++;
+    for (const { requestPut } of succeeded ? success : [])
+      this.write(requestPut!.key, requestPut!.value, this.#revision);
+    const responses = (succeeded ? [] : failure).map(({ requestRange }) => {
+      const present = this.keys.get(text(requestRange!.key));
+      return { responseRange: { kvs: present === undefined ? [] : [present] } };
+    });
+    return TxnResponse.decode(TxnResponse.encode({ header: { revision: this.#revision }, succeeded, responses }));
+  }
+
+  async txn(request: Parameters<Target["txn"]>[0]): Promise<TxnResponse> {
+    await new Promise<void>((resolve) => {
+      if (this.#wave.push(resolve) > 1) return;
+      queueMicrotask(() => {
+        this.waveCount++;
+        for (const go of this.arrange(this.#wave.splice(0))) go();
+      });
+    });
+    return this.serve(TxnRequest.decode(TxnRequest.encode(request)));
+  }
+
+  async pause(): Promise<void> {}
+
+  settled(_row: Row, fate: string): void {
+    this.fates[fate] = (this.fates[fate] ?? 0) + 1;
+  }
+
+  assertInOrder(rows: readonly Row[]): void {
+    const revisions = rows.map(({ key }) => this.keys.get(text(key))!.createRevision);
+    assert.deepEqual(
+      revisions,
+      [...new Set(revisions)].sort((a, b) => a - b),
+    );
+  }
+}
+
+test("a thousand keys take a dozen waves, and each has a create revision of its own", async () => {
+  const [bench, rows] = [new Bench(), rowsOf(1000)];
+  await putBack(rows, bench);
+  bench.assertInOrder(rows);
+  assert.deepEqual([bench.fates, bench.waveCount], [{ "put-back": 1000 }, 11]);
+});
+
+test("the order holds although transactions overtake each other", async () => {
+  const [bench, rows] = [new Bench(), rowsOf(200)];
+  bench.arrange = (wave) => (bench.waveCount % 3 === 0 ? wave.reverse() : wave);
+  await putBack(rows, bench);
+  bench.assertInOrder(rows);
+});
+
+test("keys that somebody writes meanwhile keep their values, and those that were created with them come back", async () => {
+  const [bench, rows] = [new Bench(), rowsOf(300, (i) => 1 + Math.floor(i / 50))];
+  bench.arrange = (wave) => {
+    if (bench.waveCount !== 2) return wave;
+    for (const i of [70, 99]) bench.write(rows[i]!.key, Buffer.from("new"));
+    bench.write(rows[200]!.key, rows[200]!.value);
+    return wave;
+  };
+  await putBack(rows, bench);
+  assert.deepEqual(bench.fates, { "put-back": 297, "written-since": 2, "back-already": 1 });
+});
+
+test("requests and answers that are lost cost neither a key nor the order, and each key is counted once", async () => {
+  const [bench, rows] = [new Bench(), rowsOf(200)];
+  let count = 0;
+  bench.serve = (request) => {
+    if (++count % 13 === 0) throw lost();
+    const response = bench.apply(request);
+    if (count % 7 === 0) throw lost();
+    return response;
+  };
+  await putBack(rows, bench);
+  bench.assertInOrder(rows);
+  assert.deepEqual(bench.fates, { "put-back": 200 });
+});
+
+test("a member's limits and a lease that has ended cost only the keys that they are about", async () => {
+  for (const operationsMax of [1, 5]) {
+    const [bench, rows] = [new Bench(), rowsOf(100, () => 1)];
+    rows[20] = { ...rows[20]!, lease: 7n };
+    rows[40] = { ...rows[40]!, value: Buffer.alloc(2000) };
+    bench.serve = (request) => {
+      if (request.compare.length > operationsMax) throw refusal("TooManyOperations");
+      if (TxnRequest.encode(request).length > 1000) throw refusal("RequestTooLarge");
+      if (request.success.some(({ requestPut }) => requestPut!.lease !== 0n)) throw refusal("LeaseNotFound");
+      return bench.apply(request);
+    };
+    await putBack(rows, bench);
+    assert.deepEqual(bench.fates, { "put-back": 98, "lease-ended": 1, "too-large": 1 });
+  }
+});
+
+test("a full quota, a cluster that stays silent and a stop end the work with a true count", async () => {
+  for (const error of [refusal("NoSpace"), lost(), null]) {
+    const [bench, rows] = [new Bench(), rowsOf(100)];
+    bench.isStopped = () => error === null && bench.keys.size >= 15;
+    bench.serve = (request) => {
+      if (bench.keys.size === 15) throw error;
+      return bench.apply(request);
+    };
+    assert.equal(
+      await putBack(rows, bench).then(
+        () => null,
+        (thrown) => thrown,
+      ),
+      error,
+    );
+    assert.deepEqual(bench.fates, { "put-back": 15 });
+  }
+});

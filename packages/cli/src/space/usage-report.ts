@@ -1,0 +1,165 @@
+/** Shows how full a database is and which prefixes fill it, for people and as JSON. */
+import type { PrefixSpace, SpaceByPrefixResponse, SpaceUsageResponse } from "@quorate/api/messages";
+import { quoted } from "../command-line/go-formatting.ts";
+import { sizeText } from "../command-line/result-printer.ts";
+import { forScreen } from "../ctl/terminal.ts";
+import { timeText } from "../time/time-arguments.ts";
+import type { Voter } from "./member-usage.ts";
+
+const MEASURES = ["liveBytes", "historyBytes", "writtenBytes"] as const;
+const FIGURES = [...MEASURES, "earlierLiveBytes", "keyCount"] as const;
+type Figures = Pick<PrefixSpace, (typeof FIGURES)[number]>;
+
+/** A row is shown if it has this share of the live bytes, the history or what was written, as far as there is room on a screen. */
+const SHOWN_SHARE = 0.02;
+const ROWS_MAX = 24;
+const HEADINGS = ["LIVE", "HISTORY", "GROWTH", "WRITTEN", "KEYS"];
+
+/** `askedMs`: the time from which growth was to be measured. */
+export function reportText(report: SpaceByPrefixResponse, askedMs: number): string {
+  const usage = report.usage!;
+  const from = usage.compactRevision > 0 ? `, from revision ${usage.compactRevision} on` : "";
+  const shortened = usage.compactsForSpace ? "; the oldest goes by itself" : "";
+  return [
+    `Live     ${shareText(usage.liveBytes, usage.quotaBytes)}`,
+    `History  ${shareText(usage.historyBytes, usage.historyLimitBytes)}${from}${shortened}`,
+    `Growth   ${sinceText(report, askedMs)}`,
+    "",
+    tableText(report),
+  ].join("\n");
+}
+
+/** Whole lines: the prefix that was asked for, and below it the heavy parts, each indented under the one that contains it. */
+export function tableText({ total, parts }: Pick<SpaceByPrefixResponse, "total" | "parts">): string {
+  const all = total!;
+  const shareOf = (part: PrefixSpace): number => Math.max(...MEASURES.map((each) => part[each] / (all[each] || 1)));
+  // A prefix has at least the share of its parts, and stands before them, so no part is shown without it.
+  const heaviest = new Set(parts.toSorted((a, b) => shareOf(b) - shareOf(a)).slice(0, ROWS_MAX));
+  const shown = parts.filter((part) => heaviest.has(part) && shareOf(part) >= SHOWN_SHARE);
+  const root = treeOf(all, shown);
+  const rows = [[...HEADINGS, "PREFIX"], ...rowsOf(root, "")];
+  if (root.parts.length > 0) {
+    const rest = Object.fromEntries(
+      FIGURES.map((each) => [each, root.parts.reduce((left, { space }) => left - space[each], all[each])]),
+    ) as Figures;
+    if (rest.liveBytes + rest.historyBytes > 0) rows.push([...cellsOf(rest), "  (others)"]);
+  }
+  const widths = HEADINGS.map((_, i) => Math.max(...rows.map((row) => row[i]!.length)));
+  return rows.map((row) => `${row.map((cell, i) => cell.padStart(widths[i] ?? 0)).join("  ")}\n`).join("");
+}
+
+export function reportJson({ header, usage, total, parts, sinceRevision, sinceMs }: SpaceByPrefixResponse): object {
+  const rowOf = ({
+    prefix,
+    isKey,
+    keyCount,
+    liveBytes,
+    historyBytes,
+    earlierLiveBytes,
+    writtenBytes,
+  }: PrefixSpace): object => ({
+    prefix: Buffer.from(prefix).toString(),
+    prefixBase64: Buffer.from(prefix).toString("base64"),
+    isKey,
+    keyCount,
+    liveBytes,
+    historyBytes,
+    growthBytes: liveBytes - earlierLiveBytes,
+    writtenBytes,
+  });
+  return {
+    revision: header!.revision,
+    ...usageJson(usage!),
+    sinceRevision,
+    since: sinceMs === 0 ? null : new Date(sinceMs).toISOString(),
+    total: rowOf(total!),
+    parts: parts.map(rowOf),
+  };
+}
+
+function usageJson({
+  liveBytes,
+  quotaBytes,
+  historyBytes,
+  historyLimitBytes,
+  compactRevision,
+}: SpaceUsageResponse): object {
+  return { liveBytes, quotaBytes, historyBytes, historyLimitBytes, compactRevision };
+}
+
+/** One line, without its end. */
+export function voterText({ name, told }: Voter): string {
+  const shown = nameText(Buffer.from(name));
+  if (told === null) return `${shown} does not answer`;
+  const { usage, status } = told;
+  if (usage === null) {
+    const quota = status.dbSizeQuota > 0 ? ` of ${sizeText(status.dbSizeQuota)}` : "";
+    return `${shown}: database ${sizeText(status.dbSize)}${quota}, ${sizeText(status.dbSizeInUse)} in use`;
+  }
+  return `${shown}: live ${shareText(usage.liveBytes, usage.quotaBytes)}, history ${shareText(usage.historyBytes, usage.historyLimitBytes)}`;
+}
+
+export function voterJson({ id, name, told }: Voter): object {
+  const sizes = told === null ? {} : { dbSizeBytes: told.status.dbSize, ...(told.usage && usageJson(told.usage)) };
+  return { id: id.toString(16), name, isAnswering: told !== null, ...sizes };
+}
+
+/** A key or prefix on one line: as it is if it is plain text, else in quotes. */
+export function nameText(name: Uint8Array): string {
+  const text = forScreen(name);
+  return /^[^\s"\\]+$/.test(text) ? text : quoted(name);
+}
+
+export function keysText(count: number): string {
+  return count === 1 ? "1 key" : `${count.toLocaleString("en-US")} keys`;
+}
+
+function shareText(bytes: number, limitBytes: number): string {
+  if (limitBytes < 0) return `${sizeText(bytes)}, no limit`;
+  return `${sizeText(bytes)} of ${sizeText(limitBytes)} (${Math.round((100 * bytes) / limitBytes)} %)`;
+}
+
+function sinceText({ sinceMs, sinceRevision }: SpaceByPrefixResponse, askedMs: number): string {
+  if (sinceMs === 0) return `since revision ${sinceRevision}, whose time is not known`;
+  return `since ${timeText(sinceMs)}${sinceMs === askedMs ? "" : ", where the history begins"}`;
+}
+
+interface Tree {
+  readonly space: PrefixSpace;
+  readonly parts: Tree[];
+}
+
+/** `parts` ascend, each before what it contains. */
+function treeOf(total: PrefixSpace, parts: readonly PrefixSpace[]): Tree {
+  const path: Tree[] = [{ space: total, parts: [] }];
+  for (const space of parts) {
+    while (path.length > 1 && !contains(path.at(-1)!.space, space)) path.pop();
+    const tree = { space, parts: [] };
+    path.at(-1)!.parts.push(tree);
+    path.push(tree);
+  }
+  return path[0]!;
+}
+
+function contains({ prefix, isKey }: PrefixSpace, other: PrefixSpace): boolean {
+  return !isKey && Buffer.compare(prefix, other.prefix.subarray(0, prefix.length)) === 0;
+}
+
+function rowsOf({ space, parts }: Tree, indent: string): string[][] {
+  const name = space.prefix.length === 0 ? "(all keys)" : nameText(space.prefix);
+  const bytesOf = (tree: Tree): number => tree.space.liveBytes + tree.space.historyBytes;
+  const below = parts.toSorted((a, b) => bytesOf(b) - bytesOf(a)).flatMap((part) => rowsOf(part, `${indent}  `));
+  return [[...cellsOf(space), `${indent}${name}`], ...below];
+}
+
+function cellsOf({ liveBytes, historyBytes, earlierLiveBytes, writtenBytes, keyCount }: Figures): string[] {
+  const grownBytes = liveBytes - earlierLiveBytes;
+  const growth = `${grownBytes > 0 ? "+" : grownBytes < 0 ? "-" : ""}${sizeText(Math.abs(grownBytes))}`;
+  return [
+    sizeText(liveBytes),
+    sizeText(historyBytes),
+    growth,
+    sizeText(writtenBytes),
+    keyCount.toLocaleString("en-US"),
+  ];
+}

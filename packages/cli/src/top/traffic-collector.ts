@@ -1,0 +1,138 @@
+/** Asks all members and observers of a cluster what their clients have used. Each knows only the calls that came to it. */
+import { type Member, ReportRequest, ReportResponse, TopRequest, TopResponse } from "@quorate/api/messages";
+import { StoreError } from "@quorate/client";
+import { kindOf, type Method, methods } from "@quorate/client/cluster";
+import { type ClusterReport, observersOf, type SelfReport, shortened } from "@quorate/health";
+import { quoted } from "@quorate/platform";
+import { RpcError } from "@quorate/rpc";
+import { CommandError, EXIT } from "../command-line/command-tree.ts";
+import { inFlags } from "../ctl/connection-options.ts";
+import type { Connection, Session } from "../ctl/session.ts";
+
+const TOP: Method<TopRequest, TopResponse> = {
+  path: "/quorate.Traffic/Top",
+  request: TopRequest,
+  response: TopResponse,
+  isWrite: false,
+  isPrompt: false,
+  isLocal: true,
+};
+
+const REPORT: Method<ReportRequest, ReportResponse> = {
+  ...TOP,
+  path: "/quorate.Diagnosis/Report",
+  request: ReportRequest,
+  response: ReportResponse,
+};
+
+/** A member or an observer. */
+type Asked = Pick<Member, "ID" | "name" | "clientURLs">;
+
+/** What the members have said. Their names are printable. */
+export interface Answers {
+  readonly told: readonly { readonly name: string; readonly top: TopResponse }[];
+  /** `why` goes on behind the name. `keepsNone`: it runs, but has no record. */
+  readonly missing: readonly {
+    readonly name: string;
+    readonly why: string;
+    readonly keepsNone: boolean;
+    readonly isObserver?: boolean;
+  }[];
+}
+
+/** Keeps its connections from one round to the next, so that a user logs in once. */
+export class Asker {
+  readonly #session: Session;
+  /** By the URLs of their members. */
+  readonly #connections = new Map<string, Connection>();
+  #members: readonly Member[] = [];
+  #observers: readonly Asked[] = [];
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  /** Rejects with StoreError if no member has ever told who the members are, and with CommandError if the user is not root. */
+  async ask(lastMs: number, timeoutMs: number): Promise<Answers> {
+    const given = await this.#session.connect();
+    let reachedId: bigint | undefined;
+    try {
+      const { header, members } = await given.call(methods.memberList, {}, { isSerializable: true });
+      this.#members = members;
+      reachedId = header?.memberId;
+      this.#observers = await this.#observersKnownTo(given, timeoutMs);
+    } catch (error) {
+      if (this.#members.length === 0) throw error;
+    }
+    const answers = await Promise.all(
+      [...this.#members, ...this.#observers].map(async (member, i) => {
+        const name = member.name === "" ? member.ID.toString(16) : quoted(member.name).slice(1, -1);
+        const isObserver = i >= this.#members.length;
+        return {
+          name,
+          isObserver,
+          ...(await this.#askOne(member, member.ID === reachedId ? given : null, lastMs, timeoutMs)),
+        };
+      }),
+    );
+    answers.sort((a, b) => (a.name < b.name ? -1 : 1));
+    return { told: answers.filter((each) => "top" in each), missing: answers.filter((each) => "why" in each) };
+  }
+
+  close(): void {
+    for (const { cluster } of this.#connections.values()) cluster.close();
+  }
+
+  /** Every member knows the observers. An observer knows only itself, and asks the members. etcd knows none. */
+  async #observersKnownTo(given: Connection, timeoutMs: number): Promise<Asked[]> {
+    const reportOf = async <Report>(ofCluster: boolean): Promise<Report> =>
+      JSON.parse((await given.call(REPORT, { ofCluster }, { timeoutMs })).json);
+    try {
+      const own = await reportOf<SelfReport>(false);
+      const observers =
+        own.upstream === undefined
+          ? (own.observers?.listed ?? []).filter(({ line }) => line === "open")
+          : observersOf(await reportOf<ClusterReport>(true)).filter(({ condition }) => condition !== "gone");
+      return observers.map(({ id, name, clientUrls }) => ({
+        ID: BigInt(`0x${id}`),
+        name: shortened(name),
+        clientURLs: clientUrls,
+      }));
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      return [];
+    }
+  }
+
+  /** `given` has led to this member before, perhaps through a tunnel from which its own URLs cannot be reached. */
+  async #askOne(
+    { ID, clientURLs }: Asked,
+    given: Connection | null,
+    lastMs: number,
+    timeoutMs: number,
+  ): Promise<{ top: TopResponse } | { why: string; keepsNone: boolean }> {
+    if (clientURLs.length === 0) return { why: "has not started yet", keepsNone: true };
+    try {
+      let top = await given?.call(TOP, { lastMs }, { timeoutMs });
+      if (top?.header?.memberId !== ID) top = await (await this.#to(clientURLs)).call(TOP, { lastMs }, { timeoutMs });
+      if (top.header?.memberId === ID) return { top };
+      return { why: "cannot be reached: another member answers at its address", keepsNone: false };
+    } catch (error) {
+      if (!(error instanceof StoreError || error instanceof CommandError)) throw error;
+      if (error.cause instanceof RpcError && kindOf(error.cause) === "PermissionDenied") {
+        const text = "only root may see what all clients do: ask with --user root, or as a user with the role root";
+        throw new CommandError(EXIT.error, text);
+      }
+      return error.code === "UNIMPLEMENTED"
+        ? { why: "keeps no record: it is etcd, or an earlier release of Quorate", keepsNone: true }
+        : { why: `does not answer: ${quoted(inFlags(error.message)).slice(1, -1)}`, keepsNone: false };
+    }
+  }
+
+  async #to(urls: readonly string[]): Promise<Connection> {
+    const endpoints = urls.join();
+    const connection = this.#connections.get(endpoints) ?? (await this.#session.connectTo(endpoints));
+    this.#connections.set(endpoints, connection);
+    return connection;
+  }
+}

@@ -1,0 +1,160 @@
+/** Joins the members' answers into the tables of `quorate top`, as text and as JSON. */
+import {
+  OTHERS,
+  summedUsage,
+  USAGE_TABLES,
+  type Usage,
+  type UsageFigures,
+  type UsageNames,
+  type UsageTable,
+  usageIdOf,
+} from "@quorate/api/messages";
+import { sizeText } from "../command-line/result-printer.ts";
+import { timeText } from "../time/time-arguments.ts";
+import type { Answers } from "./traffic-collector.ts";
+
+/** The columns of figures, by the names that --sort takes. */
+export const FIGURES = {
+  calls: "calls",
+  time: "timeMicros",
+  in: "bytesIn",
+  out: "bytesOut",
+  scanned: "scannedKeys",
+  changes: "changes",
+} as const;
+
+export interface View {
+  readonly nowMs: number;
+  /** How far back the members were asked to look. */
+  readonly lastMs: number;
+  /** Rows of each table, besides that of the others. */
+  readonly limit: number;
+  /** Undefined: by all figures together. */
+  readonly sort: keyof UsageFigures | undefined;
+  /** Names are cut so that lines fit, as far as they stay readable. Infinity: they are not. */
+  readonly columns: number;
+}
+
+const TABLES = ["details", "clients", "methods", "prefixes"] as const;
+/** Lines of the text besides the rows: the title, and for each table an empty line, its headings and the others. */
+export const FRAME_LINES: number = 1 + 3 * TABLES.length;
+export const TABLE_COUNT: number = TABLES.length;
+
+interface Row extends Usage {
+  /** The members that have counted it, the one with the most calls first. */
+  readonly members: readonly string[];
+}
+
+function rowsOf({ told }: Answers, table: UsageTable, { limit, sort }: View): Row[] {
+  const all = told.flatMap(({ name, top }) => top[table].map((row) => ({ name, row, id: usageIdOf(row, table) })));
+  all.sort((a, b) => b.row.calls - a.row.calls);
+  const rows = all.map(({ row }) => row);
+  return summedUsage(rows, table, limit, sort).map((sum) => {
+    const members = isOthers(sum, table) ? [] : all.filter(({ id }) => id === usageIdOf(sum, table));
+    return { ...sum, members: members.map(({ name }) => name) };
+  });
+}
+
+function isOthers(row: Usage, table: UsageTable): boolean {
+  return USAGE_TABLES[table].every((name) => row[name] === OTHERS);
+}
+
+/** Times are Unix times in ms. */
+export function jsonOf(answers: Answers, view: View): string {
+  const { nowMs } = view;
+  const members = answers.told.map(({ name, top }) => ({
+    name,
+    fromMs: nowMs - top.coveredMs,
+    knownFromMs: nowMs - top.knownMs,
+  }));
+  const missing = answers.missing.map(({ name, why }) => ({ name, why }));
+  const tables = TABLES.map((table) => {
+    const shown = [...USAGE_TABLES[table], ...Object.values(FIGURES), "members"] as const;
+    return [table, rowsOf(answers, table, view).map((row) => Object.fromEntries(shown.map((key) => [key, row[key]])))];
+  });
+  return JSON.stringify({ untilMs: nowMs, members, missing, ...Object.fromEntries(tables) });
+}
+
+export function textOf(answers: Answers, view: View): string {
+  const { nowMs, lastMs } = view;
+  const { told, missing } = answers;
+  const lines: string[] = [];
+  if (told.length > 0) {
+    const coveredMs = Math.max(...told.map(({ top }) => top.coveredMs));
+    const names = told.map(({ name }) => name).join(", ");
+    lines.push(`Calls at ${names} since ${timeText(nowMs - coveredMs)} (${durationText(coveredMs)})`);
+  }
+  for (const { name, top } of told.filter(({ top }) => top.knownMs < lastMs)) {
+    lines.push(
+      `${name} knows nothing before ${timeText(nowMs - top.knownMs)}: a record begins with each start, and is kept for two days.`,
+    );
+  }
+  for (const { name, why } of missing) lines.push(`${name} ${why}`);
+  for (const table of TABLES) {
+    const rows = rowsOf(answers, table, view);
+    if (rows.length > 0) lines.push("", ...linesOf(rows, table, view));
+  }
+  return `${lines.join("\n")}\n`;
+}
+
+/** Where a screen is too narrow even for cut names, these columns go, one after the other. */
+const DISPENSABLE = ["scannedKeys", "bytesIn", "timeMicros"] as const;
+
+function linesOf(rows: readonly Row[], table: UsageTable, { columns, sort }: View): string[] {
+  const hasUsers = rows.some(({ user }) => user !== "" && user !== OTHERS);
+  const order: readonly (keyof UsageNames)[] = ["program", "user", "address", "method", "prefix"];
+  const names = order.filter(
+    (name) => (USAGE_TABLES[table] as readonly string[]).includes(name) && (name !== "user" || hasUsers),
+  );
+  const linesWithout = (dropped: readonly (keyof UsageFigures)[]): string[] => {
+    const figures = Object.entries(FIGURES).filter(([, figure]) => figure === sort || !dropped.includes(figure));
+    const headings = [...names, "at", ...figures.map(([name]) => name)].map((name) => name.toUpperCase());
+    const cells = rows.map((row) => [
+      ...names.map((name, i) => (i > 0 && isOthers(row, table) ? "" : row[name] || "-")),
+      row.members.join(),
+      ...figures.map(([, figure]) => figureText(figure, row[figure])),
+    ]);
+    return aligned([headings, ...cells], names.length + 1, columns);
+  };
+  for (let count = 0; ; count++) {
+    const lines = linesWithout(DISPENSABLE.slice(0, count));
+    if (lines[0]!.length <= columns || count === DISPENSABLE.length) return lines;
+  }
+}
+
+/** A narrower name says nothing. */
+const CUT_WIDTH_MIN = 15;
+
+/** The first `textCount` columns are text, and the others figures. */
+function aligned(lines: readonly (readonly string[])[], textCount: number, columns: number): string[] {
+  const widths = lines[0]!.map((_, i) => Math.max(...lines.map((cells) => cells[i]!.length)));
+  while (widths.reduce((sum, width) => sum + width + 2, -2) > columns) {
+    const widest = Math.max(...widths.slice(0, textCount));
+    if (widest <= CUT_WIDTH_MIN) break;
+    widths[widths.indexOf(widest)]!--;
+  }
+  const fitted = (cell: string, i: number): string => {
+    const width = widths[i]!;
+    if (i >= textCount) return cell.padStart(width);
+    return cell.length > width ? `${cell.slice(0, width - 1)}…` : cell.padEnd(width);
+  };
+  return lines.map((cells) => cells.map(fitted).join("  "));
+}
+
+function figureText(figure: keyof UsageFigures, amount: number): string {
+  if (amount === 0) return "-";
+  if (figure === "timeMicros") return durationText(amount / 1000);
+  return figure === "bytesIn" || figure === "bytesOut" ? sizeText(amount) : countText(amount);
+}
+
+function countText(count: number): string {
+  if (count < 1e6) return count.toLocaleString("en-US");
+  return count < 1e9 ? `${(count / 1e6).toFixed(1)} M` : `${(count / 1e9).toFixed(1)} G`;
+}
+
+function durationText(ms: number): string {
+  const [unitMs, unit] =
+    ms < 1000 ? [1, "ms"] : ms < 120_000 ? [1000, "s"] : ms < 7_200_000 ? [60_000, "min"] : [3_600_000, "h"];
+  const amount = ms / unitMs;
+  return `${amount < 10 ? amount.toFixed(1) : Math.round(amount)} ${unit}`;
+}

@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { suggestionFor } from "./typo-suggestions.ts";
+
+test("an unknown command is answered with the likely one", () => {
+  const likely: Readonly<Record<string, string | null>> = {
+    sevre: "quorate serve",
+    serv: "quorate serve",
+    start: "quorate serve",
+    "--name": "quorate serve --name",
+    clutser: "quorate cluster up",
+    stats: "quorate cluster status",
+    "--endpoints=a:2379": "quorate ctl --endpoints=a:2379",
+    snapshto: "quorate snapshot",
+    verison: "quorate version",
+    gett: "quorate get",
+    pu: "quorate put",
+    lo: "quorate lock",
+    mem: "quorate member",
+    us: "quorate ctl user",
+    alarm: "quorate ctl alarm",
+    ls: "quorate get --prefix --keys-only",
+    session: "quorate lease",
+    frobnicate: null,
+    "": null,
+  };
+  for (const [typed, meant] of Object.entries(likely)) assert.equal(suggestionFor(typed), meant, typed);
+});
+
+test("Consul's commands for keys lead to ours", () => {
+  assert.equal(suggestionFor("kv", "delete"), "quorate del");
+  assert.equal(suggestionFor("kv"), null);
+});
+
+test("what is done to a file with a snapshot is found in quorate utl", () => {
+  assert.equal(suggestionFor("snapshot", "restore"), "quorate utl snapshot restore");
+});

@@ -1,0 +1,336 @@
+/** What `quorate utl` does to files: snapshots, and the data directories of members that are stopped. */
+import {
+  consoleLog,
+  defragmentDirectory,
+  type ExchangeSummary,
+  exportEtcd,
+  exportInPlace,
+  FileError,
+  importEtcd,
+  keysHashOf,
+  migrateDirectory,
+  parseDurationMs,
+  restoreSnapshot,
+  snapshotStatus as statusOf,
+} from "@quorate/server/offline";
+import { type Command, CommandError, EXIT, TERMINAL } from "../command-line/command-tree.ts";
+import { type Flag, type FlagValues, flag } from "../command-line/flags.ts";
+import { Printer, rowResult, sizeText } from "../command-line/result-printer.ts";
+
+/** Makes a data directory from a snapshot of Quorate or etcd. */
+export const snapshotRestore: Command = {
+  name: "restore",
+  operands: "<filename> --data-dir {output dir} [options]",
+  summary: "Restores an etcd member snapshot to an etcd directory",
+  flags: [
+    flag("data-dir", "string", "Path to the output data directory"),
+    flag("wal-dir", "string", "Path to the WAL directory (use --data-dir if none given)"),
+    flag(
+      "initial-cluster",
+      "string",
+      "Initial cluster configuration for restore bootstrap",
+      "default=http://localhost:2380",
+    ),
+    flag(
+      "initial-cluster-token",
+      "string",
+      "Initial cluster token for the etcd cluster during restore bootstrap",
+      "etcd-cluster",
+    ),
+    flag(
+      "initial-advertise-peer-urls",
+      "string",
+      "List of this member's peer URLs to advertise to the rest of the cluster",
+      "http://localhost:2380",
+    ),
+    flag("name", "string", "Human-readable name for this member", "default"),
+    flag("skip-hash-check", "bool", "Ignore snapshot integrity hash value (required if copied from data directory)"),
+    flag(
+      "initial-memory-map-size",
+      "uint",
+      "Initial memory map size of the database in bytes. It uses the default value if not defined or defined to 0",
+      "10737418240",
+    ),
+    flag("bump-revision", "uint", "How much to increase the latest revision after restore", "0"),
+    flag(
+      "mark-compacted",
+      "bool",
+      "Mark the latest revision after restore as the point of scheduled compaction (required if --bump-revision > 0, disallowed otherwise)",
+    ),
+  ],
+  async run(values, operands) {
+    if (operands.length !== 1) {
+      throw new CommandError(EXIT.badArguments, "snapshot restore requires exactly one argument");
+    }
+    const bump = values.whole("bump-revision");
+    if (bump > 0n !== values.isTrue("mark-compacted")) {
+      throw new CommandError(EXIT.badArguments, "--mark-compacted required if --revision-bump > 0");
+    }
+    const name = values.text("name");
+    const walDirectory = values.text("wal-dir");
+    await restoreSnapshot(
+      {
+        snapshotPath: operands[0]!,
+        name,
+        dataDirectory: values.text("data-dir") || `${name}.etcd`,
+        walDirectory: walDirectory === "" ? null : walDirectory,
+        initialCluster: values.text("initial-cluster"),
+        initialClusterToken: values.text("initial-cluster-token"),
+        initialAdvertisePeerUrls: values.text("initial-advertise-peer-urls"),
+        skipsHashCheck: values.isTrue("skip-hash-check"),
+        // restoreSnapshot refuses numbers that are not exact any more.
+        bumpRevision: Number(bump),
+      },
+      consoleLog(TERMINAL.stderr),
+    );
+  },
+};
+
+/** Prints the hash, revision, keys and size of a snapshot of Quorate or etcd. */
+export const snapshotStatus: Command = {
+  name: "status",
+  operands: "<filename>",
+  summary: "Gets backend snapshot status of a given file",
+  async run(values, operands) {
+    if (operands.length !== 1) {
+      throw new CommandError(EXIT.badArguments, "snapshot status requires exactly one argument");
+    }
+    const path = operands[0]!;
+    const printer = printerOf(values);
+    const { hash, revision, totalKeys, sizeBytes, storageVersion } = await statusWithin(path);
+    printer.print(
+      rowResult(
+        {
+          hash: hash.toString(16),
+          revision: String(revision),
+          "total keys": String(totalKeys),
+          "total size": sizeText(sizeBytes),
+          version: storageVersion,
+        },
+        { Hash: hash, Revision: revision, Keys: totalKeys, Size: sizeBytes, Version: storageVersion },
+        { hash, revision, totalKey: totalKeys, totalSize: sizeBytes, version: storageVersion },
+      ),
+    );
+  },
+};
+
+/** Made before the work, because an unknown format is refused then. Throws CommandError. */
+function printerOf(values: FlagValues): Printer {
+  return new Printer(values.text("write-out"), false, (bytes) => void process.stdout.write(bytes));
+}
+
+/** For a missing file etcdutl reports a failed `stat`, not a failed `open`. */
+async function statusWithin(path: string): ReturnType<typeof statusOf> {
+  try {
+    return await statusOf(path, consoleLog(TERMINAL.stderr));
+  } catch (error) {
+    if (error instanceof FileError && error.code === "ENOENT") throw new FileError("stat", path, error.cause);
+    throw error;
+  }
+}
+
+/** Prints the number that members compare, of a snapshot or of a stopped member's data directory. */
+export const hashkv: Command = {
+  name: "hashkv",
+  operands: "<filename>",
+  summary: "Prints the KV history hash of a given file",
+  flags: [flag("rev", "int", "maximum revision to hash (default: latest revision)", "0")],
+  operandCount: 1,
+  async run(values, operands) {
+    const printer = printerOf(values);
+    const found = await hashWithin({
+      path: operands[0]!,
+      revision: Number(values.whole("rev")),
+      timeoutMs: timeoutOf(values),
+      log: consoleLog(TERMINAL.stderr),
+    });
+    const { hash, hashRevision, compactRevision } = found;
+    printer.print(
+      rowResult(
+        { hash: String(hash), "hash revision": String(hashRevision), "compact revision": String(compactRevision) },
+        { Hash: hash, "Hash revision": hashRevision, "Compact revision": compactRevision },
+        { hash, hashRevision, compactRevision },
+      ),
+    );
+  },
+};
+
+/** Translates the store's errors to etcd's words. */
+async function hashWithin(options: Parameters<typeof keysHashOf>[0]): ReturnType<typeof keysHashOf> {
+  try {
+    return await keysHashOf(options);
+  } catch (error) {
+    const text = REFUSALS.get((error as { kind?: string }).kind ?? "");
+    if (text === undefined) throw error;
+    throw new CommandError(EXIT.error, text, { cause: error });
+  }
+}
+
+const REFUSALS: ReadonlyMap<string, string> = new Map([
+  ["Compacted", "mvcc: required revision has been compacted"],
+  ["FutureRevision", "mvcc: required revision is a future revision"],
+]);
+
+/** Gives back the free space of a stopped member's database. */
+export const defrag: Command = {
+  name: "defrag",
+  summary: "Defragments the storage of the etcd",
+  flags: [
+    { ...flag("data-dir", "string", "Required. Defragments a data directory not in use by etcd."), isRequired: true },
+  ],
+  async run(values) {
+    const directory = values.text("data-dir");
+    const log = consoleLog(TERMINAL.stderr);
+    try {
+      await defragmentDirectory({ directory, timeoutMs: timeoutOf(values), log });
+    } catch (error) {
+      if (typeof (error as { kind?: unknown }).kind !== "string") throw error;
+      // Advice ends with a command, to which a bracket must not cling.
+      const [reason, ...advice] = (error as Error).message.split(/(?=; if (?:other|no) )/);
+      const text = `Failed to defragment etcd data[${directory}] (${reason})${advice.join("")}`;
+      throw new CommandError(EXIT.error, text, { cause: error });
+    }
+  },
+};
+
+/** Sets the version of etcd for which a stopped member's snapshots and exports are meant. */
+export const migrate: Command = {
+  name: "migrate",
+  summary: "Migrates schema of etcd data dir files to make them compatible with different etcd version",
+  flags: [
+    { ...flag("data-dir", "string", "Path to the etcd data dir"), isRequired: true },
+    {
+      ...flag(
+        "target-version",
+        "string",
+        'Target etcd version to migrate contents of data dir. Minimal value 3.5. Format "X.Y" for example 3.6.',
+      ),
+      isRequired: true,
+    },
+    flag("force", "bool", "Ignore migration failure and forcefully override storage version. Not recommended."),
+  ],
+  async run(values) {
+    await migrateDirectory({
+      directory: values.text("data-dir"),
+      targetVersion: targetVersionOf(values.text("target-version")),
+      isForced: values.isTrue("force"),
+      timeoutMs: timeoutOf(values),
+      log: consoleLog(TERMINAL.stderr),
+    });
+  },
+};
+
+/** "3.6.0" of "3.6". Throws CommandError. */
+function targetVersionOf(text: string): string {
+  const refuse = (problem: string): never => {
+    throw new CommandError(EXIT.badArguments, problem);
+  };
+  const parts = text.split(".");
+  if (parts.length !== 2) return refuse(`wrong target version format, expected "X.Y", got ${JSON.stringify(text)}`);
+  const bad = parts.find((part) => !/^(?:0|[1-9]\d{0,8})$/.test(part));
+  if (bad !== undefined) {
+    return refuse(`failed to parse target version: strconv.ParseInt: parsing ${JSON.stringify(bad)}: invalid syntax`);
+  }
+  const [major, minor] = parts.map(Number) as [number, number];
+  if (major < 3 || (major === 3 && minor < 5)) {
+    return refuse(`target version ${JSON.stringify(text)} not supported. Minimal "3.5"`);
+  }
+  return `${text}.0`;
+}
+
+/** Those of the commands that carry a stopped member from etcd to Quorate and back, with its identity. */
+function walFlags(theirs: string, ours: string): readonly Flag[] {
+  return [
+    flag("wal-dir", "string", `Where ${theirs}'s log goes, if not into its data directory`),
+    flag("from-wal-dir", "string", `Where ${ours}'s log is, if not in its data directory`),
+  ];
+}
+
+export const importEtcdCommand: Command = {
+  name: "import-etcd",
+  operands: "<etcd data dir> --data-dir {output dir}",
+  summary: "Makes a data directory of Quorate out of a stopped etcd member's",
+  flags: [
+    { ...flag("data-dir", "string", "Required. Path to the data directory of Quorate to be made"), isRequired: true },
+    ...walFlags("Quorate", "etcd"),
+  ],
+  operandCount: 1,
+  async run(values, [from]) {
+    print("imported", await importEtcd(optionsOf(values, from!)));
+  },
+};
+
+export const exportEtcdCommand: Command = {
+  name: "export-etcd",
+  operands: "<data dir> (--in-place | --data-dir {output dir})",
+  summary: "Makes a data directory of etcd out of a stopped Quorate member's",
+  flags: [
+    flag("data-dir", "string", "Path to the data directory of etcd to be made"),
+    flag("in-place", "bool", "Convert the data directory itself, and move Quorate's files aside"),
+    ...walFlags("etcd", "Quorate"),
+  ],
+  operandCount: 1,
+  async run(values, [from]) {
+    if (values.isTrue("in-place")) return exportHere(values, from!);
+    if (!values.isSet("data-dir")) {
+      throw new CommandError(
+        EXIT.error,
+        'required flag(s) "data-dir" not set; --in-place converts the directory itself',
+      );
+    }
+    print("exported", await exportEtcd(optionsOf(values, from!)));
+  },
+};
+
+async function exportHere(values: FlagValues, dataDirectory: string): Promise<void> {
+  const walDirectories = new Set([values.text("wal-dir"), values.text("from-wal-dir")].filter((each) => each !== ""));
+  if (values.isSet("data-dir") || walDirectories.size > 1) {
+    throw new CommandError(
+      EXIT.badArguments,
+      "--in-place keeps the directories: leave out --data-dir, and give one --wal-dir at most",
+    );
+  }
+  const [walDirectory] = walDirectories;
+  const converted = await exportInPlace({
+    dataDirectory,
+    ...(walDirectory === undefined ? {} : { walDirectory }),
+    timeoutMs: timeoutOf(values),
+    log: consoleLog(TERMINAL.stderr),
+  });
+  if (converted === null) process.stdout.write(`${dataDirectory} is etcd's data directory now: start etcd on it\n`);
+  else
+    print(
+      "exported",
+      converted.summary,
+      `start etcd on it; Quorate's files were moved to ${converted.aside}, and can be deleted`,
+    );
+}
+
+function optionsOf(values: FlagValues, from: string): Parameters<typeof importEtcd>[0] {
+  const walDirectory = values.text("wal-dir");
+  const fromWalDirectory = values.text("from-wal-dir");
+  return {
+    from,
+    to: values.text("data-dir"),
+    ...(walDirectory === "" ? {} : { walDirectory }),
+    ...(fromWalDirectory === "" ? {} : { fromWalDirectory }),
+    timeoutMs: timeoutOf(values),
+    log: consoleLog(TERMINAL.stderr),
+  };
+}
+
+function print(
+  done: string,
+  { memberId, clusterId, revision, appliedIndex, lastIndex }: ExchangeSummary,
+  advice = "never start both: two members of one identity break the cluster",
+): void {
+  process.stdout.write(
+    `${done} member ${memberId.toString(16)} of cluster ${clusterId.toString(16)}: revision ${revision}, ` +
+      `applied up to entry ${appliedIndex} of ${lastIndex}\n${advice}\n`,
+  );
+}
+
+/** How long a command waits for a member that uses the data directory, in milliseconds; 0: for ever. */
+export function timeoutOf(values: FlagValues): number {
+  return Math.max(0, parseDurationMs(values.text("timeout")) ?? 0);
+}

@@ -1,0 +1,77 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ERRORS, type ErrorKind } from "@quorate/api";
+import { FakeExchange } from "../testing/fake-exchange.ts";
+import { answerFailure, answerProblem, mayBeDone, problemOf } from "./error-responses.ts";
+import { KeyRequest } from "./key-request.ts";
+
+test("every refusal of a service has a status, and none has etcd's name in its text", () => {
+  for (const kind of Object.keys(ERRORS) as ErrorKind[]) {
+    const { status, error } = problemOf(ERRORS[kind]);
+    assert.ok(status >= 400 && status < 600, kind);
+    assert.doesNotMatch(error, /^etcdserver/);
+  }
+});
+
+test("whoever could not be answered in time may ask again, and hears that a change may have been made", () => {
+  for (const kind of ["Timeout", "NoLeader", "ContextDeadlineExceeded"] as const) {
+    const exchange = new FakeExchange("PUT", "/kv/a");
+    answerFailure(new KeyRequest(exchange), ERRORS[kind]);
+    assert.deepEqual([exchange.status, exchange.headers["retry-after"]], [503, "1"]);
+    assert.match(exchange.text, /may have been made nevertheless/);
+  }
+});
+
+test("a change that came at a bad time can be asked for again, and was not made", () => {
+  for (const [kind, text] of [
+    ["ProposalDropped", /nothing was changed/],
+    ["LeaseNotFound", /the ttl had passed/],
+  ] as const) {
+    const { status, headers, error } = problemOf(ERRORS[kind]);
+    assert.deepEqual([status, headers, mayBeDone(ERRORS[kind])], [503, { "retry-after": "1" }, false]);
+    assert.match(error, text);
+  }
+});
+
+test("an error is a line of text, or an object for those who ask for JSON", () => {
+  const problem = { status: 400, error: "no", hint: 'say "yes"' };
+  const [text, json] = ["*/*", "application/json"].map((accept) => {
+    const exchange = new FakeExchange("GET", "/kv/a", { headers: { accept } });
+    answerProblem(exchange, problem);
+    return exchange.text;
+  });
+  assert.equal(text, 'no; say "yes"\n');
+  assert.deepEqual(JSON.parse(json!), { error: "no", hint: 'say "yes"' });
+});
+
+test("an EventSource is told to ask again, because it gives up on every error", () => {
+  const statusFor = (method: string, kind: ErrorKind): number => {
+    const exchange = new FakeExchange(method, "/kv/a?watch", { headers: { accept: "text/event-stream" } });
+    answerFailure(new KeyRequest(exchange), ERRORS[kind]);
+    if (exchange.status === 200) assert.match(exchange.text, /^: .+\nretry: \d+\n\n$/);
+    return exchange.status;
+  };
+  assert.deepEqual([statusFor("GET", "NoLeader"), statusFor("GET", "LeaderChanged")], [200, 200]);
+  assert.equal(statusFor("GET", "PermissionDenied"), 403, "asking again would not help");
+  assert.equal(statusFor("PUT", "NoLeader"), 503);
+});
+
+test("only programs are challenged for a password", () => {
+  const challenged = (headers: Record<string, string>): boolean => {
+    const exchange = new FakeExchange("GET", "/kv/a", { headers });
+    answerFailure(new KeyRequest(exchange), ERRORS.UserEmpty);
+    return exchange.headers["www-authenticate"] !== undefined;
+  };
+  assert.equal(challenged({ "user-agent": "curl/8" }), true);
+  assert.equal(challenged({ "sec-fetch-mode": "cors" }), false);
+  assert.equal(challenged({ "user-agent": "Mozilla/5.0 (X11)" }), false, "without TLS browsers send no Sec-Fetch-Mode");
+});
+
+test("a refusal for lack of a permission names the command that grants it, and takes none away", () => {
+  const hintFor = (method: string, target: string): string | undefined =>
+    problemOf(ERRORS.PermissionDenied, new KeyRequest(new FakeExchange(method, target))).hint;
+  const grant = "root can grant it: quorate ctl role grant-permission ROLE";
+  assert.equal(hintFor("GET", "/kv/a"), `${grant} read KEY`);
+  assert.equal(hintFor("PUT", "/kv/a"), `${grant} readwrite KEY`);
+  assert.equal(hintFor("GET", "/kv/a?list"), `${grant} read --prefix KEY`);
+});

@@ -1,0 +1,95 @@
+/**
+ * Keys as plain URLs below /kv/. What a request asks for is decided here by its method and the parameters of its query:
+ *
+ *   GET, HEAD   the value; of an older revision with ?revision=N                     get-value.ts
+ *               ?list, ?list&values   the keys below a prefix, page by page          list.ts
+ *               ?history              all versions of a key that are still kept      history.ts
+ *               ?watch                changes as they happen (Server-Sent Events)    sse-watch.ts
+ *               ?wait                 the next change, once                          long-poll.ts
+ *   PUT         stores the body as the value                                         put-and-delete.ts
+ *   DELETE      removes the key                                                      put-and-delete.ts
+ */
+import type { HttpExchange } from "@quorate/rpc";
+import { type GatewayContext, turnsOf } from "../context.ts";
+import { Logins } from "./basic-auth.ts";
+import { answerProblem, BadRequest, type Problem } from "./error-responses.ts";
+import { answerValue, VALUE_PARAMETERS } from "./get-value.ts";
+import { answerHistory } from "./history.ts";
+import { KeyRequest } from "./key-request.ts";
+import { answerList } from "./list.ts";
+import { answerWait } from "./long-poll.ts";
+import { remove, Uploads, WRITE_PARAMETERS, write } from "./put-and-delete.ts";
+import { checkParameters } from "./query-parameters.ts";
+import { answerWatch } from "./sse-watch.ts";
+import type { ViewContext } from "./streaming-reads.ts";
+
+export class KeyUrls {
+  readonly #context: ViewContext;
+  readonly #uploads: Uploads;
+
+  constructor(context: GatewayContext) {
+    this.#context = { ...context, services: new Logins(context.services, context.random), turns: turnsOf(context) };
+    this.#uploads = new Uploads(context.maxRequestBytes);
+  }
+
+  /** The request's path is "/kv", or begins with "/kv/". */
+  handle(exchange: HttpExchange): void {
+    if (!exchange.request.target.startsWith("/kv/")) return answerProblem(exchange, NO_SLASH);
+    try {
+      this.#answer(new KeyRequest(exchange, this.#context.anonymousReader));
+    } catch (error) {
+      if (error instanceof BadRequest) answerProblem(exchange, error.problem);
+      else if (error instanceof URIError) answerProblem(exchange, { status: 400, error: error.message });
+      else throw error;
+    }
+  }
+
+  #answer(request: KeyRequest): void {
+    const { exchange, parameters } = request;
+    const view = VIEWS.find(([name]) => parameters.has(name))?.[1];
+    switch (exchange.request.method) {
+      case "GET":
+      case "HEAD":
+        if (view !== undefined) return view(this.#context, request);
+        checkParameters(parameters, VALUE_PARAMETERS);
+        checkKey(request);
+        return answerValue(this.#context, request);
+      case "PUT":
+        checkParameters(parameters, WRITE_PARAMETERS);
+        checkKey(request);
+        return write(this.#context, this.#uploads, request);
+      case "DELETE":
+        checkParameters(parameters, []);
+        checkKey(request);
+        return remove(this.#context, request);
+      default:
+        return answerProblem(exchange, notAllowed(exchange.request.method));
+    }
+  }
+}
+
+const NO_SLASH: Problem = {
+  status: 404,
+  error: "there is nothing at /kv",
+  hint: "keys are below /kv/, and curl 'HOST/kv/?list' lists them",
+};
+
+function checkKey({ key }: KeyRequest): void {
+  if (key.length === 0) throw new BadRequest("the URL names no key", "a key follows behind /kv/, as in /kv/app/config");
+}
+
+function notAllowed(method: string): Parameters<typeof answerProblem>[1] {
+  const error = `${method} is not used here`;
+  const hint = method === "POST" ? "to store a value: curl -T FILE, or curl -X PUT -d VALUE" : "use GET, PUT or DELETE";
+  return { status: 405, error, hint, headers: { allow: "GET, HEAD, PUT, DELETE" } };
+}
+
+/** Answers that show more than the value of a key, by the parameter that asks for them. */
+type View = (context: ViewContext, request: KeyRequest) => void;
+
+const VIEWS: readonly (readonly [string, View])[] = [
+  ["list", answerList],
+  ["history", answerHistory],
+  ["watch", answerWatch],
+  ["wait", answerWait],
+];

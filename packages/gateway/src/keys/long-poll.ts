@@ -1,0 +1,133 @@
+/**
+ * GET /kv/KEY?wait&revision=N: the first change after revision N, at once if there has been one; for those who cannot read a
+ * stream of events. Whoever asks again with the revision of the answer (`store-revision`) misses nothing.
+ *
+ *     one key                       its new value, as GET answers it; 404 if the change deleted it
+ *     all keys below a path         every change of that revision, as lines of JSON; also for one key if the client accepts JSON
+ *     nothing until the timeout     204
+ */
+import { EventType } from "@quorate/api";
+import type { Timer, Timers } from "@quorate/platform";
+import type { ExchangeOwner, HttpExchange } from "@quorate/rpc";
+import type { CallFailure } from "../context.ts";
+import { BOUND_PARAMETERS } from "./bounded-staleness.ts";
+import { type Change, Changes, type ChangesReader } from "./change-stream.ts";
+import { answerFailure, answerProblem, BadRequest, breakOff, prefersJson } from "./error-responses.ts";
+import { headersOf, respondWithValue } from "./get-value.ts";
+import { JSON_LINES, jsonChangeOf } from "./key-json.ts";
+import type { KeyRequest } from "./key-request.ts";
+import { watchedSpan } from "./key-request.ts";
+import { checkParameters, isGiven, revisionOf, secondsOf } from "./query-parameters.ts";
+import type { ViewContext } from "./streaming-reads.ts";
+import { learnRevision } from "./streaming-reads.ts";
+
+/** How long an answer may take: if nothing is said, and at most. Many proxies give up after a minute. */
+const TIMEOUT_SECONDS = 30;
+const TIMEOUT_SECONDS_MAX = 3600;
+
+/** Throws BadRequest. */
+export function answerWait(context: ViewContext, request: KeyRequest): void {
+  const { exchange, parameters } = request;
+  checkParameters(parameters, ["wait", "revision", "timeout", ...BOUND_PARAMETERS]);
+  isGiven(parameters, "wait");
+  const known = revisionOf(parameters) ?? null;
+  const timeoutMs = timeoutSeconds(parameters) * 1000;
+  learnRevision(context.services, request, { known }, (newest) => {
+    exchange.owner = new Wait(context, request, known ?? newest, timeoutMs);
+  });
+}
+
+function timeoutSeconds(parameters: URLSearchParams): number {
+  const text = parameters.get("timeout");
+  const seconds = text === null ? TIMEOUT_SECONDS : secondsOf(text, "timeout");
+  if (seconds <= TIMEOUT_SECONDS_MAX) return seconds;
+  throw new BadRequest(`timeout is at most ${TIMEOUT_SECONDS_MAX} seconds`, "ask again when it has passed");
+}
+
+class Wait implements ExchangeOwner, ChangesReader {
+  readonly #timers: Timers;
+  readonly #request: KeyRequest;
+  readonly #exchange: HttpExchange;
+  readonly #isForValue: boolean;
+  readonly #changes: Changes;
+  readonly #timeout: Timer;
+  #isAnswering = false;
+
+  constructor(context: ViewContext, request: KeyRequest, after: number, timeoutMs: number) {
+    this.#timers = context.timers;
+    this.#request = request;
+    this.#exchange = request.exchange;
+    const span = watchedSpan(request.key);
+    this.#isForValue = span.rangeEnd.length === 0 && !prefersJson(request.exchange);
+    this.#changes = new Changes(context, request, { ...span, after, withPrevious: false }, this);
+    this.#timeout = context.timers.after(timeoutMs, () => {
+      if (this.#isAnswering) return;
+      this.#changes.abandon();
+      this.#exchange.respond(204, { "store-revision": `${after}`, "cache-control": "no-store" }, "");
+    });
+  }
+
+  cancelled(): void {
+    this.#timeout.cancel();
+    this.#changes.abandon();
+  }
+
+  /** Nearly always the client has gone. */
+  sideClosed(): void {
+    this.cancelled();
+    this.#exchange.cutOff();
+  }
+
+  drained(): void {
+    this.#changes.goOn();
+  }
+
+  begun(): void {}
+
+  changed(changes: readonly Change[]): boolean {
+    const last = changes.findIndex(({ isLastOfRevision }) => isLastOfRevision);
+    const wanted = last < 0 ? changes : changes.slice(0, last + 1);
+    const { kv, type } = wanted.at(-1)!.event;
+    const headers = { "store-revision": `${kv!.modRevision}`, "cache-control": "no-store" };
+    if (this.#isForValue) {
+      // A transaction may delete the key and then put it.
+      if (last < 0) return true;
+      if (type === EventType.DELETE) {
+        answerProblem(this.#exchange, {
+          status: 404,
+          error: `the key was deleted in revision ${kv!.modRevision}`,
+          headers,
+        });
+      } else respondWithValue(this.#exchange, kv!, { ...headersOf(kv!), ...headers });
+      this.cancelled();
+      return true;
+    }
+    if (!this.#isAnswering) this.#exchange.begin(200, { ...headers, ...JSON_LINES });
+    this.#isAnswering = true;
+    const mayGoOn = this.#exchange.send(wanted.map(({ event }) => `${JSON.stringify(jsonChangeOf(event))}\n`).join(""));
+    if (last < 0) return mayGoOn;
+    this.#exchange.end();
+    this.cancelled();
+    return true;
+  }
+
+  progressed(): void {}
+
+  compacted(revision: number): void {
+    this.#timeout.cancel();
+    if (this.#isAnswering) return this.#exchange.cutOff();
+    answerProblem(this.#exchange, {
+      status: 410,
+      error: `some changes up to revision ${revision} were removed by a compaction`,
+      hint: `read the keys anew, then wait with their revision`,
+      headers: { "store-revision": `${revision}` },
+    });
+  }
+
+  ended(failure: CallFailure | null): void {
+    this.#timeout.cancel();
+    if (failure === null) this.#exchange.cutOff();
+    else if (this.#isAnswering) breakOff(this.#timers, this.#request, failure);
+    else answerFailure(this.#request, failure);
+  }
+}

@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { FakeExchange } from "../testing/fake-exchange.ts";
+import { Uploads } from "./put-and-delete.ts";
+
+const upload = (headers = {}): FakeExchange => new FakeExchange("PUT", "/kv/a", { headers });
+
+const unwanted = (): never => assert.fail("nobody gets this body");
+
+test("a body is put together and then holds no room any more", () => {
+  const uploads = new Uploads(10);
+  const bodies: string[] = [];
+  const exchange = upload();
+  uploads.gather(exchange, (body) => bodies.push(body.toString()));
+  exchange.upload("ab").upload("cd");
+  assert.deepEqual([bodies, uploads.heldBytes], [[], 4]);
+  exchange.uploaded();
+  assert.deepEqual([bodies, uploads.heldBytes], [["abcd"], 0]);
+});
+
+test("a body that is too large is refused before it is sent, or as soon as that shows", () => {
+  const uploads = new Uploads(10);
+  const announced = upload({ "content-length": "11" });
+  uploads.gather(announced, unwanted);
+  assert.deepEqual([announced.status, announced.isBodyWanted], [413, false]);
+  const growing = upload();
+  uploads.gather(growing, unwanted);
+  growing.upload("12345678").upload("90");
+  assert.equal(growing.status, 0);
+  growing.upload("1").uploaded();
+  assert.deepEqual([growing.status, uploads.heldBytes], [413, 0]);
+});
+
+test("all bodies together have a limit, and the one that has stood still for longest is given up for others", () => {
+  const uploads = new Uploads(10, 20);
+  const exchanges = Array.from({ length: 3 }, () => upload());
+  const bodies: string[] = [];
+  for (const exchange of exchanges) uploads.gather(exchange, (body) => bodies.push(body.toString()));
+  const [first, second, third] = exchanges as [FakeExchange, FakeExchange, FakeExchange];
+  first.upload("123456789");
+  second.upload("1234567890");
+  first.upload("0");
+  third.upload("1");
+  assert.deepEqual([first.status, second.status, third.status, uploads.heldBytes], [0, 503, 0, 11]);
+  third.uploaded();
+  assert.deepEqual([bodies, uploads.heldBytes], [["1"], 10]);
+  first.leave();
+  assert.equal(uploads.heldBytes, 0, "clients that have gone hold nothing");
+});

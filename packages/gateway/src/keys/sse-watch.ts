@@ -1,0 +1,167 @@
+/**
+ * GET /kv/KEY?watch: changes as they happen, as Server-Sent Events. A path that is empty or ends with "/" means all keys below it.
+ *
+ *     retry: 1000
+ *     id: 17                                                       where to go on if nothing happens until the connection breaks
+ *
+ *     id: 18
+ *     data: {"type":"put","key":"app/config","value":"…","revision":18,…}
+ *
+ * A stream that can't go on says why in its last event:
+ *
+ *     event: ended
+ *     data: {"type":"ended","error":"the user \"alice\" may not read …","hint":"…"}
+ *
+ * A client that connects again sends the last id and gets what came after that revision. So of several changes in one revision
+ * only the last has an id: after any other, the rest would be lost.
+ */
+
+import type { Timer } from "@quorate/platform";
+import type { ExchangeOwner, HttpExchange } from "@quorate/rpc";
+import type { CallFailure } from "../context.ts";
+import { BOUND_PARAMETERS } from "./bounded-staleness.ts";
+import { type Change, Changes, type ChangesReader } from "./change-stream.ts";
+import { answerFailure, BadRequest, EVENT_STREAM, problemOf, RETRY_MS } from "./error-responses.ts";
+import { jsonChangeOf } from "./key-json.ts";
+import type { KeyRequest } from "./key-request.ts";
+import { watchedSpan } from "./key-request.ts";
+import { checkParameters, isGiven, revisionOf } from "./query-parameters.ts";
+import type { ViewContext } from "./streaming-reads.ts";
+import { answerHead, learnRevision } from "./streaming-reads.ts";
+
+/** Proxies close connections on which nothing is sent, many of them after a minute. */
+const HEARTBEAT_MS = 15_000;
+
+/** Throws BadRequest. */
+export function answerWatch(context: ViewContext, request: KeyRequest): void {
+  const { exchange, parameters } = request;
+  checkParameters(parameters, ["watch", "revision", "previous", ...BOUND_PARAMETERS]);
+  isGiven(parameters, "watch");
+  const withPrevious = isGiven(parameters, "previous");
+  // A browser connects again with the URL as it was, so the header is newer.
+  const resumed = lastEventId(exchange);
+  const asked = revisionOf(parameters) ?? null;
+  learnRevision(context.services, request, { known: resumed === null ? asked : null, resumed }, (newest) => {
+    const feed = new EventFeed(context, request, withPrevious);
+    exchange.owner = feed;
+    if (resumed !== null && resumed > newest) feed.watchRestored(newest);
+    else feed.watch(resumed ?? asked ?? newest);
+  });
+}
+
+function lastEventId({ request }: HttpExchange): number | null {
+  const id = request.header("last-event-id") ?? "";
+  if (id === "") return null;
+  if (/^\d+$/.test(id) && Number.isSafeInteger(Number(id))) return Number(id);
+  throw new BadRequest("the header Last-Event-ID is not the id of an event", "an id is a revision, such as 17");
+}
+
+class EventFeed implements ExchangeOwner, ChangesReader {
+  readonly #context: ViewContext;
+  readonly #request: KeyRequest;
+  readonly #exchange: HttpExchange;
+  readonly #withPrevious: boolean;
+  #changes: Changes | null = null;
+  #after = 0;
+  /** The client has seen revisions that the store does not have. */
+  #isRestored = false;
+  #heartbeat: Timer | null = null;
+
+  constructor(context: ViewContext, request: KeyRequest, withPrevious: boolean) {
+    this.#context = context;
+    this.#request = request;
+    this.#exchange = request.exchange;
+    this.#withPrevious = withPrevious;
+  }
+
+  watch(after: number): void {
+    this.#after = after;
+    const keys = { ...watchedSpan(this.#request.key), after, withPrevious: this.#withPrevious };
+    this.#changes = new Changes(this.#context, this.#request, keys, this);
+  }
+
+  /**
+   * Begins at the newest revision for a client that has seen later ones, as after a restore from a backup. An error would end a
+   * browser's EventSource for good.
+   */
+  watchRestored(newest: number): void {
+    this.#isRestored = true;
+    this.watch(newest);
+  }
+
+  cancelled(): void {
+    this.#heartbeat?.cancel();
+    this.#changes?.abandon();
+  }
+
+  /** Nearly always the client has gone. */
+  sideClosed(): void {
+    this.cancelled();
+    this.#exchange.cutOff();
+  }
+
+  drained(): void {
+    this.#changes?.goOn();
+  }
+
+  begun(): void {
+    if (this.#heartbeat !== null) return;
+    if (this.#exchange.request.method === "HEAD") {
+      this.#changes?.abandon();
+      return answerHead(this.#exchange, EVENT_STREAM);
+    }
+    this.#exchange.begin(200, EVENT_STREAM);
+    // Sending may end in `cancelled`, which stops the heartbeat.
+    this.#beatLater();
+    this.#exchange.send(`retry: ${RETRY_MS}\nid: ${this.#after}\n\n`);
+    if (this.#isRestored) this.#sendGap(this.#after, `the store was set back to revision ${this.#after}`);
+  }
+
+  changed(changes: readonly Change[]): boolean {
+    let text = "";
+    for (const { event, isLastOfRevision } of changes) {
+      if (isLastOfRevision) text += `id: ${event.kv!.modRevision}\n`;
+      text += `data: ${JSON.stringify(jsonChangeOf(event))}\n\n`;
+    }
+    return this.#exchange.send(text);
+  }
+
+  /** An id without data is remembered and shown to nobody. It spares a client on a quiet key that its place is compacted. */
+  progressed(revision: number): void {
+    this.#exchange.send(`id: ${revision}\n\n`);
+  }
+
+  /** The feed goes on with what is left. Only the client can know what it has to read anew. */
+  compacted(revision: number): void {
+    this.#sendGap(revision, `some changes up to revision ${revision} were removed by a compaction`);
+    if (this.#exchange.isOpen) this.watch(revision);
+  }
+
+  ended(failure: CallFailure | null): void {
+    this.#heartbeat?.cancel();
+    // A browser connects again by itself, perhaps to another member. If it may not, it gets a status then.
+    if (this.#heartbeat !== null) {
+      if (failure !== null) this.#exchange.send(`event: ended\ndata: ${this.#endOf(failure)}\n\n`);
+      this.#exchange.end();
+    } else if (failure !== null) answerFailure(this.#request, failure);
+    else this.#exchange.cutOff();
+  }
+
+  #endOf(failure: CallFailure): string {
+    const { error, hint } = problemOf(failure, this.#request);
+    return JSON.stringify({ type: "ended", error, hint });
+  }
+
+  #sendGap(revision: number, error: string): void {
+    const hint = "read the keys anew; the changes after that revision follow";
+    const data = JSON.stringify({ type: "compacted", revision, error, hint });
+    this.#exchange.send(`event: compacted\nid: ${revision}\ndata: ${data}\n\n`);
+  }
+
+  #beatLater(): void {
+    this.#heartbeat = this.#context.timers.after(HEARTBEAT_MS, () => {
+      this.#beatLater();
+      if (this.#exchange.queuedBytes === 0) this.#exchange.send(":\n\n");
+    });
+  }
+}
