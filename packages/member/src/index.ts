@@ -2,7 +2,7 @@
  * One member of a cluster as a function of calls, messages and time. The server gives it a disk, a clock, timers and chance, lets
  * clients and other members in, and ends the process when it must. The simulator does the same with made-up ones.
  */
-export { FairQueue } from "./answers/fair-queue.ts";
+
 export type { Consensus } from "./consensus/consensus.ts";
 export type { OutgoingSnapshot, PeerNetwork, PeerNetworkOwner } from "./consensus/peer-network.ts";
 export type { StoredLog } from "./consensus/raft-log-storage.ts";
@@ -17,14 +17,14 @@ export {
   OPERATION_BOUNDS,
   SNAPSHOT_BOUNDS,
 } from "./counters/instruments.ts";
-export type { AdmissionOptions } from "./front/admission.ts";
+export type { AdmissionOptions } from "./interceptors/admission.ts";
 export type { AskVersions } from "./leader/leader-tasks.ts";
 export { Member, type MemberOwner } from "./member.ts";
 export type { AutoCompaction, MemberOptions, MemberSettings } from "./member-options.ts";
 export type { MemberView } from "./member-view.ts";
-export { type ConnectedObserver, OBSERVERS_MAX } from "./observing/replication-sender.ts";
-export type { FetchedDatabase, Line, LineOwner, UpstreamLink } from "./observing/replication-stream.ts";
-export { ObserverCloned, ObserverDiverged, type UpstreamLine } from "./observing/upstream.ts";
+export { type ConnectedObserver, OBSERVERS_MAX } from "./observer/replication-sender.ts";
+export type { FetchedDatabase, Line, LineOwner, UpstreamLink } from "./observer/replication-stream.ts";
+export { ObserverCloned, ObserverDiverged, type UpstreamLine } from "./observer/upstream.ts";
 export { askAll } from "./peers/fan-out.ts";
 export {
   type DatabaseOutcome,
@@ -44,18 +44,7 @@ export {
   type TimeToLiveOutcome,
   type Unreachable,
 } from "./peers/peer-requests.ts";
-export { LocalMethods } from "./services/locks/in-process-calls.ts";
-export { Reconfiguration } from "./services/members/cluster.ts";
-export { type Reshaped, reshape } from "./services/members/membership-change.ts";
-export { peerRequestsOf } from "./services/members/peer-request-handlers.ts";
-export { allMethods, gatewayMethods } from "./services/methods.ts";
-export type { BackupListing } from "./services/upkeep/backup-list.ts";
-export { type ProcessReport, selfReportOf } from "./services/upkeep/health-report.ts";
-export {
-  type Condition,
-  conditionOf,
-  versionBody,
-} from "./services/upkeep/member-status.ts";
+export { FairQueue } from "./responses/fair-queue.ts";
 export {
   type PasswordCall,
   type PasswordCheck,
@@ -63,7 +52,19 @@ export {
   type PasswordHasher,
   SEEN_BYTES,
   seenByBcrypt,
-} from "./services/users/passwords.ts";
+} from "./services/auth/passwords.ts";
+export { Reconfiguration } from "./services/cluster/cluster.ts";
+export { type Reshaped, reshape } from "./services/cluster/membership-change.ts";
+export { peerRequestsOf } from "./services/cluster/peer-request-handlers.ts";
+export { LocalMethods } from "./services/locks/in-process-calls.ts";
+export type { BackupListing } from "./services/maintenance/backup-list.ts";
+export { type ProcessReport, selfReportOf } from "./services/maintenance/health-report.ts";
+export {
+  type Condition,
+  conditionOf,
+  versionBody,
+} from "./services/maintenance/member-status.ts";
+export { allMethods, gatewayMethods } from "./services/methods.ts";
 export {
   type Bootstrap,
   BootstrapError,

@@ -2,7 +2,7 @@
 import type { ErrorKind } from "@quorate/api";
 import type { Tokens } from "@quorate/auth";
 import type { Clock, Log, Random, Timers } from "@quorate/platform";
-import type { PasswordHasher } from "./services/users/passwords.ts";
+import type { PasswordHasher } from "./services/auth/passwords.ts";
 import type { Traffic } from "./traffic/traffic-accounting.ts";
 
 /** The two modes that etcd has. */
@@ -101,7 +101,7 @@ export interface MemberOptions extends MemberSettings {
   /** The memory for the newest records, and its pieces. Default: those of the backend. */
   readonly recordMemory?: RecordMemory | undefined;
   readonly watchLimits?: WatchLimits;
-  /** Default: LINE_LIMITS of observing/replication-stream.ts, which are made for megabytes. */
+  /** Default: LINE_LIMITS of observer/replication-stream.ts, which are made for megabytes. */
   readonly lineLimits?: LineLimits | undefined;
   /** Counts what clients use. It comes from the server, which sees all their calls. Default: nothing is counted. */
   readonly traffic?: Traffic;

@@ -50,7 +50,7 @@ export const APPLYING: readonly KnownFault[] = [
     losesData: true,
     edits: [
       {
-        file: "member/src/services/upkeep/maintenance.ts",
+        file: "member/src/services/maintenance/maintenance.ts",
         find: "counters.defragmentationCount++;",
         put: "counters.defragmentationCount++;\n  member.state.backend.forgetsIndex = true;\n  member.state.whenFlushed(() => {});",
       },

@@ -343,7 +343,7 @@ const USERS: readonly KnownFault[] = [
     edits: [
       { file: MEMBER, find: "loggedIn: (login) => this.options.tokens.loggedIn(login),", put: "loggedIn: () => {}," },
       {
-        file: "member/src/services/users/auth.ts",
+        file: "member/src/services/auth/auth.ts",
         find: "tokens.issue(login,",
         put: "tokens.loggedIn(login); tokens.issue(login,",
       },

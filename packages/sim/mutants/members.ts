@@ -5,7 +5,7 @@ const CORE = "raft/src/raft.ts";
 const OTHERS = "member/src/peer-manager.ts";
 const CHANGE = "membership/src/change.ts";
 const MEMBERSHIP = "membership/src/membership.ts";
-const SERVICE = "member/src/services/members/cluster.ts";
+const SERVICE = "member/src/services/cluster/cluster.ts";
 
 export const MEMBERS: readonly KnownFault[] = [
   {

@@ -1,8 +1,8 @@
 /** Puts faults into observers and into the members' side of their lines. Only worlds with observers can show them. */
 import type { Edit, Mutant } from "./mutant.ts";
 
-const FEEDS = "member/src/observing/replication-sender.ts";
-const UPSTREAM = "member/src/observing/upstream.ts";
+const FEEDS = "member/src/observer/replication-sender.ts";
+const UPSTREAM = "member/src/observer/upstream.ts";
 
 function mutant(name: string, fault: string, losesData: boolean, ...edits: Edit[]): Mutant {
   return { id: `observer-${name}`, fault, losesData, needsObservers: true, edits };
@@ -74,13 +74,13 @@ export const OBSERVERS: readonly Mutant[] = [
     "An observer asks the same member for a database again and again, however often that fails.",
     false,
     {
-      file: "member/src/observing/database-fetch.ts",
+      file: "member/src/observer/database-fetch.ts",
       find: "this.#failures.set(giver, this.#failuresOf(giver) + 1);",
       put: ";",
     },
   ),
   mutant("silent-line-kept", "An observer keeps a line that has broken without a word.", false, {
-    file: "member/src/observing/member-connection.ts",
+    file: "member/src/observer/member-connection.ts",
     find: 'this.#end("it has fallen silent");',
     put: "",
   }),

@@ -1,5 +1,5 @@
 /**
- * What an observer and a member tell each other over the line between them (member/src/observing/replication-stream.ts), besides raft's messages.
+ * What an observer and a member tell each other over the line between them (member/src/observer/replication-stream.ts), besides raft's messages.
  * They are no part of the API for clients. Releases differ on the two ends of a line, so fields are only ever added.
  */
 import {

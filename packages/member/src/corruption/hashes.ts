@@ -10,11 +10,11 @@
 import type { Member as ClusterMember } from "@quorate/membership";
 import { StorageDamagedError } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
-import type { LongRead } from "../answers/long-reads.ts";
-import { failDamaged } from "../answers/respond.ts";
 import type { Histogram } from "../counters/instruments.ts";
 import type { MemberView } from "../member-view.ts";
 import type { HashKv, HashKvOutcome, Unreachable } from "../peers/peer-requests.ts";
+import type { LongRead } from "../responses/long-reads.ts";
+import { failDamaged } from "../responses/respond.ts";
 
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "counters" | "longReads" | "options" | "state">;

@@ -19,11 +19,11 @@ import {
 } from "@quorate/membership";
 import type { Log } from "@quorate/platform";
 import { Role } from "@quorate/raft";
-import type { LongReads } from "../answers/long-reads.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { ProposalHandler } from "../proposals/pending-proposals.ts";
 import type { Proposals } from "../proposals/proposals.ts";
+import type { LongReads } from "../responses/long-reads.ts";
 import { persistsCheckpoints } from "../state-machine/applier.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import type { LeaderCertainty } from "./leader-lease.ts";

@@ -12,11 +12,11 @@ import { type ErrorKind, RaftOp } from "@quorate/api";
 import { CompactionRequest } from "@quorate/api/messages";
 import { HistoryByAge } from "@quorate/mvcc";
 import { Intervals } from "@quorate/platform";
-import { runWalk } from "../answers/space-usage-scan.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Proposals } from "../proposals/proposals.ts";
 import type { Space } from "../proposals/space-quota.ts";
+import { runWalk } from "../responses/space-usage-scan.ts";
 import { RevisionAges } from "./revision-ages.ts";
 
 export interface RecentHistoryParts extends Pick<MemberView, "consensus" | "longReads" | "state"> {

@@ -13,7 +13,7 @@ import type { Timer } from "@quorate/platform";
 import { NO_NODE, type NodeId } from "@quorate/raft";
 import type { OutgoingSnapshot } from "../consensus/peer-network.ts";
 import type { MemberView } from "../member-view.ts";
-import type { Feeds } from "../observing/replication-sender.ts";
+import type { Feeds } from "../observer/replication-sender.ts";
 
 /** What the peer port asks its own member on behalf of others. Every `done` is called once, now or later. */
 export interface PeerRequests {

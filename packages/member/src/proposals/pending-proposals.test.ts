@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "@quorate/platform/simulated";
 import { RequestIds } from "../consensus/request-ids.ts";
-import { rememberCaller } from "../front/caller-identity.ts";
+import { rememberCaller } from "../interceptors/caller-identity.ts";
 import { Outcome } from "../state-machine/apply-result.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { LastPlaces, Pending, PendingProposals, type ProposalHandler } from "./pending-proposals.ts";

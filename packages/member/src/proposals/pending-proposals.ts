@@ -3,7 +3,7 @@ import type { ErrorKind } from "@quorate/api";
 import { assert, NO_BYTES, Tally } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
 import type { Proposal } from "../consensus/consensus.ts";
-import { clientOf } from "../front/caller-identity.ts";
+import { clientOf } from "../interceptors/caller-identity.ts";
 import type { Outcome } from "../state-machine/apply-result.ts";
 
 /** Answers the caller of a proposal. One handler per method serves all its proposals. */

@@ -27,7 +27,7 @@ import type { Consensus, Proposal } from "../consensus/consensus.ts";
 import { ENTRY_BYTES } from "../consensus/peer-network.ts";
 import type { RequestIds } from "../consensus/request-ids.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
-import { addressOf, callerOf } from "../front/caller-identity.ts";
+import { addressOf, callerOf } from "../interceptors/caller-identity.ts";
 import type { MemberOptions } from "../member-options.ts";
 import type { Outcome } from "../state-machine/apply-result.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";

@@ -5,9 +5,11 @@
 import { KEY_VERSIONS } from "@quorate/api";
 import type { Method } from "@quorate/rpc";
 import type { Counter } from "../counters/instruments.ts";
-import { type AdmissionOptions, admitted } from "../front/admission.ts";
+import { type AdmissionOptions, admitted } from "../interceptors/admission.ts";
 import type { MemberView } from "../member-view.ts";
 import type { LeaderLink } from "../peers/peer-requests.ts";
+import { authMethods } from "./auth/auth.ts";
+import { clusterMethods } from "./cluster/cluster.ts";
 import { historyMethods } from "./history/history.ts";
 import { KvWrites, kvMethods } from "./kv/kv.ts";
 import { KvReads, keyVersions } from "./kv/kv-reads.ts";
@@ -15,15 +17,13 @@ import { leaseMethods } from "./lease/lease.ts";
 import { electionMethods } from "./locks/election.ts";
 import { LocalMethods } from "./locks/in-process-calls.ts";
 import { lockMethods } from "./locks/lock.ts";
-import { clusterMethods } from "./members/cluster.ts";
+import { backupListMethod, type ListBackups } from "./maintenance/backup-list.ts";
+import { type DismissUnmerged, dismissUnmergedMethod } from "./maintenance/dismiss-unmerged-writes.ts";
+import { Health, healthMethods } from "./maintenance/grpc-health.ts";
+import { type AskCluster, type ProcessReport, reportMethod } from "./maintenance/health-report.ts";
+import { maintenanceMethods } from "./maintenance/maintenance.ts";
 import { spaceMethods } from "./space/space.ts";
 import { trafficMethods } from "./traffic/top-clients.ts";
-import { backupListMethod, type ListBackups } from "./upkeep/backup-list.ts";
-import { type DismissUnmerged, dismissUnmergedMethod } from "./upkeep/dismiss-unmerged-writes.ts";
-import { Health, healthMethods } from "./upkeep/grpc-health.ts";
-import { type AskCluster, type ProcessReport, reportMethod } from "./upkeep/health-report.ts";
-import { maintenanceMethods } from "./upkeep/maintenance.ts";
-import { authMethods } from "./users/auth.ts";
 import { watchMethods } from "./watch/watch.ts";
 
 /** What the services need besides the member. */
@@ -39,7 +39,7 @@ export interface ServiceOptions extends AdmissionOptions {
   readonly askCluster?: AskCluster;
 }
 
-/** All methods, with the checks of front/admission.ts around them. */
+/** All methods, with the checks of interceptors/admission.ts around them. */
 export function allMethods(member: MemberView, options: ServiceOptions): [string, Method][] {
   const health = new Health(member.options.log);
   const services: [string, Method][] = [

@@ -4,7 +4,7 @@
  *
  *   new        the log begins with one committed entry that adds each member, the same on all members
  *   join       the log begins empty: the leader sends its contents, as entries or as a snapshot
- *   observer   the same, but it is none of the members, and asks one of them (observing/upstream.ts)
+ *   observer   the same, but it is none of the members, and asks one of them (observer/upstream.ts)
  *
  * force-new-cluster.ts has one more way to begin: a member that is left of a cluster goes on alone.
  */

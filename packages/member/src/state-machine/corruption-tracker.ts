@@ -2,7 +2,7 @@
  * What a member knows of rot in its database. Storage finds it by checksums, and throws at whoever reads there. What follows depends on
  * the reader:
  *
- *   a client's read, hash or snapshot   the call ends with DATA_LOSS (answers/respond.ts)
+ *   a client's read, hash or snapshot   the call ends with DATA_LOSS (responses/respond.ts)
  *   a watcher                           all watch streams end, see {@link Damage.guard}
  *   a compaction                        it drops the corrupt records if it keeps none of them, and is stuck otherwise (compactor.ts)
  *   an entry that is being applied      the member halts with {@link MemberHalted}, and writes nothing more into the database

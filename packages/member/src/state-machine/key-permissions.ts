@@ -9,7 +9,7 @@ import { Access, type AuthStore, type Identity } from "@quorate/auth";
 import type { Lessor } from "@quorate/lease";
 import { type TxnInput, walkOps } from "@quorate/mvcc";
 import type { ServerCall } from "@quorate/rpc";
-import { callerOf, isStranger } from "../front/caller-identity.ts";
+import { callerOf, isStranger } from "../interceptors/caller-identity.ts";
 
 /** The applied state that permissions depend on. */
 interface Guarded {

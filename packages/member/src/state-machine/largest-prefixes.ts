@@ -5,8 +5,8 @@
 import { type Fullness, fullnessOf, type HeavyPrefix, NEARLY_FULL, type SpaceReport } from "@quorate/health";
 import { PrefixSurvey, type PrefixWeight } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
-import { runWalk, type WalkParts } from "../answers/space-usage-scan.ts";
 import type { Space } from "../proposals/space-quota.ts";
+import { runWalk, type WalkParts } from "../responses/space-usage-scan.ts";
 
 export interface HeaviestParts extends WalkParts {
   readonly space: Pick<Space, "usage">;

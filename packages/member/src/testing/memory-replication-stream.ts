@@ -1,6 +1,6 @@
-/** The two ends of a line between an observer and a member (observing/replication-stream.ts), for tests and the simulator. */
+/** The two ends of a line between an observer and a member (observer/replication-stream.ts), for tests and the simulator. */
 import type { Timers } from "@quorate/platform";
-import type { Line, LineOwner } from "../observing/replication-stream.ts";
+import type { Line, LineOwner } from "../observer/replication-stream.ts";
 
 /** Calls `arrive` later, after those that it was given before, or from some moment on never. `sizeBytes` have to travel. */
 export type Carry = (arrive: () => void, sizeBytes: number) => void;

@@ -15,9 +15,9 @@ import { CorruptionMonitor } from "../corruption/corruption-monitor.ts";
 import type { AskHash } from "../corruption/hashes.ts";
 import type { Outward } from "../member.ts";
 import type { MemberOptions } from "../member-options.ts";
-import type { UpstreamLink } from "../observing/replication-stream.ts";
+import type { UpstreamLink } from "../observer/replication-stream.ts";
 import { type LeaderLink, type PeerRequests, renewInTurn } from "../peers/peer-requests.ts";
-import { peerRequestsOf } from "../services/members/peer-request-handlers.ts";
+import { peerRequestsOf } from "../services/cluster/peer-request-handlers.ts";
 import type { Bootstrap } from "../startup/bootstrap.ts";
 import { MemoryLine, slowly } from "./memory-replication-stream.ts";
 import {

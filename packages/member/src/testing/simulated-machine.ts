@@ -22,8 +22,8 @@ import { Counter } from "../counters/instruments.ts";
 import { Member, type MemberOwner, type Outward } from "../member.ts";
 import type { MemberOptions, MemberSettings, RecordMemory } from "../member-options.ts";
 import { type LeaderLink, NO_LEADER_LINK } from "../peers/peer-requests.ts";
+import type { PasswordHasher } from "../services/auth/passwords.ts";
 import { allMethods } from "../services/methods.ts";
-import type { PasswordHasher } from "../services/users/passwords.ts";
 import type { Bootstrap, LogIdentity } from "../startup/bootstrap.ts";
 import type { Forcing, Survivor } from "../startup/force-new-cluster.ts";
 import {

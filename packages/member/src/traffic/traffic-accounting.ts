@@ -18,7 +18,7 @@ import type { TopResponse, Usage } from "@quorate/api/messages";
 import type { GreedyClient } from "@quorate/health";
 import { type Clock, NO_BYTES } from "@quorate/platform";
 import { type ObservedCall, type ServerCall, StatusCode } from "@quorate/rpc";
-import { addressOf, userOf } from "../front/caller-identity.ts";
+import { addressOf, userOf } from "../interceptors/caller-identity.ts";
 import { GREED_MS, greedyClientsIn } from "./heavy-hitters.ts";
 import { NO_PREFIX, Prefix, Prefixes, printable } from "./key-prefixes.ts";
 import { Sample } from "./sampler.ts";

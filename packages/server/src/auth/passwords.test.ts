@@ -4,7 +4,7 @@ import { getPriority, platform } from "node:os";
 import { test } from "node:test";
 import { type LogFields, silentLog } from "@quorate/platform";
 import { ManualPlatform } from "@quorate/platform/simulated";
-import type { PasswordCall } from "../../../member/src/services/users/passwords.ts";
+import type { PasswordCall } from "../../../member/src/services/auth/passwords.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { MachineRandom } from "../system/random.ts";
 import {

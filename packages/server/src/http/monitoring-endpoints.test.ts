@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
-import type { Condition } from "../../../member/src/services/upkeep/member-status.ts";
+import type { Condition } from "../../../member/src/services/maintenance/member-status.ts";
 import { type AskedRequest, requestOf } from "../testing/http-request.ts";
 import { Access } from "./browser-access.ts";
 import { Endpoints } from "./monitoring-endpoints.ts";

@@ -1,5 +1,5 @@
 /**
- * What the process of an observer does beyond that of a member. The observer itself is member/src/observing.
+ * What the process of an observer does beyond that of a member. The observer itself is member/src/observer.
  *
  *   begin   before ports are bound: a certificate, by --join CODE or --join-secret (join/observer-certificate.ts)
  *   enter   without a log: finds the cluster, and an id or a learner's place (lifecycle/src/observer)

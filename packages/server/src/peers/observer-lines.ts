@@ -1,5 +1,5 @@
 /**
- * Carries the lines between observers and members (member/src/observing/replication-stream.ts) over the peer port. A line is one request that never
+ * Carries the lines between observers and members (member/src/observer/replication-stream.ts) over the peer port. A line is one request that never
  * ends, with the headers and checks of raft's requests, and its answer:
  *
  *   POST /members/observe   ──▶  u64be length | frame, repeated

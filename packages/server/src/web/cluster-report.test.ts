@@ -5,7 +5,7 @@ import { FakeExchange } from "@quorate/gateway/testing";
 import type { ClusterReport } from "@quorate/health";
 import { idText } from "@quorate/membership";
 import { LocalMethods } from "../../../member/src/services/locks/in-process-calls.ts";
-import { selfReportOf } from "../../../member/src/services/upkeep/health-report.ts";
+import { selfReportOf } from "../../../member/src/services/maintenance/health-report.ts";
 import { Users } from "../../../member/src/testing/auth-client.ts";
 import { SimulatedCluster } from "../../../member/src/testing/simulated-cluster.ts";
 import type { ReportOutcome } from "../peers/peer-client.ts";

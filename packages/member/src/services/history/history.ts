@@ -11,10 +11,10 @@ import {
 } from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/platform";
 import { type Method, type ServerCall, StatusCode } from "@quorate/rpc";
-import { failWith } from "../../answers/respond.ts";
-import { callerOf } from "../../front/caller-identity.ts";
-import { afterRead, answer, headerOf, inTurn, unary } from "../../front/unary-method.ts";
+import { callerOf } from "../../interceptors/caller-identity.ts";
+import { afterRead, answer, headerOf, inTurn, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
+import { failWith } from "../../responses/respond.ts";
 import { refusalOfWatch } from "../../state-machine/key-permissions.ts";
 
 type Parts = Pick<MemberView, "consensus" | "id" | "requestTurns" | "state">;

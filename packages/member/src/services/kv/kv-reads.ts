@@ -5,9 +5,9 @@
  *           └─ otherwise after a read round ─────────┘     └─ no: when its turn comes
  *
  * The bytes of a request are borrowed until its handler returns, so a read that has to wait keeps a copy ({@link WaitingRead}).
- * All reads share the time of a turn (answers/request-scheduler.ts), except small reads of a single key. A read that takes more
- * than a slice continues in later turns (answers/large-response.ts). An answer too large for a buffer is sent piece by piece, as
- * fast as the client takes it (answers/chunked-response.ts). A read of one key that the disk has to bring waits for it in another thread.
+ * All reads share the time of a turn (responses/request-scheduler.ts), except small reads of a single key. A read that takes more
+ * than a slice continues in later turns (responses/large-response.ts). An answer too large for a buffer is sent piece by piece, as
+ * fast as the client takes it (responses/chunked-response.ts). A read of one key that the disk has to bring waits for it in another thread.
  *
  * Hot: bench/range.ts.
  */
@@ -25,14 +25,14 @@ import { RangeResponse, VERSIONS_MAX } from "@quorate/api/messages";
 import { isSerializableTxn, type RangeScan, RecordSpan, type Store } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import type { CallOwner, Method, ServerCall } from "@quorate/rpc";
-import { scanLater } from "../../answers/large-response.ts";
-import { SLICE_KEYS } from "../../answers/long-reads.ts";
-import type { WaitingRequest } from "../../answers/request-scheduler.ts";
-import { answerWriter, failStreamThrown, failThrown, failWith, respondWith } from "../../answers/respond.ts";
 import type { ReadFailure, ReadWaiter } from "../../consensus/read-index-batcher.ts";
-import { Callers } from "../../front/authenticator.ts";
-import { callerOf } from "../../front/caller-identity.ts";
+import { Callers } from "../../interceptors/authenticator.ts";
+import { callerOf } from "../../interceptors/caller-identity.ts";
 import type { MemberView } from "../../member-view.ts";
+import { scanLater } from "../../responses/large-response.ts";
+import { SLICE_KEYS } from "../../responses/long-reads.ts";
+import type { WaitingRequest } from "../../responses/request-scheduler.ts";
+import { answerWriter, failStreamThrown, failThrown, failWith, respondWith } from "../../responses/respond.ts";
 import { refusalOfRead, refusalOfReadTxn } from "../../state-machine/key-permissions.ts";
 import { respondRange, respondTxn } from "./kv-responses.ts";
 import { streamRange } from "./range-stream.ts";

@@ -1,6 +1,6 @@
 /**
  * Writes the answers to ranges, transactions and deletions. The store keeps records as encoded KeyValues, so their bytes are copied
- * into the answer as they are. Large answers are sent in pieces (answers/large-response.ts).
+ * into the answer as they are. Large answers are sent in pieces (responses/large-response.ts).
  */
 import {
   beginResponseOp,
@@ -14,10 +14,10 @@ import {
 import type { DeleteRangeResult, OpResult, RangeResult, RecordList, TxnResult } from "@quorate/mvcc";
 import type { Writer } from "@quorate/protobuf";
 import type { ServerCall } from "@quorate/rpc";
-import { TURN_RECORDS, WHOLE_BYTES_MAX, writeRecords } from "../../answers/chunked-response.ts";
-import { respondRecords } from "../../answers/large-response.ts";
-import { answerWriter, respondWith } from "../../answers/respond.ts";
 import type { MemberView } from "../../member-view.ts";
+import { TURN_RECORDS, WHOLE_BYTES_MAX, writeRecords } from "../../responses/chunked-response.ts";
+import { respondRecords } from "../../responses/large-response.ts";
+import { answerWriter, respondWith } from "../../responses/respond.ts";
 
 /** The parts of a member that this file uses. */
 type ServedMember = Pick<MemberView, "header" | "longReads" | "options" | "state">;

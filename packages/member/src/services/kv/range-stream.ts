@@ -4,7 +4,7 @@
  * one pinned revision. Only the last has `header`, `more` and `count`, so a client that merges all messages gets Range's answer.
  *
  * If permissions change under way, the stream ends. One that asks for it by the metadata "hasrights" is reviewed instead
- * (front/permission-recheck.ts), and ends only if its caller may not read the rest any more.
+ * (interceptors/permission-recheck.ts), and ends only if its caller may not read the rest any more.
  *
  *     part of the range ─▶ scan, in slices if it takes long ─▶ chunks ─▶ the client reads ─▶ next part, after the last key
  */
@@ -19,12 +19,12 @@ import {
 import type { RangeResult, RangeScan, RecordList } from "@quorate/mvcc";
 import type { Pace } from "@quorate/platform";
 import type { CallOwner, ServerCall } from "@quorate/rpc";
-import { copyingCost, ReadPin, TURN_RECORDS, writeSomeRecords } from "../../answers/chunked-response.ts";
-import { type LongRead, SLICE_KEYS } from "../../answers/long-reads.ts";
-import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/respond.ts";
-import { requiresRights, StandingCaller } from "../../front/authenticator.ts";
-import type { Reviewed } from "../../front/permission-recheck.ts";
+import { requiresRights, StandingCaller } from "../../interceptors/authenticator.ts";
+import type { Reviewed } from "../../interceptors/permission-recheck.ts";
 import type { MemberView } from "../../member-view.ts";
+import { copyingCost, ReadPin, TURN_RECORDS, writeSomeRecords } from "../../responses/chunked-response.ts";
+import { type LongRead, SLICE_KEYS } from "../../responses/long-reads.ts";
+import { answerWriter, failStreamThrown, failWith, sendWith } from "../../responses/respond.ts";
 import { KVS } from "./kv-responses.ts";
 
 /** The parts of a member that this file uses. */

@@ -11,7 +11,7 @@ import {
   RangeRequest,
   WatchRequest,
 } from "@quorate/api/messages";
-import type { LongRead } from "../../answers/long-reads.ts";
+import type { LongRead } from "../../responses/long-reads.ts";
 import { FakeCall } from "../../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../../testing/simulated-cluster.ts";
 

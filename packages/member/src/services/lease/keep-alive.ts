@@ -14,8 +14,7 @@ import { type Lessor, Renewal, type RevokeWaiter } from "@quorate/lease";
 import { assert } from "@quorate/platform";
 import { Reader, Writer } from "@quorate/protobuf";
 import type { CallOwner, ServerCall, StreamHandler } from "@quorate/rpc";
-import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/respond.ts";
-import { callerOf, isStranger } from "../../front/caller-identity.ts";
+import { callerOf, isStranger } from "../../interceptors/caller-identity.ts";
 import type { MemberView } from "../../member-view.ts";
 import {
   type KeepAliveOutcome,
@@ -24,6 +23,7 @@ import {
   RENEWALS_AT_ONCE_MAX,
 } from "../../peers/peer-requests.ts";
 import type { Pending, ProposalHandler } from "../../proposals/pending-proposals.ts";
+import { answerWriter, failStreamThrown, failWith, sendWith } from "../../responses/respond.ts";
 import { refusalOfLease } from "../../state-machine/key-permissions.ts";
 
 /** The stream is paused while this many requests wait on it. They fill the next two requests to the leader. */

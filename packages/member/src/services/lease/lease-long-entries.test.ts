@@ -12,7 +12,7 @@ import {
   LeaseTimeToLiveResponse,
   TxnRequest,
 } from "@quorate/api/messages";
-import { LISTED_AT_ONCE } from "../../answers/large-response.ts";
+import { LISTED_AT_ONCE } from "../../responses/large-response.ts";
 import type { FakeCall } from "../../testing/fake-call.ts";
 import { SimulatedCluster } from "../../testing/simulated-cluster.ts";
 import type { MachineSettings } from "../../testing/simulated-machine.ts";

@@ -16,12 +16,12 @@ import {
 import { Access } from "@quorate/auth";
 import type { LeaseTimeToLive } from "@quorate/lease";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { LISTED_AT_ONCE, respondList } from "../../answers/large-response.ts";
-import { failWith } from "../../answers/respond.ts";
-import { callerOf } from "../../front/caller-identity.ts";
-import { afterRead, answer, headerOf, proposeFor, unary } from "../../front/unary-method.ts";
+import { callerOf } from "../../interceptors/caller-identity.ts";
+import { afterRead, answer, headerOf, proposeFor, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { LeaderInquiry, type LeaderLink, type TimeToLiveOutcome } from "../../peers/peer-requests.ts";
+import { LISTED_AT_ONCE, respondList } from "../../responses/large-response.ts";
+import { failWith } from "../../responses/respond.ts";
 import { refusalOfKeys, refusalOfLease } from "../../state-machine/key-permissions.ts";
 import { KeepAliveStream } from "./keep-alive.ts";
 

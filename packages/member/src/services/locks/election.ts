@@ -22,8 +22,8 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import type { CallOwner, Method, ServerCall } from "@quorate/rpc";
-import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/respond.ts";
-import { answer, unary } from "../../front/unary-method.ts";
+import { answer, unary } from "../../interceptors/unary-method.ts";
+import { answerWriter, failStreamThrown, failWith, sendWith } from "../../responses/respond.ts";
 import { failOuter, type LocalCall, type LocalFailure, type LocalMethods } from "./in-process-calls.ts";
 import { firstUnder, isCreatedAt, openSession, QueueWait, RANGE, rangeUnder, TXN } from "./lock-queue.ts";
 

@@ -1,7 +1,7 @@
 /**
  * Lets a service call other services of its own member on behalf of a client's call. Locks and elections are made of
  * transactions, ranges, watches and leases. Their calls go through the same checks as a client's own calls
- * (front/admission.ts).
+ * (interceptors/admission.ts).
  *
  *   client's call ─▶ lock.ts ─▶ LocalMethods ─▶ checks ─▶ the method
  *                       ▲                                    │ respond, send, fail
@@ -23,7 +23,7 @@ import {
   type ServerPeer,
   StatusCode,
 } from "@quorate/rpc";
-import { REQUIRE_RIGHTS } from "../../front/authenticator.ts";
+import { REQUIRE_RIGHTS } from "../../interceptors/authenticator.ts";
 
 /** A unary method, by its path, with the types of its messages. */
 export interface LocalMethod<Request extends object, Response extends object> {

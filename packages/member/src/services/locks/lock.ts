@@ -14,7 +14,7 @@ import {
 } from "@quorate/api/messages";
 import { NO_BYTES } from "@quorate/platform";
 import type { Method } from "@quorate/rpc";
-import { answer, unary } from "../../front/unary-method.ts";
+import { answer, unary } from "../../interceptors/unary-method.ts";
 import { failOuter, type LocalMethod, type LocalMethods } from "./in-process-calls.ts";
 import { QueueWait } from "./lock-queue.ts";
 

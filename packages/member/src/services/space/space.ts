@@ -8,10 +8,10 @@ import {
 } from "@quorate/api/messages";
 import { PrefixSurvey } from "@quorate/mvcc";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { failWith } from "../../answers/respond.ts";
-import { runWalk } from "../../answers/space-usage-scan.ts";
-import { afterRead, answer, headerOf, unary } from "../../front/unary-method.ts";
+import { afterRead, answer, headerOf, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
+import { failWith } from "../../responses/respond.ts";
+import { runWalk } from "../../responses/space-usage-scan.ts";
 
 type Parts = Pick<MemberView, "consensus" | "id" | "longReads" | "requestTurns" | "space" | "state" | "volumes">;
 

@@ -1,7 +1,7 @@
 /** The method of quorate.Traffic. A member answers from its own record, so it needs no leader. */
 import { TopRequest, TopResponse } from "@quorate/api/messages";
 import type { Method } from "@quorate/rpc";
-import { answer, headerOf, inTurn, unary } from "../../front/unary-method.ts";
+import { answer, headerOf, inTurn, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 
 export function trafficMethods(

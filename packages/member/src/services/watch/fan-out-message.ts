@@ -10,7 +10,7 @@
 import type { HeaderEncoder } from "@quorate/api";
 import { type SharedEvents, type Watcher, writeEventsHead } from "@quorate/mvcc";
 import { varintSize, writeVarint } from "@quorate/protobuf";
-import { answerWriter } from "../../answers/respond.ts";
+import { answerWriter } from "../../responses/respond.ts";
 
 /** Fewer watchers in a row would not repay the making of the message. */
 const REPEATS_MIN = 4;

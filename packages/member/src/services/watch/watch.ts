@@ -11,7 +11,7 @@
  * delivers only after `create`.
  *
  * A stream that asks for it, and with --recheck-watch-permissions every stream, is reviewed when rights have changed
- * (front/permission-recheck.ts). Until then the hub holds its events, so they are in history and not lost.
+ * (interceptors/permission-recheck.ts). Until then the hub holds its events, so they are in history and not lost.
  *
  * A client that closes its half does not end the stream: as in etcd, events go on until the call is cancelled.
  *
@@ -39,6 +39,9 @@ import {
 import { NO_BYTES, type Pace } from "@quorate/platform";
 import { MESSAGE_SIZE_MAX } from "@quorate/protobuf";
 import type { CallOwner, Method, ServerCall, StreamHandler } from "@quorate/rpc";
+import { requiresRights, StandingCaller } from "../../interceptors/authenticator.ts";
+import type { Reviewed } from "../../interceptors/permission-recheck.ts";
+import type { MemberView } from "../../member-view.ts";
 import {
   answerWriter,
   failDamaged,
@@ -46,10 +49,7 @@ import {
   failTooLarge,
   failWith,
   sendWith,
-} from "../../answers/respond.ts";
-import { requiresRights, StandingCaller } from "../../front/authenticator.ts";
-import type { Reviewed } from "../../front/permission-recheck.ts";
-import type { MemberView } from "../../member-view.ts";
+} from "../../responses/respond.ts";
 import type { HistoryReader } from "../../state-machine/corruption-tracker.ts";
 import { refusalOfWatch } from "../../state-machine/key-permissions.ts";
 import { RepeatedMessage } from "./fan-out-message.ts";

@@ -53,10 +53,10 @@ import {
 } from "@quorate/api/messages";
 import { type Listing, type Login, NAME_BYTES_MAX, type StoredPassword } from "@quorate/auth";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { LISTED_AT_ONCE, respondList } from "../../answers/large-response.ts";
-import { failWith } from "../../answers/respond.ts";
-import { afterRead, answer, headerOf, proposeFor, unary } from "../../front/unary-method.ts";
+import { afterRead, answer, headerOf, proposeFor, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
+import { LISTED_AT_ONCE, respondList } from "../../responses/large-response.ts";
+import { failWith } from "../../responses/respond.ts";
 import type { Outcome } from "../../state-machine/apply-result.ts";
 import { beginningOf, decoyHash, isEmptyForBcrypt, seenByBcrypt } from "./passwords.ts";
 

@@ -7,7 +7,7 @@
  *   2. the client's version (metadata `client-api-version`) must be text; calls are counted by it ({@link ClientVersions});
  *   3. a call with the metadata `hasleader: true` waits out an election, and is refused if no leader is known then
  *      (leader-waits.ts). A stream with it also ends later, after three election timeouts without one ({@link LeaderMonitor});
- *   4. a list waits until a turn of the loop has time for it (answers/request-scheduler.ts);
+ *   4. a list waits until a turn of the loop has time for it (responses/request-scheduler.ts);
  *   5. while auth is on, the caller must be allowed to call the method (auth-interceptor.ts);
  *   6. a read or watch that says how old its answer may be waits until the member is that new (bounded-staleness.ts).
  *
@@ -18,9 +18,9 @@ import { NO_BYTES } from "@quorate/platform";
 import { MalformedMessage } from "@quorate/protobuf";
 import { NO_NODE } from "@quorate/raft";
 import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
-import { failWith } from "../answers/respond.ts";
 import type { Counter } from "../counters/instruments.ts";
 import type { MemberView } from "../member-view.ts";
+import { failWith } from "../responses/respond.ts";
 import { Gate, REFUSED } from "./auth-interceptor.ts";
 import { BoundedReads } from "./bounded-staleness.ts";
 import { inTurn } from "./unary-method.ts";

@@ -12,8 +12,8 @@ import { createHash } from "node:crypto";
 import { SnapshotRequest, SnapshotResponse } from "@quorate/api/messages";
 import { type DatabaseCut, StorageDamagedError } from "@quorate/mvcc";
 import { type CallOwner, type Method, type ServerCall, StatusCode } from "@quorate/rpc";
-import { answerWriter, failDamaged, failThrown, failWith, sendWith } from "../../answers/respond.ts";
 import type { MemberView } from "../../member-view.ts";
+import { answerWriter, failDamaged, failThrown, failWith, sendWith } from "../../responses/respond.ts";
 import { type ClientSnapshot, SnapshotGivenUp, type SnapshotReader } from "../../snapshots/client-snapshots.ts";
 
 /** The parts of a member that this file uses. */

@@ -29,11 +29,11 @@ import {
   parseUrl,
 } from "@quorate/membership";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { failWith } from "../../answers/respond.ts";
-import { presentedToken } from "../../front/authenticator.ts";
-import { afterRead, answer, headerOf, unary } from "../../front/unary-method.ts";
+import { presentedToken } from "../../interceptors/authenticator.ts";
+import { afterRead, answer, headerOf, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import { LeaderInquiry, type LeaderLink, type PromoteOutcome } from "../../peers/peer-requests.ts";
+import { failWith } from "../../responses/respond.ts";
 
 export function clusterMethods(member: MemberView, leaderLink: LeaderLink): [string, Method][] {
   const reconfiguration = new Reconfiguration(member);

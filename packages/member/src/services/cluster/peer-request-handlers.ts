@@ -8,7 +8,7 @@ import { CompactedError, FutureRevisionError } from "@quorate/mvcc";
 import { NO_BYTES } from "@quorate/platform";
 import { EMPTY_CONF_STATE, index, Message, MessageType, NO_NODE, term } from "@quorate/raft";
 import { hashKv } from "../../corruption/hashes.ts";
-import { Callers } from "../../front/authenticator.ts";
+import { Callers } from "../../interceptors/authenticator.ts";
 import type { MemberView } from "../../member-view.ts";
 import type {
   DatabaseOutcome,
@@ -23,8 +23,8 @@ import type {
 } from "../../peers/peer-requests.ts";
 import { LeaseRenewal } from "../lease/keep-alive.ts";
 import { leaseTimeOf } from "../lease/lease.ts";
-import { type ProcessReport, selfReportOf } from "../upkeep/health-report.ts";
-import { versionBody, versionsOf } from "../upkeep/member-status.ts";
+import { type ProcessReport, selfReportOf } from "../maintenance/health-report.ts";
+import { versionBody, versionsOf } from "../maintenance/member-status.ts";
 import { Reconfiguration } from "./cluster.ts";
 
 /** `ofProcess` gives the process's part of this member's report. Default: nothing. */

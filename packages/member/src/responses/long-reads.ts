@@ -5,14 +5,14 @@
  *
  *     turn   sockets │ slice of A │ sockets │ slice of B │ sockets │ slice of A │ ...
  *
- * Clients take turns, by user and by connection (answers/fair-queue.ts), so that a thousand reads of one do not delay the others'.
+ * Clients take turns, by user and by connection (responses/fair-queue.ts), so that a thousand reads of one do not delay the others'.
  * There are limits for the number of reads and for the memory of all answers under way. When one is reached, the newest read of
  * whoever has the most is refused, and the others continue.
  */
 
 import { crowdOf, Slices, type Timers } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
-import { clientOf, userOf } from "../front/caller-identity.ts";
+import { clientOf, userOf } from "../interceptors/caller-identity.ts";
 import { FairQueue } from "./fair-queue.ts";
 
 /** A read under way. Its owner does the first slice, and adds the read here only if that was not enough. */

@@ -1,5 +1,5 @@
 /**
- * Keeps the caller's identity with the call. The gate (front/auth-interceptor.ts) finds it out before a method sees the call; services and
+ * Keeps the caller's identity with the call. The gate (interceptors/auth-interceptor.ts) finds it out before a method sees the call; services and
  * proposals ask here for it. While auth is off no caller has an identity.
  */
 import { ADDRESS_BYTES_MAX } from "@quorate/api";

@@ -1,4 +1,4 @@
-/** Tests of log-ins, and of what becomes of tokens and secrets. front/auth-interceptor.test.ts tests who may call what. */
+/** Tests of log-ins, and of what becomes of tokens and secrets. interceptors/auth-interceptor.test.ts tests who may call what. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -9,7 +9,7 @@
 import type { ErrorKind } from "@quorate/api";
 import { Tally } from "@quorate/platform";
 import type { CallOwner, ServerCall } from "@quorate/rpc";
-import { failWith } from "../answers/respond.ts";
+import { failWith } from "../responses/respond.ts";
 
 /** Room for eight of the largest requests. */
 const ROOM_BYTES = 16 * 1024 * 1024;

@@ -7,10 +7,10 @@ import { type ClusterReport, damageIn, reportText, type SelfReport } from "@quor
 import { idText, VERSIONS } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import type { Method } from "@quorate/rpc";
-import { callerOf } from "../../front/caller-identity.ts";
-import { answer, headerOf, inTurn, unary } from "../../front/unary-method.ts";
+import { callerOf } from "../../interceptors/caller-identity.ts";
+import { answer, headerOf, inTurn, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
-import { observingReportOf } from "../../observing/health-reports.ts";
+import { observingReportOf } from "../../observer/health-reports.ts";
 
 /** The fields that only the process around a member knows, such as its certificates and its memory. */
 export type ProcessReport = Partial<SelfReport>;

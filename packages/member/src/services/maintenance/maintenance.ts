@@ -31,12 +31,12 @@ import {
 } from "@quorate/membership";
 import { NO_NODE } from "@quorate/raft";
 import { type Method, type ServerCall, StatusCode } from "@quorate/rpc";
-import { failWith } from "../../answers/respond.ts";
 import { hashKv, hashTables } from "../../corruption/hashes.ts";
-import { afterRead, answer, headerOf, proposeFor, unary } from "../../front/unary-method.ts";
+import { afterRead, answer, headerOf, proposeFor, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 import type { HashKv } from "../../peers/peer-requests.ts";
 import type { ProposalHandler } from "../../proposals/pending-proposals.ts";
+import { failWith } from "../../responses/respond.ts";
 import { operatorRequest } from "../../state-machine/alarms.ts";
 import type { Health } from "./grpc-health.ts";
 import { snapshotMethod } from "./snapshot.ts";

@@ -1,7 +1,7 @@
 /** Backups.BackupList: what the place of this member's --backup-to holds. The server looks, because a member knows no files. */
 import { BackupListRequest, BackupListResponse } from "@quorate/api/messages";
 import type { Method } from "@quorate/rpc";
-import { answer, headerOf, unary } from "../../front/unary-method.ts";
+import { answer, headerOf, unary } from "../../interceptors/unary-method.ts";
 import type { MemberView } from "../../member-view.ts";
 
 export type BackupListing = Omit<BackupListResponse, "header">;

@@ -18,8 +18,8 @@ import { AlarmAction, type ErrorKind, METHODS_BY_PATH, type PermissionClass } fr
 import { AlarmRequest } from "@quorate/api/messages";
 import { assert } from "@quorate/platform";
 import type { Method, ServerCall, StreamHandler } from "@quorate/rpc";
-import { failThrown, failWith } from "../answers/respond.ts";
 import type { MemberView } from "../member-view.ts";
+import { failThrown, failWith } from "../responses/respond.ts";
 import { Callers } from "./authenticator.ts";
 import { callerOf, isStranger } from "./caller-identity.ts";
 import { type Stay, WaitingRoom } from "./request-buffer.ts";

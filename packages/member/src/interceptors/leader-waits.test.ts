@@ -11,7 +11,7 @@ import {
   WatchResponse,
 } from "@quorate/api/messages";
 import { NO_NODE } from "@quorate/raft";
-import { conditionOf } from "../services/upkeep/member-status.ts";
+import { conditionOf } from "../services/maintenance/member-status.ts";
 import { FakeCall } from "../testing/fake-call.ts";
 import { type ClusterMachine, SimulatedCluster } from "../testing/simulated-cluster.ts";
 import { LEADER_WAITS_MAX } from "./leader-waits.ts";

@@ -5,8 +5,8 @@
 import type { ErrorKind, RaftOp } from "@quorate/api";
 import type { Init, MessageType } from "@quorate/api/messages";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { answerWriter, failThrown, failWith, respondWith } from "../answers/respond.ts";
 import type { MemberView } from "../member-view.ts";
+import { answerWriter, failThrown, failWith, respondWith } from "../responses/respond.ts";
 import type { Outcome } from "../state-machine/apply-result.ts";
 
 /** Makes a unary method. `handle` gets the decoded request and may throw errors of the API. */

@@ -7,8 +7,8 @@ import { ServingStatus } from "@quorate/api";
 import { HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse } from "@quorate/api/messages";
 import type { Log } from "@quorate/platform";
 import type { Method, ServerCall } from "@quorate/rpc";
-import { answerWriter, failStreamThrown, failWith, sendWith } from "../../answers/respond.ts";
-import { answer, unary } from "../../front/unary-method.ts";
+import { answer, unary } from "../../interceptors/unary-method.ts";
+import { answerWriter, failStreamThrown, failWith, sendWith } from "../../responses/respond.ts";
 
 /** The status of the member, and the watches that are told when it changes. */
 export class Health {

@@ -16,11 +16,11 @@
 import { ageText, BEHIND, type Bound, StatusCode } from "@quorate/api";
 import { formatDuration } from "@quorate/platform";
 import type { ServerCall } from "@quorate/rpc";
-import { failWith } from "../answers/respond.ts";
 import type { Consensus } from "../consensus/consensus.ts";
 import { type ReadWaiter, ReadWaiters, type RoundStart } from "../consensus/read-index-batcher.ts";
 import type { MemberCounters } from "../counters/member-counters.ts";
 import type { MemberOptions } from "../member-options.ts";
+import { failWith } from "../responses/respond.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 
 export interface FreshnessParts {

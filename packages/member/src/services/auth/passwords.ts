@@ -21,7 +21,7 @@ export interface PasswordHasher {
 
 /**
  * - `TooManyRequests`: the queues are full, all together or this user's, and this request was
- *   drawn to leave (answers/fair-queue.ts).
+ *   drawn to leave (responses/fair-queue.ts).
  * - `Timeout`: bcrypt took too long, or its thread was lost.
  * - `PasswordTooLong`: the password to be hashed has more than 72 bytes.
  * - `Stopped`: the server is stopping.
