@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { freePort } from "@quorate/local-cluster/free-ports";
 import { openPlace } from "@quorate/server/backups";
-import { tryRestoring } from "../packages/server/src/backups/trial.ts";
+import { tryRestoring } from "../packages/server/src/backups/restore-verification.ts";
 import {
   type CommandEnd,
   freeSeats,

@@ -1,5 +1,5 @@
 /**
- * Which certificates a member accepts is a table in packages/server/src/tls/go-rules.test.ts. Here etcd itself is asked about each
+ * Which certificates a member accepts is a table in packages/server/src/tls/go-compatibility.test.ts. Here etcd itself is asked about each
  * of them, because a new etcd, or the Go it is built with, may decide otherwise.
  */
 import assert from "node:assert/strict";

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { promisify } from "node:util";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
-import { Authority } from "../packages/server/src/pki/authority.ts";
+import { Authority } from "../packages/server/src/pki/built-in-ca.ts";
 import { MAIN, NODE, until } from "./harness/processes.ts";
 
 /** The first three parts of all addresses here. Each run has others. */

@@ -7,7 +7,7 @@ import { type TestContext, test } from "node:test";
 import { mergeCopy } from "../packages/cli/src/cluster/recovery/merge-lost-writes.ts";
 import { Cluster, readEndpoints } from "../packages/client/src/cluster/index.ts";
 import { machineWorld } from "../packages/client/src/machine/machine.ts";
-import { Site } from "../packages/server/src/recovery/site.ts";
+import { Site } from "../packages/server/src/recovery/recovery-target.ts";
 import { freePorts, runQuorate, ServerProcess } from "./harness/processes.ts";
 import { enableUsers } from "./harness/rpc.ts";
 

@@ -17,7 +17,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it, type TestContext } from "node:test";
-import { Authority } from "../../packages/server/src/pki/authority.ts";
+import { Authority } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { addressesOf, ended, type Machine, Machines, untilWell, Writer } from "./machines.ts";

@@ -7,7 +7,7 @@ import { request } from "node:https";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { ROUTES } from "../../packages/server/src/peers/routes.ts";
-import { Authority } from "../../packages/server/src/pki/authority.ts";
+import { Authority } from "../../packages/server/src/pki/built-in-ca.ts";
 import { withoutNamespaces } from "../harness/network.ts";
 import { until } from "../harness/processes.ts";
 import { type Machine, Machines } from "./machines.ts";

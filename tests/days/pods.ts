@@ -11,7 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MemberProcess } from "@quorate/local-cluster/member-process";
 import { settingsOfFields } from "../../packages/server/src/config/embedded-options.ts";
-import { Authority } from "../../packages/server/src/pki/authority.ts";
+import { Authority } from "../../packages/server/src/pki/built-in-ca.ts";
 import { MachineClock } from "../../packages/server/src/system/clock.ts";
 import { type Host, NamespacedNetwork } from "../harness/network.ts";
 import { libraryModule, MAIN, NODE, RunningCommand, until } from "../harness/processes.ts";

@@ -1,7 +1,7 @@
 /** The server as others start it: the CLI, and tests that run a member in their own process. */
 
 export { FLAG_BY_NAME } from "./config/flags.ts";
-export type { PeerHooks, PeerRequest } from "./peers/peer-hooks.ts";
+export type { PeerHooks, PeerRequest } from "./peers/request-hooks.ts";
 export { runMemberThread } from "./process/embedded-member.ts";
 export { serve } from "./process/serve.ts";
 export type { ServerHooks } from "./process/server-hooks.ts";

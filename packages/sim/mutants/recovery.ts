@@ -48,7 +48,7 @@ const RESTORES: readonly KnownFault[] = [
   {
     id: "SN-12b",
     outside:
-      "That a restore refuses a directory with an old log is decided on the machine's own files (offline/unfinished-member.ts). " +
+      "That a restore refuses a directory with an old log is decided on the machine's own files (offline/staging-directory.ts). " +
       "packages/server/src/offline/restore-snapshot.test.ts covers it.",
   },
 ];

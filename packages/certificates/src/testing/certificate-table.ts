@@ -1,5 +1,5 @@
 /**
- * A table of certificates of every kind, and whether etcd 3.7 accepts each. packages/server/src/tls/go-rules.test.ts checks
+ * A table of certificates of every kind, and whether etcd 3.7 accepts each. packages/server/src/tls/go-compatibility.test.ts checks
  * our own rules against it, and tests/certificates-beside-etcd.test.ts checks the table against a real etcd.
  */
 import { generateKeyPairSync } from "node:crypto";

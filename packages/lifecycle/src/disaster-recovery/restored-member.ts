@@ -1,6 +1,6 @@
 /**
  * Builds the database and the log of a new cluster's member from a snapshot, on a real disk or a simulated one. A restore
- * (restore-snapshot.ts, which lists the invariants) and a rescue (recovery/site.ts) put the result in place.
+ * (restore-snapshot.ts, which lists the invariants) and a rescue (recovery/recovery-target.ts) put the result in place.
  */
 import {
   type Bootstrap,

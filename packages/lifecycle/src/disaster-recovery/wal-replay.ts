@@ -1,6 +1,6 @@
 /**
  * Applies every entry in the log of a member that does not run, and writes the result as a snapshot, on a real disk or a simulated one.
- * This changes the member's files, so it is done to a copy of them (copies.ts).
+ * This changes the member's files, so it is done to a copy of them (recovery-source.ts).
  *
  * Entries that the member did not know to be committed are applied, too: a log learns of a commit only with later entries, so the newest
  * acknowledged writes are among them. With them may come a few whose clients were never answered.

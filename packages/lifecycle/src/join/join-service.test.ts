@@ -7,7 +7,7 @@ import { after, test } from "node:test";
 import type { Member } from "@quorate/membership";
 import { silentLog } from "@quorate/platform";
 import type { MembersOutcome } from "../../../server/src/peers/peer-client.ts";
-import { Authority } from "../../../server/src/pki/authority.ts";
+import { Authority } from "../../../server/src/pki/built-in-ca.ts";
 import { type JoinHost, type JoinRequest, JoinService } from "./join-service.ts";
 import { encodeJoinToken } from "./join-token.ts";
 

@@ -3,7 +3,7 @@
  * direction, so these rules hold whatever it says (docs/guides/security.md):
  *
  *  - every certificate is valid from {@link ALWAYS_MS}, so a clock that is ahead issues none that others reject. The server's
- *    authority.test.ts checks that;
+ *    built-in-ca.test.ts checks that;
  *  - a renewal never moves the expiry to an earlier time, so a clock that is behind replaces no valid certificate by an expired one.
  */
 

@@ -12,7 +12,7 @@
  *     Proposals  to enter the log in this term   ──▶                                        (the same)
  *
  * A frame is one byte for its kind, and a message of api/src/messages/observing.ts or of raft. Frames of unknown kinds are skipped.
- * server/src/peers/observer-lines.ts carries frames over the peer port; tests and the simulator have lines of their own.
+ * server/src/peers/observer-streams.ts carries frames over the peer port; tests and the simulator have lines of their own.
  *
  * Invariants:
  *  - frames arrive whole, once and in order, until the line ends;

@@ -1,7 +1,7 @@
 /**
  * A member whose database is damaged gets a whole one from another member, and stays the member that it is: its log, with all that it
  * has confirmed and promised, is whole. It does not run meanwhile. Fetching only the damaged records would not do, because the others
- * may have compacted them away while this member still needs them. server/src/recovery/mending.ts runs this over sockets, and the
+ * may have compacted them away while this member still needs them. server/src/recovery/database-repair.ts runs this over sockets, and the
  * simulator over its network.
  *
  *   in member/

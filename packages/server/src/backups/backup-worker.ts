@@ -6,10 +6,10 @@ import { writeFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { workAlone } from "../system/v8-thread-flags.ts";
-import { tailOf } from "./folder.ts";
+import { isRecorded } from "./backup-ownership.ts";
+import { tailOf } from "./directory-destination.ts";
 import { openPlace } from "./index.ts";
-import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList } from "./markers.ts";
-import { isRecorded } from "./series.ts";
+import { claim, DIGEST_BYTES, expire, listWithSeries, prepareAndList } from "./owner-markers.ts";
 import type { Answer, Order, Works } from "./worker-process.ts";
 
 const WORKS: Works = {
@@ -19,7 +19,7 @@ const WORKS: Works = {
       records === undefined ? backup.series === "" : isRecorded(backup, records),
     ),
   try: async (path, expected) => {
-    const { appendDigest, tryRestoring } = await import("./trial.ts");
+    const { appendDigest, tryRestoring } = await import("./restore-verification.ts");
     giveWay();
     await appendDigest(path);
     return tryRestoring(path, expected);

@@ -1,15 +1,15 @@
 /** Backups as commands see them: open a place, list what it holds, and fetch one. */
 
 import { parsePlace } from "../config/backup-names.ts";
-import { Folder } from "./folder.ts";
-import type { Place } from "./place.ts";
+import type { Place } from "./destination.ts";
+import { Folder } from "./directory-destination.ts";
 
 export { readSource } from "../config/backup-destination.ts";
 export { type Backup, backupOf, byTime } from "../config/backup-names.ts";
+export { isRecorded } from "./backup-ownership.ts";
 export { readLedger, type StoredLedger } from "./ledger.ts";
-export { listWithSeries } from "./markers.ts";
-export { notedPlace } from "./note.ts";
-export { isRecorded } from "./series.ts";
+export { listWithSeries } from "./owner-markers.ts";
+export { notedPlace } from "./settings-file.ts";
 export type { Place };
 
 /**

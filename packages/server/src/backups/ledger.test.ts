@@ -1,4 +1,4 @@
-/** Clusters that share a destination, each with a real ledger and the real decisions of series.ts. */
+/** Clusters that share a destination, each with a real ledger and the real decisions of backup-ownership.ts. */
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { type Backup, backupOf } from "../config/backup-names.ts";
 import { parseKeep } from "../config/backups.ts";
+import { type Review, review } from "./backup-ownership.ts";
 import { Ledger, type LedgerOptions, type Location, locationOf } from "./ledger.ts";
-import { type Review, review } from "./series.ts";
 
 const HOUR_MS = 3_600_000;
 const START_MS = Date.UTC(2026, 0, 1);
@@ -42,7 +42,7 @@ class Member {
     this.#keep = keep;
   }
 
-  /** Makes a backup at each of these hours, as attempt.ts does. Resolves with the last. */
+  /** Makes a backup at each of these hours, as backup-attempt.ts does. Resolves with the last. */
   async backUp(hours: readonly number[], hasHeardAll = true): Promise<Backup> {
     const policy = { everyMs: HOUR_MS, keep: parseKeep(this.#keep) };
     for (const hour of hours) {

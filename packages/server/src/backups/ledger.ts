@@ -1,5 +1,5 @@
 /**
- * A member's records of the backups that its cluster wrote (series.ts), in the file `backup-ledger` of its data directory.
+ * A member's records of the backups that its cluster wrote (backup-ownership.ts), in the file `backup-ledger` of its data directory.
  *
  * The file also says where it was written, by facts that a copy of the files does not take along. At a start these decide:
  *
@@ -18,8 +18,8 @@ import { join } from "node:path";
 import type { BackupSeries } from "@quorate/health";
 import { assert } from "@quorate/platform";
 import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
-import { syncDirectory } from "./folder.ts";
-import { merged, type Policy, recordsIn, seriesToContinue } from "./series.ts";
+import { merged, type Policy, recordsIn, seriesToContinue } from "./backup-ownership.ts";
+import { syncDirectory } from "./directory-destination.ts";
 
 /** Where a ledger is. The texts are only compared. */
 export interface Location {

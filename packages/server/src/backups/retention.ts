@@ -1,5 +1,5 @@
 /**
- * Decides which of a cluster's backups is the latest, and which have expired. series.ts decides which backups are the cluster's.
+ * Decides which of a cluster's backups is the latest, and which have expired. backup-ownership.ts decides which backups are the cluster's.
  *
  * Time in which no backup was made does not count against the older ones: spans are also counted in backups and in days that have one.
  * So neither a month without backups nor a clock that jumps ahead empties a place.

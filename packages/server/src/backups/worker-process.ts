@@ -9,9 +9,9 @@ import { formatDuration, type Timer, type Timers } from "@quorate/platform";
 import type { Backup } from "../config/backup-names.ts";
 import { nodeProgram } from "../system/node-executable.ts";
 import { workerScript } from "../system/worker-scripts.ts";
-import type { ExpectedHash, Verdict } from "./trial.ts";
+import type { ExpectedHash, Verdict } from "./restore-verification.ts";
 
-/** What the worker can be asked. `place` is the text of one; markers.ts and the methods of Place say the rest. */
+/** What the worker can be asked. `place` is the text of one; owner-markers.ts and the methods of Place say the rest. */
 export interface Works {
   list(place: string): Promise<Backup[]>;
   /** Lists the place afterwards. A member of an earlier release, under which the files were upgraded, sends no `records`. */

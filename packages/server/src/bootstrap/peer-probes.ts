@@ -21,7 +21,7 @@ export function peerProbesOf(client: Pick<PeerClient, "members" | "report">, tim
   };
 }
 
-/** A machine that has lost its data and waits to be let in (bootstrap/waiting-room.ts) answers by the name on its certificate. */
+/** A machine that has lost its data and waits to be let in (bootstrap/pre-join-listeners.ts) answers by the name on its certificate. */
 async function isWaitingRoom(text: string, timers: Timers): Promise<boolean> {
   const [url] = parseUrls(text) as [ServiceUrl];
   if (!isTls(url) || url.path !== "") return false;

@@ -1,5 +1,5 @@
 /**
- * --address stands for the URLs that a member needs, and for certificates by the cluster's own authority (pki/authority.ts):
+ * --address stands for the URLs that a member needs, and for certificates by the cluster's own authority (pki/built-in-ca.ts):
  *
  *   members          https://ADDRESS:2380
  *   clients          https://ADDRESS:2379, with a certificate, and http://127.0.0.1:2379 on this machine

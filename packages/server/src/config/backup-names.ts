@@ -11,7 +11,7 @@ export interface Backup {
   /** Unix time at which it was begun, in whole seconds, by the clock of the member that made it. */
   readonly timeMs: number;
   readonly revision: number;
-  /** Tells clusters with the same id apart: 8 hexadecimal digits from its owner marker (markers.ts), or "" if none is known. */
+  /** Tells clusters with the same id apart: 8 hexadecimal digits from its owner marker (owner-markers.ts), or "" if none is known. */
   readonly series: string;
   /** Hexadecimal. */
   readonly clusterId: string;

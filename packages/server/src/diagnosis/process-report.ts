@@ -4,8 +4,8 @@ import type { ProcessReport } from "@quorate/member";
 import type { Config } from "../config/config.ts";
 import type { Door } from "../http/connection-limiter.ts";
 import { descriptorLimit, descriptorsUsed, memoryLimit } from "../system/process-stats.ts";
+import { expiriesOf } from "../tls/certificate-expiry.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
-import { expiriesOf } from "../tls/expiries.ts";
 
 export interface ProcessSources {
   readonly config: Pick<Config, "advertisePeerUrls" | "authority" | "isPeerUrlGiven" | "isSynced">;

@@ -1,6 +1,6 @@
 /**
  * The HTTP side of the join service (lifecycle/src/join): serves POST /join on peer connections that have shown no certificate.
- * With --join-secret a machine may also make the discovery handshake (bootstrap/handshake.ts), and is given a join token in return.
+ * With --join-secret a machine may also make the discovery handshake (bootstrap/discovery-handshake.ts), and is given a join token in return.
  */
 
 import type { TLSSocket } from "node:tls";
@@ -15,14 +15,14 @@ import {
 import { admitObserver } from "@quorate/lifecycle/join/observer-admission";
 import { parseUrl } from "@quorate/membership";
 import type { Timers } from "@quorate/platform";
-import type { Handshakes } from "../bootstrap/handshake.ts";
+import type { Handshakes } from "../bootstrap/discovery-handshake.ts";
 import { MemberRequests } from "../http/peer-http-server.ts";
 import { json } from "../http/responses.ts";
 import { readSmallBody } from "../peers/dialer.ts";
 import { anonymousRouter, type PeerCall } from "../peers/router.ts";
-import { answerSummary } from "../peers/summary-exchange.ts";
-import type { Authority } from "../pki/authority.ts";
-import { observerRequestOf, verifyRenewal } from "./observer-request.ts";
+import { answerSummary } from "../peers/split-brain-probe.ts";
+import type { Authority } from "../pki/built-in-ca.ts";
+import { observerRequestOf, verifyRenewal } from "./observer-certificate-request.ts";
 
 interface JoinListenerOptions extends Omit<JoinServiceOptions, "admitObserver"> {
   readonly authority: Authority;

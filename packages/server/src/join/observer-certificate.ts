@@ -7,9 +7,9 @@ import type { JoinClientWorld } from "@quorate/lifecycle/join/join-client";
 import { codeIn, decodeJoinToken, peerOf } from "@quorate/lifecycle/join/join-token";
 import { Backoff, throwIfBroken } from "@quorate/platform";
 import type { AuthorityConfig } from "../config/address-flag.ts";
-import { Authority, isObservers } from "../pki/authority.ts";
-import { joinClientOf } from "./join-caller.ts";
-import { signatureOf } from "./observer-request.ts";
+import { Authority, isObservers } from "../pki/built-in-ca.ts";
+import { joinClientOf } from "./join-http-client.ts";
+import { signatureOf } from "./observer-certificate-request.ts";
 
 /**
  * The backoff after a renewal whose certificate is due at once: it is by a voter of an earlier release, or a clock is months off. It doubles

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { encodeMessage, type Index, Message, MessageType, type Term } from "@quorate/raft";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
-import { encodeFrame } from "../peers/frames.ts";
+import { encodeFrame } from "../peers/message-frames.ts";
 import { CLUSTER_ID, PeerNode, type PeerNodeOptions } from "../testing/peer-node.ts";
 import { askPort, peerHeaders } from "../testing/peer-requests.ts";
 import { MetricsRegistry } from "./exposition.ts";

@@ -1,5 +1,5 @@
 /**
- * Runs the work of in-place.ts at a start in a thread (conversion-worker.ts). Reading etcd's WAL, building the key index and copying files
+ * Runs the work of in-place-conversion.ts at a start in a thread (conversion-worker.ts). Reading etcd's WAL, building the key index and copying files
  * between volumes are synchronous and take seconds, during which the event loop has to answer probes and systemd's watchdog.
  */
 import { getHeapStatistics } from "node:v8";

@@ -2,10 +2,10 @@
 import { parentPort, workerData } from "node:worker_threads";
 import { finishConversion } from "@quorate/lifecycle";
 import { type Log, type LogFields, throwIfBroken } from "@quorate/platform";
-import { filesOf } from "../opening/directories.ts";
+import { filesOf } from "../opening/staging-and-quarantine.ts";
 import type { ConversionOrder, ConversionReport } from "./conversion-thread.ts";
-import { importLocked } from "./in-place.ts";
-import { machineWorld } from "./unfinished-member.ts";
+import { importLocked } from "./in-place-conversion.ts";
+import { machineWorld } from "./staging-directory.ts";
 
 const order = workerData as ConversionOrder;
 const post = (report: ConversionReport): void => parentPort!.postMessage(report);

@@ -1,6 +1,6 @@
 /**
  * Makes an etcd data directory out of ours, on which an etcd starts as the same member. Called by `quorate utl export-etcd` while
- * neither of the two runs, and by in-place.ts.
+ * neither of the two runs, and by in-place-conversion.ts.
  *
  *   member/db, as it is            ─▶ member/snap/db            at our applied index, which becomes consistent_index
  *   member/wal, behind that index  ─▶ member/wal/*.wal          a mark there, entries, the hard state
@@ -20,11 +20,11 @@ import { assert, type Disk, type Log } from "@quorate/platform";
 import { type Entry, type Index, index, nextIndex, type Term } from "@quorate/raft";
 import { Wal } from "@quorate/wal";
 import type { Config } from "../config/config.ts";
-import { type OpenedMember, openDataDirectory } from "../opening/data-directory.ts";
+import { type OpenedMember, openDataDirectory } from "../opening/open-data-directory.ts";
+import { isInUse, retryWhileBusy } from "./defrag-and-migrate.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
 import type { ExchangeSummary } from "./import-etcd.ts";
-import { isInUse, retryWhileBusy } from "./stopped-member.ts";
-import { configOfDirectory, machineWorld, unfinishedMember } from "./unfinished-member.ts";
+import { configOfDirectory, machineWorld, unfinishedMember } from "./staging-directory.ts";
 
 export interface ExportOptions {
   /** Our data directory. */

@@ -6,7 +6,7 @@ import { createGunzip } from "node:zlib";
 import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
 import { freeBytes } from "../storage/storage-disk.ts";
 import { withFile, withSystemErrors } from "./errors.ts";
-import { foreignFormatOf, HEAD_BYTES, isGzip } from "./foreign-formats.ts";
+import { foreignFormatOf, HEAD_BYTES, isGzip } from "./file-type-detection.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
 /** A member may run on the same disk. So a tenth of the free space stays free, or this much if that is less. */

@@ -13,11 +13,11 @@ import { TABLES, type Table } from "@quorate/mvcc";
 import { NO_BYTES, silentLog } from "@quorate/platform";
 import { EMPTY_CONF_STATE, Entry, EntryType, type HardState, index, term } from "@quorate/raft";
 import type { MemberParts, Platform } from "../../../member/src/startup/open-member.ts";
-import { openDataDirectory } from "../opening/data-directory.ts";
+import { openDataDirectory } from "../opening/open-data-directory.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { exportEtcd } from "./export-etcd.ts";
 import { importEtcd } from "./import-etcd.ts";
-import { configOfDirectory, machineWorld } from "./unfinished-member.ts";
+import { configOfDirectory, machineWorld } from "./staging-directory.ts";
 
 const root = mkdtempSync(join(tmpdir(), "import-etcd-"));
 after(() => rmSync(root, { recursive: true }));

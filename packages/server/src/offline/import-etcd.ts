@@ -1,6 +1,6 @@
 /**
  * Makes a data directory of ours out of an etcd member's: the same member of the same cluster, with the same votes, entries and
- * state. Called by `quorate utl import-etcd` while neither of the two runs, and by in-place.ts. etcd's directory is only read.
+ * state. Called by `quorate utl import-etcd` while neither of the two runs, and by in-place-conversion.ts. etcd's directory is only read.
  *
  *   member/snap/db, at its consistent_index ─▶ member/db          applied state, as it is
  *   member/wal, from etcd's newest mark on  ─▶ member/wal         entries, applied or not, and the hard state
@@ -27,10 +27,10 @@ import { type ConfState, type Entry, type HardState, type Index, index, type Ter
 import { Wal } from "@quorate/wal";
 import { storageMachine } from "../storage/storage-threads.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
+import { retryWhileBusy } from "./defrag-and-migrate.ts";
 import { EtcdRunningError, withSystemErrors } from "./errors.ts";
-import { lastUnknownIndex, withoutLegacy } from "./etcd-entries.ts";
-import { retryWhileBusy } from "./stopped-member.ts";
-import { configOfDirectory, machineWorld, unfinishedMember } from "./unfinished-member.ts";
+import { lastUnknownIndex, withoutLegacy } from "./etcd-entry-conversion.ts";
+import { configOfDirectory, machineWorld, unfinishedMember } from "./staging-directory.ts";
 
 interface ImportOptions {
   /** etcd's data directory. */

@@ -5,12 +5,12 @@
 
 export { VERSIONS } from "@quorate/membership";
 export { parseDurationMs } from "@quorate/platform";
+export { defragmentDirectory, migrateDirectory } from "./defrag-and-migrate.ts";
 export { consoleLog, FileError } from "./errors.ts";
 export { exportEtcd } from "./export-etcd.ts";
 export { type ExchangeSummary, importEtcd } from "./import-etcd.ts";
-export { exportInPlace } from "./in-place.ts";
+export { exportInPlace } from "./in-place-conversion.ts";
 export { type DumpRow, InspectedDirectory } from "./inspect-directory.ts";
 export { restoreSnapshot } from "./restore-snapshot.ts";
+export { keysHashOf, snapshotStatus } from "./snapshot-file.ts";
 export { outlineOfSnapshot, type SnapshotOutline, visitSnapshotRecords } from "./snapshot-records.ts";
-export { keysHashOf, snapshotStatus } from "./snapshot-source.ts";
-export { defragmentDirectory, migrateDirectory } from "./stopped-member.ts";

@@ -17,11 +17,11 @@ import { salvageAdvice } from "../opening/salvage-advice.ts";
 import { DirectoryLockError } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { lockedFiles } from "../system/proc-locks.ts";
+import { isInUse, retryWhileBusy } from "./defrag-and-migrate.ts";
 import { withSalvageAdvice, withSystemErrors } from "./errors.ts";
-import { filesOf, type SalvagedCopy, salvageCopy } from "./salvaged-copy.ts";
-import { SnapshotSource } from "./snapshot-source.ts";
-import { isInUse, retryWhileBusy } from "./stopped-member.ts";
-import { machineWorld } from "./unfinished-member.ts";
+import { filesOf, type SalvagedCopy, salvageCopy } from "./salvage-directory.ts";
+import { SnapshotSource } from "./snapshot-file.ts";
+import { machineWorld } from "./staging-directory.ts";
 
 /** One line of a dump. A bigint is an id. Bytes are borrowed until the row's visitor returns. */
 export type DumpRow = Readonly<Record<string, DumpValue | readonly DumpValue[]>>;

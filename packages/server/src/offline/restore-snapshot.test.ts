@@ -18,12 +18,12 @@ import { PutRequest, SnapshotRequest, SnapshotResponse } from "@quorate/api/mess
 import { silentLog } from "@quorate/platform";
 import type { MemberParts } from "../../../member/src/startup/open-member.ts";
 import { SimulatedMember } from "../../../member/src/testing/simulated-member.ts";
-import { openDataDirectory } from "../opening/data-directory.ts";
-import { readCopy } from "./copies.ts";
+import { openDataDirectory } from "../opening/open-data-directory.ts";
+import { readCopy } from "./recovery-source.ts";
 import { type RestoreOptions, restoreSnapshot } from "./restore-snapshot.ts";
+import { keysHashOf, snapshotStatus } from "./snapshot-file.ts";
 import { visitSnapshotRecords } from "./snapshot-records.ts";
-import { keysHashOf, snapshotStatus } from "./snapshot-source.ts";
-import { configOfDirectory, machineWorld } from "./unfinished-member.ts";
+import { configOfDirectory, machineWorld } from "./staging-directory.ts";
 
 const root = mkdtempSync(join(tmpdir(), "quorate-restore-"));
 after(() => rmSync(root, { recursive: true, force: true }));

@@ -14,7 +14,7 @@
  *  - clients may have seen newer revisions than the snapshot has. With --bump-revision the new cluster continues above those, and
  *    everything before is compacted, so that no client sees an old revision with other contents.
  *
- * restored-member.ts builds the files. unfinished-member.ts says how the directory gets its name, and what becomes of a restore that was killed.
+ * restored-member.ts builds the files. staging-directory.ts says how the directory gets its name, and what becomes of a restore that was killed.
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -32,8 +32,8 @@ import { machineNames } from "../system/dns.ts";
 import { MachineRandom } from "../system/random.ts";
 import { withFile } from "./errors.ts";
 import { gunzipTo, isGzipped } from "./gzipped-snapshot.ts";
-import { SnapshotSource } from "./snapshot-source.ts";
-import { UnfinishedMember } from "./unfinished-member.ts";
+import { SnapshotSource } from "./snapshot-file.ts";
+import { UnfinishedMember } from "./staging-directory.ts";
 
 /** The flags of `etcdutl snapshot restore`. */
 export interface RestoreOptions {

@@ -5,7 +5,7 @@ import type { AuthContents } from "@quorate/lifecycle/disaster-recovery/auth-dif
 import { BboltStorage, storedCompactions } from "@quorate/mvcc";
 import { MalformedMessage } from "@quorate/protobuf";
 import { IntegrityError } from "./errors.ts";
-import { SnapshotSource } from "./snapshot-source.ts";
+import { SnapshotSource } from "./snapshot-file.ts";
 
 /**
  * Visits every record in the order of revisions, and returns the last revision and the compacted one, which is below 1 if there is

@@ -1,6 +1,6 @@
 /**
- * A member whose database is damaged gets a whole one from another member, leader or not (recovery/mending.ts). So does an observer that
- * is too far behind for entries (observer-lines.ts), which asks with the id 0.
+ * A member whose database is damaged gets a whole one from another member, leader or not (recovery/database-repair.ts). So does an observer that
+ * is too far behind for entries (observer-streams.ts), which asks with the id 0.
  *
  *   GET  /members/database   could you give one?   200; 409: not yet; anything else: no, and the body says why
  *   POST /members/database   the same, and with 200 the file follows, with a trailer X-Quorate-Crc32
@@ -26,9 +26,9 @@ import { encodeSnapshot, NO_NODE, type NodeId } from "@quorate/raft";
 import { type HttpResponse, text } from "../http/responses.ts";
 import { CHECKSUM_TRAILER, sendFile } from "./file-transfer.ts";
 import { CHECKPOINT_BYTES, CHECKPOINT_SILENCE_MS, OUTGOING_SNAPSHOTS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
-import type { PeerSurroundings } from "./peer-surroundings.ts";
 import type { PeerCall } from "./router.ts";
 import { FILES_FORMAT } from "./routes.ts";
+import type { PeerSurroundings } from "./transport-deps.ts";
 
 /** The status of a member that has not applied enough yet. */
 export const BEHIND = 409;

@@ -13,9 +13,9 @@ import type { Timer, Timers } from "@quorate/platform";
 import { KEEP_ALIVE_MS, keepAlive } from "../system/sockets.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { dialAnonymously, dialMember, type ServerCheck } from "../tls/dial.ts";
-import { AnswerSocket } from "./answer-socket.ts";
 import { DIAL_EXTRA_MS, IDLE_CONNECTION_MS, SMALL_BODY_BYTES, TLS_HANDSHAKE_MS } from "./limits.ts";
-import type { FollowedRequests } from "./peer-hooks.ts";
+import type { FollowedRequests } from "./request-hooks.ts";
+import { AnswerSocket } from "./response-socket.ts";
 
 interface DialRequest {
   readonly method: "GET" | "POST" | "DELETE";

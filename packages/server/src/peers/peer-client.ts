@@ -28,7 +28,7 @@ import { databaseHeaders } from "./database-fetcher.ts";
 import { BEHIND } from "./database-transfer.ts";
 import { Dialer, urlsOf } from "./dialer.ts";
 import { type Ask, HttpClient, textOf } from "./http-client.ts";
-import type { FollowedRequests } from "./peer-hooks.ts";
+import type { FollowedRequests } from "./request-hooks.ts";
 import { ROUTES } from "./routes.ts";
 
 /** Null unless `text` is a {@link Supersession} in JSON. */
@@ -242,7 +242,7 @@ export class PeerClient {
     });
   }
 
-  /** Tells a member that `memberId` holds entries which their cluster has lost, or no longer does (recovery/diverged-route.ts). */
+  /** Tells a member that `memberId` holds entries which their cluster has lost, or no longer does (recovery/diverged-member-route.ts). */
   async announceDivergence(
     urls: readonly string[],
     { clusterId, memberId }: Pick<LocalIdentity, "clusterId" | "memberId">,

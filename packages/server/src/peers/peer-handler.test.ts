@@ -18,8 +18,8 @@ import { MachineTimers } from "../system/clock.ts";
 import { noCredentials } from "../testing/certificates.ts";
 import { CLUSTER_ID, PeerNode } from "../testing/peer-node.ts";
 import { askPort, type PortRequest, peerHeaders } from "../testing/peer-requests.ts";
-import { encodeFrame } from "./frames.ts";
 import { LeaderClient } from "./leader-client.ts";
+import { encodeFrame } from "./message-frames.ts";
 import { PeerClient } from "./peer-client.ts";
 
 /** Beyond what a number holds. */

@@ -22,12 +22,12 @@ import { DatabaseGiver } from "./database-transfer.ts";
 import { readSmallBody } from "./dialer.ts";
 import { furtherIn, withFurther } from "./lease-renewals.ts";
 import { POSTED_BYTES, POSTED_MESSAGE_BYTES } from "./limits.ts";
-import { acceptLine } from "./observer-lines.ts";
-import type { PeerSurroundings, Received } from "./peer-surroundings.ts";
+import { acceptLine } from "./observer-streams.ts";
 import type { PeerCall, RouteHandlers } from "./router.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
 import type { StreamKind } from "./stream-writer.ts";
+import type { PeerSurroundings, Received } from "./transport-deps.ts";
 
 /** What the peer port needs of the transport. */
 export interface StreamsOfPeers {

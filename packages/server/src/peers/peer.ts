@@ -15,14 +15,14 @@ import { idText, type ServiceUrl } from "@quorate/membership";
 import type { Timer } from "@quorate/platform";
 import { type Message, MessageType, messageTypeName, type NodeId } from "@quorate/raft";
 import { readSmallBody } from "./dialer.ts";
-import { AppendEncoder, type EncodedEntries, MessageEncoder } from "./frames.ts";
 import { CLOCK_DRIFT_MS, PROBE_INTERVAL_MS, PROBE_WARN_MS } from "./limits.ts";
-import { PeerStatus, type PeerSurroundings, UrlPicker } from "./peer-surroundings.ts";
+import { AppendEncoder, type EncodedEntries, MessageEncoder } from "./message-frames.ts";
 import { Pipeline } from "./pipeline.ts";
 import { ProbeResults } from "./probe-results.ts";
 import { ROUTES } from "./routes.ts";
 import { StreamReader } from "./stream-reader.ts";
 import { StreamWriter } from "./stream-writer.ts";
+import { PeerStatus, type PeerSurroundings, UrlPicker } from "./transport-deps.ts";
 
 export class Peer {
   readonly id: NodeId;

@@ -11,8 +11,8 @@ import { encodeMessage, type Message, type NodeId } from "@quorate/raft";
 import type { PeerSeries } from "../metrics/peer-metrics.ts";
 import { readSmallBody } from "./dialer.ts";
 import { PIPELINE_ANSWER_MS, PIPELINE_CONNECTIONS, PIPELINE_QUEUE_MESSAGES } from "./limits.ts";
-import type { PeerStatus, PeerSurroundings, UrlPicker } from "./peer-surroundings.ts";
 import { ROUTES } from "./routes.ts";
+import type { PeerStatus, PeerSurroundings, UrlPicker } from "./transport-deps.ts";
 
 export class Pipeline {
   readonly #peer: NodeId;

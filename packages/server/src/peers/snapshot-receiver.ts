@@ -17,10 +17,10 @@ import { MalformedMessage, type Message, MessageType, messageSizeBytes, messageT
 import { type HttpResponse, text } from "../http/responses.ts";
 import { UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
 import { BrokenBody, IncomingBody } from "./file-transfer.ts";
-import { MessageDecoder } from "./frames.ts";
 import { INCOMING_SNAPSHOTS, SNAPSHOT_ENVELOPE_BYTES } from "./limits.ts";
-import type { PeerSurroundings } from "./peer-surroundings.ts";
-import { FrameTooLarge } from "./received-bytes.ts";
+import { MessageDecoder } from "./message-frames.ts";
+import { FrameTooLarge } from "./receive-buffer.ts";
+import type { PeerSurroundings } from "./transport-deps.ts";
 
 /** Whether the message before the file can be accepted: null if it can, else the answer that refuses it. */
 export type SnapshotCheck = (message: Message) => HttpResponse | null;

@@ -23,12 +23,12 @@ import type { Message, NodeId } from "@quorate/raft";
 import type { PeerSeries } from "../metrics/peer-metrics.ts";
 import { readSmallBody } from "./dialer.ts";
 import { CHECKSUM_TRAILER, sendFile } from "./file-transfer.ts";
-import { encodeFrame } from "./frames.ts";
 import { HttpClient } from "./http-client.ts";
 import { OUTGOING_SNAPSHOTS, SNAPSHOT_ANSWER_MS, SNAPSHOT_CHUNK_BYTES } from "./limits.ts";
+import { encodeFrame } from "./message-frames.ts";
 import type { Peer } from "./peer.ts";
-import type { PeerSurroundings } from "./peer-surroundings.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
+import type { PeerSurroundings } from "./transport-deps.ts";
 
 export class SnapshotSender {
   readonly #around: PeerSurroundings;

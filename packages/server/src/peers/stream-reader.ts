@@ -17,13 +17,13 @@ import type { ServiceUrl } from "@quorate/membership";
 import { idText } from "@quorate/membership";
 import type { Timer } from "@quorate/platform";
 import { MalformedMessage, type NodeId } from "@quorate/raft";
-import type { AnswerSocket } from "./answer-socket.ts";
 import { readSmallBody } from "./dialer.ts";
-import { AppendDecoder, type FrameDecoder, isLinkHeartbeat, MalformedFrame, MessageDecoder } from "./frames.ts";
 import { DIAL_INTERVAL_MS, REMOVED_INTERVAL_MS } from "./limits.ts";
-import type { PeerStatus, PeerSurroundings, UrlPicker } from "./peer-surroundings.ts";
-import { FrameTooLarge } from "./received-bytes.ts";
+import { AppendDecoder, type FrameDecoder, isLinkHeartbeat, MalformedFrame, MessageDecoder } from "./message-frames.ts";
+import { FrameTooLarge } from "./receive-buffer.ts";
+import type { AnswerSocket } from "./response-socket.ts";
 import type { StreamKind } from "./stream-writer.ts";
+import type { PeerStatus, PeerSurroundings, UrlPicker } from "./transport-deps.ts";
 
 const PATHS: Readonly<Record<StreamKind, string>> = {
   "stream MsgApp v2": "/raft/stream/msgapp/",

@@ -14,7 +14,6 @@ import type { ServerResponse } from "node:http";
 import { idText } from "@quorate/membership";
 import { type Message, MessageType, messageSizeBytes, type NodeId } from "@quorate/raft";
 import type { PeerSeries } from "../metrics/peer-metrics.ts";
-import type { FrameEncoder } from "./frames.ts";
 import {
   LARGE_ENTRY_BYTES,
   STREAM_BACKLOG_BYTES,
@@ -22,7 +21,8 @@ import {
   STREAM_QUEUE_MESSAGES,
   STREAM_WRITE_BYTES,
 } from "./limits.ts";
-import type { PeerStatus, PeerSurroundings } from "./peer-surroundings.ts";
+import type { FrameEncoder } from "./message-frames.ts";
+import type { PeerStatus, PeerSurroundings } from "./transport-deps.ts";
 
 export type StreamKind = "stream MsgApp v2" | "stream Message";
 

@@ -19,8 +19,8 @@ import {
 } from "@quorate/raft";
 import { freePort } from "../../../local-cluster/src/free-ports.ts";
 import { ESTABLISHED, type LogLine, PeerNode, type PeerNodeOptions } from "../testing/peer-node.ts";
-import { encodeFrame } from "./frames.ts";
 import { STREAM_BACKLOG_BYTES, STREAM_QUEUE_BYTES } from "./limits.ts";
+import { encodeFrame } from "./message-frames.ts";
 import { FILES_FORMAT, ROUTES } from "./routes.ts";
 
 const nodes: PeerNode[] = [];

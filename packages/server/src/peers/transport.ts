@@ -36,16 +36,16 @@ import {
 import { type PeerMetrics, UNKNOWN_SNAPSHOT_SENDER } from "../metrics/peer-metrics.ts";
 import type { Credentials } from "../tls/credentials.ts";
 import { Dialer, urlsOf } from "./dialer.ts";
-import { EncodedEntries } from "./frames.ts";
 import { type LinkTimeouts, linkHeartbeatMs, REMOTES } from "./limits.ts";
+import { EncodedEntries } from "./message-frames.ts";
 import { Peer, Remote } from "./peer.ts";
 import { answerTo, PeerHandler } from "./peer-handler.ts";
-import type { FollowedRequests } from "./peer-hooks.ts";
-import type { PeerNews, PeerSurroundings, Received } from "./peer-surroundings.ts";
+import type { FollowedRequests } from "./request-hooks.ts";
 import type { PeerPort } from "./router.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
 import type { StreamKind } from "./stream-writer.ts";
+import type { PeerNews, PeerSurroundings, Received } from "./transport-deps.ts";
 
 export interface PeerTransportOptions extends LocalIdentity {
   readonly owner: PeerNetworkOwner;

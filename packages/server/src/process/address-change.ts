@@ -3,7 +3,7 @@ import { Move, type MoveOptions } from "@quorate/lifecycle/address/move";
 import { decodeJoinToken, FOR_OBSERVERS } from "@quorate/lifecycle/join/join-token";
 import type { AuthorityConfig } from "../config/address-flag.ts";
 import { peerUrlOf } from "../config/join-flags.ts";
-import { Authority, isFor } from "../pki/authority.ts";
+import { Authority, isFor } from "../pki/built-in-ca.ts";
 
 /** Call after the member's certificate was renewed for its address, if it has the CA key. */
 export function moveOf(

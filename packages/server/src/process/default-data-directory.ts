@@ -10,8 +10,8 @@ import type { Config } from "../config/config.ts";
 import { isLoopback } from "../config/listen-urls.ts";
 import { configFrom, type FoundSettings } from "../config/read-config.ts";
 import { ConfigError } from "../config/settings.ts";
-import { hasObserverNote } from "../opening/observer-note.ts";
-import { readRoster } from "../opening/roster.ts";
+import { readRoster } from "../opening/member-list-cache.ts";
+import { hasObserverNote } from "../opening/observer-state-file.ts";
 import { DirectoryLock } from "../system/directory-lock.ts";
 
 /**

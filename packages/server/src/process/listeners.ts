@@ -17,8 +17,8 @@ import { text } from "../http/responses.ts";
 import { answerProbe } from "../http/startup-probes.ts";
 import { ROUTES } from "../peers/routes.ts";
 import { TlsAcceptor, type TlsAcceptorOptions, tellRefused } from "../tls/acceptor.ts";
+import { commonNameOf, NOTHING_SHOWN } from "../tls/certificate-verification.ts";
 import type { PortCredentials } from "../tls/credentials.ts";
-import { commonNameOf, NOTHING_SHOWN } from "../tls/remote-check.ts";
 import type { Web } from "../web/http-router.ts";
 
 /** What an address is for, by the flag that names it: --listen-client-urls, -client-http-, -metrics- and -peer-urls. */

@@ -35,30 +35,30 @@ import { assert, type Log } from "@quorate/platform";
 import type { RpcServer } from "@quorate/rpc";
 import { tokensOf } from "../auth/configured-tokens.ts";
 import { type Passwords, passwordsOf } from "../auth/passwords.ts";
-import type { BackupDuty } from "../backups/duty.ts";
+import type { BackupDuty } from "../backups/backup-controller.ts";
 import { type Config, electionMsOf, memberOptionsOf } from "../config/config.ts";
 import type { FindingLog } from "../diagnosis/finding-log.ts";
 import { processReportOf } from "../diagnosis/process-report.ts";
 import { text } from "../http/responses.ts";
-import type { AuthorityDuties } from "../join/duties.ts";
+import type { AuthorityDuties } from "../join/join-controller.ts";
 import type { ZapLog } from "../log/zap-log.ts";
 import { ServerMetrics } from "../metrics/server-metrics.ts";
-import type { ObserverDuties } from "../observing/duties.ts";
-import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } from "../opening/data-directory.ts";
-import { removeMarker } from "../opening/directories.ts";
-import { hasObserverNote } from "../opening/observer-note.ts";
+import type { ObserverDuties } from "../observing/observer-controller.ts";
+import { hasObserverNote } from "../opening/observer-state-file.ts";
+import { makePrivate, openDataDirectory, refuseForeign, snapshotDirectoryOf } from "../opening/open-data-directory.ts";
+import { removeMarker } from "../opening/staging-and-quarantine.ts";
 import { identityRoute } from "../peers/identity-route.ts";
-import { upstreamLinkOf } from "../peers/observer-lines.ts";
+import { upstreamLinkOf } from "../peers/observer-streams.ts";
 import { askHashOf, askVersionsOf, PeerClient } from "../peers/peer-client.ts";
-import { FollowedRequests } from "../peers/peer-hooks.ts";
+import { FollowedRequests } from "../peers/request-hooks.ts";
 import { type PeerPort, peerRouter } from "../peers/router.ts";
-import { answerSummary, exchangeSummary } from "../peers/summary-exchange.ts";
+import { answerSummary, exchangeSummary } from "../peers/split-brain-probe.ts";
 import { PeerTransport } from "../peers/transport.ts";
-import { noteDamage, recallDamage } from "../recovery/damage-mark.ts";
-import { answerDiverged } from "../recovery/diverged-route.ts";
-import { supersededResponse } from "../recovery/lineage-requests.ts";
+import { noteDamage, recallDamage } from "../recovery/corruption-marker.ts";
+import { answerDiverged } from "../recovery/diverged-member-route.ts";
+import { supersededResponse } from "../recovery/old-member-fencing.ts";
 import { recoveryLockRoute } from "../recovery/recovery-lock-route.ts";
-import { UnmergedFile } from "../recovery/unmerged-file.ts";
+import { UnmergedFile } from "../recovery/unmerged-writes-file.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { logTls } from "../tls/credentials.ts";
@@ -157,7 +157,7 @@ export async function openServer(wanted: Config, log: ZapLog, hooks: ServerHooks
       if (observing !== null) return observing.enter(stored, client, () => bind(true));
       const entered = (await duties?.enter(stored, config.name)) ?? null;
       if (entered !== null) return entered;
-      const { discover } = await import("../bootstrap/discover.ts");
+      const { discover } = await import("../bootstrap/cluster-discovery.ts");
       return discover(stored, config, world, client);
     };
     const askSurvivors: FindSurvivors = async (others, membership) => {
@@ -368,7 +368,7 @@ function splitDetectorOf(
 async function dutiesOf(config: Config, world: Platform, log: Log): Promise<AuthorityDuties | null> {
   const { authority } = config;
   if (authority === null) return null;
-  const { AuthorityDuties } = await import("../join/duties.ts");
+  const { AuthorityDuties } = await import("../join/join-controller.ts");
   return AuthorityDuties.begin({ ...config, authority }, (directory) => makePrivate(directory, world), {
     ...world,
     log,
@@ -381,7 +381,7 @@ async function observerDutiesOf(
   log: Log,
   hooks: ServerHooks,
 ): Promise<ObserverDuties> {
-  const { ObserverDuties } = await import("../observing/duties.ts");
+  const { ObserverDuties } = await import("../observing/observer-controller.ts");
   return ObserverDuties.begin(config, { ...world, log }, (text) => hooks.waiting?.(text));
 }
 
@@ -393,7 +393,7 @@ async function backupDutyOf(
   log: Log,
 ): Promise<BackupDuty | null> {
   if (backups === null) return null;
-  const { BackupDuty } = await import("../backups/duty.ts");
+  const { BackupDuty } = await import("../backups/backup-controller.ts");
   return new BackupDuty({ config: backups, dataDirectory, isForked: forceNewCluster, member, client, log });
 }
 

@@ -5,7 +5,7 @@ import type { Config } from "../config/config.ts";
 import type { TlsConfig } from "../config/tls.ts";
 import { type Doors, makeDoors } from "../http/connection-limiter.ts";
 import type { ZapLog } from "../log/zap-log.ts";
-import { makePrivate } from "../opening/data-directory.ts";
+import { makePrivate } from "../opening/open-data-directory.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import type { DirectoryLock } from "../system/directory-lock.ts";
 import { NodeDisk, openingWith } from "../system/disk.ts";

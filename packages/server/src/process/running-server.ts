@@ -16,7 +16,7 @@ import { Intervals, sleep } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 
 import type { ZapLog } from "../log/zap-log.ts";
-import { RecoveryWatch } from "../recovery/watch.ts";
+import { RecoveryWatch } from "../recovery/recovery-monitor.ts";
 import { watchDescriptors } from "../system/process-stats.ts";
 import { type Opened, openServer } from "./open-server.ts";
 import { answerProbesDuring, letGo, machineOf, openTls, probeListenersOf } from "./process-resources.ts";

@@ -11,7 +11,7 @@
 
 import { channel } from "node:diagnostics_channel";
 import type { ObservedCall, RpcHooks } from "@quorate/rpc";
-import type { PeerHooks } from "../peers/peer-hooks.ts";
+import type { PeerHooks } from "../peers/request-hooks.ts";
 
 export interface ServerHooks {
   readonly calls?: RpcHooks;

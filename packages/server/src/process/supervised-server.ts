@@ -8,7 +8,7 @@ import { BootstrapError, MemberHalted, type Platform } from "@quorate/member";
 import { assert, type Disk } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { ZapLog } from "../log/zap-log.ts";
-import { adoptStaged, buildFollower, stage, writeMarker } from "../opening/directories.ts";
+import { adoptStaged, buildFollower, stage, writeMarker } from "../opening/staging-and-quarantine.ts";
 import { MachineClock, MachineTimers } from "../system/clock.ts";
 import { NodeDisk } from "../system/disk.ts";
 import { MachineRandom } from "../system/random.ts";
@@ -86,7 +86,7 @@ export class SupervisedServer implements Host {
     const exit = await this.#supervisor.run().finally(() => this.#wait.end());
     if (exit.kind === "stopped" || exit.kind === "removed") return exit;
     if (exit.kind === "failed") throw exit.error;
-    const { comebackAdvice } = await import("../recovery/comeback.ts");
+    const { comebackAdvice } = await import("../recovery/member-rejoin.ts");
     if (exit.kind === "superseded")
       return { ...exit, text: `${exit.text}; ${comebackAdvice(this.#config, exit.kind)}` };
     const { error, cause } = exit;
@@ -119,7 +119,7 @@ export class SupervisedServer implements Host {
       case "switchCluster":
         return this.#switchCluster(action);
       case "announce": {
-        const { announceDivergence } = await import("../recovery/comeback.ts");
+        const { announceDivergence } = await import("../recovery/member-rejoin.ts");
         await this.#wait.begin();
         return (await announceDivergence(config, action.isMerged, world)) ? DONE : DECLINED;
       }
@@ -143,7 +143,7 @@ export class SupervisedServer implements Host {
         await this.#convert(action);
         break;
       case "finishRepair":
-        await (await import("../recovery/mending.ts")).finishMending(config, world);
+        await (await import("../recovery/database-repair.ts")).finishMending(config, world);
         break;
       case "follow":
         stage(buildFollower(config.dataDirectory, action, world), config.dataDirectory, "following", world);
@@ -196,14 +196,15 @@ export class SupervisedServer implements Host {
       // The new cluster may have another CA than the join token by which this machine once came.
       this.#config = { ...config, authority: config.authority && { ...config.authority, invitation: null } };
     }
-    if (staged === "rescued") await (await import("../recovery/late-rescue.ts")).callOffIfObsolete(config, this.#world);
+    if (staged === "rescued")
+      await (await import("../recovery/obsolete-rescue-check.ts")).callOffIfObsolete(config, this.#world);
     await adoptStaged(config, this.#world);
   }
 
   async #convert({ kind }: ActionOf<"convert" | "finishConversion">): Promise<void> {
     const config = this.#config;
     const log = this.#log.for("conversion");
-    const { checkImport, finishInPlace, importInPlace } = await import("../offline/in-place.ts");
+    const { checkImport, finishInPlace, importInPlace } = await import("../offline/in-place-conversion.ts");
     if (kind === "convert") checkImport(config, log);
     else if (config.authority !== null) return this.#answeringProbes(() => finishInPlace(config, log));
     const onProgress = (text: string): void => this.#hooks.converting?.(text);
@@ -219,7 +220,7 @@ export class SupervisedServer implements Host {
     if (error === null) log.warn("this member stops for a moment, to get a whole database from another one");
     else if (error instanceof MemberHalted) log.warn("this member cannot go on with its database", { error });
     else this.#world.log.error("the database is damaged", { error });
-    const { mend } = await import("../recovery/mending.ts");
+    const { mend } = await import("../recovery/database-repair.ts");
     const repair = (): Promise<boolean> => mend(this.#config, this.#world, { canRun: error === null });
     const isRepaired = await this.#answeringProbes(repair);
     return isRepaired ? DONE : DECLINED;
@@ -231,7 +232,7 @@ export class SupervisedServer implements Host {
 
   async #rejoin({ cause, error }: ActionOf<"rejoin">): Promise<Outcome> {
     const { log } = this.#world;
-    const { comeBack } = await import("../recovery/comeback.ts");
+    const { comeBack } = await import("../recovery/member-rejoin.ts");
     // With a secret the machine waits for its cluster instead of exiting, so this is the time to tell.
     if (error !== null && this.#config.authority?.gathering) {
       const text = `this member was ${cause}, and waits to be let in anew; if no cluster is left, "quorate cluster rescue" or "restore" makes one`;
@@ -258,7 +259,7 @@ export class SupervisedServer implements Host {
   }
 
   async #resync(action: ActionOf<"resync">): Promise<void> {
-    const { beginAnew } = await import("../observing/fresh-start.ts");
+    const { beginAnew } = await import("../observing/resync.ts");
     const resync = (): Promise<void> => beginAnew(this.#config, action, this.#world);
     await (this.#server?.answeringProbes(resync) ?? resync());
   }

@@ -25,11 +25,12 @@ import { codeIn, decodeJoinToken } from "@quorate/lifecycle/join/join-token";
 import { askAll, BootstrapError, type Platform } from "@quorate/member";
 import { parseUrl } from "@quorate/membership";
 import { shellWord, silentLog, throwIfBroken } from "@quorate/platform";
-import { Handshakes } from "../bootstrap/handshake.ts";
+import { Handshakes } from "../bootstrap/discovery-handshake.ts";
 import { type Config, electionMsOf } from "../config/config.ts";
-import { Newcomer } from "../join/newcomer.ts";
-import { type Copy, readCopy } from "../offline/copies.ts";
-import { isRunningIn } from "../offline/stopped-member.ts";
+import { Newcomer } from "../join/joining-member.ts";
+import { isRunningIn } from "../offline/defrag-and-migrate.ts";
+import { type Copy, readCopy } from "../offline/recovery-source.ts";
+import { readRoster } from "../opening/member-list-cache.ts";
 import {
   adoptStaged,
   asideDirectoryOf,
@@ -37,13 +38,12 @@ import {
   layoutProblem,
   setAside,
   stage,
-} from "../opening/directories.ts";
-import { readRoster } from "../opening/roster.ts";
-import { Authority } from "../pki/authority.ts";
+} from "../opening/staging-and-quarantine.ts";
+import { Authority } from "../pki/built-in-ca.ts";
 import { writePrivateFile } from "../system/private-file.ts";
-import { clientOf } from "./comeback.ts";
-import { isRoot, ownerFor } from "./owner.ts";
-import { UnmergedFile } from "./unmerged-file.ts";
+import { isRoot, ownerFor } from "./file-ownership.ts";
+import { clientOf } from "./member-rejoin.ts";
+import { UnmergedFile } from "./unmerged-writes-file.ts";
 
 export interface SwitchOutcome {
   /** False: nothing has changed. */

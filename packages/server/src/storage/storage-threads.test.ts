@@ -29,7 +29,7 @@ import {
   storageSuite,
 } from "@quorate/mvcc/testing";
 import { storageMachine } from "./storage-threads.ts";
-import { expectedLease, expectedRecords, LEASE_KEY } from "./testing/kill-child.ts";
+import { expectedLease, expectedRecords, LEASE_KEY } from "./testing/crash-test-process.ts";
 
 const root = mkdtempSync(join(tmpdir(), "quorate-storage-"));
 after(() => rmSync(root, { recursive: true }));
@@ -141,7 +141,7 @@ function runLimited(limit: string, name: string, directory: string): string {
 }
 
 test("a storage does all it can do in three gigabytes of address space", ON_LINUX, () => {
-  assert.equal(runLimited("-v 3145728", "storage-life.ts", newDirectory()), "1 1");
+  assert.equal(runLimited("-v 3145728", "low-memory-process.ts", newDirectory()), "1 1");
 });
 
 test(
@@ -150,7 +150,7 @@ test(
   async () => {
     // covers: WA-10 WA-08
     const directory = newDirectory();
-    const { code, committed, readable } = JSON.parse(runLimited("-f 2048", "full-child.ts", directory));
+    const { code, committed, readable } = JSON.parse(runLimited("-f 2048", "disk-full-process.ts", directory));
     assert.deepEqual([code, readable, committed > 0], ["EFBIG", committed, true]);
     const storage = open(directory);
     assert.equal(collect(storage).length, committed);
@@ -176,7 +176,7 @@ test("a process killed at any moment leaves whole entries, at least those that i
 
 /** Starts the child and kills it after it has reported `count` durable indexes; returns the last one. */
 function runAndKill(directory: string, count: number): Promise<number> {
-  const program = join(import.meta.dirname, "testing/kill-child.ts");
+  const program = join(import.meta.dirname, "testing/crash-test-process.ts");
   const child = spawn(process.execPath, [program, directory], { stdio: ["ignore", "pipe", "inherit"] });
   let output = "";
   child.stdout.setEncoding("utf8").on("data", (text: string) => {

@@ -20,7 +20,7 @@ import { checkThreadSpace, codeRangeLimit, freeAddressBytes } from "../system/ad
 import { MachineClock } from "../system/clock.ts";
 import { descriptorLimit, moreDatabaseFiles } from "../system/process-stats.ts";
 import { workerScript } from "../system/worker-scripts.ts";
-import { Fetches } from "./fetches.ts";
+import { Fetches } from "./file-prefetcher.ts";
 import { storageDisk } from "./storage-disk.ts";
 import type { StorageWorkerData } from "./storage-worker.ts";
 

@@ -2,8 +2,8 @@
 import { createPrivateKey, randomBytes, sign, X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { type Element, element, elementAt, elementsOf, objectId, Tag } from "@quorate/certificates/der";
-import type { Authority } from "../pki/authority.ts";
-import { issuedAtMsOf } from "../tls/issue.ts";
+import type { Authority } from "../pki/built-in-ca.ts";
+import { issuedAtMsOf } from "../tls/certificate-issuer.ts";
 
 const DAY_MS = 86_400_000;
 const AUTHORITY_KEY_ID = objectId("2.5.29.35");

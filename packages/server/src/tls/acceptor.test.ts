@@ -11,8 +11,8 @@ import { without } from "../../../../tests/harness/programs.ts";
 import { MachineTimers } from "../system/clock.ts";
 import { CertificateMaker, tlsConfigFrom } from "../testing/certificates.ts";
 import { HandshakeQueue, TlsAcceptor } from "./acceptor.ts";
+import { commonNameOf } from "./certificate-verification.ts";
 import { Credentials } from "./credentials.ts";
-import { commonNameOf } from "./remote-check.ts";
 
 describe("TLS connections", { skip: without("openssl") }, () => {
   const made = new CertificateMaker(mkdtempSync(join(tmpdir(), "acceptor-")));

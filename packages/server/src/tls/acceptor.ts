@@ -13,9 +13,9 @@ import { shownBy } from "@quorate/certificates/machine";
 import type { Clock, Log, Timers } from "@quorate/platform";
 import { type HttpHandler, RpcServer } from "@quorate/rpc";
 import { remoteOf } from "../system/sockets.ts";
+import { checkAccepted, NOTHING_SHOWN, type Rejection, type Resolver } from "./certificate-verification.ts";
 import type { Credentials, LoadedFiles } from "./credentials.ts";
-import { causeOf } from "./files.ts";
-import { checkAccepted, NOTHING_SHOWN, type Rejection, type Resolver } from "./remote-check.ts";
+import { causeOf } from "./pem-files.ts";
 
 export interface TlsAcceptorOptions {
   /** The kind of port. On a client port handshakes begin one a turn, on a peer port at once. */
@@ -88,7 +88,7 @@ export class TlsAcceptor {
       secureContext: this.#contextOf(files),
       requestCert: config.requireClientCertificate,
       // OpenSSL refuses clients that show no certificate, unless they can be told why. A certificate that is shown is
-      // judged by remote-check.ts instead.
+      // judged by certificate-verification.ts instead.
       rejectUnauthorized: config.requireClientCertificate && tellRefused === undefined,
       ALPNProtocols: [...protocols],
       handshakeTimeout: handshakeMs,

@@ -2,7 +2,7 @@
 import { connect as connectTcp } from "node:net";
 import type { SecureContext, TLSSocket } from "node:tls";
 import { type ClientTrust, clientContext, connectAsClient, SystemTrust } from "@quorate/certificates/machine";
-import { readPair, readTrustedByClient } from "./files.ts";
+import { readPair, readTrustedByClient } from "./pem-files.ts";
 
 export interface ClientTlsOptions {
   /** The client's certificate and key; both or neither. */

@@ -9,7 +9,7 @@ import { silentLog } from "@quorate/platform";
 import { without } from "../../../../tests/harness/programs.ts";
 import { CertificateMaker, tlsConfigFrom } from "../testing/certificates.ts";
 import { Credentials } from "./credentials.ts";
-import { UnusableTlsFile } from "./files.ts";
+import { UnusableTlsFile } from "./pem-files.ts";
 
 describe("TLS files", { skip: without("openssl") }, () => {
   const made = new CertificateMaker(mkdtempSync(join(tmpdir(), "credentials-")));

@@ -27,7 +27,7 @@ import { isTls, type ServiceUrl } from "@quorate/membership";
 import type { Clock, Log } from "@quorate/platform";
 import type { Config } from "../config/config.ts";
 import type { KeyPairFiles, TlsConfig, TlsPort } from "../config/tls.ts";
-import { type KeyPair, readPair, readRevoked, readTrusted, type Trusted } from "./files.ts";
+import { type KeyPair, readPair, readRevoked, readTrusted, type Trusted } from "./pem-files.ts";
 
 /** How long a changed file may go unnoticed. */
 const RECHECK_MS = 1000;

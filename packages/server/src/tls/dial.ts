@@ -2,8 +2,8 @@
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { clientContext, connectVerified } from "@quorate/certificates/machine";
+import { refusalOfDialled } from "./certificate-verification.ts";
 import type { Credentials } from "./credentials.ts";
-import { refusalOfDialled } from "./remote-check.ts";
 
 /**
  * Makes a TLS connection to a member over `raw`, which may still be connecting. If we refuse

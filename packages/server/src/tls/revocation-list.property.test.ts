@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { element, objectId, Tag } from "@quorate/certificates/der";
 import { property } from "@quorate/platform/testing";
-import { MalformedRevocationList, revokedSerials } from "./files.ts";
+import { MalformedRevocationList, revokedSerials } from "./pem-files.ts";
 
 /** A list in DER. Its signature is not read, so it has an empty one. */
 function listOf(serials: readonly Buffer[]): Buffer {

@@ -11,7 +11,7 @@ import { NEVER_MS } from "@quorate/lifecycle/pki/renewal";
 import type { Clock, Log } from "@quorate/platform";
 import type { TlsConfig } from "../config/tls.ts";
 import { writePrivateFile } from "../system/private-file.ts";
-import { issue, KeyUsage, type Name, Purpose } from "./issue.ts";
+import { issue, KeyUsage, type Name, Purpose } from "./certificate-issuer.ts";
 
 interface AutoTlsWorld {
   /** Makes a directory that no other user can read, unless it exists. Its parent exists. */

@@ -10,7 +10,7 @@ import {
   basicConstraints,
   buildCertificate,
 } from "../../../../certificates/src/testing/certificate-builder.ts";
-import { Authority } from "../../../../server/src/pki/authority.ts";
+import { Authority } from "../../../../server/src/pki/built-in-ca.ts";
 import { asEarlier } from "../../../../server/src/testing/legacy-certificates.ts";
 import { type Held, reportOn, type Seen, type Sight } from "./expiry-report.ts";
 import { type LocalCa, trustOf } from "./trust-check.ts";

@@ -12,8 +12,8 @@ import { property } from "@quorate/platform/testing";
 import { SimDisk, systemError } from "@quorate/wal/testing";
 import { open } from "lmdb";
 import { type ConversionProgress, convertDirectories } from "./conversion.ts";
-import { FORMAT_1, needsConversion } from "./files.ts";
-import { LmdbFile } from "./lmdb-file.ts";
+import { FORMAT_1, needsConversion } from "./format-detection.ts";
+import { LmdbFile } from "./lmdb-reader.ts";
 
 interface OldDatabase {
   readonly bytes: Buffer;

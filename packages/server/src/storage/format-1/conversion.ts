@@ -1,5 +1,5 @@
 /**
- * Converts a member's database directories of format 1 in place. It is synchronous, and meant for a thread (in-thread.ts).
+ * Converts a member's database directories of format 1 in place. It is synchronous, and meant for a thread (conversion-thread.ts).
  *
  *     version              "quorate-storage 1"
  *     db                   LMDB, with one named tree for each of etcd's buckets; a crash may have left none
@@ -32,8 +32,8 @@ import {
   writeFormat,
 } from "@quorate/mvcc/storage-thread";
 import type { Disk } from "@quorate/platform";
-import { FORMAT_1, isOfFormat1, OLD_DATABASE } from "./files.ts";
-import { LmdbFile } from "./lmdb-file.ts";
+import { FORMAT_1, isOfFormat1, OLD_DATABASE } from "./format-detection.ts";
+import { LmdbFile } from "./lmdb-reader.ts";
 
 export interface ConversionProgress {
   readonly step: "copy" | "compare";

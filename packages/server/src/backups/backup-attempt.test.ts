@@ -1,0 +1,89 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { silentLog } from "@quorate/platform";
+import { type Backup, backupName, backupOf } from "../config/backup-names.ts";
+import { parseKeep } from "../config/backups.ts";
+import { attemptBackup, type Made } from "./backup-attempt.ts";
+import { expiredOf } from "./retention.ts";
+import type { Ask, Works } from "./worker-process.ts";
+
+const nameOf = (hour: number): string => `quorate-20260101T0${hour}0000Z-rev${hour}-c1.db`;
+
+/** An attempt at three o'clock that keeps one backup, at a place with those of one and two. `steps` tells what was done. */
+function attempt(t: TestContext, changed: Partial<Works>): { made: Promise<Made>; steps: string[]; scratch: string } {
+  const scratch = mkdtempSync(join(tmpdir(), "quorate-"));
+  t.after(() => rmSync(scratch, { recursive: true }));
+  const steps: string[] = [];
+  const works = {
+    prepare: async () => [1, 2].map((hour) => backupOf(nameOf(hour))),
+    try: async () => "same",
+    claim: async () => true,
+    expire: async () => true,
+    ...changed,
+  };
+  const ask = async (_limitMs: number, kind: keyof Works, ...args: unknown[]): Promise<unknown> => {
+    const backup = kind === "expire" ? (args[1] as Backup) : kind === "put" ? backupOf(String(args[2])) : null;
+    steps.push(`${kind} ${backup?.revision ?? ""}`.trim());
+    return (works[kind] as (() => unknown) | undefined)?.();
+  };
+  const viewpoint = { clusterId: "c1", revision: 3, nowMs: Date.UTC(2026, 0, 1, 3) };
+  const made = attemptBackup({
+    config: { place: "/place", everyMs: 3_600_000, keep: parseKeep("1h"), settings: { to: "" } },
+    scratch,
+    ask: ask as Ask,
+    log: silentLog,
+    records: [],
+    viewpoint: () => viewpoint,
+    expired: (listed) => expiredOf(listed, viewpoint, parseKeep("1h"), 3_600_000),
+    record: async (snapshot) => backupOf(backupName(snapshot))!,
+    capture: async (path) => {
+      steps.push("capture");
+      writeFileSync(path, "", { flag: "wx" });
+      return { revision: 3, sizeBytes: 0, expected: { hash: 0, hashRevision: 3, compactRevision: -1 } };
+    },
+  });
+  return { made, steps, scratch };
+}
+
+const refusing = (): Promise<never> => Promise.reject(new Error("refused"));
+
+test("the last backup is removed only after the next is stored", async (t) => {
+  const { made, steps, scratch } = attempt(t, {});
+  assert.equal((await made).backup.name, nameOf(3));
+  assert.deepEqual(steps, ["prepare", "expire 1", "capture", "try", "claim", "put 3", "expire 2"]);
+  assert.deepEqual(readdirSync(scratch), []);
+});
+
+test("whichever step fails, nothing comes after it, and no file stays on the member's disk", async (t) => {
+  for (const kind of ["prepare", "try", "claim", "put"]) {
+    const { made, steps, scratch } = attempt(t, { [kind]: refusing });
+    await assert.rejects(made, /refused/);
+    assert.match(steps.at(-1)!, new RegExp(`^${kind}`));
+    assert.deepEqual(readdirSync(scratch), []);
+  }
+});
+
+test("a snapshot that a compaction has overtaken is taken again, but not for ever", async (t) => {
+  const verdicts = ["overtaken", "same"] as const;
+  let count = 0;
+  const { made, steps } = attempt(t, { try: async () => verdicts[count++]! });
+  await made;
+  assert.deepEqual(steps.slice(2, -1), ["capture", "try", "capture", "try", "claim", "put 3"]);
+  await assert.rejects(attempt(t, { try: async () => "overtaken" }).made, /compactions came between/);
+});
+
+test("a backup whose name is taken gets the next second, and is never stored under a name that it has not claimed", async (t) => {
+  let count = 0;
+  const { backup } = await attempt(t, { claim: async () => ++count === 3 }).made;
+  assert.equal(backup.name, nameOf(3).replace("00Z", "02Z"));
+  const { made, steps } = attempt(t, { claim: async () => false });
+  await assert.rejects(made, /has taken 20 names in a row/);
+  assert.equal(steps.at(-1), "claim");
+});
+
+test("a place that lets nothing be removed still gets its backup", async (t) => {
+  assert.equal((await attempt(t, { expire: refusing }).made).removalProblem, "refused");
+});

@@ -1,0 +1,373 @@
+/**
+ * What a member with --backup-to does about backups. At its start it looks into its place for the latest one. When that is an interval
+ * old it asks the other members, and either hears of a newer one, or waits for whoever's turn it is (schedule.ts), or makes one (backup-attempt.ts).
+ *
+ * Invariants:
+ *  - the member's process never touches the place, and its stop never waits for it;
+ *  - only a member whose state a majority has just confirmed makes a backup or removes one;
+ *  - only a backup that the ledger records counts as the cluster's latest, or is removed (backup-ownership.ts);
+ *  - whatever has a backup's name was restored, had the member's hash, and was whole when it got that name.
+ * The second is asserted here and the third in backup-ownership.ts. tests/backups.test.ts checks the first, and backup-attempt.test.ts the last.
+ */
+import { rm } from "node:fs/promises";
+import { join, resolve } from "node:path";
+import { AlarmType } from "@quorate/api";
+import { type BackupsReport, FAR_BEHIND_ENTRIES, type LastBackup } from "@quorate/health";
+import { askAll, type BackupListing, type MemberView } from "@quorate/member";
+import { idText } from "@quorate/membership";
+import { assert, formatDuration, Intervals, type Log, throwIfBroken } from "@quorate/platform";
+import { NO_NODE } from "@quorate/raft";
+import type { Backup } from "../config/backup-names.ts";
+import type { BackupConfig } from "../config/backups.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import { freeMemory } from "../system/free-memory.ts";
+import { attemptBackup, type Made, SHORT_WORK_MS } from "./backup-attempt.ts";
+import { isRecorded, type Review, review } from "./backup-ownership.ts";
+import { Ledger, locationOf } from "./ledger.ts";
+import {
+  attemptBytes,
+  killCountAt,
+  MemoryGuard,
+  pauseMsAfterKills,
+  WORKER_BYTES,
+  withKillMark,
+} from "./memory-guard.ts";
+import { latestOf, type Viewpoint } from "./retention.ts";
+import { type Candidate, cautionMs, pauseMsAfter, whoseTurn } from "./schedule.ts";
+import { noteSettings } from "./settings-file.ts";
+import { capture, isUpToDate } from "./snapshot-capture.ts";
+import { type Ask, BackupWorkers } from "./worker-process.ts";
+
+export interface BackupDutyOptions {
+  readonly config: BackupConfig;
+  readonly dataDirectory: string;
+  /** --force-new-cluster. */
+  readonly isForked: boolean;
+  readonly member: MemberView;
+  readonly client: Pick<PeerClient, "report">;
+  readonly log: Log;
+}
+
+const LOOK_MS_MAX = 2000;
+const ANSWER_MS = 2000;
+/** Causes travel in every report. */
+const CAUSE_LENGTH_MAX = 400;
+
+/** Times in its fields are monotonic, so that a clock that is set neither brings a backup about nor holds one back. */
+export class BackupDuty {
+  readonly #options: BackupDutyOptions;
+  readonly #scratch: string;
+  readonly #workers: BackupWorkers;
+  readonly #ledger: Ledger;
+  readonly #memory: MemoryGuard;
+  readonly #intervals: Intervals;
+  readonly #stopping = new AbortController();
+  readonly #startedMs: number;
+  #last: { readonly backup: Omit<LastBackup, "ageMs">; readonly atMs: number } | null = null;
+  #failure: { readonly cause: string; readonly count: number; readonly atMs: number } | null = null;
+  #removalProblem: string | null = null;
+  /** The latest listing of the place. */
+  #seen: { readonly listed: readonly Backup[]; readonly kept: Review["kept"]; readonly atMs: number } | null = null;
+  /** Every other member has answered the latest request for its report. */
+  #hasHeardAll = false;
+  #failureCount = 0;
+  #restsUntilMs = 0;
+  /** How often in a row this member was killed during a backup while memory was tight, and until when it pauses for that. */
+  #kills = { count: 0, pauseUntilMs: 0 };
+  /** A member may have died of a backup. Until then this one makes none if its own memory is tight. */
+  #cautiousUntilMs = 0;
+  /** The ids of the members with --backup-to that answered the latest request. */
+  #answeringIds: readonly string[] = [];
+  /** The first look into the place counts as work: the others have to wait for what it finds. */
+  #workingSinceMs: number | null = null;
+  /** A linearizable read has succeeded since the work under way began. */
+  #isConfirmed = false;
+  #isStarted = false;
+  #isAsking = false;
+  #listing: Promise<BackupListing> | null = null;
+
+  constructor(options: BackupDutyOptions) {
+    const { timers } = options.member.options;
+    this.#options = options;
+    this.#scratch = resolve(options.dataDirectory, "backing-up");
+    this.#workers = new BackupWorkers(timers);
+    this.#memory = new MemoryGuard(timers, freeMemory);
+    const { dataDirectory, isForked } = options;
+    const { clusterId } = this.#viewpoint();
+    this.#ledger = new Ledger({ dataDirectory, clusterId, location: locationOf(dataDirectory), isForked });
+    this.#intervals = new Intervals(timers);
+    this.#startedMs = this.#nowMs();
+  }
+
+  /** Attempts that have failed since the start. */
+  get failureCount(): number {
+    return this.#failureCount;
+  }
+
+  /** Call when the member has caught up with its cluster. */
+  start(): void {
+    const { config, dataDirectory } = this.#options;
+    this.#isStarted = true;
+    void this.#work(async () => {
+      this.#noteKills(await killCountAt(this.#killMarkPath()));
+      await this.#removeScratch();
+      noteSettings(dataDirectory, config.settings);
+      await this.#ledger.save();
+      const { clusterId } = this.#viewpoint();
+      const listed = await this.#withWorker(WORKER_BYTES, (ask) =>
+        ask(SHORT_WORK_MS, "prepare", config.place, clusterId, this.#ledger.records),
+      );
+      await this.#noteListing(listed);
+      const viewpoint = this.#viewpoint();
+      const own = listed.filter((backup) => this.#isOwn(backup));
+      const latest = latestOf(own, viewpoint);
+      if (latest !== null) this.#learn({ ...summaryOf(latest), ageMs: Math.max(0, viewpoint.nowMs - latest.timeMs) });
+    }).then(() => this.#look());
+    this.#intervals.every(Math.min(LOOK_MS_MAX, config.everyMs / 4), () => void this.#look());
+  }
+
+  /** Gives up an attempt under way. Resolves when its files on the member's own disk are gone. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    this.#intervals.stop();
+    this.#workers.stop();
+    await Promise.all([this.#ledger.settled(), this.#removeScratch().catch(() => {})]);
+  }
+
+  report(): BackupsReport {
+    const { place, everyMs, settings } = this.#options.config;
+    const nowMs = this.#nowMs();
+    const last = this.#last;
+    const failure = this.#failure;
+    const obstacle = this.#obstacle();
+    const seen = this.#seen;
+    const workingSinceMs = this.#workingSinceMs;
+    return {
+      place,
+      everyMs,
+      settings,
+      watchedMs: nowMs - this.#startedMs,
+      isReady:
+        obstacle === null && workingSinceMs === null && nowMs >= Math.max(this.#restsUntilMs, this.#kills.pauseUntilMs),
+      ...(obstacle === null ? {} : { obstacle }),
+      ...(workingSinceMs === null ? {} : { workingMs: nowMs - workingSinceMs }),
+      ...(last === null ? {} : { last: { ...last.backup, ageMs: nowMs - last.atMs } }),
+      ...(failure === null ? {} : { failure: { cause: failure.cause, ageMs: nowMs - failure.atMs } }),
+      ...(this.#removalProblem === null ? {} : { removalProblem: this.#removalProblem }),
+      ...(nowMs < this.#kills.pauseUntilMs ? { killPauseMs: this.#kills.pauseUntilMs - nowMs } : {}),
+      series: this.#ledger.records,
+      ...(seen === null
+        ? {}
+        : { kept: { count: 0, sizeBytes: 0, isShared: false, ...seen.kept, ageMs: nowMs - seen.atMs } }),
+    };
+  }
+
+  /** What the place holds, as this member sees it. Callers who come meanwhile share one listing. */
+  readonly list = (done: (listing: BackupListing) => void): void => {
+    const { place } = this.#options.config;
+    this.#listing ??= this.#withWorker(WORKER_BYTES, (ask) => ask(SHORT_WORK_MS, "list", place))
+      .then(
+        async (listed) => {
+          await this.#noteListing(listed);
+          return { place, problem: "", backups: listed.map((backup) => ({ ...backup, isOwn: this.#isOwn(backup) })) };
+        },
+        (error: Error) => ({ place, problem: error.message, backups: [] }),
+      )
+      .finally(() => {
+        this.#listing = null;
+      });
+    void this.#listing.then(done);
+  };
+
+  async #look(): Promise<void> {
+    const { config, member } = this.#options;
+    const isDue = this.#last === null || this.#nowMs() - this.#last.atMs >= config.everyMs;
+    if (!isDue || this.#isAsking || this.#workingSinceMs !== null || this.#stopping.signal.aborted) return;
+    this.#isAsking = true;
+    const others = await this.#askOthers();
+    this.#isAsking = false;
+    for (const { backups } of others) if (backups.last !== undefined) this.#learn(backups.last);
+    const id = idText(member.id);
+    if (this.#stopping.signal.aborted || whoseTurn([...others, { id, backups: this.report() }]) !== id) return;
+    await this.#work(() => this.#backUp());
+  }
+
+  /** Asks the other members after the listing, so that their records cover every listed backup that they made. */
+  async #noteListing(listed: readonly Backup[]): Promise<void> {
+    const atMs = this.#nowMs();
+    await this.#askOthers();
+    this.#seen = { listed, kept: this.#review(listed).kept, atMs };
+  }
+
+  #review(listed: readonly Backup[]): Review {
+    const runningMs = this.#nowMs() - this.#startedMs;
+    return review(listed, this.#ledger.records, this.#viewpoint(), this.#options.config, runningMs);
+  }
+
+  #isOwn(backup: Backup): boolean {
+    return backup.clusterId === this.#viewpoint().clusterId && isRecorded(backup, this.#ledger.records);
+  }
+
+  /**
+   * Asks for the other members' reports, and adds their records to the ledger. Members of etcd, of earlier releases and without the flag
+   * tell nothing of backups, like those that do not answer.
+   */
+  async #askOthers(): Promise<Candidate[]> {
+    const { config, member, client } = this.#options;
+    const { membership } = member.state;
+    const others = membership.members().filter(({ id }) => id !== member.id);
+    const { answers } = await askAll(others, (other) => client.report(other, membership.clusterId, ANSWER_MS));
+    const candidates = [...answers.values()].flatMap((answer) => {
+      if (answer.kind !== "reported") return [];
+      const { id, backups } = answer.report;
+      return isUnderstood(backups) ? [{ id, backups }] : [];
+    });
+    this.#hasHeardAll = others.every((other) => answers.get(other)?.kind === "reported");
+    const pauseMs = cautionMs(this.#answeringIds, candidates, config.everyMs);
+    this.#cautiousUntilMs = Math.max(this.#cautiousUntilMs, this.#nowMs() + pauseMs);
+    this.#answeringIds = candidates.map(({ id }) => id);
+    const news = candidates.filter(({ backups }) => this.#ledger.learn(backups.series));
+    if (news.length > 0 && !this.#stopping.signal.aborted) {
+      if (this.#seen !== null) this.#seen = { ...this.#seen, kept: this.#review(this.#seen.listed).kept };
+      // The next backup saves the ledger again, and fails with the cause.
+      await this.#ledger.save().catch(() => {});
+    }
+    return candidates;
+  }
+
+  async #backUp(): Promise<void> {
+    const { config, member, log } = this.#options;
+    const { store, backend } = member.state;
+    const neededBytes = attemptBytes(store.index.memoryBytes(), backend.sizeInUseBytes());
+    const isTight = await this.#memory.isTight(neededBytes);
+    const isCautious = isTight && this.#nowMs() < this.#cautiousUntilMs;
+    this.#isConfirmed = !isCautious && (await isUpToDate(member));
+    if (!this.#isConfirmed) {
+      // That is no failure of backups. The rest lets another member have its turn.
+      this.#restsUntilMs = this.#nowMs() + pauseMsAfter(1, config.everyMs);
+      return;
+    }
+    const beganMs = this.#nowMs();
+    const attempt = (): Promise<Made> => this.#attempt(neededBytes);
+    const killCount = this.#kills.count;
+    const { backup, listed, removalProblem } = await (isTight
+      ? withKillMark(this.#killMarkPath(), killCount, attempt)
+      : attempt());
+    const tookMs = this.#nowMs() - beganMs;
+    this.#last = { backup: summaryOf(backup), atMs: beganMs };
+    this.#seen = { listed, kept: this.#review(listed).kept, atMs: this.#nowMs() };
+    this.#failure = null;
+    this.#kills = { count: 0, pauseUntilMs: 0 };
+    this.#removalProblem = removalProblem?.slice(0, CAUSE_LENGTH_MAX) ?? null;
+    log.info("made a backup", {
+      place: config.place,
+      name: backup.name,
+      "total-bytes": backup.sizeBytes,
+      "took-ms": tookMs,
+    });
+  }
+
+  #attempt(neededBytes: number): Promise<Made> {
+    assert(this.#isConfirmed, "a quorum has confirmed the state of a member that makes or deletes a backup");
+    const { config, member, log } = this.#options;
+    return this.#withWorker(neededBytes, (ask, signal) =>
+      attemptBackup({
+        config,
+        scratch: this.#scratch,
+        ask,
+        log,
+        records: this.#ledger.records,
+        viewpoint: () => this.#viewpoint(),
+        expired: (listed) => this.#review(listed).expired,
+        record: (snapshot, listed) => this.#ledger.add(snapshot, config, listed, this.#hasHeardAll),
+        capture: (path) => capture(member, path, this.#options.config.settings, signal),
+      }),
+    );
+  }
+
+  #withWorker<Result>(neededBytes: number, work: (ask: Ask, signal: AbortSignal) => Promise<Result>): Promise<Result> {
+    return this.#memory.run(neededBytes, this.#stopping.signal, (signal) =>
+      this.#workers.with((ask) => work(ask, signal), signal),
+    );
+  }
+
+  #noteKills(count: number): void {
+    if (count === 0) return;
+    const { config, log } = this.#options;
+    const pauseMs = pauseMsAfterKills(count);
+    const cause = `not enough memory, it seems: the member was killed during a backup, so backups pause for ${formatDuration(pauseMs)}`;
+    this.#kills = { count, pauseUntilMs: this.#nowMs() + pauseMs };
+    this.#failure = { cause, count, atMs: this.#nowMs() };
+    this.#failureCount++;
+    log.warn("failed to make a backup", { place: config.place, error: cause });
+  }
+
+  #killMarkPath(): string {
+    return join(this.#scratch, "kills");
+  }
+
+  /** Never rejects, except for a broken invariant. */
+  async #work(work: () => Promise<void>): Promise<void> {
+    const { config, log } = this.#options;
+    this.#workingSinceMs = this.#nowMs();
+    try {
+      await work();
+    } catch (error) {
+      throwIfBroken(error);
+      if (this.#stopping.signal.aborted) return;
+      const cause = (error as Error).message.slice(0, CAUSE_LENGTH_MAX);
+      this.#failureCount++;
+      this.#failure = { cause, count: (this.#failure?.count ?? 0) + 1, atMs: this.#nowMs() };
+      this.#restsUntilMs = this.#failure.atMs + pauseMsAfter(this.#failure.count, config.everyMs);
+      log.warn("failed to make a backup", { place: config.place, error: cause });
+    } finally {
+      this.#workingSinceMs = null;
+      this.#isConfirmed = false;
+    }
+  }
+
+  /** A backup that is known already keeps its age, or members that tell each other of it would keep it young. */
+  #learn({ ageMs, ...backup }: LastBackup): void {
+    const atMs = this.#nowMs() - ageMs;
+    if (this.#last === null || (backup.name !== this.#last.backup.name && atMs > this.#last.atMs))
+      this.#last = { backup, atMs };
+  }
+
+  #obstacle(): string | null {
+    const { id, consensus, state, isLearner } = this.#options.member;
+    if (!this.#isStarted) return "it is starting";
+    if (isLearner) return "it is a learner";
+    if (consensus.leader === NO_NODE) return "it knows no leader";
+    if (consensus.commitIndex - consensus.appliedIndex > FAR_BEHIND_ENTRIES) return "it is behind";
+    if (state.damage.text !== null) return "its database is damaged";
+    const isCorrupt = state.alarms.list(AlarmType.CORRUPT).some(({ memberId }) => memberId === id);
+    return isCorrupt ? "its data differ from the others'" : null;
+  }
+
+  #viewpoint(): Viewpoint {
+    const { state, options } = this.#options.member;
+    return {
+      clusterId: idText(state.membership.clusterId),
+      revision: state.store.revision,
+      nowMs: options.clock.wallMs(),
+    };
+  }
+
+  #removeScratch(): Promise<void> {
+    return rm(this.#scratch, { recursive: true, force: true, maxRetries: 2 });
+  }
+
+  #nowMs(): number {
+    return Math.round(this.#options.member.options.clock.monotonicMs());
+  }
+}
+
+function summaryOf({ name, timeMs, revision }: Backup): Omit<LastBackup, "ageMs"> {
+  return { name, timeMs, revision };
+}
+
+/** Reports come from other releases too. One that makes no sense must neither end this member nor keep it from its turn. */
+function isUnderstood(backups: BackupsReport | undefined): backups is BackupsReport {
+  if (typeof backups?.everyMs !== "number") return false;
+  return [backups.last, backups.failure].every((each) => each === undefined || typeof each?.ageMs === "number");
+}

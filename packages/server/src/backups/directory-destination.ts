@@ -1,0 +1,156 @@
+/**
+ * Backups in a folder, of this machine or of a file server.
+ *
+ *   NAME.RANDOM.partial: written, synced, read back ──link──▶ NAME
+ */
+import { randomBytes } from "node:crypto";
+import { constants, createReadStream, createWriteStream } from "node:fs";
+import { access, link, lstat, mkdir, open, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { buffer } from "node:stream/consumers";
+import { pipeline } from "node:stream/promises";
+import { type Backup, backupOf, byTime } from "../config/backup-names.ts";
+import { freeBytes } from "../storage/storage-disk.ts";
+import { compare, type Place, RESERVE_BYTES } from "./destination.ts";
+
+const PARTIAL = /^(.+)\.[0-9a-f]{8}\.partial$/;
+/** An unfinished file that has not grown for so long has no writer any more. */
+const ABANDONED_MS = 60_000;
+/** Each stretch is synced by itself, so that a log on the same disk never waits behind gigabytes. */
+const STRETCH_BYTES = 4 * 1024 * 1024;
+
+export class Folder implements Place {
+  readonly text: string;
+
+  constructor(path: string) {
+    this.text = path;
+  }
+
+  async list(): Promise<Backup[]> {
+    const backups: Backup[] = [];
+    for (const name of await readdir(this.text)) {
+      if (backupOf(name) === null) continue;
+      const status = await lstat(join(this.text, name)).catch(nullIfGone);
+      if (status?.isFile()) backups.push(backupOf(name, status.size)!);
+    }
+    return backups.sort(byTime);
+  }
+
+  async names(prefix: string): Promise<string[]> {
+    return (await readdir(this.text)).filter((name) => name.startsWith(prefix));
+  }
+
+  tail({ name }: Backup, lengthBytes: number): Promise<Buffer> {
+    return tailOf(join(this.text, name), lengthBytes);
+  }
+
+  async putEmpty(name: string): Promise<void> {
+    await writeFile(join(this.text, name), "", { mode: 0o600, flush: true });
+    await syncDirectory(this.text);
+  }
+
+  async fetch(name: string, path: string): Promise<void> {
+    const source = await open(join(this.text, name));
+    await pipeline(source.createReadStream(), createWriteStream(path, { flags: "wx", mode: 0o600 }));
+  }
+
+  async prepare(clusterId: string, nowMs: number, isOwn: (backup: Backup) => boolean = () => true): Promise<void> {
+    const firstMade = await mkdir(this.text, { recursive: true, mode: 0o700 });
+    for (let made = this.text; firstMade !== undefined && made.length >= firstMade.length; made = dirname(made)) {
+      await syncDirectory(dirname(made));
+    }
+    await access(this.text, constants.W_OK);
+    for (const name of await readdir(this.text)) {
+      const backup = backupOf(PARTIAL.exec(name)?.[1] ?? "");
+      if (backup?.clusterId !== clusterId || !isOwn(backup)) continue;
+      const status = await lstat(join(this.text, name)).catch(nullIfGone);
+      if (status?.isFile() && nowMs - status.mtimeMs > ABANDONED_MS) await this.remove(name);
+    }
+  }
+
+  async put(path: string, name: string): Promise<void> {
+    await this.#checkRoom(path);
+    const partial = join(this.text, `${name}.${randomBytes(4).toString("hex")}.partial`);
+    try {
+      await copyDurably(path, partial);
+      await compare(createReadStream(path), async () => createReadStream(partial));
+      await renameExclusively(partial, join(this.text, name));
+    } catch (error) {
+      // If this fails too, `prepare` removes it.
+      await rm(partial, { force: true }).catch(() => {});
+      throw error;
+    }
+    await syncDirectory(this.text);
+  }
+
+  remove(name: string): Promise<void> {
+    return rm(join(this.text, name), { force: true });
+  }
+
+  /** The file at `path` lies on the member's own disk. If the folder does too, backups must not take the room that the log needs. */
+  async #checkRoom(path: string): Promise<void> {
+    const [file, folder] = await Promise.all([stat(path), stat(this.text)]);
+    if (file.dev === folder.dev) checkRoom(this.text, "the backup", file.size);
+  }
+}
+
+/** Throws unless `neededBytes` can be written in a directory of the member's own disk, with {@link RESERVE_BYTES} left. */
+export function checkRoom(directory: string, purpose: string, neededBytes: number): void {
+  const free = freeBytes(directory);
+  if (free >= neededBytes + RESERVE_BYTES) return;
+  const [needed, reserve, left] = [neededBytes, RESERVE_BYTES, free].map(
+    (bytes) => `${Math.ceil(bytes / 1024 ** 2)} MiB`,
+  );
+  throw new Error(
+    `no space left on the member's disk: ${purpose} needs ${needed} and leaves ${reserve} free, ${left} are free`,
+  );
+}
+
+/** The last `lengthBytes` of a file, or all of a shorter one. Rejects with the system's error. */
+export async function tailOf(path: string, lengthBytes: number): Promise<Buffer> {
+  const { size } = await stat(path);
+  return buffer(createReadStream(path, { start: Math.max(0, size - lengthBytes) }));
+}
+
+/** Rejects if `to` exists: an earlier release takes a name without claiming it (owner-markers.ts). */
+async function renameExclusively(from: string, to: string): Promise<void> {
+  try {
+    await link(from, to);
+  } catch {
+    // Some file systems have no hard links.
+    if ((await lstat(to).catch(nullIfGone)) === null) return rename(from, to);
+    throw new Error(`${to} has just been written by another member or cluster`);
+  }
+  await rm(from, { force: true });
+}
+
+async function copyDurably(from: string, to: string): Promise<void> {
+  const target = await open(to, "wx", 0o600);
+  try {
+    for await (const stretch of createReadStream(from, { highWaterMark: STRETCH_BYTES })) {
+      await target.writeFile(stretch as Buffer);
+      await target.datasync();
+    }
+  } finally {
+    await target.close();
+  }
+}
+
+/** Makes the names in a directory durable. Rejects with the system's error. */
+export async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path);
+  try {
+    await directory.sync();
+  } catch (error) {
+    // Some file servers make a rename durable by themselves, and do not know this call.
+    if (!["EINVAL", "ENOTSUP"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
+  } finally {
+    await directory.close();
+  }
+}
+
+/** Another member may remove a file between a listing and a look at it. */
+function nullIfGone(error: NodeJS.ErrnoException): null {
+  if (error.code !== "ENOENT") throw error;
+  return null;
+}

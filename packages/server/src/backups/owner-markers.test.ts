@@ -1,0 +1,118 @@
+/** Clusters with the same id that share a folder or a bucket. */
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { type Backup, backupOf } from "../config/backup-names.ts";
+import { FakeS3 } from "../testing/fake-s3.ts";
+import type { Place } from "./destination.ts";
+import { openPlace } from "./index.ts";
+import { claim, expire, listWithSeries, prepareAndList } from "./owner-markers.ts";
+
+const [OURS, CLONE] = ["aaaaaaaa", "bbbbbbbb"];
+const DAY_MS = 24 * 3_600_000;
+
+const at = (hour: number, series: string): Backup => ({
+  ...backupOf(`quorate-20260101T0${hour}0000Z-rev7-c1.db`)!,
+  series,
+});
+const digestOf = (text: string): Buffer => createHash("sha256").update(text).digest();
+const seriesIn = async (place: Place): Promise<string[]> => (await listWithSeries(place)).map(({ series }) => series);
+
+function scratch(t: TestContext): string {
+  const path = mkdtempSync(join(tmpdir(), "quorate-"));
+  t.after(() => rmSync(path, { recursive: true }));
+  return path;
+}
+
+function bucketAt({ endpoint }: FakeS3): Promise<Place> {
+  const keys = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "key" };
+  return openPlace("s3://vault/a", { ...keys, AWS_ENDPOINT_URL_S3: endpoint });
+}
+
+/** Stores a file that ends with its digest, as a snapshot does. A backup without a series is stored as by an earlier release. */
+async function store(t: TestContext, place: Place, backup: Backup): Promise<void> {
+  const text = `written by "${backup.series}"`;
+  const path = join(scratch(t), "snapshot.db");
+  writeFileSync(path, Buffer.concat([Buffer.from(text), digestOf(text)]));
+  if (backup.series !== "") assert.ok(await claim(place, backup, digestOf(text)));
+  await place.put(path, backup.name);
+}
+
+const DESTINATIONS: Readonly<Record<string, (t: TestContext) => Promise<Place>>> = {
+  folder: (t) => openPlace(scratch(t)),
+  bucket: async (t) => bucketAt(await FakeS3.start(t)),
+};
+
+for (const [kind, open] of Object.entries(DESTINATIONS)) {
+  test(`in a ${kind}, a listing tells who wrote each backup, and an expired one goes with its marker`, async (t) => {
+    const place = await open(t);
+    for (const [hour, series] of [OURS, CLONE, ""].entries()) await store(t, place, at(hour, series));
+    assert.deepEqual(await seriesIn(place), [OURS, CLONE, ""]);
+    const [ours] = await listWithSeries(place);
+    assert.equal(await expire(place, ours!), true);
+    assert.equal(await expire(place, ours!), true, "another member has deleted it first");
+    assert.deepEqual([await seriesIn(place), (await place.names("")).length], [[CLONE, ""], 3]);
+  });
+
+  test(`in a ${kind}, nobody gets a name that is stored or claimed, and two never get the same`, async (t) => {
+    const place = await open(t);
+    await store(t, place, at(0, ""));
+    assert.equal(await claim(place, at(0, CLONE), digestOf("")), false);
+    assert.equal(await claim(place, at(1, OURS), digestOf("")), true);
+    assert.equal(await claim(place, at(1, CLONE), digestOf("")), false);
+    for (let hour = 2; hour < 6; hour++) {
+      const results = await Promise.all([OURS, CLONE].map((series) => claim(place, at(hour, series), digestOf(""))));
+      const markers = await place.names(`.owner-20260101T0${hour}`);
+      assert.ok(markers.length <= 1);
+      assert.equal(results.filter((hasWon) => hasWon).length, markers.length);
+    }
+  });
+
+  test(`in a ${kind}, a file that an earlier release has stored under our name is not deleted`, async (t) => {
+    const place = await open(t);
+    assert.ok(await claim(place, at(0, OURS), digestOf("ours")));
+    await store(t, place, at(0, ""));
+    assert.equal(await expire(place, (await listWithSeries(place))[0]!), false);
+    assert.deepEqual(await seriesIn(place), [""]);
+  });
+
+  test(`in a ${kind}, a cluster deletes its own markers that have had no backup for a day`, async (t) => {
+    const place = await open(t);
+    await store(t, place, at(0, OURS));
+    for (const backup of [at(1, OURS), at(2, CLONE), at(4, OURS)]) await claim(place, backup, digestOf(""));
+    await prepareAndList(place, "c1", at(3, "").timeMs + DAY_MS, ({ series }) => series === OURS);
+    const hours = (await place.names(".owner-")).map((name) => /T0(\d)/.exec(name)![1]);
+    assert.deepEqual(hours.sort(), ["0", "2", "4"]);
+  });
+}
+
+test("a backup with markers of two series is nobody's", async (t) => {
+  const place = await openPlace(scratch(t));
+  await store(t, place, at(0, OURS));
+  await place.putEmpty((await place.names(".owner-"))[0]!.replace(OURS, CLONE));
+  assert.deepEqual(await seriesIn(place), [""]);
+});
+
+test("a file in a folder is never overwritten", async (t) => {
+  const place = await openPlace(scratch(t));
+  await store(t, place, at(0, OURS));
+  await assert.rejects(store(t, place, at(0, "")), /has just been written by another/);
+  assert.match(readFileSync(join(place.text, at(0, "").name), "latin1"), /^written by "aaaaaaaa"/);
+  assert.equal((await place.names("")).length, 2);
+});
+
+test("an object that cannot be read stays, unless it is archived", async (t) => {
+  const s3 = await FakeS3.start(t);
+  const place = await bucketAt(s3);
+  await store(t, place, at(0, OURS));
+  const [backup] = await listWithSeries(place);
+  s3.faults.GetObject = (call) => call.refuse(403, "AccessDenied");
+  await assert.rejects(expire(place, backup!), /needs s3:GetObject/);
+  assert.equal(s3.objects.size, 2);
+  s3.faults.GetObject = (call) => call.refuse(403, "InvalidObjectState");
+  assert.equal(await expire(place, backup!), true);
+  assert.equal(s3.objects.size, 0);
+});

@@ -1,0 +1,53 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:https";
+import type { AddressInfo, Server } from "node:net";
+import { type TestContext, test } from "node:test";
+import { connect, createServer as createTlsServer } from "node:tls";
+import type { Place } from "../config/join-flags.ts";
+import { MachineTimers } from "../system/clock.ts";
+import { Handshakes } from "./discovery-handshake.ts";
+import { passingCertificate } from "./pre-join-listeners.ts";
+
+const STATUS = { kind: "cluster", invitation: "q1-code" } as const;
+const handshakes = await Handshakes.of("a secret of the tests alone", new MachineTimers());
+
+async function placeOf(t: TestContext, server: Server): Promise<Place> {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => void server.close());
+  return { host: "127.0.0.1", port: (server.address() as AddressInfo).port };
+}
+
+function member(t: TestContext, asked: () => void): Promise<Place> {
+  const status = () => {
+    asked();
+    return STATUS;
+  };
+  return placeOf(t, createServer(passingCertificate(), handshakes.router(status)));
+}
+
+test("who knows the secret is told how a machine stands", async (t) => {
+  assert.deepEqual(await handshakes.handshake(await member(t, () => {})), STATUS);
+});
+
+test("another secret gets no invitation, and is named as the cause", async (t) => {
+  const other = await Handshakes.of("another secret of the tests", new MachineTimers());
+  await assert.rejects(other.handshake(await member(t, assert.fail)), /another --join-secret/);
+});
+
+test("a proxy that ends TLS and passes everything on gets no invitation", async (t) => {
+  const place = await member(t, assert.fail);
+  const proxy = createTlsServer(passingCertificate(), (near) => {
+    const far = connect({ ...place, rejectUnauthorized: false });
+    near
+      .on("error", () => far.destroy())
+      .pipe(far.on("error", () => near.destroy()))
+      .pipe(near);
+  });
+  await assert.rejects(handshakes.handshake(await placeOf(t, proxy)), /another --join-secret/);
+});
+
+test("an answer without the proof is not believed", async (t) => {
+  const stranger = createServer(passingCertificate(), (_request, response) => response.end(JSON.stringify(STATUS)));
+  await assert.rejects(handshakes.handshake(await placeOf(t, stranger)), /another --join-secret/);
+});

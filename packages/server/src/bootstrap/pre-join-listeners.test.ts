@@ -1,0 +1,48 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+
+import { silentLog } from "@quorate/platform";
+import { configOf } from "../config/config.ts";
+import { PeerClient } from "../peers/peer-client.ts";
+import { Authority } from "../pki/built-in-ca.ts";
+import { MachineClock, MachineTimers } from "../system/clock.ts";
+import { Credentials } from "../tls/credentials.ts";
+import { WaitingRoom } from "./pre-join-listeners.ts";
+
+test("a machine that waits notices a member that calls it, though the member hangs up on its certificate", async (t) => {
+  const [clock, timers] = [new MachineClock(), new MachineTimers()];
+  const directory = mkdtempSync(join(tmpdir(), "waiting-room-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const free = createServer().listen(0, "127.0.0.1");
+  await once(free, "listening");
+  const url = `https://127.0.0.1:${(free.address() as AddressInfo).port}`;
+  free.close();
+  const settings = { address: "127.0.0.1", "data-dir": directory, "listen-peer-urls": url };
+  const config = configOf(new Map(Object.entries(settings)), false);
+  const authority = new Authority(config.authority!.directory);
+  mkdirSync(authority.directory);
+  authority.create(clock);
+  authority.renew("127.0.0.1", clock);
+  const room = new WaitingRoom(clock);
+  t.after(() => room.close());
+  await room.open(config, () => assert.fail("a member says nothing to a stranger"));
+
+  const caller = (): string | undefined => room.lastCall?.from;
+  await once(connect(config.listenPeerUrls[0]!.port, "127.0.0.1").end().resume(), "close");
+  assert.equal(caller(), undefined, "a probe that only connects is no member");
+
+  const client = new PeerClient({
+    tls: new Credentials(config.peerTls, clock, silentLog),
+    electionTimeoutMs: 1000,
+    timers,
+  });
+  for (let call = 0; call < 50 && caller() === undefined; call++) {
+    assert.equal((await client.members([url], 5000)).kind, "unreachable");
+  }
+  assert.equal(caller(), "127.0.0.1");
+});

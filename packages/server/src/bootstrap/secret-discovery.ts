@@ -1,0 +1,42 @@
+/** Runs the bootstrap by a shared secret (lifecycle/src/bootstrap/secret-discovery.ts) on this machine's ports, DNS and Kubernetes API. */
+import { randomUUID } from "node:crypto";
+import {
+  type DiscoveryListener,
+  discoverBySecret,
+  type SecretDiscoveryOptions,
+} from "@quorate/lifecycle/bootstrap/secret-discovery";
+import type { Platform } from "@quorate/member";
+import type { Config } from "../config/config.ts";
+import type { GatheringConfig } from "../config/join-flags.ts";
+import { StatefulSet } from "../kubernetes/stateful-set.ts";
+import { Handshakes } from "./discovery-handshake.ts";
+import { WaitingRoom } from "./pre-join-listeners.ts";
+
+type Options = Pick<SecretDiscoveryOptions, "knowsCluster" | "redeem" | "storedToken"> & {
+  readonly gathering: GatheringConfig;
+};
+
+/** Resolves with the join token that `redeem` has accepted, or with null if this machine is to bootstrap the cluster. Rejects with a ListenError. */
+export async function findCluster(
+  config: Config,
+  { gathering, ...options }: Options,
+  { clock, timers, log }: Pick<Platform, "clock" | "timers" | "log">,
+): Promise<string | null> {
+  const { secret, places: endpoints, count, pod, followsStatefulSet } = gathering;
+  const network = await Handshakes.of(secret, timers);
+  const set = followsStatefulSet ? new StatefulSet(pod!.set, { timers, log }) : null;
+  const room = new WaitingRoom(clock);
+  const listener: DiscoveryListener = {
+    open: (status) => room.open(config, network.router(status)),
+    get lastCall() {
+      return room.lastCall;
+    },
+    close: () => room.close(),
+  };
+  const own = { name: config.name, peerUrl: config.advertisePeerUrls[0]!, run: randomUUID() };
+  const replicas = async (): Promise<number | null> => (await set?.replicas()) ?? null;
+  return discoverBySecret(
+    { ...options, ...own, endpoints, count, pod, replicas },
+    { network, listener, clock, timers, log },
+  );
+}

@@ -1,0 +1,286 @@
+/**
+ * What a member with --address or --join does for its certificates, from before its ports are bound until it ends:
+ *
+ *   first start ─┬─ --join ──▶ a certificate from the cluster ─▶ learner ─▶ voter ─▶ the authority's key from another voter
+ *                ├─ --join-secret ─▶ an invitation, or the others' word to begin the cluster (bootstrap/)
+ *                └─ without ─▶ a new authority, unless members call this machine as one of theirs
+ *   later        ─ renews its certificate when half of its time has passed
+ */
+
+import type { IncomingMessage } from "node:http";
+import { dirname } from "node:path";
+import type { TLSSocket } from "node:tls";
+import { BY_INVITATION } from "@quorate/lifecycle/bootstrap/advice";
+import { headerOf } from "@quorate/lifecycle/identity/compatibility";
+import type { SplitDetector } from "@quorate/lifecycle/identity/split-detector";
+import { hostOf } from "@quorate/lifecycle/join/join-service";
+import { decodeJoinToken } from "@quorate/lifecycle/join/join-token";
+import { planEntry, planStart } from "@quorate/lifecycle/join/start-plan";
+import { peerRoleOf } from "@quorate/lifecycle/pki/peer-role";
+import type { ScaleDown } from "@quorate/lifecycle/stateful-set/scale-down";
+import { type Bootstrap, BootstrapError, type LogIdentity, type Member } from "@quorate/member";
+import { type Clock, type Disk, type Intervals, type Log, sleep, type Timers, throwIfBroken } from "@quorate/platform";
+import { Wal } from "@quorate/wal";
+import type { Handshakes } from "../bootstrap/discovery-handshake.ts";
+import { callerAt } from "../bootstrap/lost-disk-detection.ts";
+import type { AuthorityConfig } from "../config/address-flag.ts";
+import type { Config } from "../config/config.ts";
+import type { GatheringConfig } from "../config/join-flags.ts";
+import { text } from "../http/responses.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import { NOT_FOUND, type RouteHandlers } from "../peers/router.ts";
+import { Authority, isFor, isObservers, randomId } from "../pki/built-in-ca.ts";
+import { JoinListener } from "./join-listener.ts";
+import { Newcomer } from "./joining-member.ts";
+
+/** A machine that has slept for months, or whose clock was set, has a good certificate again within this time. */
+const RENEW_EVERY_MS = 5_000;
+const KEY_MS = 5_000;
+const AGAIN_MS = 200;
+/** A member that starts has mostly heard of a leader by then. */
+const LOST_MS = 3_000;
+
+interface DutiesWorld {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+}
+
+/** The join token is not one of the member's own cluster. */
+class ForeignToken extends BootstrapError {
+  readonly hasForeignToken = true;
+}
+
+export class AuthorityDuties {
+  readonly #authority: Authority;
+  readonly #config: AuthorityConfig;
+  readonly #peerUrl: string;
+  readonly #world: DutiesWorld;
+  #hasWarned = false;
+  #isServing = false;
+  /** Null, and not loaded, without --join-secret. */
+  #handshakes: Handshakes | null = null;
+  /** Null, and not loaded, without --follow-stateful-set, and until the member starts. */
+  #makeScaleDown: ((member: Member, client: PeerClient) => ScaleDown) | null = null;
+  #scaleDown: ScaleDown | null = null;
+
+  private constructor(authority: Authority, config: AuthorityConfig, peerUrl: string, world: DutiesWorld) {
+    this.#authority = authority;
+    this.#config = config;
+    this.#peerUrl = peerUrl;
+    this.#world = world;
+  }
+
+  /**
+   * Has the certificates ready with which ports are bound. `makePrivate` makes a directory for its owner alone. Rejects with
+   * BootstrapError if the start is refused; the cluster has not changed then.
+   */
+  static async begin(
+    all: Config & { readonly authority: AuthorityConfig },
+    makePrivate: (directory: string) => void,
+    world: DutiesWorld & { readonly disk: Disk },
+  ): Promise<AuthorityDuties> {
+    const { walDirectory, advertisePeerUrls, listenPeerUrls, authority: config } = all;
+    const authority = new Authority(config.directory);
+    const duties = new AuthorityDuties(authority, config, advertisePeerUrls[0]!, world);
+    const { invitation, gathering } = config;
+    const hasWal = Wal.exists({ disk: world.disk, directory: walDirectory });
+    const plan = planStart({ hasWal, ca: authority, token: invitation, hasSecret: gathering !== null });
+    if (plan.kind === "rejectOtherFlags") {
+      throw new BootstrapError(
+        "--address and --join are for a member's first start, and this one has begun without them: start it with the flags that it had",
+      );
+    }
+    const introduce = (code: string): Promise<void> => {
+      makePrivate(config.directory);
+      return duties.#newcomer(code).introduce(authority);
+    };
+    const create = (): void => {
+      if (authority.hasKey) return;
+      makePrivate(config.directory);
+      authority.create(world.clock);
+      world.log.info("made an authority for this cluster's certificates", { directory: config.directory });
+    };
+    if (plan.kind === "rejectForeignToken") {
+      throw new ForeignToken(
+        `the invitation is to another cluster than that of the member in ${dirname(config.directory)}: start it without --join, ` +
+          "or give the new member another --data-dir",
+      );
+    } else if (plan.kind === "rejectLostData") {
+      throw new BootstrapError(
+        `this machine has been a member, and its data is gone: ${BY_INVITATION}. A new cluster begins in another --data-dir`,
+      );
+    } else if (plan.kind === "redeemToken") {
+      await introduce(plan.token).catch((error: unknown) => {
+        if (!(error instanceof BootstrapError && plan.hasFallback)) throw error;
+      });
+    } else if (plan.kind === "discover") {
+      const { findCluster } = await import("../bootstrap/secret-discovery.ts");
+      const options = { gathering: gathering!, knowsCluster: plan.knowsCluster, redeem: introduce };
+      if ((await findCluster(all, { ...options, storedToken: authority.invitation }, world)) === null) create();
+    } else if (plan.kind === "bootstrapUnlessDialed") {
+      const caller = await callerAt(listenPeerUrls[0]!, world.timers);
+      if (caller !== null) {
+        throw new BootstrapError(
+          `this machine has no data, but a member at ${caller} calls it as one of its cluster: if its disk was lost, ${BY_INVITATION}. ` +
+            "A new cluster can begin here when the members of that one are stopped",
+        );
+      }
+      create();
+    }
+    duties.#renew();
+    if (gathering !== null) await duties.#load(gathering);
+    return duties;
+  }
+
+  async #load({ secret, pod, followsStatefulSet }: GatheringConfig): Promise<void> {
+    const { Handshakes } = await import("../bootstrap/discovery-handshake.ts");
+    this.#handshakes = await Handshakes.of(secret, this.#world.timers);
+    if (!followsStatefulSet) return;
+    const { ScaleDown } = await import("@quorate/lifecycle/stateful-set/scale-down");
+    const { StatefulSet } = await import("../kubernetes/stateful-set.ts");
+    this.#makeScaleDown = (member, client) =>
+      new ScaleDown(member, client, new StatefulSet(pod!.set, this.#world), this.#world);
+  }
+
+  /** Resolves with who a member without entries is, and whom it knows; with null if its log says that, and the leader will call. */
+  async enter(stored: LogIdentity | null, name: string): Promise<Bootstrap | null> {
+    const { invitation } = this.#authority;
+    const entry = planEntry(stored, invitation);
+    if (entry === "bootstrap") {
+      // Ids that follow from the address would be those of an earlier cluster here, whose members would take this one for theirs.
+      const { memberId, clusterId } = stored ?? { memberId: randomId(), clusterId: randomId() };
+      const own = { id: memberId, name, peerUrls: [this.#peerUrl], clientUrls: [], isLearner: false };
+      return { kind: "new", memberId, clusterId, members: [own], token: "" };
+    }
+    if (entry === "awaitLeader") return null;
+    return { ...(await this.#newcomer(invitation!).enter()), ...stored };
+  }
+
+  /** Lets newcomers in, once the member serves. Before that it tells those who greet that a cluster exists. */
+  reception(member: Member, client: PeerClient, splits: SplitDetector): JoinListener {
+    const { clock, timers, log } = this.#world;
+    return new JoinListener({
+      timers,
+      authority: this.#authority,
+      host: hostOf(member),
+      client,
+      clock,
+      log,
+      names: this.#config.names,
+      handshakes: this.#handshakes,
+      splits,
+      isServing: () => this.#isServing,
+    });
+  }
+
+  /** Call when the member has started, which may be long before it serves. `removed`: it never will, because it is no member any more. */
+  start(member: Member, client: PeerClient, intervals: Intervals, removed: () => void): void {
+    this.#authority.noteRun();
+    if (this.#config.gathering !== null) void this.#askIfRemoved(member, this.#config.gathering, removed);
+    this.#scaleDown = this.#makeScaleDown?.(member, client) ?? null;
+    this.#scaleDown?.start(intervals);
+  }
+
+  async #askIfRemoved(member: Member, { places }: GatheringConfig, removed: () => void): Promise<void> {
+    const { wasRemoved } = await import("@quorate/lifecycle/bootstrap/secret-discovery");
+    const isStarting = (): boolean => !this.#isServing && !member.isStopping;
+    const isLost = (): boolean => isStarting() && member.consensus.leader === 0n;
+    while (isStarting()) {
+      await sleep(this.#world.timers, LOST_MS);
+      if (isLost() && (await wasRemoved(member.id, this.#authority.fingerprint, places, this.#handshakes!)) && isLost())
+        return removed();
+    }
+  }
+
+  /** Call before the member stops for good. Resolves with whether it has left its cluster. */
+  async leave(): Promise<boolean> {
+    return (await this.#scaleDown?.leave()) ?? false;
+  }
+
+  /** Begins what lasts as long as the member runs. */
+  serve(member: Member, client: PeerClient, intervals: Intervals): void {
+    this.#isServing = true;
+    intervals.every(RENEW_EVERY_MS, () => this.#renew());
+    if (!this.#authority.hasKey || this.#authority.invitation !== null) void this.#becomeVoter(member, client);
+  }
+
+  /** Call when this member's own log says that it was removed. */
+  removed(): void {
+    this.#authority.forgetKey();
+  }
+
+  /** The routes of the peer port that need the cluster's own CA. */
+  handlers(): RouteHandlers {
+    const authority = this.#authority;
+    return {
+      caKey: ({ respond }) => respond(authority.hasKey ? text(200, authority.keyPem) : text(404, "")),
+      renew: ({ respond }) => respond(text(this.#renew(true) ? 200 : 409, "")),
+      leave: ({ request: { headers }, respond }) => {
+        if (this.#scaleDown === null) return respond(NOT_FOUND);
+        void this.#scaleDown
+          .removeLeaving(headerOf(headers, "x-server-from"), Number(headerOf(headers, "x-quorate-replicas")))
+          .then((why) => respond(text(why === null ? 200 : 409, why ?? "")));
+      },
+    };
+  }
+
+  /** Returns the role that the caller's certificate proves. */
+  roleOf(member: Member, { socket }: IncomingMessage): "observer" | "member" | "voter" {
+    const shown = "encrypted" in socket ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
+    if (shown === undefined) return "member";
+    const certificate = { isObserver: isObservers(shown), isFor: (host: string) => isFor(shown, host) };
+    return peerRoleOf(certificate, member.state.membership.voters());
+  }
+
+  #newcomer(code: string): Newcomer {
+    return new Newcomer(code, this.#peerUrl, { ...this.#world, isPatient: this.#config.gathering !== null });
+  }
+
+  /** Returns whether there is a new certificate. */
+  #renew(isDue = false): boolean {
+    const { clock, log } = this.#world;
+    try {
+      const isRenewed = this.#authority.renew(this.#config.host, clock, isDue, this.#config.names) === "renewed";
+      if (isRenewed) log.info("made this member's certificate", { directory: this.#config.directory });
+      this.#hasWarned = false;
+      return isRenewed;
+    } catch (error) {
+      throwIfBroken(error);
+      if (!this.#hasWarned) log.warn("cannot renew this member's certificate; trying on", { error });
+      this.#hasWarned = true;
+      return false;
+    }
+  }
+
+  async #becomeVoter(member: Member, client: PeerClient): Promise<void> {
+    const { timers, log } = this.#world;
+    const { invitation } = this.#authority;
+    try {
+      // After a rescue or a restore this machine has another member than it was invited as, which votes already.
+      if (invitation !== null && decodeJoinToken(invitation).memberId === member.id) {
+        await new Newcomer(invitation, this.#peerUrl, {
+          ...this.#world,
+          isStopping: () => member.isStopping,
+        }).untilVoter(member.state.membership);
+      }
+      while (!member.isStopping) {
+        const others = member.state.membership.voters().filter(({ id }) => id !== member.id);
+        const urls = others.flatMap(({ peerUrls }) => peerUrls);
+        const answer = this.#authority.hasKey
+          ? ({ kind: "answered", keyPem: this.#authority.keyPem } as const)
+          : await client.authorityKey(urls, KEY_MS);
+        if (answer.kind === "answered") {
+          this.#authority.becomeVoter(answer.keyPem);
+          this.#renew();
+          log.info("this member votes now, and can invite others");
+          return;
+        }
+        await sleep(timers, AGAIN_MS);
+      }
+    } catch (error) {
+      throwIfBroken(error);
+      if (!member.isStopping) log.warn("this member stays without a vote", { error });
+    }
+  }
+}

@@ -1,0 +1,39 @@
+/** Parses an observer's request for a certificate, and signs and verifies its renewals. lifecycle/src/join/observer-admission.ts answers it. */
+import { type KeyObject, sign, verify, X509Certificate } from "node:crypto";
+import type { ObserverRequest } from "@quorate/lifecycle/join/join-service";
+import type { Subject } from "@quorate/lifecycle/join/observer-admission";
+import { hostIn } from "../config/join-flags.ts";
+import { isObservers, validityOf } from "../pki/built-in-ca.ts";
+
+/** Null unless the CA has issued the certificate to an observer, and its key has signed `hosts`. Throws if it is malformed. */
+export function verifyRenewal(
+  { certificate, signature }: { readonly certificate: string; readonly signature: string },
+  hosts: readonly string[],
+  caPem: string,
+): Subject | null {
+  const shown = new X509Certificate(certificate);
+  const isKnown =
+    shown.verify(new X509Certificate(caPem).publicKey) &&
+    isObservers(shown) &&
+    verify("sha256", signedOf(hosts), shown.publicKey, Buffer.from(signature, "base64"));
+  return isKnown ? { key: shown.publicKey, previous: validityOf(shown) } : null;
+}
+
+export function signatureOf(hosts: readonly string[], key: KeyObject): string {
+  return sign("sha256", signedOf(hosts), key).toString("base64");
+}
+
+function signedOf(hosts: readonly string[]): Buffer {
+  return Buffer.from(JSON.stringify(["quorate observer renewal", ...hosts]));
+}
+
+/** Null if the fields of a request's JSON are not those of one. */
+export function observerRequestOf({ hosts, nowMs, proof }: Record<string, unknown>): ObserverRequest | null {
+  const isHost = (each: unknown): each is string => typeof each === "string" && hostIn(each) === each;
+  if (!Array.isArray(hosts) || !hosts.every(isHost) || typeof nowMs !== "number") return null;
+  const { code, publicKey, certificate, signature } = (proof ?? {}) as Record<string, unknown>;
+  const asked = { wants: "observer", hosts, nowMs } as const;
+  if (typeof code === "string" && typeof publicKey === "string") return { ...asked, proof: { code, publicKey } };
+  if (typeof certificate !== "string" || typeof signature !== "string") return null;
+  return { ...asked, proof: { certificate, signature } };
+}

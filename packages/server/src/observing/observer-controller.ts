@@ -1,0 +1,280 @@
+/**
+ * What the process of an observer does beyond that of a member. The observer itself is member/src/observer.
+ *
+ *   begin   before ports are bound: a certificate, by --join CODE or --join-secret (join/observer-certificate.ts)
+ *   enter   without a log: finds the cluster, and an id or a learner's place (lifecycle/src/observer)
+ *   adopt   refuses a voter's data, and notes that the directory is an observer's (opening/observer-state-file.ts)
+ *   start   keeps the note and the certificate fresh; while it has no leader, asks whether another cluster has replaced its own
+ */
+
+import type { Resync } from "@quorate/lifecycle";
+import { discoverAgain } from "@quorate/lifecycle/bootstrap/discover-cluster";
+import type { MemberList } from "@quorate/lifecycle/bootstrap/discovery-world";
+import type { Decision } from "@quorate/lifecycle/bootstrap/election";
+import { observeCluster } from "@quorate/lifecycle/observer/discovery";
+import { joinAsLearner } from "@quorate/lifecycle/observer/learner";
+import { findReplacement } from "@quorate/lifecycle/observer/resync";
+import { isObserverDirectory, planObserverCertificate } from "@quorate/lifecycle/observer/start";
+import { untilDone, type Waiting } from "@quorate/lifecycle/observer/waiting";
+import {
+  type Bootstrap,
+  BootstrapError,
+  type LogIdentity,
+  type Member,
+  type MemberParts,
+  type Platform,
+} from "@quorate/member";
+import { idText, parseUrl } from "@quorate/membership";
+import { type Intervals, throwIfBroken } from "@quorate/platform";
+import { NO_NODE } from "@quorate/raft";
+import { Wal } from "@quorate/wal";
+import { discoveryWorldOf } from "../bootstrap/cluster-discovery.ts";
+import type { AuthorityConfig } from "../config/address-flag.ts";
+import type { Config } from "../config/config.ts";
+import { isLoopback } from "../config/listen-urls.ts";
+import { ObserverCertificate } from "../join/observer-certificate.ts";
+import {
+  hasObserverNote,
+  type ObserverNote,
+  readObserverNote,
+  removeObserverNote,
+  writeObserverNote,
+} from "../opening/observer-state-file.ts";
+import { makePrivate } from "../opening/open-data-directory.ts";
+import type { PeerClient } from "../peers/peer-client.ts";
+import { randomId } from "../pki/built-in-ca.ts";
+import { machineNames } from "../system/dns.ts";
+import { membersApiOf } from "./learner-registration.ts";
+import { beginAnew } from "./resync.ts";
+import { givenSeeds, seedsInDns } from "./seed-urls.ts";
+
+const LOOK_MS = 1000;
+/** A machine that has slept for months has a good certificate again within this time. */
+const RENEW_EVERY_MS = 5000;
+const ANSWER_MS = 2000;
+
+export class ObserverDuties {
+  readonly #config: Config;
+  readonly #world: Platform & Waiting;
+  /** Null unless the cluster has an authority of its own. */
+  readonly #certificate: ObserverCertificate | null;
+  #note: ObserverNote;
+  #inDns: readonly string[] = [];
+  /** Null, and not loaded, without --join-secret. */
+  #askForJoinToken: (() => Promise<Decision>) | null = null;
+  #hasEntered = false;
+  #isAsking = false;
+
+  private constructor(config: Config, world: Platform & Waiting) {
+    this.#config = config;
+    this.#world = world;
+    this.#certificate = config.authority === null ? null : new ObserverCertificate(config.authority, world);
+    this.#note = readObserverNote(config.dataDirectory);
+  }
+
+  /** `tell` hears what the start waits for. Rejects with BootstrapError if the start is refused. */
+  static async begin(config: Config, world: Platform, tell: (text: string) => void): Promise<ObserverDuties> {
+    const duties = new ObserverDuties(config, { ...world, tell });
+    if (!config.observes)
+      world.log.warn(
+        "this data directory is an observer's, so it starts as one; for a member that votes, delete the directory first",
+        { "data-dir": config.dataDirectory },
+      );
+    if (config.backups !== null) world.log.warn("--backup-to has no effect: voters make the backups");
+    if (config.authority !== null) await duties.#certify(config.authority, duties.#certificate!);
+    return duties;
+  }
+
+  /** The members as they were last known, and as the configuration names them. */
+  get seeds(): string[] {
+    return [...new Set([...this.#note.peerUrls, ...givenSeeds(this.#config), ...this.#inDns])];
+  }
+
+  async #certify(
+    { directory, invitation, gathering }: AuthorityConfig,
+    certificate: ObserverCertificate,
+  ): Promise<void> {
+    const { dataDirectory, walDirectory } = this.#config;
+    const step = planObserverCertificate({
+      holder: certificate.holder,
+      hasWal: Wal.exists({ disk: this.#world.disk, directory: walDirectory }),
+      isMarked: hasObserverNote(dataDirectory),
+      token: invitation === null ? "none" : certificate.isBy(invitation) ? "own" : "other",
+      hasSecret: gathering !== null,
+    });
+    if (step === "rejectVoterData") throw this.#votersData();
+    if (gathering !== null) {
+      const [{ askForJoinToken }, { Handshakes }] = await Promise.all([
+        import("@quorate/lifecycle/bootstrap/secret-discovery"),
+        import("../bootstrap/discovery-handshake.ts"),
+      ]);
+      const handshakes = await Handshakes.of(gathering.secret, this.#world.timers);
+      this.#askForJoinToken = () => askForJoinToken(gathering.places, handshakes);
+    }
+    const obtain = (code: string): Promise<() => void> => {
+      makePrivate(directory, this.#world);
+      return certificate.obtain(code);
+    };
+    if (step === "redeemToken" || step === "resyncByToken") {
+      const keep = await obtain(invitation!);
+      // The data goes first, or a crash could leave it with the certificate of another cluster.
+      if (step === "resyncByToken")
+        await beginAnew(this.#config, { cause: "superseded", why: "it has a new certificate by --join" }, this.#world);
+      this.#note = { clusterId: "", peerUrls: [] };
+      keep();
+    } else if (step === "askBySecret") {
+      (await untilDone(() => this.#bySecret(obtain), this.#world))();
+    } else if (step === "rejectWithoutToken") {
+      throw new BootstrapError(
+        'an observer begins no cluster: start it with the --join that "quorate cluster invite --observer" prints',
+      );
+    } else await certificate.renewIfDue(this.seeds);
+  }
+
+  async #bySecret(obtain: (code: string) => Promise<() => void>): Promise<(() => void) | string> {
+    const decision = await this.#askForJoinToken!();
+    if (decision.kind !== "join") return `waiting to be let in: ${"why" in decision ? decision.why : ""}`;
+    return obtain(decision.token).catch((error: unknown) => {
+      if (!(error instanceof BootstrapError)) throw error;
+      return `waiting to be let in: ${error.message}`;
+    });
+  }
+
+  /**
+   * Resolves with who an observer without entries is, however long it has to wait for members. `bindPeerPort` is called if it has to be a
+   * learner. Rejects with BootstrapError, or as that does.
+   */
+  async enter(stored: LogIdentity | null, client: PeerClient, bindPeerPort: () => Promise<Config>): Promise<Bootstrap> {
+    const world = discoveryWorldOf(this.#world, client);
+    const { log } = world;
+    if (stored?.kind === "new") throw this.#votersData();
+    this.#hasEntered = true;
+    if (stored?.kind === "observer") return { ...stored, members: [], token: "" };
+    if (stored !== null) return discoverAgain(stored, await bindPeerPort(), world);
+    const config = this.#config;
+    if (this.seeds.length === 0 && config.discoverySrv === null) throw new BootstrapError(noMembersText(config));
+    const mayBeLearner = config.authority === null;
+    const becomeLearner = async (list: MemberList): Promise<Bootstrap | string> => {
+      if (!mayBeLearner) return "waiting for a member whose release has observers";
+      const bound = await bindPeerPort().catch((error: unknown) => {
+        log.warn("no member serves observers, so this one has to be a learner, which needs a peer port");
+        throw error;
+      });
+      const learner = { ...bound, isLoopback: (url: string) => isLoopback(parseUrl(url)) };
+      return joinAsLearner(learner, list, membersApiOf(list, config, world), log);
+    };
+    return untilDone(async () => {
+      const problems = await this.#askDns();
+      const { seeds } = this;
+      if (seeds.length === 0) return `waiting for DNS to name a member: ${problems.join("; ")}`;
+      await this.#certificate?.renewIfDue(seeds);
+      return observeCluster({
+        config,
+        seeds,
+        clusterId: this.#note.clusterId,
+        client,
+        world,
+        mayBeLearner,
+        becomeLearner,
+        newId: randomId,
+      });
+    }, this.#world);
+  }
+
+  /** Call with what the directory has. Throws BootstrapError if that is a voter's and --observer was given, or the system's error. */
+  adopt({ id, isObserver, state: { membership }, firstPeers }: MemberParts): void {
+    const { dataDirectory, observes } = this.#config;
+    const members = firstPeers.length > 0 ? firstPeers : membership.members();
+    const isLearner = members.find((each) => each.id === id)?.isLearner;
+    if (isObserverDirectory({ isObserver, isLearner, isMarked: this.#hasEntered || hasObserverNote(dataDirectory) })) {
+      const peerUrls = members.length > 0 ? members.flatMap((each) => each.peerUrls) : this.seeds;
+      return this.#keep({ clusterId: idText(membership.clusterId), peerUrls });
+    }
+    if (observes) throw this.#votersData();
+    removeObserverNote(dataDirectory);
+  }
+
+  /** Call when the member has started. `obsolete` may be called more than once. */
+  start(member: Member, client: PeerClient, intervals: Intervals, obsolete: (news: Resync) => void): void {
+    intervals.every(RENEW_EVERY_MS, () => void this.#certificate?.renewIfDue(this.seeds));
+    intervals.every(LOOK_MS, () => {
+      this.#keepMembersOf(member);
+      if (member.upstream === null || member.consensus.leader !== NO_NODE || this.#isAsking) return;
+      this.#isAsking = true;
+      void this.#successorOf(member, client).then((why) => {
+        if (why !== null && !member.isStopping) obsolete({ cause: "superseded", why });
+        else this.#isAsking = false;
+      });
+    });
+  }
+
+  #keepMembersOf({ id, state: { membership } }: Member): void {
+    const members = membership.members();
+    try {
+      // Somebody has promoted this learner, whose files must never again be taken for disposable.
+      if (membership.member(id)?.isLearner === false) removeObserverNote(this.#config.dataDirectory);
+      else if (members.length > 0 && !this.#isAsking) {
+        this.#keep({ clusterId: idText(membership.clusterId), peerUrls: members.flatMap(({ peerUrls }) => peerUrls) });
+      }
+    } catch (error) {
+      throwIfBroken(error);
+      this.#world.log.warn("cannot write down who the members are", { error });
+    }
+  }
+
+  /** Resolves with what has replaced the observer's cluster, for people, or with null if nobody knows of anything. */
+  async #successorOf({ id, state, upstream }: Member, client: PeerClient): Promise<string | null> {
+    const { clusterId } = state.membership;
+    const connected = upstream!.lines.flatMap(({ urls, standing }) => (standing === null ? [] : urls));
+    if (connected.length === 0) await this.#askDns();
+    const { seeds } = this;
+    const found = await findReplacement({
+      seeds,
+      connected,
+      supersession: async (url) => {
+        const answer = await client.supersession([url], clusterId, id, ANSWER_MS);
+        return answer.kind === "answered" ? answer.news : null;
+      },
+      isOtherCaFound: async () => {
+        // With --join CODE it would come back with the certificate that it has.
+        if (this.#config.authority?.invitation !== null) return false;
+        const decision = await this.#askForJoinToken?.();
+        return decision?.kind === "join" && !this.#certificate!.isBy(decision.token);
+      },
+    });
+    if (found === null) return null;
+    // Members of the old cluster may still answer at some of the seeds.
+    if (found.clusterId !== null) this.#keep({ clusterId: found.clusterId, peerUrls: seeds });
+    return found.why;
+  }
+
+  /** Resolves with why DNS names no member. */
+  async #askDns(): Promise<readonly string[]> {
+    const { urls, problems } = await seedsInDns(this.#config, machineNames);
+    if (urls.length > 0) this.#inDns = urls;
+    return problems;
+  }
+
+  #keep(note: ObserverNote): void {
+    const { dataDirectory } = this.#config;
+    const isSame = JSON.stringify(note) === JSON.stringify(this.#note);
+    this.#note = note;
+    if (!isSame) writeObserverNote(dataDirectory, note);
+  }
+
+  #votersData(): BootstrapError {
+    return new BootstrapError(
+      `${this.#config.dataDirectory} is the data directory of a member that votes, which cannot become an observer: start it without ` +
+        "--observer, or give the observer a --name or a --data-dir of its own",
+    );
+  }
+}
+
+function noMembersText({ discovery, name }: Config): string {
+  if (discovery !== null)
+    return "--observer does not go with --discovery-endpoints, which begins a cluster: name members by --initial-cluster";
+  return (
+    `an observer begins no cluster, and no member is named besides this one (--name=${name}): give it --join with an invitation, ` +
+    "--initial-cluster with members' names and peer URLs, or --discovery-srv"
+  );
+}

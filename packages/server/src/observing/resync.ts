@@ -1,0 +1,56 @@
+/** Quarantines an observer's files on the machine's disk, so that it resyncs. lifecycle/src/observer/resync.ts decides which older ones are deleted. */
+
+import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import type { Resync } from "@quorate/lifecycle";
+import { hasWalElsewhere, type MemberPaths } from "@quorate/lifecycle";
+import { displacedBy, resyncPauseMs } from "@quorate/lifecycle/observer/resync";
+import { DataDirectoryError, databasesIn, OwnerFile, type Platform } from "@quorate/member";
+import { sleep } from "@quorate/platform";
+import { Wal } from "@quorate/wal";
+import { holdDatabase } from "../opening/database-directories.ts";
+import { asideDirectoryOf, setAside } from "../opening/staging-and-quarantine.ts";
+
+const SUFFIX = /-observer-[a-z]+$/;
+
+/** Leaves the directory without a member. Rejects with DataDirectoryError, DirectoryLockError or the system's error. */
+export async function beginAnew(
+  place: MemberPaths,
+  { cause, why }: Resync,
+  world: Pick<Platform, "clock" | "disk" | "log" | "timers">,
+): Promise<void> {
+  const { clock, timers, log } = world;
+  refuseUnknownLog(place, world);
+  log.warn("this observer begins anew, and gets its data from the members", { why });
+  const aside = asideDirectoryOf(place.dataDirectory);
+  const names = (existsSync(aside) ? readdirSync(aside) : []).filter((name) => SUFFIX.test(name));
+  const earlier = names.sort().map((name) => `${aside}/${name}`);
+  const lastMs = Math.max(0, ...earlier.map((path) => statSync(path).mtimeMs));
+  const hasData = holdDatabase(`${place.dataDirectory}/member`);
+  await setAside(place, `observer-${cause}`, world);
+  const quarantined = earlier.map((path) => ({
+    path,
+    isCorrupt: path.endsWith("-damaged"),
+    sizeBytes: () => databaseBytes(`${path}/member`, world.disk),
+  }));
+  for (const { path } of hasData ? displacedBy(cause, quarantined) : []) rmSync(path, { recursive: true, force: true });
+  const pauseMs = resyncPauseMs(cause, clock.wallMs() - lastMs);
+  if (pauseMs !== null) await sleep(timers, pauseMs);
+}
+
+/** A directory that has never opened the log at --wal-dir cannot tell it from a member's. Throws {@link DataDirectoryError}. */
+function refuseUnknownLog(place: MemberPaths, { disk, log }: Pick<Platform, "disk" | "log">): void {
+  const { dataDirectory, walDirectory } = place;
+  if (!hasWalElsewhere(place) || !Wal.exists({ disk, directory: walDirectory })) return;
+  if (new OwnerFile({ disk, directory: `${dataDirectory}/member`, log }).read() !== null) return;
+  throw new DataDirectoryError(
+    `${walDirectory} has a log of which the observer in ${dataDirectory} knows nothing, and which may be a member's: give the observer an empty --wal-dir`,
+  );
+}
+
+/** The log does not count, because its segments are filled before they are used. */
+function databaseBytes(memberDirectory: string, disk: Platform["disk"]): number {
+  // A crash may have left a directory half made, or half removed.
+  const databases = existsSync(memberDirectory) ? databasesIn(disk, memberDirectory) : [];
+  const files = databases.flatMap((each) => readdirSync(each).map((name) => `${each}/${name}`));
+  return files.reduce((sum, file) => sum + statSync(file).size, 0);
+}

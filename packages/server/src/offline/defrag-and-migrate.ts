@@ -1,0 +1,224 @@
+/**
+ * Work on the database of a stopped member, under the lock that a running member holds: `quorate utl defrag` and `migrate`.
+ */
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+import type { MemberPaths } from "@quorate/lifecycle";
+import { closeDatabase, commitRows } from "@quorate/lifecycle/disaster-recovery/database-steps";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
+import { compareVersions, parseVersion, VERSIONS, type Version } from "@quorate/membership";
+import type { Storage } from "@quorate/mvcc";
+import type { Log } from "@quorate/platform";
+import { Wal } from "@quorate/wal";
+import { DatabaseDirectories } from "../opening/database-directories.ts";
+import { etcdObstacle } from "../opening/open-data-directory.ts";
+import { salvageAdvice } from "../opening/salvage-advice.ts";
+import { DirectoryLock, DirectoryLockError } from "../system/directory-lock.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { withSalvageAdvice } from "./errors.ts";
+
+interface StoppedMemberOptions {
+  /** The data directory. */
+  readonly directory: string;
+  /** How long to wait for a process that uses it; 0: for ever. */
+  readonly timeoutMs: number;
+  /** No other process knows of the directory, so it is not locked. Default: false. */
+  readonly isPrivate?: boolean;
+  readonly log: Log;
+}
+
+/**
+ * Runs `work` on the database while nobody else has it open. Rejects with RefusedError if the directory holds no database that a
+ * tool could work on, with DirectoryLockError if it is still in use after the timeout, or with the error of `work`.
+ */
+export function withStoppedMember<Result>(
+  options: StoppedMemberOptions,
+  work: (storage: Storage) => Result | Promise<Result>,
+): Promise<Result> {
+  return withSalvageAdvice(placeOf(options), () => withDatabase(options, work));
+}
+
+function placeOf({ directory }: StoppedMemberOptions): MemberPaths {
+  return { dataDirectory: directory, walDirectory: `${directory}/member/wal` };
+}
+
+async function withDatabase<Result>(
+  { directory, timeoutMs, isPrivate = false, log }: StoppedMemberOptions,
+  work: (storage: Storage) => Result | Promise<Result>,
+): Promise<Result> {
+  const memberDirectory = resolve(directory, "member");
+  const obstacle = etcdObstacle({ memberDirectory, walDirectory: null, disk: new NodeDisk() });
+  if (obstacle !== null) throw new RefusedError(obstacle);
+  const databases = existsSync(memberDirectory)
+    ? new DatabaseDirectories(memberDirectory, `${memberDirectory}/snap`, log)
+    : null;
+  if (databases === null || !databases.holdState()) {
+    throw new RefusedError(`stat ${directory}/member/db: no such file or directory`);
+  }
+  const lock = isPrivate
+    ? null
+    : await retryWhileBusy(timeoutMs, isInUse, () => DirectoryLock.acquire(memberDirectory));
+  try {
+    await databases.convert();
+    const storages = databases.open();
+    try {
+      if (storages.length === 1) return await work(storages[0]!);
+    } finally {
+      for (const storage of storages) await closeDatabase(storage);
+    }
+    throw new RefusedError(
+      `${memberDirectory} has ${storages.length} databases: the member ended while it took up a snapshot; start it once`,
+    );
+  } finally {
+    lock?.release();
+  }
+}
+
+const RETRY_MS = 100;
+
+/**
+ * Waits for a directory that another process uses: a member that was just told to stop frees it in a moment.
+ *
+ * Repeats `attempt` for `timeoutMs` while it fails with an error that `isBusy`; 0: for ever; undefined: tries only once. Rejects
+ * with the last attempt's error.
+ */
+export async function retryWhileBusy<Result>(
+  timeoutMs: number | undefined,
+  isBusy: (error: unknown) => boolean,
+  attempt: () => Promise<Result>,
+): Promise<Result> {
+  const endMs = timeoutMs === 0 ? Number.POSITIVE_INFINITY : performance.now() + (timeoutMs ?? 0);
+  for (;;) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!isBusy(error) || performance.now() + RETRY_MS > endMs) throw error;
+      await new Promise((wake) => setTimeout(wake, RETRY_MS));
+    }
+  }
+}
+
+/** For {@link retryWhileBusy}: another process holds the directory's lock. */
+export function isInUse(error: unknown): boolean {
+  return error instanceof DirectoryLockError;
+}
+
+/** Whether a process uses the data directory. Rejects with the system's error. */
+export async function isRunningIn(dataDirectory: string): Promise<boolean> {
+  if (!existsSync(`${dataDirectory}/member/lock`)) return false;
+  try {
+    (await DirectoryLock.acquire(`${dataDirectory}/member`)).release();
+    return false;
+  } catch (error) {
+    if (isInUse(error) && (error as Error).cause === undefined) return true;
+    throw error;
+  }
+}
+
+/**
+ * `quorate utl defrag`: makes the database of a stopped member as small as its contents.
+ *
+ * Rejects with RefusedError, DirectoryLockError or DefragmentError; the database is as good as before then.
+ */
+export async function defragmentDirectory(options: StoppedMemberOptions): Promise<void> {
+  const { log } = options;
+  await withStoppedMember(options, async (storage) => {
+    await refuseCorrupt(placeOf(options));
+    const path = `${options.directory}/member/db`;
+    const beforeBytes = storage.sizeBytes();
+    log.info("defragmenting", {
+      path,
+      "current-db-size-bytes": beforeBytes,
+      "current-db-size-in-use-bytes": storage.sizeInUseBytes(),
+    });
+    return new Promise<void>((done, failed) => {
+      storage.defragment((error) => {
+        if (error !== null) return failed(error);
+        log.info("finished defragmenting directory", {
+          path,
+          "current-db-size-bytes-diff": storage.sizeBytes() - beforeBytes,
+          "current-db-size-bytes": storage.sizeBytes(),
+          "current-db-size-in-use-bytes": storage.sizeInUseBytes(),
+        });
+        done();
+      });
+    });
+  });
+}
+
+/** A defragmentation reads only the files that it rewrites, so its success would say nothing of the others. */
+async function refuseCorrupt(place: MemberPaths): Promise<void> {
+  const { readDatabaseFiles, readMemberFiles } = await import("@quorate/member/salvage");
+  const paths = { memberDirectory: `${place.dataDirectory}/member`, walDirectory: place.walDirectory };
+  const disk = new NodeDisk();
+  const hasLog = Wal.exists({ disk, directory: place.walDirectory });
+  const { corruptions } = hasLog ? readMemberFiles(disk, paths) : readDatabaseFiles(disk, paths.memberDirectory);
+  const found = corruptions.find(({ severity }) => severity !== "harmless");
+  if (found === undefined) return;
+  throw new RefusedError(
+    `${found.path} is corrupt at offset ${found.offset}: ${found.detail}; ${salvageAdvice(place)}`,
+  );
+}
+
+interface MigrateOptions extends StoppedMemberOptions {
+  /** "3.6.0"; not below 3.5. */
+  readonly targetVersion: string;
+  /** Store the version even if there is no way to it from the present one. */
+  readonly isForced: boolean;
+}
+
+const STORAGE_VERSION = Buffer.from("storageVersion");
+/** The minor versions of etcd 3 whose storage we know. */
+const KNOWN_MINORS: readonly number[] = [5, 6, 7];
+
+/**
+ * `quorate utl migrate`: changes the storage version in a stopped member's database. Our own files are the same for every version
+ * of etcd. The stored version is copied into snapshots of the member and exports of its directory, and decides which etcd takes
+ * those.
+ *
+ *     3.5 ◀──▶ 3.6 ◀──▶ 3.7        one minor version at a time; files of 3.5 have no version in them
+ *
+ * Rejects with RefusedError or DirectoryLockError; nothing was changed then.
+ */
+export async function migrateDirectory(options: MigrateOptions): Promise<void> {
+  const { targetVersion, isForced, log } = options;
+  await withStoppedMember(options, async (storage) => {
+    const stored = storage.get("meta", STORAGE_VERSION);
+    const current = stored === undefined ? VERSIONS.cluster : Buffer.from(stored).toString();
+    if (current === targetVersion) {
+      log.info("storage version up-to-date", { "storage-version": shortOf(current) });
+      return;
+    }
+    const problem = problemOf(versionOf(current), versionOf(targetVersion));
+    if (problem !== null) {
+      if (!isForced) throw new RefusedError(`cannot create migration plan: ${problem}`);
+      log.info("normal migrate failed, trying with force", { error: problem });
+    }
+    await commitRows(storage, [{ table: "meta", key: STORAGE_VERSION, value: Buffer.from(targetVersion) }]);
+    if (problem === null) log.info("updated storage version", { "new-storage-version": targetVersion });
+    else log.warn("forcefully set storage version", { "storage-version": shortOf(targetVersion) });
+  });
+}
+
+/** Why one version cannot be migrated to the other, in etcd's words; null if it can. */
+function problemOf(current: Version, target: Version): string | null {
+  if (current.major !== target.major) return "changing major storage version is not supported";
+  const step = compareVersions(target, current) > 0 ? 1 : -1;
+  for (let minor = current.minor; minor !== target.minor; minor += step) {
+    // What changes between two versions is listed under the higher one.
+    const higher = step > 0 ? minor + 1 : minor;
+    if (!KNOWN_MINORS.includes(higher)) return `version "${current.major}.${higher}.0" is not supported`;
+  }
+  return null;
+}
+
+function versionOf(text: string): Version {
+  const version = parseVersion(text);
+  if (version === null) throw new RefusedError(`cannot detect storage schema version: ${JSON.stringify(text)}`);
+  return version;
+}
+
+function shortOf(version: string): string {
+  const { major, minor } = versionOf(version);
+  return `${major}.${minor}`;
+}

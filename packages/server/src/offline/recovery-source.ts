@@ -1,0 +1,141 @@
+/**
+ * Reads a copy of a cluster's data, to see how far it goes and to begin a new cluster with it: a snapshot file, or the data directory of
+ * a member, ours or etcd's. The original is only read.
+ *
+ *   directory ─▶ copied into a scratch folder ─▶ every entry of its log is applied (wal-replay.ts) ─▶ snapshot file
+ */
+import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
+import { basename, join } from "node:path";
+import { NoTokens } from "@quorate/auth";
+import { type Roster, rosterOf } from "@quorate/lifecycle/directory/roster";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
+import { applyWholeLog, type CopyContents, knownOf } from "@quorate/lifecycle/disaster-recovery/wal-replay";
+import { AppliedState, type Platform } from "@quorate/member";
+import { BboltStorage } from "@quorate/mvcc";
+import { sleep, throwIfBroken } from "@quorate/platform";
+import { Wal } from "@quorate/wal";
+import { backupOf } from "../config/backup-names.ts";
+import { type Config, memberOptionsOf } from "../config/config.ts";
+import { holdDatabase } from "../opening/database-directories.ts";
+import { type OpenedMember, openDataDirectory } from "../opening/open-data-directory.ts";
+import { formatAdvice } from "../opening/salvage-advice.ts";
+import { gunzipTo, isGzipped } from "./gzipped-snapshot.ts";
+import { importEtcd } from "./import-etcd.ts";
+import { SnapshotSource } from "./snapshot-file.ts";
+import { configOfDirectory } from "./staging-directory.ts";
+
+export interface Copy extends CopyContents {
+  /** As it was given. */
+  readonly path: string;
+  /** The date of its files, which a plain copy does not keep, in milliseconds since 1970. */
+  readonly writtenMs: number;
+}
+
+interface CopyPlace {
+  readonly path: string;
+  /** Default: member/wal below `path`. */
+  readonly walDirectory?: string | undefined;
+  /** Does not exist. It has the copy's snapshot afterwards, and is the caller's to remove. */
+  readonly scratch: string;
+}
+
+/** A member without a majority writes nothing, except for a moment after it has lost it. */
+const COPY_ATTEMPTS = 5;
+const PAUSE_MS = 500;
+
+/** Rejects with RefusedError, or with the error that says what is wrong with the files. */
+export async function readCopy(place: CopyPlace, world: Platform): Promise<Copy> {
+  const { path, scratch } = place;
+  if (!existsSync(path)) throw new RefusedError("there is no such file or directory");
+  if (!statSync(path).isDirectory()) return readSnapshot(path, await plainSnapshot(place), world);
+  const walDirectory = place.walDirectory ?? `${path}/member/wal`;
+  if (!existsSync(walDirectory)) {
+    const isMembers = existsSync(`${path}/member`);
+    throw new RefusedError(
+      isMembers ? "it has no log in member/wal" : "it is no data directory: there is no member/ in it",
+    );
+  }
+  const writtenMs = lastWrittenMs(walDirectory);
+  if (Wal.exists({ disk: world.disk, directory: walDirectory })) await copyAtRest(path, walDirectory, scratch, world);
+  else if (holdDatabase(`${path}/member`)) throw new RefusedError(`its log in ${walDirectory} has no files`);
+  else await importEtcd({ from: path, fromWalDirectory: walDirectory, to: scratch, log: world.log });
+  const contents = await applyAll(configOfDirectory(scratch), world).catch((error: Error) => {
+    throwIfBroken(error);
+    const advice = formatAdvice(error, { dataDirectory: path, walDirectory });
+    throw new RefusedError(`${error.message.replaceAll(scratch, path)}${advice === null ? "" : `; ${advice}`}`, {
+      cause: error,
+    });
+  });
+  return { path, writtenMs, ...contents };
+}
+
+/** The path of the snapshot itself, or of its unpacked copy if it is compressed with gzip. */
+async function plainSnapshot({ path, scratch }: CopyPlace): Promise<string> {
+  if (!isGzipped(path)) return path;
+  mkdirSync(scratch, { recursive: true, mode: 0o700 });
+  await gunzipTo(path, `${scratch}/snapshot.db`);
+  return `${scratch}/snapshot.db`;
+}
+
+/** The date of a log's files, in milliseconds since 1970; 0 if it has none. */
+export function lastWrittenMs(walDirectory: string): number {
+  const segments = readdirSync(walDirectory).filter((name) => name.endsWith(".wal"));
+  return Math.max(0, ...segments.map((name) => statSync(join(walDirectory, name)).mtimeMs));
+}
+
+/** `owner`: the member whose data it is, which a snapshot does not say. With one the copy has a roster. */
+export function readSnapshot(
+  path: string,
+  snapshotPath: string,
+  { clock, log }: Platform,
+  owner: Pick<Roster, "clusterId" | "memberId"> | null = null,
+): Copy {
+  const source = new SnapshotSource(snapshotPath);
+  try {
+    // The database file of an etcd has none.
+    if (source.hasDigest) source.checkDigest();
+    else if (backupOf(basename(path, ".gz")) !== null) {
+      throw new RefusedError(`the backup ${path} is not whole: it lacks its digest`);
+    }
+    const options = { ...configOfDirectory(path), clusterId: owner?.clusterId ?? 0n, clock, log };
+    const state = AppliedState.open(new BboltStorage(path, source), options);
+    const { appliedTerm: term, appliedIndex: index } = state.backend;
+    const known = { ...knownOf(state), lastEntry: { term, index } };
+    const roster = owner && rosterOf({ id: owner.memberId, state });
+    return { path, snapshotPath, roster, writtenMs: statSync(path).mtimeMs, ...known };
+  } finally {
+    source.close();
+  }
+}
+
+/** The member may run. A copy counts if no file has changed while it was made. */
+async function copyAtRest(path: string, walDirectory: string, to: string, { timers }: Platform): Promise<void> {
+  const databases = (): string[] => readdirSync(`${path}/member`).filter((name) => /^db(\.|$)/.test(name));
+  const isWanted = (file: string): boolean => !basename(file).startsWith("lock");
+  const fingerprint = (): string =>
+    [walDirectory, ...databases().map((name) => `${path}/member/${name}`)]
+      .flatMap((directory) => readdirSync(directory).map((name) => join(directory, name)))
+      .filter(isWanted)
+      .map((file) => `${file} ${statSync(file, { throwIfNoEntry: false })?.mtimeMs}`)
+      .join();
+  const options = { recursive: true, dereference: true, filter: isWanted };
+  for (let attempt = 1; attempt <= COPY_ATTEMPTS; attempt++) {
+    const before = fingerprint();
+    for (const name of databases()) cpSync(`${path}/member/${name}`, `${to}/member/${name}`, options);
+    cpSync(walDirectory, `${to}/member/wal`, options);
+    if (fingerprint() === before) return;
+    rmSync(to, { recursive: true });
+    await sleep(timers, PAUSE_MS);
+  }
+  throw new RefusedError("its member keeps writing to it: stop that first");
+}
+
+function applyAll(config: Config, world: Platform): Promise<CopyContents> {
+  const open = (): Promise<OpenedMember> =>
+    openDataDirectory({ ...config, isSynced: false }, world, () => {
+      throw new RefusedError("it has no entries: its member had not got the data yet");
+    });
+  const nothing = (): void => {};
+  const credentials = { tokens: new NoTokens(), passwords: { hash: nothing, verify: nothing, dropUser: nothing } };
+  return applyWholeLog(open, memberOptionsOf(config, world, credentials), `${config.dataDirectory}/snapshot.db`);
+}

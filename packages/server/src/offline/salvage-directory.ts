@@ -1,0 +1,94 @@
+/** Salvages a corrupt data directory on this machine's disk (member/src/salvage), and describes the result as a copy. The directory is only read. */
+import { randomBytes } from "node:crypto";
+import { mkdirSync, rmSync } from "node:fs";
+import type { MemberPaths } from "@quorate/lifecycle";
+import type { Roster } from "@quorate/lifecycle/directory/roster";
+import { decodeIdentity, type Platform } from "@quorate/member";
+import {
+  type Loss,
+  type MemberFiles,
+  RECREATED_TTL_SECONDS,
+  readMemberFiles,
+  type Salvage,
+  salvage,
+} from "@quorate/member/salvage";
+import { idText } from "@quorate/membership";
+import type { Corruption } from "@quorate/platform";
+import { genSaltSync, hashSync } from "bcryptjs";
+import { readRoster } from "../opening/member-list-cache.ts";
+import { storageDisk } from "../storage/storage-disk.ts";
+import { type Copy, lastWrittenMs, readSnapshot } from "./recovery-source.ts";
+
+export type { Loss };
+
+export interface SalvagedCopy extends Copy, Omit<Salvage, "lastEntry"> {
+  readonly corruptions: readonly Corruption[];
+  /** The WAL is as a start needs it, so that a database from another member would repair the directory. */
+  readonly isLogIntact: boolean;
+  /** Root's password in the copy, if it has got a new one; else null. */
+  readonly rootPassword: string | null;
+  /** The TTL of {@link Loss.recreatedLeases}. */
+  readonly recreatedTtlSeconds: number;
+}
+
+/** What may have the data that a corrupt directory lacks. */
+export interface SalvageSources {
+  /** Snapshots. */
+  readonly backupPaths: readonly string[];
+  /** The files of other corrupt data directories, by their paths. Default: none. */
+  readonly donors?: ReadonlyMap<string, MemberFiles>;
+}
+
+/** The default of --bcrypt-cost. */
+const BCRYPT_COST = 10;
+
+/**
+ * `scratch` does not exist; it has the copy's snapshot afterwards, and is the caller's to remove.
+ * Throws SnapshotDamagedError for a corrupt backup, and the system's error.
+ */
+export function salvageCopy(
+  place: MemberPaths,
+  { scratch, files, ...sources }: SalvageSources & { scratch: string; files: MemberFiles },
+  world: Platform,
+): SalvagedCopy {
+  const cached = readRoster(place.dataDirectory);
+  const identity = files.log.metadata === null ? cached : decodeIdentity(files.log.metadata);
+  const memberIds = [...(identity === null ? [] : [identity.memberId]), ...(cached?.members.map(({ id }) => id) ?? [])];
+  const snapshotPath = `${scratch}/snapshot.db`;
+  const password = randomBytes(18).toString("hex");
+  const scratchDirectory = `${scratch}/databases`;
+  for (const directory of [scratch, scratchDirectory]) mkdirSync(directory, { mode: 0o700 });
+  const salvaged = salvage({
+    disk: storageDisk(false).disk,
+    clock: world.clock,
+    files,
+    ...sources,
+    memberIds: memberIds.map(idText),
+    scratchDirectory,
+    snapshotPath,
+    // etcd's hashes begin with $2a$.
+    newRootPasswordHash: () => Buffer.from(hashSync(password, genSaltSync(BCRYPT_COST).replace("$2b$", "$2a$"))),
+  });
+  rmSync(scratchDirectory, { recursive: true });
+  const copy = readSnapshot(snapshotPath, snapshotPath, world, identity);
+  const stored: Roster | null = copy.roster?.members.length ? copy.roster : null;
+  const roster = salvaged.loss?.areRowsLost === true ? (cached ?? stored) : stored;
+  return {
+    ...copy,
+    ...salvaged,
+    path: place.dataDirectory,
+    writtenMs: lastWrittenMs(place.walDirectory),
+    roster,
+    isObservers: identity !== null && "kind" in identity && identity.kind === "observer",
+    memberIds: [...new Set([...copy.memberIds, ...memberIds])],
+    corruptions: files.corruptions,
+    isLogIntact: files.corruptions.every(({ path }) => !path.startsWith(place.walDirectory)),
+    rootPassword: salvaged.loss?.revokedRoles ? password : null,
+    recreatedTtlSeconds: RECREATED_TTL_SECONDS,
+  };
+}
+
+/** Throws StorageVersionError or WalVersionError for another release's files, and the system's error. */
+export function filesOf({ dataDirectory, walDirectory }: MemberPaths): MemberFiles {
+  return readMemberFiles(storageDisk(false).disk, { memberDirectory: `${dataDirectory}/member`, walDirectory });
+}

@@ -1,0 +1,209 @@
+/**
+ * Reads a snapshot file: a bbolt database and, if a client saved it from a member, the database's SHA-256 digest. A database has
+ * whole pages, so a size that is 32 bytes above a multiple of 512 shows that the digest is there. A copy of etcd's file has none.
+ *
+ *     │ database: pages of 4096 bytes and more │ 32 bytes │
+ */
+import { createHash, type Hash, randomBytes } from "node:crypto";
+import { closeSync, fstatSync, openSync, readSync, statSync, unlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { BboltDamagedError, type BboltSource } from "@quorate/bbolt";
+import { RefusedError } from "@quorate/lifecycle/disaster-recovery/refused-error";
+import {
+  Backend,
+  BboltStorage,
+  noLeases,
+  type SnapshotStatus,
+  type Storage,
+  Store,
+  statusOfSnapshot,
+} from "@quorate/mvcc";
+import { type Log, silentLog } from "@quorate/platform";
+import { withStoppedMember } from "./defrag-and-migrate.ts";
+import { DigestError, IntegrityError, withFile } from "./errors.ts";
+import { foreignFormatOf, HEAD_BYTES } from "./file-type-detection.ts";
+import { gunzipInto, isGzipped } from "./gzipped-snapshot.ts";
+
+const DIGEST_BYTES = 32;
+const SECTOR_BYTES = 512;
+const CHUNK_BYTES = 1024 * 1024;
+
+/** An open file, which is never written to. Close it after use. */
+export class SnapshotSource implements BboltSource {
+  readonly path: string;
+  readonly #descriptor: number;
+
+  /**
+   * Opens a snapshot that may be compressed with gzip. That is unpacked into a file in TMPDIR which has no name, so that the store's
+   * secrets are gone however the process ends. Rejects with FileError or RefusedError.
+   */
+  static async open(path: string): Promise<SnapshotSource> {
+    if (!isGzipped(path)) return new SnapshotSource(path);
+    const unpacked = join(tmpdir(), `quorate-${randomBytes(8).toString("hex")}.db`);
+    const descriptor = withFile("open", unpacked, () => openSync(unpacked, "wx+", 0o600));
+    try {
+      unlinkSync(unpacked);
+      await gunzipInto(path, descriptor, tmpdir());
+    } catch (error) {
+      closeSync(descriptor);
+      throw error;
+    }
+    return new SnapshotSource(path, descriptor);
+  }
+
+  /**
+   * Opens a plain snapshot, or takes over a `descriptor` of one.
+   * @throws FileError, or RefusedError for an archive or another known format.
+   */
+  constructor(path: string, descriptor: number = withFile("open", path, () => openSync(path, "r"))) {
+    this.path = path;
+    this.#descriptor = descriptor;
+    try {
+      const head = Buffer.alloc(Math.min(HEAD_BYTES, this.sizeBytes()));
+      const format = foreignFormatOf(head.subarray(0, this.read(head, head.length, 0)));
+      if (format !== null) throw new RefusedError(`${path} ${format}`);
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  sizeBytes(): number {
+    return withFile("stat", this.path, () => fstatSync(this.#descriptor).size);
+  }
+
+  read(into: Uint8Array, length: number, position: number): number {
+    let at = 0;
+    while (at < length) {
+      const from = position + at;
+      const readBytes = withFile("read", this.path, () => readSync(this.#descriptor, into, at, length - at, from));
+      if (readBytes === 0) break;
+      at += readBytes;
+    }
+    return at;
+  }
+
+  get hasDigest(): boolean {
+    return this.sizeBytes() % SECTOR_BYTES === DIGEST_BYTES;
+  }
+
+  /**
+   * Reads the whole file and compares its digest.
+   * @throws DigestError if the digest is missing or wrong, FileError.
+   */
+  checkDigest(): void {
+    if (!this.hasDigest) throw new DigestError("snapshot missing hash but --skip-hash-check=false");
+    const databaseBytes = this.sizeBytes() - DIGEST_BYTES;
+    const expected = Buffer.alloc(DIGEST_BYTES);
+    this.read(expected, DIGEST_BYTES, databaseBytes);
+    const actual = this.#hash(createHash("sha256"), databaseBytes).digest();
+    if (actual.equals(expected)) return;
+    throw new DigestError(`expected sha256 [${[...expected].join(" ")}], got [${[...actual].join(" ")}]`);
+  }
+
+  /**
+   * For commands that only inspect the file: a wrong digest gives a warning and no error, because `etcdutl hashkv` writes to
+   * the files that it hashes, and so leaves them with a wrong one.
+   */
+  warnOfDigest(log: Log): void {
+    try {
+      if (this.hasDigest) this.checkDigest();
+    } catch (error) {
+      if (!(error instanceof DigestError)) throw error;
+      log.warn("the file is not what was saved; it cannot be restored", { path: this.path, error });
+    }
+  }
+
+  close(): void {
+    closeSync(this.#descriptor);
+  }
+
+  #hash(hash: Hash, sizeBytes: number): Hash {
+    const chunk = Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, sizeBytes));
+    for (let at = 0; at < sizeBytes; at += chunk.length) {
+      const readBytes = this.read(chunk, Math.min(chunk.length, sizeBytes - at), at);
+      hash.update(chunk.subarray(0, readBytes));
+    }
+    return hash;
+  }
+}
+
+/**
+ * `quorate utl snapshot status`. The file is only read: a tool that inspects a backup must not change it.
+ *
+ * Checks and summarises a snapshot, or the database of a stopped etcd. Unlike etcdutl it also warns of a wrong digest.
+ * Rejects with FileError, RefusedError or IntegrityError.
+ */
+export async function snapshotStatus(path: string, log: Log): Promise<SnapshotStatus> {
+  const source = await SnapshotSource.open(path);
+  try {
+    source.warnOfDigest(log);
+    return statusOfSnapshot(source);
+  } catch (error) {
+    const { kind } = error as { kind?: string };
+    const isDamage = error instanceof BboltDamagedError || kind === "RecordCorrupt" || kind === "SnapshotKey";
+    if (!isDamage) throw error;
+    // etcdutl counts all errors; we stop at the first.
+    const text = `snapshot file integrity check failed. 1 errors found.\n${(error as Error).message}`;
+    throw new IntegrityError(text, { cause: error });
+  } finally {
+    source.close();
+  }
+}
+
+interface KeysHash {
+  readonly hash: number;
+  readonly hashRevision: number;
+  /** -1: never compacted. */
+  readonly compactRevision: number;
+}
+
+interface KeysHashOptions {
+  /** A file, or a data directory of ours. */
+  readonly path: string;
+  /** 0: the latest. */
+  readonly revision: number;
+  /** How long to wait for a member that uses the directory; 0: for ever. */
+  readonly timeoutMs: number;
+  /** No other process knows of the directory, so it is not locked. Default: false. */
+  readonly isPrivate?: boolean;
+  readonly log: Log;
+}
+
+/**
+ * `quorate utl hashkv`: the hash of all keys up to a revision, which members compare, of files on a disk: a snapshot, the database
+ * of a stopped etcd, or a data directory of ours. The files are only read, while etcdutl opens them for writing.
+ *
+ * For a data directory this hashes its database, which has everything after a clean stop; after a crash the log may have more.
+ * Rejects with FileError, SnapshotDamagedError, RefusedError, DirectoryLockError, CompactedError or FutureRevisionError.
+ */
+export async function keysHashOf(options: KeysHashOptions): Promise<KeysHash> {
+  const { path, revision, log } = options;
+  const isDirectory = withFile("stat", path, () => statSync(path).isDirectory());
+  if (isDirectory) {
+    return withStoppedMember({ ...options, directory: path }, (storage) => hashOf(storage, revision));
+  }
+  const source = await SnapshotSource.open(path);
+  try {
+    source.warnOfDigest(log);
+    return hashOf(new BboltStorage(path, source), revision);
+  } finally {
+    source.close();
+  }
+}
+
+function hashOf(storage: Storage, revision: number): KeysHash {
+  // In one scan, because a bbolt file cannot continue one.
+  const store = Store.open({
+    backend: new Backend({ storage }),
+    leases: noLeases,
+    log: silentLog,
+    restoreChunkRecords: Number.MAX_SAFE_INTEGER,
+  });
+  const task = store.startHash(revision);
+  while (task.step(Number.MAX_SAFE_INTEGER)) {
+    // Until all keys are hashed.
+  }
+  return { hash: task.hash, hashRevision: task.revision, compactRevision: task.compactRevision };
+}

@@ -1,0 +1,389 @@
+/** The data directory on the machine's own disk: the order in which things become durable, and directories that are refused. */
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { BboltWriter } from "@quorate/bbolt";
+import { type DiskFile, type Log, silentLog } from "@quorate/platform";
+import { ManualPlatform, SeededRandom } from "@quorate/platform/simulated";
+import { without } from "../../../../tests/harness/programs.ts";
+import type { Bootstrap } from "../../../member/src/startup/bootstrap.ts";
+import { createLog, type Platform } from "../../../member/src/startup/open-member.ts";
+import { identityOf } from "../../../member/src/testing/simulated-machine.ts";
+import { type Config, configOf } from "../config/config.ts";
+import { NodeDisk } from "../system/disk.ts";
+import { type OpenedMember, openDataDirectory } from "./open-data-directory.ts";
+
+const root = mkdtempSync(join(tmpdir(), "data-directory-"));
+after(() => rmSync(root, { recursive: true }));
+
+/** Writes down which directories are synced, and which files are made, in order. */
+class WitnessDisk extends NodeDisk {
+  readonly calls: string[] = [];
+
+  override syncDirectory(path: string): void {
+    super.syncDirectory(path);
+    this.calls.push(`sync ${path}`);
+  }
+
+  override open(path: string, mode: "read" | "write" | "create"): DiskFile {
+    if (mode === "create") this.calls.push(`make ${path}`);
+    return super.open(path, mode);
+  }
+}
+
+function worldOf(disk: NodeDisk): Platform {
+  const time = new ManualPlatform();
+  const log = silentLog;
+  const random = new SeededRandom(1);
+  return { disk, clock: time, timers: time, random, log, raftLog: log, segmentBytes: 64 * 1024 };
+}
+
+function configFor(directory: string, settings: Readonly<Record<string, string>> = {}): Config {
+  return configOf(new Map(Object.entries({ name: "m", "data-dir": directory, ...settings })), true);
+}
+
+/** All names below, but for the lock, which every start renews. */
+function contentsOf(directory: string): string[] {
+  const names = readdirSync(directory, { recursive: true }).map(String);
+  return names.filter((name) => !name.startsWith("lock")).sort();
+}
+
+function configuredIdentity({ name, initialCluster, initialClusterToken }: Config): Bootstrap {
+  const urls = Object.fromEntries(initialCluster.map((each) => [each.name, each.peerUrls.join()]));
+  return identityOf(name, urls, initialClusterToken);
+}
+
+function openFor(config: Config, world: Platform): Promise<OpenedMember> {
+  return openDataDirectory(config, world, () => Promise.resolve(configuredIdentity(config)));
+}
+
+async function close({ parts, locks }: OpenedMember): Promise<void> {
+  parts.wal.close();
+  await new Promise<void>((resolve, reject) => {
+    parts.state.backend.storage.close((error) => (error === null ? resolve() : reject(error)));
+  });
+  for (const lock of locks) lock.release();
+}
+
+// covers: WA-06, WA-07
+test("every directory is durable in its parent before the log is made in it", async () => {
+  const disk = new WitnessDisk();
+  const directory = join(root, "new", "deep", "data");
+  await close(await openFor(configFor(directory), worldOf(disk)));
+  const log = disk.calls.findIndex((each) => each.startsWith(`make ${directory}/member/wal/`));
+  assert.ok(log > 0);
+  for (const parent of [root, join(root, "new"), join(root, "new", "deep"), directory, join(directory, "member")]) {
+    const at = disk.calls.indexOf(`sync ${parent}`);
+    assert.ok(at >= 0 && at < log, parent);
+  }
+  // A crash may have come between making and syncing: the next start syncs again.
+  disk.calls.length = 0;
+  await close(await openFor(configFor(directory), worldOf(disk)));
+  assert.ok(disk.calls.includes(`sync ${directory}`) && disk.calls.includes(`sync ${join(root, "new", "deep")}`));
+});
+
+// covers: SA-06
+test("only the owner may enter new directories and read new files", async () => {
+  const directory = join(root, "private");
+  const log = join(root, "private-log");
+  await close(await openFor(configFor(directory, { "wal-dir": log }), worldOf(new NodeDisk())));
+  for (const made of [directory, log]) {
+    for (const name of ["", ...readdirSync(made, { recursive: true }).map(String)]) {
+      const status = statSync(join(made, name));
+      assert.equal(status.mode & 0o777, status.isDirectory() ? 0o700 : 0o600, join(made, name));
+    }
+  }
+});
+
+test("an existing directory keeps its rights, with etcd's warning about them", async () => {
+  const warnings: unknown[] = [];
+  const log: Log = { ...silentLog, warn: (message, fields) => warnings.push([message, fields]) };
+  const directory = join(root, "open");
+  mkdirSync(directory);
+  chmodSync(directory, 0o2775);
+  await close(await openFor(configFor(directory), { ...worldOf(new NodeDisk()), log }));
+  assert.equal(statSync(directory).mode & 0o7777, 0o2775);
+  const error = `directory "${directory}" exist, but the permission is "dgrwxrwxr-x". The recommended permission is "-rwx------" to prevent possible unprivileged access to the data`;
+  assert.deepEqual(warnings, [["check file permission", { error }]]);
+});
+
+const isRoot = process.getuid?.() === 0;
+
+test("another user's directory is good if our group may write to it", {
+  skip: !isRoot && "needs root",
+}, async () => {
+  const [user, group] = [2001, 2000];
+  chmodSync(root, 0o755);
+  const config = configFor(join(root, "volume"), { "wal-dir": join(root, "log-volume") });
+  for (const directory of [config.dataDirectory, config.walDirectory]) {
+    mkdirSync(directory);
+    chownSync(directory, 0, group);
+    chmodSync(directory, 0o2775);
+  }
+  process.setegid!(group);
+  process.seteuid!(user);
+  try {
+    for (const _ of ["new", "again"]) await close(await openFor(config, worldOf(new NodeDisk())));
+  } finally {
+    process.seteuid!(0);
+    process.setegid!(0);
+  }
+  assert.equal(statSync(join(config.dataDirectory, "member")).uid, user);
+  assert.deepEqual([statSync(config.walDirectory).uid, statSync(config.walDirectory).mode & 0o7777], [0, 0o2775]);
+});
+
+test("a database without its log is refused, and neither is touched", async () => {
+  const directory = join(root, "no-log");
+  await close(await openFor(configFor(directory), worldOf(new NodeDisk())));
+  rmSync(join(directory, "member/wal"), { recursive: true });
+  const before = contentsOf(join(directory, "member"));
+  await assert.rejects(openFor(configFor(directory), worldOf(new NodeDisk())), {
+    kind: "DataDirectory",
+    message: /has a database but .* has no log/,
+  });
+  assert.deepEqual(contentsOf(join(directory, "member")), before);
+});
+
+test("a database cut short refuses the start, naming the file", async () => {
+  const directory = join(root, "cut-short");
+  await close(await openFor(configFor(directory), worldOf(new NodeDisk())));
+  const database = join(directory, "member/db/manifest");
+  truncateSync(database, statSync(database).size >> 1);
+  await assert.rejects(openFor(configFor(directory), worldOf(new NodeDisk())), {
+    kind: "StorageDamaged",
+    message: /member\/db\/manifest is damaged at offset \d+: /,
+  });
+});
+
+test("a directory of etcd's is refused before anything is made in it", async () => {
+  for (const file of ["member/snap/db", "member/wal/0000000000000000-0000000000000000.wal"]) {
+    const directory = join(root, `etcd-${file.length}`);
+    mkdirSync(join(directory, file, ".."), { recursive: true });
+    writeFileSync(join(directory, file), "");
+    const before = contentsOf(directory);
+    await assert.rejects(openFor(configFor(directory), worldOf(new NodeDisk())), { kind: "DataDirectory" });
+    assert.deepEqual(contentsOf(directory), before);
+  }
+});
+
+/** A database as etcd makes them, with these rows in its bucket "key". */
+function writeEtcdDatabase(path: string, rows: readonly string[]): void {
+  const file = new NodeDisk().open(path, "create");
+  const writer = new BboltWriter({ sink: file });
+  for (const bucket of ["key", "meta"]) {
+    writer.beginBucket(Buffer.from(bucket));
+    for (const row of bucket === "key" ? rows : []) writer.put(Buffer.from(row), 0, row.length, Buffer.from(row), 0, 1);
+    writer.endBucket();
+  }
+  writer.finish();
+  file.close();
+}
+
+test("a member starts beside the empty database that an etcd left, and no file of a stranger is touched", async () => {
+  const config = configFor(join(root, "visited"));
+  await close(await openFor(config, worldOf(new NodeDisk())));
+  const snap = join(config.dataDirectory, "member/snap");
+  writeEtcdDatabase(join(snap, "db"), []);
+  writeFileSync(join(snap, "outgoing-1.db"), "left by a crash of ours");
+  const before = readFileSync(join(snap, "db"));
+  const warnings: unknown[] = [];
+  const log: Log = { ...silentLog, warn: (_, fields) => warnings.push(fields) };
+  await close(await openFor(config, { ...worldOf(new NodeDisk()), log }));
+  assert.deepEqual(warnings, [{ path: join(snap, "db") }]);
+  assert.deepEqual(readdirSync(snap), ["db"]);
+  assert.deepEqual(readFileSync(join(snap, "db")), before);
+});
+
+test("an etcd that runs on our directory and has stored nothing yet is to be stopped first", {
+  skip: without("flock"),
+}, async () => {
+  const config = configFor(join(root, "beside"));
+  await close(await openFor(config, worldOf(new NodeDisk())));
+  const path = join(config.dataDirectory, "member/snap/db");
+  writeEtcdDatabase(path, []);
+  const holder = spawn("flock", [path, "sh", "-c", "echo held; read line"], { stdio: ["pipe", "pipe", "inherit"] });
+  const ended = once(holder, "exit");
+  await once(holder.stdout, "data");
+  await assert.rejects(openFor(config, worldOf(new NodeDisk())), { message: /is locked: an etcd is running on it/ });
+  holder.stdin.end("\n");
+  await ended;
+  await close(await openFor(config, worldOf(new NodeDisk())));
+});
+
+test("a directory with the data of both, ours and an etcd's, is refused, and the reason says what to do", async () => {
+  const config = configFor(join(root, "both"));
+  await close(await openFor(config, worldOf(new NodeDisk())));
+  const snap = join(config.dataDirectory, "member/snap");
+  const path = join(snap, "db");
+  const [term, index] = ["0000000000000002", "0000000000000009"];
+  const leave = [
+    () => writeEtcdDatabase(path, ["a"]),
+    () => writeFileSync(path, "damaged, and perhaps precious"),
+    () => {
+      // etcd ended before it put the database that its leader had sent in the empty one's place.
+      writeEtcdDatabase(path, []);
+      writeEtcdDatabase(join(snap, `${index}.snap.db`), ["a"]);
+      writeFileSync(join(snap, `${term}-${index}.snap`), "");
+    },
+  ];
+  for (const each of leave) {
+    each();
+    const before = bytesOf(config.dataDirectory);
+    await assert.rejects(openFor(config, worldOf(new NodeDisk())), {
+      kind: "DataDirectory",
+      message: /has the data of two members, .* move etcd's, all of .*member\/snap, to a safe place/,
+    });
+    assert.deepEqual(bytesOf(config.dataDirectory), before);
+    rmSync(snap, { recursive: true });
+    mkdirSync(snap);
+  }
+  await close(await openFor(config, worldOf(new NodeDisk())));
+});
+
+// covers: WA-07
+test("a start that ended with an empty log goes on as the member that the log names, or is refused", async () => {
+  const config = configFor(join(root, "begun-early"));
+  const world = worldOf(new NodeDisk());
+  const identity = configuredIdentity(config);
+  mkdirSync(config.walDirectory, { recursive: true });
+  createLog(identity, config.walDirectory, world);
+  const opened = (found: Bootstrap): Promise<OpenedMember> =>
+    openDataDirectory(config, world, (stored) => {
+      const { kind, memberId, clusterId } = identity;
+      assert.deepEqual(stored, { kind, memberId, clusterId });
+      return Promise.resolve(found);
+    });
+  // Entries that name other members would not fit the log of the others.
+  await assert.rejects(opened({ ...identity, clusterId: 5n }), {
+    message: /start it with the flags of its first start/,
+  });
+  const { parts, locks } = await opened(identity);
+  assert.equal(parts.id, identity.memberId);
+  await close({ parts, locks });
+});
+
+test("a member that has begun keeps its identity, whatever the flags of a later start say", async () => {
+  const other = { "initial-cluster-token": "another" };
+  const directory = join(root, "begun");
+  const { parts, locks } = await openFor(configFor(directory), worldOf(new NodeDisk()));
+  await close({ parts, locks });
+  const again = await openFor(configFor(directory, other), worldOf(new NodeDisk()));
+  assert.equal(again.parts.id, parts.id);
+  await close(again);
+});
+
+test("a directory in use is refused, and free again after a refused start", async () => {
+  const directory = join(root, "used");
+  const first = await openFor(configFor(directory), worldOf(new NodeDisk()));
+  await assert.rejects(openFor(configFor(directory), worldOf(new NodeDisk())));
+  await close(first);
+  await close(await openFor(configFor(directory), worldOf(new NodeDisk())));
+  assert.equal(existsSync(join(directory, "member/db")), true);
+});
+
+test("the log in another member's directory is refused while that member runs", async () => {
+  const config = configFor(join(root, "owner"));
+  const first = await openFor(config, worldOf(new NodeDisk()));
+  const thief = configFor(join(root, "thief"), { "wal-dir": config.walDirectory });
+  await assert.rejects(openFor(thief, worldOf(new NodeDisk())), { kind: "DirectoryLock" });
+  await close(first);
+  await close(await openFor(config, worldOf(new NodeDisk())));
+});
+
+test("a link to a log is locked where it leads, also when the directory was copied with it", async () => {
+  const config = configFor(join(root, "linked"));
+  const log = join(root, "fast-disk");
+  mkdirSync(log);
+  mkdirSync(join(config.dataDirectory, "member"), { recursive: true });
+  symlinkSync(log, config.walDirectory);
+  const first = await openFor(config, worldOf(new NodeDisk()));
+  const copy = configFor(join(root, "copied"));
+  mkdirSync(join(copy.dataDirectory, "member"), { recursive: true });
+  symlinkSync(log, copy.walDirectory);
+  await assert.rejects(openFor(copy, worldOf(new NodeDisk())), { kind: "DirectoryLock" });
+  await close(first);
+  await close(await openFor(config, worldOf(new NodeDisk())));
+});
+
+test("a log elsewhere is locked too: two members cannot write the same one", async () => {
+  const log = { "wal-dir": join(root, "shared-log") };
+  const first = await openFor(configFor(join(root, "one"), log), worldOf(new NodeDisk()));
+  await assert.rejects(openFor(configFor(join(root, "two"), log), worldOf(new NodeDisk())));
+  await close(first);
+  await close(await openFor(configFor(join(root, "one"), log), worldOf(new NodeDisk())));
+});
+
+/**
+ * The contents of all files below a directory, without locks: every start renews those. They are named by their hashes, as a
+ * difference between megabytes takes assert longer to describe than a test may run.
+ */
+function bytesOf(directory: string): Map<string, string> {
+  const names = contentsOf(directory).filter((name) => !name.endsWith("lock") && !name.includes("/lock"));
+  const files = names.filter((name) => statSync(join(directory, name)).isFile());
+  return new Map(files.map((name) => [name, hashOf(readFileSync(join(directory, name)))]));
+}
+
+/** Without the zeros at the end: a log fills its next file with them in the background, even after it was closed. */
+function hashOf(bytes: Uint8Array): string {
+  const end = bytes.findLastIndex((byte) => byte !== 0) + 1;
+  return createHash("sha256").update(bytes.subarray(0, end)).digest("hex");
+}
+
+test("another member's log is refused, nothing is changed, and both members start with their own", async () => {
+  const configs = ["first", "second"].map((name) => ({
+    own: { "initial-cluster-token": name, "wal-dir": join(root, `log-of-${name}`) },
+    directory: join(root, `exchanged-${name}`),
+  }));
+  const [first, second] = configs as [(typeof configs)[0], (typeof configs)[0]];
+  for (const { directory, own } of configs)
+    await close(await openFor(configFor(directory, own), worldOf(new NodeDisk())));
+  const places = [first.directory, second.directory, first.own["wal-dir"], second.own["wal-dir"]];
+  const before = places.map(bytesOf);
+  const exchanged = configFor(first.directory, { ...first.own, "wal-dir": second.own["wal-dir"] });
+  await assert.rejects(openFor(exchanged, worldOf(new NodeDisk())), {
+    kind: "DataDirectory",
+    message: /log-of-second is the log of member [0-9a-f]+, but .*exchanged-first\/member has the database of member/,
+  });
+  assert.deepEqual(places.map(bytesOf), before);
+  for (const { directory, own } of configs)
+    await close(await openFor(configFor(directory, own), worldOf(new NodeDisk())));
+});
+
+test("a directory of an earlier release, which does not say whose it is, opens and says so afterwards", async () => {
+  const config = configFor(join(root, "unowned"));
+  const first = await openFor(config, worldOf(new NodeDisk()));
+  await close(first);
+  const owner = join(config.dataDirectory, "member/owner");
+  rmSync(owner);
+  await close(await openFor(config, worldOf(new NodeDisk())));
+  assert.equal(BigInt(`0x${readFileSync(owner, "latin1").trim()}`), first.parts.id);
+});
+
+test("a new member may begin where another's database and log were removed", async () => {
+  const directory = join(root, "emptied");
+  const first = await openFor(configFor(directory), worldOf(new NodeDisk()));
+  await close(first);
+  for (const name of ["db", "wal"]) rmSync(join(directory, "member", name), { recursive: true });
+  const again = await openFor(configFor(directory, { "initial-cluster-token": "other" }), worldOf(new NodeDisk()));
+  assert.notEqual(again.parts.id, first.parts.id);
+  await close(again);
+});

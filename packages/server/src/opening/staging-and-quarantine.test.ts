@@ -1,0 +1,95 @@
+import assert from "node:assert/strict";
+import fs from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { after, test } from "node:test";
+import { silentLog } from "@quorate/platform";
+import { machineWorld } from "../offline/staging-directory.ts";
+import { DirectoryLock } from "../system/directory-lock.ts";
+import { adoptStaged, stagedIn, withdraw } from "./staging-and-quarantine.ts";
+
+const root = fs.mkdtempSync(join(tmpdir(), "directories-"));
+after(() => fs.rmSync(root, { recursive: true }));
+const world = machineWorld(silentLog);
+
+/** A member with two segments, and a successor with one. Each file says whose it is. */
+function place(isLogElsewhere: boolean) {
+  const dataDirectory = fs.mkdtempSync(join(root, "data-"));
+  const walDirectory = isLogElsewhere ? `${dataDirectory}-log` : `${dataDirectory}/member/wal`;
+  const successor = `${dataDirectory}/member.restored`;
+  const files = {
+    old: [`${dataDirectory}/member/db/data`, `${walDirectory}/1.wal`, `${walDirectory}/2.wal`],
+    new: [`${successor}/db/data`, `${successor}/wal/1.wal`],
+  };
+  for (const [whose, paths] of Object.entries(files)) {
+    for (const path of paths) {
+      fs.mkdirSync(dirname(path), { recursive: true });
+      fs.writeFileSync(path, whose);
+    }
+  }
+  return { dataDirectory, walDirectory };
+}
+
+function contents(directory: string): string[] {
+  const names = fs
+    .readdirSync(directory, { recursive: true, encoding: "utf8" })
+    .filter((name) => /(data|\.wal)$/.test(name));
+  return names.sort().map((name) => `${name.replace(/^.*Z-/, "")} ${fs.readFileSync(join(directory, name))}`);
+}
+
+/** Has the `count`th change of a file fail, as if the process had ended before it. */
+async function takeOverUntil(count: number, at: ReturnType<typeof place>): Promise<boolean> {
+  const real = { renameSync: fs.renameSync, rmSync: fs.rmSync, copyFileSync: fs.copyFileSync };
+  let left = count;
+  for (const [name, change] of Object.entries(real)) {
+    const counted = (path: string, other: never) => {
+      if (path.startsWith(root) && !/lock[^/]*$/.test(path) && --left === 0) throw new Error("crash");
+      return change(path, other);
+    };
+    Object.assign(fs, { [name]: counted });
+  }
+  syncBuiltinESMExports();
+  try {
+    return await adoptStaged(at, world).then(
+      () => true,
+      (error) => error.message !== "crash" && assert.fail(error),
+    );
+  } finally {
+    Object.assign(fs, real);
+    syncBuiltinESMExports();
+  }
+}
+
+for (const isLogElsewhere of [false, true]) {
+  test(`after a crash at any step the successor takes over whole, and all old files are aside (log ${isLogElsewhere ? "elsewhere" : "within"})`, async () => {
+    for (let count = 1, isDone = false; !isDone; count++) {
+      const at = place(isLogElsewhere);
+      isDone = await takeOverUntil(count, at);
+      await adoptStaged(at, world);
+      assert.equal(stagedIn(at.dataDirectory), null);
+      assert.deepEqual(contents(`${at.dataDirectory}/member/db`), ["data new"], `step ${count}`);
+      assert.deepEqual(contents(at.walDirectory), ["1.wal new"], `step ${count}`);
+      const aside = contents(`${at.dataDirectory}/aside`).map((line) => line.replace(/^[\w-]+\//, ""));
+      assert.deepEqual(aside, ["member/db/data old", "member/wal/1.wal old", "member/wal/2.wal old"], `step ${count}`);
+    }
+  });
+}
+
+test("--force-new-cluster has done its work for the successor, too", async () => {
+  const at = place(false);
+  fs.writeFileSync(`${at.dataDirectory}/member/forced`, "");
+  await adoptStaged(at, world);
+  assert.ok(fs.existsSync(`${at.dataDirectory}/member/forced`));
+});
+
+test("a member that runs is not touched, and its successor can be withdrawn", async () => {
+  const at = place(false);
+  const lock = await DirectoryLock.acquire(`${at.dataDirectory}/member`);
+  await assert.rejects(adoptStaged(at, world), { kind: "DirectoryLock" });
+  lock.release();
+  assert.ok(withdraw(at.dataDirectory, "restored"));
+  assert.ok(!withdraw(at.dataDirectory, "restored"));
+  await adoptStaged(at, world);
+  assert.deepEqual(contents(at.dataDirectory), ["member/db/data old", "member/wal/1.wal old", "member/wal/2.wal old"]);
+});

@@ -1,0 +1,343 @@
+/**
+ * The frames in which members send messages: one kind for all messages, one that leaves out the header of most MsgApps (see
+ * {@link AppendEncoder}). The message stream, and the message in front of a snapshot's file, are
+ *
+ *   u64be length | raftpb.Message      repeated
+ *
+ * A heartbeat of the link is a MsgHeartbeat from 0 to 0. Older members encode its zeros, newer ones leave them out.
+ */
+import {
+  decodeEntry,
+  decodeMessage,
+  type Entry,
+  encodeMessageHead,
+  entrySizeBytes,
+  type Index,
+  Message,
+  MessageType,
+  messageSizeBytes,
+  NO_ENTRIES,
+  type NodeId,
+  type Term,
+  writeEntry,
+  writeEntryHead,
+  writeMessage,
+} from "@quorate/raft";
+import { MESSAGE_BYTES } from "./limits.ts";
+import { FrameTooLarge, ReceivedBytes } from "./receive-buffer.ts";
+
+/** Turns the messages of one connection into bytes. It may keep state, so it must get every message, in the order sent. */
+export interface FrameEncoder {
+  /** The most bytes `write` takes for a message of `messageSizeBytes`. */
+  mostBytes(message: Message, messageBytes: number): number;
+  /** Writes a message's frame at `at`, and returns the offset behind it. */
+  write(message: Message, into: Buffer, at: number): number;
+  /** The frame of a message with one entry, without the entry's data, which belongs between the two parts. */
+  around(message: Message): FrameAround;
+  readonly linkHeartbeat: Buffer;
+}
+
+/** The parts of a frame before and after the data of an entry that is too large to be copied for every member. */
+interface FrameAround {
+  readonly head: Buffer;
+  readonly tail: Buffer;
+}
+
+/**
+ * Turns the bytes of one connection into messages.
+ * @throws FrameTooLarge, MalformedMessage or MalformedFrame; the rest of the stream cannot be read then.
+ */
+export interface FrameDecoder {
+  /** The chunk is transferred: messages are views of it. */
+  push(chunk: Buffer): void;
+  /** The next whole message; null until more arrives. */
+  next(): Message | null;
+}
+
+/** Whether the message is a heartbeat of the link, which only says that the sender is alive. Raft never gets it. */
+export function isLinkHeartbeat(message: Message): boolean {
+  return message.type === MessageType.Heartbeat && message.from === 0n && message.to === 0n;
+}
+
+const LINK_HEARTBEAT: Message = new Message(MessageType.Heartbeat, 0n, 0n);
+
+export class MessageEncoder implements FrameEncoder {
+  readonly linkHeartbeat: Buffer = encodeFrame(LINK_HEARTBEAT);
+
+  mostBytes(_message: Message, messageBytes: number): number {
+    return 8 + messageBytes;
+  }
+
+  write(message: Message, into: Buffer, at: number): number {
+    const end = writeMessage(message, into, at + 8);
+    writeUint64(into, at, end - at - 8);
+    return end;
+  }
+
+  around(message: Message): FrameAround {
+    const encoded = encodeMessageHead(message);
+    const length = Buffer.allocUnsafe(8);
+    writeUint64(length, 0, encoded.length + message.entries[0]!.data.length);
+    return { head: Buffer.concat([length, encoded]), tail: Buffer.alloc(0) };
+  }
+}
+
+export class MessageDecoder implements FrameDecoder {
+  readonly #received = new ReceivedBytes();
+  readonly #limitBytes: number;
+
+  constructor(limitBytes: number = MESSAGE_BYTES) {
+    this.#limitBytes = limitBytes;
+  }
+
+  push(chunk: Buffer): void {
+    this.#received.push(chunk);
+  }
+
+  next(): Message | null {
+    const received = this.#received;
+    if (received.length < 8) return null;
+    const length = received.peekUint64(0);
+    if (length > this.#limitBytes) throw new FrameTooLarge();
+    if (received.length < 8 + length) return received.gather(8 + length);
+    received.skip(8);
+    return decodeMessage(received.take(length));
+  }
+
+  /** The bytes that arrived after the messages taken so far. */
+  takeRest(): Buffer[] {
+    return this.#received.takeRest();
+  }
+
+  /** Whether nothing at all, or nothing since the last message, has arrived. */
+  get isEmpty(): boolean {
+    return this.#received.length === 0;
+  }
+}
+
+/** The frame of one message, in a buffer of its own. */
+export function encodeFrame(message: Message): Buffer {
+  const length = messageSizeBytes(message);
+  const into = Buffer.allocUnsafe(8 + length);
+  writeUint64(into, 0, length);
+  writeMessage(message, into, 8);
+  return into;
+}
+
+/** Writes a number below 2^53 as eight bytes, big-endian; returns the offset behind them. */
+function writeUint64(into: Buffer, at: number, value: number): number {
+  into.writeUInt32BE(Math.floor(value / 0x1_0000_0000), at);
+  return into.writeUInt32BE(value % 0x1_0000_0000, at + 4);
+}
+
+const FrameType = { LinkHeartbeat: 0, Entries: 1, Message: 2 } as const;
+
+/** A frame begins with a byte that etcd never writes there. */
+export class MalformedFrame extends Error {
+  readonly kind = "MalformedFrame";
+  constructor(type: number) {
+    super(`failed to parse type ${type} in msgappv2 stream`);
+    this.name = "MalformedFrame";
+  }
+}
+
+/**
+ * Keeps the encoded entries of the last MsgApp, because the next follower mostly gets the same ones in the
+ * same turn. The log is contiguous and its entries are shared objects, so two lists with the same first entry,
+ * last entry and count are equal.
+ */
+export class EncodedEntries {
+  #first: Entry | null = null;
+  #last: Entry | null = null;
+  #count = 0;
+  #bytes: Buffer = Buffer.alloc(0);
+
+  /** `bytes` must not change any more. */
+  keep(entries: readonly Entry[], bytes: Buffer): void {
+    this.#first = entries[0]!;
+    this.#last = entries[entries.length - 1]!;
+    this.#count = entries.length;
+    this.#bytes = bytes;
+  }
+
+  /** The encoded entries; null if other ones were kept. */
+  of(entries: readonly Entry[]): Buffer | null {
+    const isSame =
+      entries.length === this.#count && entries[0] === this.#first && entries[entries.length - 1] === this.#last;
+    return isSame ? this.#bytes : null;
+  }
+
+  /** Called at the end of a turn, so that the entries' memory can be released. */
+  forget(): void {
+    this.#first = null;
+    this.#count = 0;
+    this.#bytes = Buffer.alloc(0);
+  }
+}
+
+/**
+ * Encodes and decodes the msgapp stream (etcd's msgappv2), which leaves out the header of most MsgApps:
+ *
+ *   00                                               heartbeat of the link
+ *   01 | u64be n | n x (u64be length | Entry) | u64be commit     a MsgApp that continues the one before
+ *   02 | u64be length | raftpb.Message               any other
+ *
+ * Both ends remember a term and an index. A MsgApp continues the one before if its entries begin behind that index, and
+ * both its own term and that of the entry before its first are that term (each entry carries its own term as well). A
+ * frame 02 sets the state to the message's term and the index of its last entry; a frame 01 moves the index on by n.
+ */
+export class AppendEncoder implements FrameEncoder {
+  readonly linkHeartbeat: Buffer = Buffer.from([FrameType.LinkHeartbeat]);
+  readonly #encoded: EncodedEntries;
+  #term = 0;
+  #index = 0;
+
+  constructor(encoded: EncodedEntries) {
+    this.#encoded = encoded;
+  }
+
+  /** Beside its own bytes an entry takes at least two in a message and eight in a frame 01, hence six more for each. */
+  mostBytes(message: Message, messageBytes: number): number {
+    return 17 + messageBytes + 6 * message.entries.length;
+  }
+
+  write(message: Message, into: Buffer, at: number): number {
+    const { entries } = message;
+    if (message.index === this.#index && message.logTerm === this.#term && message.term === this.#term) {
+      into[at] = FrameType.Entries;
+      at = writeUint64(into, at + 1, entries.length);
+      if (entries.length > 0) at = this.#writeEntries(entries, into, at);
+      this.#index += entries.length;
+      return writeUint64(into, at, message.commit);
+    }
+    into[at] = FrameType.Message;
+    const end = writeMessage(message, into, at + 9);
+    writeUint64(into, at + 1, end - at - 9);
+    this.#term = message.term;
+    this.#index = entries.length === 0 ? message.index : entries[entries.length - 1]!.index;
+    return end;
+  }
+
+  around(message: Message): FrameAround {
+    const entry = message.entries[0]!;
+    const continues = message.index === this.#index && message.logTerm === this.#term && message.term === this.#term;
+    this.#term = message.term;
+    this.#index = entry.index;
+    if (!continues) {
+      const encoded = encodeMessageHead(message);
+      const head = Buffer.allocUnsafe(9);
+      head[0] = FrameType.Message;
+      writeUint64(head, 1, encoded.length + entry.data.length);
+      return { head: Buffer.concat([head, encoded]), tail: Buffer.alloc(0) };
+    }
+    const sizeBytes = entrySizeBytes(entry);
+    const head = Buffer.allocUnsafe(17 + sizeBytes - entry.data.length);
+    head[0] = FrameType.Entries;
+    writeEntryHead(entry, head, writeUint64(head, writeUint64(head, 1, 1), sizeBytes));
+    const tail = Buffer.allocUnsafe(8);
+    writeUint64(tail, 0, message.commit);
+    return { head, tail };
+  }
+
+  #writeEntries(entries: readonly Entry[], into: Buffer, at: number): number {
+    const encoded = this.#encoded.of(entries);
+    if (encoded !== null) return at + encoded.copy(into, at);
+    const start = at;
+    for (let i = 0; i < entries.length; i++) {
+      const entry = entries[i]!;
+      at = writeEntry(entry, into, writeUint64(into, at, entrySizeBytes(entry)));
+    }
+    this.#encoded.keep(entries, into.subarray(start, at));
+    return at;
+  }
+}
+
+export class AppendDecoder implements FrameDecoder {
+  readonly #received = new ReceivedBytes();
+  readonly #local: NodeId;
+  readonly #remote: NodeId;
+  #term = 0;
+  #index = 0;
+  /** How many entries of the present frame 01 have yet to arrive; -1 between frames. */
+  #missing = -1;
+  #entries: Entry[] = [];
+  #frameBytes = 0;
+
+  constructor(local: NodeId, remote: NodeId) {
+    this.#local = local;
+    this.#remote = remote;
+  }
+
+  push(chunk: Buffer): void {
+    this.#received.push(chunk);
+  }
+
+  next(): Message | null {
+    if (this.#missing >= 0) return this.#nextEntries();
+    const received = this.#received;
+    if (received.length === 0) return null;
+    const type = received.peek(0);
+    switch (type) {
+      case FrameType.LinkHeartbeat:
+        received.skip(1);
+        return LINK_HEARTBEAT;
+      case FrameType.Entries:
+        if (received.length < 9) return null;
+        // An entry takes at least eight bytes, those of its length.
+        if (received.peekUint64(1) > MESSAGE_BYTES / 8) throw new FrameTooLarge();
+        this.#missing = received.peekUint64(1);
+        this.#frameBytes = 0;
+        received.skip(9);
+        return this.#nextEntries();
+      case FrameType.Message:
+        return this.#nextMessage();
+      default:
+        throw new MalformedFrame(type);
+    }
+  }
+
+  #nextMessage(): Message | null {
+    const received = this.#received;
+    if (received.length < 9) return null;
+    const length = received.peekUint64(1);
+    if (length > MESSAGE_BYTES) throw new FrameTooLarge();
+    if (received.length < 9 + length) return received.gather(9 + length);
+    received.skip(9);
+    const message = decodeMessage(received.take(length));
+    const { entries } = message;
+    this.#term = message.term;
+    this.#index = entries.length === 0 ? message.index : entries[entries.length - 1]!.index;
+    return message;
+  }
+
+  #nextEntries(): Message | null {
+    const received = this.#received;
+    while (this.#missing > 0) {
+      if (received.length < 8) return null;
+      const length = received.peekUint64(0);
+      if (this.#frameBytes + length > MESSAGE_BYTES) throw new FrameTooLarge();
+      if (received.length < 8 + length) return received.gather(8 + length);
+      received.skip(8);
+      this.#entries.push(decodeEntry(received.take(length)));
+      this.#frameBytes += 8 + length;
+      this.#missing--;
+    }
+    if (received.length < 8) return null;
+    const commit = received.peekUint64(0);
+    received.skip(8);
+    const message = new Message(MessageType.App, this.#local, this.#remote);
+    message.term = this.#term as Term;
+    message.logTerm = this.#term as Term;
+    message.index = this.#index as Index;
+    message.commit = commit as Index;
+    if (this.#entries.length > 0) {
+      message.entries = this.#entries;
+      this.#index += this.#entries.length;
+      this.#entries = [];
+    } else {
+      message.entries = NO_ENTRIES;
+    }
+    this.#missing = -1;
+    return message;
+  }
+}

@@ -1,0 +1,182 @@
+/**
+ * Carries the lines between observers and members (member/src/observer/replication-stream.ts) over the peer port. A line is one request that never
+ * ends, with the headers and checks of raft's requests, and its answer:
+ *
+ *   POST /members/observe   ──▶  u64be length | frame, repeated
+ *   200                     ◀──  the same                          404: the member is an etcd, or an earlier release
+ *
+ * The observer dials, so it needs no peer port of its own, and may stand behind a firewall that lets nothing in.
+ */
+
+import { rmSync } from "node:fs";
+import type { ClientRequest, IncomingMessage, ServerResponse } from "node:http";
+import { type LocalIdentity, requestHeaders } from "@quorate/lifecycle/identity/compatibility";
+import type { Line, LineOwner, PeerRequests, UpstreamLink } from "@quorate/member";
+import { fetchCheckpoint, fetchDatabase } from "./database-fetcher.ts";
+import { readSmallBody, urlsOf } from "./dialer.ts";
+import type { HttpClient } from "./http-client.ts";
+import { MESSAGE_BYTES } from "./limits.ts";
+import { FrameTooLarge, ReceivedBytes } from "./receive-buffer.ts";
+import { ROUTES } from "./routes.ts";
+
+const LENGTH_BYTES = 8;
+/** Frames up to this size are copied together, so that one flush is one chunk of the body. */
+const JOINED_BYTES = 64 * 1024;
+const REFUSAL_MS = 5_000;
+/** Stands for the line to a member whose URLs cannot be dialled: it stays silent. */
+const NO_LINE: Line = { send: () => {}, flush: () => {}, waitingBytes: 0, close: () => {} };
+
+/** Gives a request whose cluster and version have been checked to the member, which has room for it. */
+export function acceptLine(request: IncomingMessage, response: ServerResponse, feeds: PeerRequests["feeds"]): void {
+  response.writeHead(200, { "content-type": "application/octet-stream" }).flushHeaders();
+  const line = new HttpLine(response);
+  line.owner = feeds.accept(line);
+  line.read(request);
+  response.on("close", () => line.end("the connection was closed"));
+}
+
+export interface UpstreamLinkOptions {
+  /** Its `memberId` is the observer's own id. */
+  readonly local: LocalIdentity;
+  /** See {@link UpstreamLink.seeds}. They may change, as DNS does. */
+  readonly seeds: () => readonly string[];
+  readonly http: HttpClient;
+  /** Databases are fetched into this directory. */
+  readonly snapshotDirectory: string;
+}
+
+export function upstreamLinkOf({ local, seeds, http, snapshotDirectory }: UpstreamLinkOptions): UpstreamLink {
+  /** By a member's URLs, how often it was dialled: each dial takes the next of them. */
+  const dials = new WeakMap<readonly string[], number>();
+  let fetchCount = 0;
+  return {
+    get seeds() {
+      return seeds();
+    },
+    dial: (urls, owner) => {
+      const count = dials.get(urls) ?? 0;
+      dials.set(urls, count + 1);
+      const parsed = urlsOf(urls);
+      if (parsed === null) return NO_LINE;
+      const url = parsed[count % parsed.length]!;
+      const request = http.dialer.request(url, {
+        method: "POST",
+        path: ROUTES.observe.path,
+        headers: requestHeaders(local),
+      });
+      const line = new HttpLine(request);
+      line.owner = owner;
+      request.on("error", (error) => line.end(error.message));
+      request.on("response", (response) => {
+        if (response.statusCode === 200) return line.read(response);
+        readSmallBody(response, { silenceMs: REFUSAL_MS }, (body) => line.end(refusalOf(response.statusCode, body)));
+      });
+      return line;
+    },
+    fetchDatabase: (urls, leastIndex, done) => {
+      const path = `${snapshotDirectory}/tmp${process.pid}-${fetchCount++}`;
+      const cancel = new AbortController();
+      // Members know an observer's request by the id 0.
+      const asker = { ...local, memberId: 0n };
+      // Reading a checkpoint holds the loop, which an observer that has entries, and so may have clients, cannot afford.
+      const url = leastIndex === 1 ? urlsOf(urls)?.[0] : undefined;
+      const checkpoint = url === undefined ? null : fetchCheckpoint(http, url, asker, cancel.signal);
+      const failed = (error: Error): void => {
+        cancel.abort();
+        done(removed(path, error));
+      };
+      const database = fetchDatabase(http, { urls, local: asker, leastIndex, path, signal: cancel.signal });
+      void Promise.all([database, checkpoint]).then(([{ metadata }, checkpoint]) => {
+        if (metadata === null) failed(new Error("the answer is no database"));
+        else if (cancel.signal.aborted) failed(new Error("the transfer was given up"));
+        else done({ path, metadata, checkpoint: checkpoint ?? undefined });
+      }, failed);
+      return () => cancel.abort();
+    },
+  };
+}
+
+function removed(path: string, error: Error): Error {
+  rmSync(path, { force: true });
+  return error;
+}
+
+function refusalOf(status: number | undefined, body: Buffer | null): string {
+  if (status === 404) return "it is an etcd, or a release without observers";
+  return body?.toString("utf8").trim() || `status ${status}`;
+}
+
+class HttpLine implements Line {
+  /** Null once the line is closed. */
+  owner: LineOwner | null = null;
+  readonly #out: ClientRequest | ServerResponse;
+  readonly #received = new ReceivedBytes();
+  #unflushed: Uint8Array[] = [];
+  #unflushedBytes = 0;
+
+  constructor(out: ClientRequest | ServerResponse) {
+    this.#out = out;
+  }
+
+  get waitingBytes(): number {
+    return this.#unflushedBytes + this.#out.writableLength;
+  }
+
+  send(frame: Uint8Array): void {
+    if (this.owner === null) return;
+    const length = Buffer.allocUnsafe(LENGTH_BYTES).fill(0);
+    length.writeUInt32BE(frame.length, LENGTH_BYTES - 4);
+    this.#unflushed.push(length, frame);
+    this.#unflushedBytes += LENGTH_BYTES + frame.length;
+  }
+
+  flush(): void {
+    if (this.#unflushedBytes === 0 || this.owner === null) return;
+    const pieces = this.#unflushedBytes <= JOINED_BYTES ? [Buffer.concat(this.#unflushed)] : this.#unflushed;
+    this.#unflushed = [];
+    this.#unflushedBytes = 0;
+    // Left to itself, node:http would write only after the rest of this turn's work.
+    const { socket } = this.#out;
+    socket?.cork();
+    for (const piece of pieces) this.#out.write(piece);
+    socket?.uncork();
+  }
+
+  close(): void {
+    this.owner = null;
+    this.#out.destroy();
+  }
+
+  end(why: string): void {
+    const { owner } = this;
+    this.close();
+    owner?.closed(why);
+  }
+
+  read(body: IncomingMessage): void {
+    body.on("data", (chunk: Buffer) => {
+      this.owner?.arriving();
+      this.#received.push(chunk);
+      for (let frame = this.#next(); frame !== null; frame = this.#next()) this.owner?.received(frame);
+    });
+    body.on("error", () => this.end("the connection has broken"));
+    body.on("close", () => this.end("the connection was closed"));
+  }
+
+  #next(): Buffer | null {
+    const received = this.#received;
+    if (this.owner === null || received.length < LENGTH_BYTES) return null;
+    let length = Number.POSITIVE_INFINITY;
+    try {
+      length = received.peekUint64(0);
+    } catch (error) {
+      if (!(error instanceof FrameTooLarge)) throw error;
+    }
+    if (length > MESSAGE_BYTES) {
+      this.end("a frame is too large");
+      return null;
+    }
+    if (received.length < LENGTH_BYTES + length) return received.gather(LENGTH_BYTES + length);
+    return received.take(LENGTH_BYTES + length).subarray(LENGTH_BYTES);
+  }
+}

@@ -1,0 +1,169 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { createPublicKey, generateKeyPairSync, X509Certificate } from "node:crypto";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { Authorities, certificatesIn, judge, readCertificate } from "@quorate/certificates";
+import { pathOf, without } from "../../../../tests/harness/programs.ts";
+import { passingCertificate } from "../bootstrap/pre-join-listeners.ts";
+import { makeEarlier } from "../testing/legacy-certificates.ts";
+import { issuedAtMsOf } from "../tls/certificate-issuer.ts";
+import { Authority } from "./built-in-ca.ts";
+
+const directories: string[] = [];
+after(() => {
+  for (const directory of directories) rmSync(directory, { recursive: true });
+});
+
+const DAY_MS = 24 * 60 * 60 * 1000;
+const START_MS = Date.UTC(2026, 5, 1);
+const HOST = "10.0.0.1";
+const at = (wallMs: number) => ({ wallMs: () => wallMs, monotonicMs: () => 0 });
+
+function begun(wallMs = START_MS): Authority {
+  const directory = mkdtempSync(join(tmpdir(), "authority-"));
+  directories.push(directory);
+  const authority = new Authority(directory);
+  authority.create(at(wallMs));
+  assert.equal(authority.renew(HOST, at(wallMs)), "renewed");
+  return authority;
+}
+
+function verdictOf(authority: Authority, pem: string, purpose: "server" | "client", host: string, wallMs: number) {
+  const authorities = new Authorities([readCertificate(new X509Certificate(authority.certificatePem))]);
+  const verdict = judge(certificatesIn(pem), { authorities, purpose, wallMs }, purpose === "server" ? host : null);
+  return "refusal" in verdict ? verdict.refusal.text : "good";
+}
+
+test("a member's certificate is good for its address, in both directions, and for no other", () => {
+  const authority = begun();
+  const pem = authority.certify(createPublicKey(authority.memberKey()), HOST, at(START_MS));
+  for (const wallMs of [START_MS - DAY_MS / 2, START_MS, START_MS + 364 * DAY_MS]) {
+    assert.equal(verdictOf(authority, pem, "server", HOST, wallMs), "good");
+    assert.equal(verdictOf(authority, pem, "client", HOST, wallMs), "good");
+  }
+  assert.match(verdictOf(authority, pem, "server", "10.0.0.2", START_MS), /valid for .*10\.0\.0\.1/);
+  assert.match(verdictOf(begun(), pem, "server", HOST, START_MS), /unknown authority/);
+  assert.match(verdictOf(authority, pem, "server", HOST, START_MS + 366 * DAY_MS), /expired/);
+});
+
+test("a client's certificate is good for nothing else, and never has a member's name", () => {
+  const authority = begun();
+  const pem = authority.identify("app", 30 * DAY_MS, at(START_MS));
+  assert.equal(certificatesIn(pem)[0]!.subject, "O=quorate\nCN=app");
+  assert.equal(verdictOf(authority, pem, "client", "", START_MS), "good");
+  assert.notEqual(verdictOf(authority, pem, "server", HOST, START_MS), "good");
+  assert.match(verdictOf(authority, pem, "client", "", START_MS + 31 * DAY_MS), /expired/);
+  assert.throws(() => authority.identify("quorate-member", DAY_MS, at(START_MS)), /name of all members/);
+});
+
+test("it is renewed when half of its time has passed, or for another address, with the same key", () => {
+  const authority = begun();
+  const key = createPublicKey(authority.memberKey()).export({ type: "spki", format: "pem" });
+  assert.equal(authority.renew(HOST, at(START_MS + 180 * DAY_MS)), "still good");
+  assert.equal(authority.renew("10.0.0.9", at(START_MS + 180 * DAY_MS)), "renewed");
+  assert.equal(authority.renew("10.0.0.9", at(START_MS + 370 * DAY_MS)), "renewed");
+  assert.equal(createPublicKey(authority.memberKey()).export({ type: "spki", format: "pem" }), key);
+});
+
+test("nobody else can read the files", () => {
+  const { directory } = begun();
+  assert.deepEqual(readdirSync(directory), ["authority.key", "authority.pem", "member.key", "member.pem"]);
+  for (const name of readdirSync(directory)) assert.equal(statSync(join(directory, name)).mode & 0o777, 0o600, name);
+});
+
+test("a new voter takes only the authority's own key, and then makes the same proofs as the others", () => {
+  const [first, second] = [begun(), begun()];
+  const key = createPublicKey(second.memberKey());
+  second.accept(first.certify(key, HOST, at(START_MS)), first.certificatePem, "q1-code");
+  assert.equal(second.invitation, "q1-code");
+  assert.equal(second.renew(HOST, at(START_MS + 300 * DAY_MS)), "no key");
+  const strange = generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey;
+  assert.throws(
+    () => second.becomeVoter(strange.export({ type: "pkcs8", format: "pem" }) as string),
+    /not the authority's/,
+  );
+  second.becomeVoter(first.keyPem);
+  assert.deepEqual(second.invitationSecret, first.invitationSecret);
+  assert.equal(second.invitation, null);
+});
+
+const WRONG_CLOCKS = {
+  "three days ahead": START_MS + 3 * DAY_MS,
+  "a year ahead": START_MS + 365 * DAY_MS,
+  "in 1970": 0,
+};
+const memberPem = ({ directory }: Authority): string => readFileSync(join(directory, "member.pem"), "latin1");
+
+for (const [wrong, wrongMs] of Object.entries(WRONG_CLOCKS)) {
+  for (const release of ["this release", "an earlier release"]) {
+    test(`a CA that ${release} made with the clock ${wrong} works once the clock is right, with the same key`, () => {
+      const authority = begun(wrongMs);
+      if (release !== "this release") makeEarlier(authority);
+      const [fingerprint, secret] = [authority.fingerprint, authority.invitationSecret];
+      authority.renew(HOST, at(START_MS));
+      assert.equal(verdictOf(authority, memberPem(authority), "server", HOST, START_MS), "good");
+      assert.ok(memberPem(authority).endsWith(authority.certificatePem));
+      assert.deepEqual([authority.fingerprint, authority.invitationSecret], [fingerprint, secret]);
+      assert.equal(authority.renew(HOST, at(START_MS)), "still good");
+    });
+  }
+
+  test(`a renewal with the clock ${wrong} leaves a certificate that machines with the right time accept`, () => {
+    const authority = begun();
+    assert.equal(authority.renew(HOST, at(wrongMs), true), "renewed");
+    assert.equal(verdictOf(authority, memberPem(authority), "client", HOST, START_MS), "good");
+  });
+}
+
+test("a client file made with the clock ahead is valid at once, also before the member has reissued an earlier CA certificate", () => {
+  const aheadMs = START_MS + 3 * DAY_MS;
+  const authority = begun(aheadMs);
+  makeEarlier(authority);
+  assert.match(verdictOf(authority, memberPem(authority), "server", HOST, START_MS), /not yet valid/);
+  const [own, ca] = certificatesIn(authority.identify("app", DAY_MS, at(aheadMs)));
+  const authorities = new Authorities([readCertificate(ca!)]);
+  assert.ok("chain" in judge([own!], { authorities, purpose: "client", wallMs: START_MS }, null));
+  assert.equal(issuedAtMsOf(own!), aheadMs);
+});
+
+test("a CA that is adopted from another voter's copy keeps this member's certificate, though the two have reissued it apart", () => {
+  const [first, second] = [begun(), begun()];
+  makeEarlier(first);
+  second.adopt(first);
+  for (const each of [first, second]) each.renew(HOST, at(START_MS));
+  assert.notEqual(first.certificatePem, second.certificatePem);
+  assert.equal(verdictOf(first, memberPem(second), "client", HOST, START_MS), "good");
+  second.adopt(first);
+  assert.ok(second.hasMemberCertificate);
+});
+
+test("every kind of certificate passes OpenSSL's strict checks", { skip: without("openssl") }, () => {
+  const now = at(Date.now());
+  const authority = begun(Date.now());
+  makeEarlier(authority);
+  const [earlierCa, earlierMember] = [authority.certificatePem, memberPem(authority)];
+  const verified = (ca: string, pem: string, purpose: string): string => {
+    const [caFile, file] = [join(authority.directory, "ca"), join(authority.directory, "checked")];
+    writeFileSync(caFile, ca);
+    writeFileSync(file, pem);
+    const flags = ["-x509_strict", "-purpose", purpose, "-CAfile", caFile, "-untrusted", file];
+    const { status, stdout, stderr } = spawnSync(pathOf("openssl"), ["verify", ...flags, file], { encoding: "utf8" });
+    return status === 0 ? "good" : stdout + stderr;
+  };
+  assert.match(verified(earlierCa, earlierMember, "sslserver"), /Missing Authority Key Identifier/);
+  assert.equal(authority.renew(HOST, now), "renewed");
+  const observer = authority.certifyObserver(createPublicKey(authority.memberKey()), [HOST], now);
+  // Clients of an upgraded cluster still hold the earlier CA certificate.
+  for (const ca of [earlierCa, authority.certificatePem]) {
+    assert.equal(verified(ca, ca, "any"), "good");
+    assert.equal(verified(ca, authority.identify("app", DAY_MS, now), "sslclient"), "good");
+    for (const pem of [memberPem(authority), observer]) {
+      for (const purpose of ["sslserver", "sslclient"]) assert.equal(verified(ca, pem, purpose), "good");
+    }
+  }
+  const { cert } = passingCertificate();
+  assert.equal(verified(cert, cert, "sslserver"), "good");
+});

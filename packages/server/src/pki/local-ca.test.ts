@@ -1,0 +1,40 @@
+import assert from "node:assert/strict";
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { closedDirectory, directoryWithAuthority } from "./local-ca.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "this-machine-"));
+after(() => rmSync(directory, { recursive: true }));
+
+const skip = process.getuid?.() === 0 ? false : "only root can be another user";
+
+test("another user hears that the data is closed to them, not that there is no authority", { skip }, () => {
+  mkdirSync(join(directory, "authority"));
+  writeFileSync(join(directory, "authority/authority.pem"), "");
+  assert.equal(directoryWithAuthority(directory, "/"), directory);
+  assert.equal(closedDirectory(directory, "/"), null);
+  process.seteuid!(65_534);
+  try {
+    assert.equal(closedDirectory(directory, "/"), directory);
+  } finally {
+    process.seteuid!(0);
+  }
+});
+
+test("a working directory that the user may not list counts as an empty one", { skip }, (t) => {
+  const empty = mkdtempSync(join(tmpdir(), "this-machine-"));
+  t.after(() => rmSync(empty, { recursive: true }));
+  chmodSync(empty, 0o755);
+  const foundFrom = (workingDirectory: string): unknown[] => [
+    directoryWithAuthority(undefined, workingDirectory),
+    closedDirectory(undefined, workingDirectory),
+  ];
+  process.seteuid!(65_534);
+  try {
+    assert.deepEqual(foundFrom(directory), foundFrom(empty));
+  } finally {
+    process.seteuid!(0);
+  }
+});

@@ -1,0 +1,28 @@
+/** A member remembers across restarts that its database is damaged (lifecycle/src/directory/layout.ts has the marker). */
+import { recallCorruption } from "@quorate/lifecycle";
+import type { Member } from "@quorate/member";
+import type { Log } from "@quorate/platform";
+import type { Config } from "../config/config.ts";
+import { rescueCommandFor } from "../opening/salvage-advice.ts";
+import { writeMarker } from "../opening/staging-and-quarantine.ts";
+import { NodeDisk } from "../system/disk.ts";
+
+export function noteDamage(text: string, config: Config, log: Log): void {
+  writeMarker(config.dataDirectory, "corrupt", text, log);
+  advise(config, log);
+}
+
+/** Logs the corruption that an earlier run has found, and tells the member of it. */
+export function recallDamage(member: Member, config: Config, log: Log): void {
+  const text = recallCorruption(member, config.dataDirectory, new NodeDisk());
+  if (text === null) return;
+  log.warn(`${text}; it serves the rest until it is repaired`);
+  advise(config, log);
+}
+
+function advise(config: Config, log: Log): void {
+  log.warn(
+    "if no other member has a whole database, overwrite or delete the corrupt keys and compact, or stop this member and salvage its directory",
+    { command: rescueCommandFor(config) },
+  );
+}

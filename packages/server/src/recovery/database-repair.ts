@@ -1,0 +1,77 @@
+/** Mends a damaged database (member/src/startup/database-repair.ts) on this machine: with its locks, and over the other members' sockets. */
+import { donorsOf, waitsForDonors } from "@quorate/lifecycle/repair/donors";
+import { type Giver, LogOfMember, Mending, type Platform } from "@quorate/member";
+import { VERSIONS } from "@quorate/membership";
+import { throwIfBroken } from "@quorate/platform";
+import type { Config } from "../config/config.ts";
+import { DatabaseDirectories } from "../opening/database-directories.ts";
+import { readRoster } from "../opening/member-list-cache.ts";
+import { stagedIn } from "../opening/staging-and-quarantine.ts";
+import { fetchDatabase } from "../peers/database-fetcher.ts";
+import { storageMachine } from "../storage/storage-threads.ts";
+import { DirectoryLock } from "../system/directory-lock.ts";
+import { clientOf } from "./member-rejoin.ts";
+
+/**
+ * Resolves with true if the directory is to be opened anew: it is mended, or a successor waits in it. With false it is as it was, and
+ * the log says why. A member that `canRun` with its damage gives up soon. Another one waits for as long as no other member answers at
+ * all, as it would wait for them to elect a leader.
+ */
+export async function mend(
+  config: Config,
+  world: Platform,
+  { canRun }: { readonly canRun: boolean },
+): Promise<boolean> {
+  const others = donorsOf(readRoster(config.dataDirectory), config.initialCluster, config.advertisePeerUrls);
+  if (others.length === 0) return false;
+  try {
+    return await withLog(config, world, async (log) => {
+      const hasSecret = Boolean(config.authority?.gathering);
+      const waitsOn = waitsForDonors({ canRun, forcesNewCluster: config.forceNewCluster, hasSecret });
+      const isCalledOff = (): boolean => stagedIn(config.dataDirectory) !== null;
+      const mending = mendingOf(config, world, log);
+      const isFetched = await mending.fetch(giversAt(others, config, world, log), { canRun, waitsOn, isCalledOff });
+      return isFetched ? mending.finish() : isCalledOff();
+    });
+  } catch (error) {
+    throwIfBroken(error);
+    world.log.warn("cannot mend the database", { error });
+    return false;
+  }
+}
+
+/** Takes the steps that a crash has left. Rejects with DirectoryLockError, the log's error or the system's. */
+export async function finishMending(config: Config, world: Platform): Promise<void> {
+  await withLog(config, world, (log) => mendingOf(config, world, log).finish());
+}
+
+async function withLog<T>(config: Config, world: Platform, work: (log: LogOfMember) => Promise<T>): Promise<T> {
+  const locks = [await DirectoryLock.acquire(`${config.dataDirectory}/member`)];
+  let log: LogOfMember | null = null;
+  try {
+    locks.push(await DirectoryLock.acquire(config.walDirectory));
+    log = new LogOfMember(config.walDirectory, world);
+    return await work(log);
+  } finally {
+    log?.close();
+    for (const lock of locks) lock.release();
+  }
+}
+
+function mendingOf(config: Config, world: Platform, log: LogOfMember): Mending {
+  const databasesAt = (directory: string): DatabaseDirectories =>
+    new DatabaseDirectories(directory, directory, world.log, storageMachine(config.isSynced, world.disk));
+  return new Mending({ memberDirectory: `${config.dataDirectory}/member`, log, world, databasesAt });
+}
+
+function giversAt(others: readonly (readonly string[])[], config: Config, world: Platform, log: LogOfMember): Giver[] {
+  const client = clientOf(config, world);
+  const versions = { serverVersion: VERSIONS.etcd, minClusterVersion: VERSIONS.minCluster };
+  const local = { ...log.identity, ...versions, peerUrls: config.advertisePeerUrls };
+  return others.map((peerUrls) => ({
+    peerUrls,
+    offer: (leastIndex) => client.databaseOffer(peerUrls, local, leastIndex),
+    give: async (leastIndex, path) =>
+      (await fetchDatabase(client.http, { urls: peerUrls, local, leastIndex, path })).index,
+  }));
+}

@@ -1,0 +1,34 @@
+/** Answers the members of a replaced cluster on the peer port. lineage.ts says what they are told. */
+
+import { lineageOf, newsFor } from "@quorate/lifecycle/disaster-recovery/lineage";
+import { POSITION_HEADER, positionIn } from "@quorate/lifecycle/disaster-recovery/unmerged-writes";
+import { headerOf, SUPERSEDED_HEADER, SUPERSEDED_TEXT } from "@quorate/lifecycle/identity/compatibility";
+import type { MemberView } from "@quorate/member";
+import { type HttpResponse, json } from "../http/responses.ts";
+import { urlsOf } from "../peers/dialer.ts";
+import type { PeerCall } from "../peers/router.ts";
+import { ROUTES } from "../peers/routes.ts";
+import type { UnmergedFile } from "./unmerged-writes-file.ts";
+
+/** The response to any request by a member of a cluster that was replaced; null for other callers. */
+export function supersededResponse(
+  member: MemberView,
+  unmerged: UnmergedFile,
+  { request, path }: PeerCall,
+): HttpResponse | null {
+  const { headers } = request;
+  const clusterId = headerOf(headers, "x-etcd-cluster-id");
+  const memberId = headerOf(headers, "x-server-from");
+  const news = newsFor(member, clusterId, memberId);
+  if (news === null) return null;
+  const position = positionIn(headerOf(headers, POSITION_HEADER));
+  const peerUrl = urlsOf([headerOf(headers, "x-peerurls")])?.[0]?.text;
+  if (position !== null && peerUrl !== undefined)
+    unmerged.heard(lineageOf(member.state)!, { ...position, clusterId, memberId, peerUrl });
+  if (path === ROUTES.lineage.path) return json(200, JSON.stringify(news));
+  return {
+    status: request.method === "GET" ? 410 : 403,
+    headers: { connection: "close", [SUPERSEDED_HEADER]: JSON.stringify(news) },
+    body: `${SUPERSEDED_TEXT}\n`,
+  };
+}

@@ -1,0 +1,95 @@
+/**
+ * A running member's part in a rescue or a restore. Twice a second it brings its roster up to date and looks for a staged directory. A
+ * cluster that has replaced its own says so when it rejects a stream (lineage.ts).
+ * If its database is damaged, it also asks the others whether one of them could give it a whole one (database-repair.ts).
+ */
+
+import { existsSync } from "node:fs";
+import { type Interruption, markerPath, RepairMonitor } from "@quorate/lifecycle";
+import { encodeRoster, rosterOf } from "@quorate/lifecycle/directory/roster";
+import { LineageInquiry } from "@quorate/lifecycle/disaster-recovery/lineage";
+import { hasLiveLeader } from "@quorate/lifecycle/disaster-recovery/staged-rescue";
+import type { Member } from "@quorate/member";
+import { VERSIONS } from "@quorate/membership";
+import { type Intervals, type Log, throwIfBroken } from "@quorate/platform";
+import { writeRoster } from "../opening/member-list-cache.ts";
+import { stagedIn, withdraw } from "../opening/staging-and-quarantine.ts";
+import { type PeerClient, supersessionIn } from "../peers/peer-client.ts";
+
+const LOOK_EVERY_MS = 500;
+
+interface RecoveryWatchOptions {
+  readonly member: Member;
+  readonly client: Pick<PeerClient, "databaseOffer" | "supersession">;
+  readonly dataDirectory: string;
+  readonly log: Log;
+  /** May be called more than once. */
+  readonly replaced: (interruption: Interruption) => void;
+}
+
+export class RecoveryWatch {
+  readonly repairs: RepairMonitor;
+  readonly #options: RecoveryWatchOptions;
+  readonly #inquiry: LineageInquiry;
+  #writtenRoster = "";
+
+  constructor(options: RecoveryWatchOptions) {
+    this.#options = options;
+    this.#inquiry = new LineageInquiry(options);
+    const { member, client, replaced } = options;
+    const versions = { serverVersion: VERSIONS.etcd, minClusterVersion: VERSIONS.minCluster };
+    const local = { memberId: member.id, clusterId: member.state.membership.clusterId, ...versions, peerUrls: [] };
+    this.repairs = new RepairMonitor({
+      member,
+      askForOffer: ({ peerUrls }, leastIndex) => client.databaseOffer(peerUrls, local, leastIndex),
+      offered: () => replaced({ kind: "repairOffered" }),
+    });
+  }
+
+  start(intervals: Intervals): void {
+    intervals.every(LOOK_EVERY_MS, () => {
+      this.keepRoster();
+      this.lookForSuccessor();
+      void this.repairs.check();
+    });
+  }
+
+  /** See {@link LineageInquiry.rejectedBy}. */
+  streamRejected(by: bigint, supersession: string): void {
+    this.#inquiry.rejectedBy(by, supersessionIn(supersession));
+  }
+
+  /** See {@link LineageInquiry.reported}. */
+  reported(): Promise<void> {
+    return this.#inquiry.reported();
+  }
+
+  /** See {@link LineageInquiry.askOthers}. */
+  askOthers(): Promise<void> {
+    return this.#inquiry.askOthers();
+  }
+
+  keepRoster(): void {
+    const { member, dataDirectory, log } = this.#options;
+    const encoded = encodeRoster(rosterOf(member));
+    if (encoded === this.#writtenRoster) return;
+    this.#writtenRoster = encoded;
+    try {
+      writeRoster(dataDirectory, encoded);
+    } catch (error) {
+      throwIfBroken(error);
+      log.warn("cannot write down who the members are", { error });
+    }
+  }
+
+  /** Interrupts the member if a directory is staged. */
+  lookForSuccessor(): void {
+    const { member, dataDirectory, log, replaced } = this.#options;
+    if (existsSync(markerPath(dataDirectory, "switchRequested"))) return replaced({ kind: "staged" });
+    const kind = stagedIn(dataDirectory);
+    if (kind === null) return;
+    if (kind !== "rescued" || !hasLiveLeader(member)) return replaced({ kind: "staged" });
+    // The others are back, and may have acknowledged writes that the rescued copy lacks.
+    if (withdraw(dataDirectory, kind)) log.warn("the rescue is called off, because the cluster has a leader again");
+  }
+}
